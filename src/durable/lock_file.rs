@@ -75,6 +75,22 @@ pub(crate) enum LockKind {
     Shared,
 }
 
+/// A file whose flock ends when this is dropped. Closing it isn't enough: a program that another thread is just starting has all open
+/// files of this process, and with them their locks. (flock(2))
+#[derive(Debug)]
+pub(crate) struct Flock(pub(crate) File);
+
+impl Drop for Flock {
+    fn drop(&mut self) {
+        unlock(&self.0);
+    }
+}
+
+/// Ends the flock on `file`, if there is one.
+pub(super) fn unlock(file: impl AsFd) {
+    let _ = flock(file, FlockOperation::Unlock);
+}
+
 /// Takes the flock if it is free, and says so.
 pub(crate) fn try_flock(file: impl AsFd, kind: LockKind) -> io::Result<bool> {
     let operation = match kind {

@@ -82,6 +82,18 @@ fn the_output_directory_is_held_by_one_process() {
 }
 
 #[test]
+fn a_lock_ends_though_a_program_that_is_being_started_has_its_handle() {
+    let dir = temp_dir();
+    let root = Root::open(dir.path(), None, NO_TIME).unwrap();
+    let _inherited = root.directory.try_clone().unwrap();
+    drop(root);
+    let lock = lock_exclusive(dir.path(), NO_TIME).unwrap();
+    let _inherited = lock.0.try_clone().unwrap();
+    drop(lock);
+    lock_exclusive(dir.path(), NO_TIME).unwrap();
+}
+
+#[test]
 fn a_path_over_dots_is_followed() {
     let dir = temp_dir();
     replace(Disk::default(), &dir.path().join("x/../y")).unwrap();
