@@ -10,6 +10,8 @@ use std::path::{Component, Path, PathBuf};
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, openat, statat, unlinkat};
 use rustix::io::Errno;
 
+use super::error::IoError;
+use super::open::regular;
 use super::volume::full_sync;
 
 const READ: OFlags = OFlags::RDONLY.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
@@ -34,16 +36,13 @@ impl Directory {
     }
 
     /// Opens the directory `name` in this one, not through a symbolic link.
-    pub(crate) fn child(&self, name: impl AsRef<OsStr>) -> io::Result<Directory> {
-        let name = name.as_ref();
-        let fd = openat(&self.fd, name, READ | OFlags::DIRECTORY | OFlags::NOFOLLOW, Mode::empty())?;
-        Ok(Directory { fd, path: self.path.join(name) })
+    pub(crate) fn child(&self, name: impl AsRef<OsStr>) -> Result<Directory, IoError> {
+        self.enter(name.as_ref(), READ | OFlags::NOFOLLOW)
     }
 
     /// Opens what a part of a path means from here: `..` is the directory above, and a symbolic link is followed.
-    pub(super) fn step(&self, part: Component<'_>) -> io::Result<Directory> {
-        let fd = openat(&self.fd, part.as_os_str(), READ | OFlags::DIRECTORY, Mode::empty())?;
-        Ok(Directory { fd, path: self.path.join(part) })
+    pub(super) fn step(&self, part: Component<'_>) -> Result<Directory, IoError> {
+        self.enter(part.as_os_str(), READ)
     }
 
     /// As [`Directory::open`], of a directory that only leads to others and need not be readable.
@@ -53,20 +52,25 @@ impl Directory {
     }
 
     /// As [`Directory::step`], to a directory that only leads to others.
-    pub(super) fn pass(&self, part: Component<'_>) -> io::Result<Directory> {
-        let fd = openat(&self.fd, part.as_os_str(), PASS | OFlags::DIRECTORY, Mode::empty())?;
-        Ok(Directory { fd, path: self.path.join(part) })
+    pub(super) fn pass(&self, part: Component<'_>) -> Result<Directory, IoError> {
+        self.enter(part.as_os_str(), PASS)
+    }
+
+    fn enter(&self, name: &OsStr, flags: OFlags) -> Result<Directory, IoError> {
+        let fd = openat(&self.fd, name, flags | OFlags::DIRECTORY, Mode::empty());
+        Ok(Directory { fd: fd.map_err(self.when("opening", name))?, path: self.path.join(name) })
+    }
+
+    /// For `map_err`: what was being done to the entry `name`, or with an empty one to this directory.
+    fn when<E: Into<io::Error>>(&self, doing: &'static str, name: &OsStr) -> impl Fn(E) -> IoError {
+        move |error| IoError { doing, path: self.path.iter().chain(Path::new(name)).collect(), source: error.into() }
     }
 
     /// The directory that holds the last part of `path`, which has nothing but names, and that part.
-    pub(super) fn parent_of<'a>(&self, path: &'a Path) -> io::Result<(Directory, &'a OsStr)> {
-        let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-        let parents = path.parent().into_iter().flat_map(Path::components);
-        let mut parent = self.try_clone()?;
-        for part in parents {
-            parent = parent.child(part)?;
-        }
-        Ok((parent, name))
+    pub(super) fn parent_of<'a>(&self, path: &'a Path) -> Result<(Directory, &'a OsStr), IoError> {
+        let name = path.file_name().ok_or(io::ErrorKind::InvalidInput).map_err(self.when("opening", path.as_ref()))?;
+        let mut parents = path.parent().into_iter().flat_map(Path::components);
+        Ok((parents.try_fold(self.try_clone()?, |parent, part| parent.child(part))?, name))
     }
 
     /// Whether it still has a name somewhere.
@@ -75,8 +79,8 @@ impl Directory {
     }
 
     /// Another handle on the same directory.
-    pub(super) fn try_clone(&self) -> io::Result<Directory> {
-        Ok(Directory { fd: self.fd.try_clone()?, path: self.path.clone() })
+    pub(super) fn try_clone(&self) -> Result<Directory, IoError> {
+        Ok(Directory { fd: self.fd.try_clone().map_err(self.when("opening", "".as_ref()))?, path: self.path.clone() })
     }
 
     /// The path by which it was found.
@@ -84,30 +88,31 @@ impl Directory {
         &self.path
     }
 
-    pub(super) fn metadata(&self) -> io::Result<Stat> {
-        Ok(fstat(&self.fd)?)
+    /// The last name of its path.
+    pub(super) fn name(&self) -> &OsStr {
+        self.path.file_name().unwrap_or_default()
+    }
+
+    pub(super) fn metadata(&self) -> Result<Stat, IoError> {
+        fstat(&self.fd).map_err(self.when("looking at", "".as_ref()))
     }
 
     /// Metadata of the entry `name`, if there is one; a symbolic link is itself.
-    pub(super) fn look_at(&self, name: impl AsRef<OsStr>) -> io::Result<Option<Stat>> {
+    pub(super) fn look_at(&self, name: impl AsRef<OsStr>) -> Result<Option<Stat>, IoError> {
         match statat(&self.fd, name.as_ref(), AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT | Errno::NOTDIR) => Ok(None),
-            stat => Ok(Some(stat?)),
+            stat => stat.map(Some).map_err(self.when("looking at", name.as_ref())),
         }
     }
 
     /// The inode of what is called `name` in here.
-    pub(super) fn inode(&self, name: impl AsRef<OsStr>) -> io::Result<Option<u64>> {
+    pub(super) fn inode(&self, name: impl AsRef<OsStr>) -> Result<Option<u64>, IoError> {
         Ok(self.look_at(name)?.map(|stat| stat.st_ino))
     }
 
     /// Opens a regular file in here for reading, not through a symbolic link and without waiting.
     pub(super) fn open_file(&self, name: impl AsRef<OsStr>) -> io::Result<File> {
-        let file = File::from(openat(&self.fd, name.as_ref(), READ | OFlags::NOFOLLOW, Mode::empty())?);
-        match file.metadata()?.is_file() {
-            true => Ok(file),
-            false => Err(io::Error::new(io::ErrorKind::InvalidInput, "expected a regular file")),
-        }
+        regular(File::from(openat(&self.fd, name.as_ref(), READ | OFlags::NOFOLLOW, Mode::empty())?))
     }
 
     /// Makes the file `name`, or the names in the directory `name`, durable. Not through a symbolic link.
@@ -116,10 +121,10 @@ impl Directory {
     }
 
     /// Names and types of the entries, sorted by name.
-    pub(crate) fn entries(&self) -> io::Result<Vec<(OsString, FileType)>> {
-        let mut entries = Vec::new();
-        for entry in Dir::read_from(&self.fd)? {
-            let entry = entry?;
+    pub(crate) fn entries(&self) -> Result<Vec<(OsString, FileType)>, IoError> {
+        let (mut entries, reading) = (Vec::new(), self.when("reading", "".as_ref()));
+        for entry in Dir::read_from(&self.fd).map_err(&reading)? {
+            let entry = entry.map_err(&reading)?;
             let name = OsStr::from_bytes(entry.file_name().to_bytes());
             if name == "." || name == ".." {
                 continue;
@@ -139,16 +144,16 @@ impl Directory {
     }
 
     /// Removes a file of a replacement that is over.
-    pub(crate) fn remove_file(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
-        Ok(unlinkat(&self.fd, name.as_ref(), AtFlags::empty())?)
+    pub(crate) fn remove_file(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
+        unlinkat(&self.fd, name.as_ref(), AtFlags::empty()).map_err(self.when("removing", name.as_ref()))
     }
 
     /// Removes a directory if it is empty.
-    pub(crate) fn remove_dir(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
-        Ok(unlinkat(&self.fd, name.as_ref(), AtFlags::REMOVEDIR)?)
+    pub(crate) fn remove_dir(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
+        unlinkat(&self.fd, name.as_ref(), AtFlags::REMOVEDIR).map_err(self.when("removing", name.as_ref()))
     }
 
-    pub(super) fn is_empty(&self) -> io::Result<bool> {
+    pub(crate) fn is_empty(&self) -> Result<bool, IoError> {
         Ok(self.entries()?.is_empty())
     }
 

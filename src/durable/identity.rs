@@ -58,10 +58,9 @@ impl From<Recorded> for Identity {
 impl Identity {
     /// Identity of the present entry, if there is one. A symbolic link is itself.
     pub(super) fn of(at: At<'_>) -> Result<Option<Identity>, Error> {
-        let fail = |source| Error::Io(IoError { doing: "looking at", path: at.path(), source });
-        let Some(stat) = at.directory.look_at(at.name).map_err(fail)? else { return Ok(None) };
+        let Some(stat) = at.directory.look_at(at.name)? else { return Ok(None) };
         let mut identity = Identity { inode: stat.st_ino, file_count: 0, total_len: 0, written_ns: None };
-        identity.add(at.directory, at.name, &stat, MOST_DEPTH).map_err(fail)?;
+        identity.add(at.directory, at.name, &stat, MOST_DEPTH)?;
         Ok(Some(identity))
     }
 
@@ -76,7 +75,7 @@ impl Identity {
             && [recorded.written_ns, in_seconds].contains(&self.written_ns)
     }
 
-    fn add(&mut self, directory: &Directory, name: &OsStr, stat: &Stat, depth: u32) -> io::Result<()> {
+    fn add(&mut self, directory: &Directory, name: &OsStr, stat: &Stat, depth: u32) -> Result<(), IoError> {
         self.file_count += 1;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => {

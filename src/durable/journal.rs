@@ -179,14 +179,12 @@ pub(super) fn altered(stage: &Path, missing: Vec<PathBuf>) -> Error {
 pub(crate) fn pending(root: &Path) -> Result<Vec<Pending>, Error> {
     match Directory::open(root) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        Err(source) => Err(Error::Io(IoError { doing: "reading", path: root.to_owned(), source })),
-        Ok(root) => pending_in(&root),
+        opened => pending_in(&opened.map_err(IoError::when("reading", root))?),
     }
 }
 
 pub(super) fn pending_in(root: &Directory) -> Result<Vec<Pending>, Error> {
-    let fail = |source| Error::Io(IoError { doing: "reading", path: root.path().to_owned(), source });
-    let entries = root.entries().map_err(fail)?;
+    let entries = root.entries()?;
     let is_stage = |name: &OsStr| name.as_encoded_bytes().starts_with(STAGE_PREFIX.as_bytes());
     let stages = entries.iter().filter(|(name, kind)| *kind == FileType::Directory && is_stage(name));
     stages.filter_map(|(name, _)| look(root, name).transpose()).collect()
@@ -194,25 +192,23 @@ pub(super) fn pending_in(root: &Directory) -> Result<Vec<Pending>, Error> {
 
 /// The stage `name` and its decision; none when it is gone by now.
 fn look(root: &Directory, name: &OsStr) -> Result<Option<Pending>, Error> {
-    let path = root.path().join(name);
-    let fail = |source| Error::Io(IoError { doing: "looking at", path: path.clone(), source });
-    let Some(stat) = root.look_at(name).map_err(fail)? else { return Ok(None) };
+    let Some(stat) = root.look_at(name)? else { return Ok(None) };
     let (is_trusted, decided) = match root.child(name) {
-        Ok(stage) => match (is_trusted(root, &stage).map_err(fail)?, read_journal(&stage)) {
+        Ok(stage) => match (is_trusted(root, &stage)?, read_journal(&stage)) {
             // What others wrote need not make sense.
             (false, Err(Error::Journal { .. })) => (false, Decided::Unknown),
             (is_trusted, decided) => (is_trusted, decided?),
         },
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => (false, Decided::Unknown),
-        Err(source) => return Err(fail(source)),
+        Err(error) => return Err(error.into()),
     };
-    Ok(Some(Pending { stage: path, uid: stat.st_uid, is_trusted, decided }))
+    Ok(Some(Pending { stage: root.path().join(name), uid: stat.st_uid, is_trusted, decided }))
 }
 
 /// Whether a stage in `root` was made by this user or by root, and changed by nobody who couldn't do the same without it: a
 /// journal that somebody else wrote could have any file moved anywhere.
-fn is_trusted(root: &Directory, stage: &Directory) -> io::Result<bool> {
+fn is_trusted(root: &Directory, stage: &Directory) -> Result<bool, IoError> {
     let is_own = |stat: &Stat| [geteuid().as_raw(), 0].contains(&stat.st_uid);
     let stat = stage.metadata()?;
     if !is_own(&stat) || !is_closed(&stat, &root.metadata()?) {
@@ -241,8 +237,7 @@ fn is_closed(stage: &Stat, root: &Stat) -> bool {
 /// Whether it was interrupted before it was decided, by 0.1.0: that made `old` with the stage, whose name ended in 6 letters.
 /// Since then `old` is made when it is decided, and there are 12.
 fn is_undecided_of_0_1_0(stage: &Directory) -> bool {
-    let name = stage.path().file_name().unwrap_or_default();
-    name.len() == STAGE_PREFIX.len() + 6 && stage.child("old").and_then(|old| old.is_empty()).unwrap_or(false)
+    stage.name().len() == STAGE_PREFIX.len() + 6 && stage.child("old").and_then(|old| old.is_empty()).unwrap_or(false)
 }
 
 fn read_journal(stage: &Directory) -> Result<Decided, Error> {
@@ -251,13 +246,8 @@ fn read_journal(stage: &Directory) -> Result<Decided, Error> {
         Ok(file) => file,
         Err(source) if source.kind() == io::ErrorKind::NotFound => {
             // These are made when it is decided, and removed before the journal: somebody removed that, but not what it is about.
-            let is_moved = |name| stage.look_at(name).map(|stat| stat.is_some());
-            let moved = is_moved("old").and_then(|old| Ok(old || is_moved("aside")?));
-            return Ok(if moved.map_err(IoError::when("looking at", &path))? && !is_undecided_of_0_1_0(stage) {
-                Decided::Unknown
-            } else {
-                Decided::Nothing
-            });
+            let is_moved = stage.look_at("old")?.is_some() || stage.look_at("aside")?.is_some();
+            return Ok(if is_moved && !is_undecided_of_0_1_0(stage) { Decided::Unknown } else { Decided::Nothing });
         }
         // What isn't a file, or leads elsewhere, is not what this tool wrote.
         Err(source)

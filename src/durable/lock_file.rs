@@ -78,9 +78,9 @@ pub(crate) enum LockKind {
 /// A file whose flock ends when this is dropped. Closing it isn't enough: a program that another thread is just starting has all open
 /// files of this process, and with them their locks. (flock(2))
 #[derive(Debug)]
-pub(crate) struct Flock(pub(crate) File);
+pub(crate) struct Flock<F: AsFd = File>(pub(crate) F);
 
-impl Drop for Flock {
+impl<F: AsFd> Drop for Flock<F> {
     fn drop(&mut self) {
         unlock(&self.0);
     }
@@ -89,6 +89,13 @@ impl Drop for Flock {
 /// Ends the flock on `file`, if there is one.
 pub(super) fn unlock(file: impl AsFd) {
     let _ = flock(file, FlockOperation::Unlock);
+}
+
+/// Whether an error of a flock says that the file system has none.
+pub(crate) fn has_no_locks(error: &io::Error) -> bool {
+    // The last two are one number on Linux and two on macOS.
+    let unsupported = [Errno::BADF, Errno::NOLCK, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOTSUP];
+    Errno::from_io_error(error).is_some_and(|errno| unsupported.contains(&errno))
 }
 
 /// Takes the flock if it is free, and says so.

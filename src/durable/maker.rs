@@ -99,7 +99,7 @@ impl fmt::Display for Maker {
 
 /// Whether the call that made `stage` may still be at work. `here` holds the lock that it would have, if that reaches so far.
 pub(super) fn may_be_at_work(stage: &Directory, here: &Maker, patience: Duration) -> io::Result<bool> {
-    let is_known = match Maker::in_name(stage.path().file_name().unwrap_or_default()) {
+    let is_known = match Maker::in_name(stage.name()) {
         Some(maker) => maker.shares_locks_with(here) || maker.is_before(here),
         None => here.is_disk,
     };

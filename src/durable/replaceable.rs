@@ -15,13 +15,12 @@ pub(crate) type Guarded = fn(&OsStr) -> bool;
 /// guarded name.
 pub(super) fn check_replaceable(directory: &Directory, name: &OsStr, is_guarded: Guarded) -> Result<(), Error> {
     check_itself(directory, name)?;
-    let looking = |source| Error::Io(IoError { doing: "looking at", path: directory.path().join(name), source });
     let inside = match directory.child(name) {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return Ok(()),
-        inside => inside.map_err(looking)?,
+        inside => inside?,
     };
     // Gone with the directory, a link or a mount would come back over other state: at the next mount, or by who made it.
-    for (name, kind) in inside.entries().map_err(looking)? {
+    for (name, kind) in inside.entries()? {
         if kind != FileType::Symlink || is_guarded(&name) {
             check_itself(&inside, &name)?;
         }
@@ -31,13 +30,12 @@ pub(super) fn check_replaceable(directory: &Directory, name: &OsStr, is_guarded:
 
 /// Checks that what is called `name` is neither a link nor a mount point.
 pub(super) fn check_itself(directory: &Directory, name: &OsStr) -> Result<(), Error> {
-    let path = || directory.path().join(name);
-    let fail = |source| Error::Io(IoError { doing: "looking at", path: path(), source });
-    match directory.look_at(name).map_err(fail)? {
-        Some(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::Symlink => {
-            Err(Error::Symlink { path: path() })
+    let path = directory.path().join(name);
+    match directory.look_at(name)? {
+        Some(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::Symlink => Err(Error::Symlink { path }),
+        Some(_) if directory.is_mount_point(name).map_err(IoError::when("looking at", &path))? => {
+            Err(Error::MountPoint { path })
         }
-        Some(_) if directory.is_mount_point(name).map_err(fail)? => Err(Error::MountPoint { path: path() }),
         _ => Ok(()),
     }
 }

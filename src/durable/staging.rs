@@ -44,18 +44,11 @@ impl Staging {
     pub(super) fn begin(mut root: Root) -> Result<Staging, Error> {
         let stage = root.disk.create_temp_dir(&root.directory, STAGE_PREFIX)?;
         let made = root.disk.create_dir(At::new(&stage, "new"));
-        match made.and_then(|new| root.disk.set_mode(At::new(&stage, "new"), ROOT_MODE).map(|()| new)) {
-            Ok(new) => {
-                let new = NewTree::new(new, root.owner);
-                Ok(Staging { root, stage, new, staying: Vec::new(), entries: Vec::new(), decided: false })
-            }
-            Err(error) => {
-                let name = stage.path().file_name().unwrap_or_default().to_owned();
-                // The error that led here matters more; what is left is removed by the next command.
-                let _ = root.disk.remove_tree(At::new(&root.directory, &name));
-                Err(error)
-            }
-        }
+        let made = made.and_then(|new| root.disk.set_mode(At::new(&stage, "new"), ROOT_MODE).map(|()| new));
+        // The error that led here matters more; what is left is removed by the next command.
+        let new = made.inspect_err(|_| _ = root.disk.remove_tree(At::new(&root.directory, stage.name())))?;
+        let new = NewTree::new(new, root.owner);
+        Ok(Staging { root, stage, new, staying: Vec::new(), entries: Vec::new(), decided: false })
     }
 
     /// The output directory.
@@ -96,7 +89,7 @@ impl Staging {
     pub fn create_file(&mut self, path: impl AsRef<Path>) -> Result<File, Error> {
         self.enter(path.as_ref())?;
         let (directory, name) = self.new.parent_of(path.as_ref())?;
-        self.root.disk.create_new(At::new(&directory, name))
+        self.root.disk.write_new(At::new(&directory, name), &[])
     }
 
     /// Path at which an entry of the output directory is staged: what is there may be read until the commit.
@@ -127,26 +120,22 @@ impl Staging {
         mode: u32,
         owner: Option<Owner>,
     ) -> Result<(), Error> {
-        self.enter(path.as_ref())?;
-        let (directory, name) = self.new.parent_of(path.as_ref())?;
-        let at = At::new(&directory, name);
-        let owner = self.root.owner.or(owner);
-        self.change_attributes(at, mode, owner)
+        self.change_attributes(path.as_ref(), mode, self.root.owner.or(owner))
     }
 
     /// Sets the mode and the owner of what is replaced.
     pub(crate) fn copy_attributes(&mut self, path: impl AsRef<Path>, like: &Metadata) -> Result<(), Error> {
-        self.enter(path.as_ref())?;
-        let (directory, name) = self.new.parent_of(path.as_ref())?;
-        let owner = Owner { uid: like.uid(), gid: like.gid() };
-        self.change_attributes(At::new(&directory, name), like.mode(), Some(owner))
+        self.change_attributes(path.as_ref(), like.mode(), Some(Owner { uid: like.uid(), gid: like.gid() }))
     }
 
     /// Sets the owner where it is another, and the mode: not everybody may set what is so already.
-    fn change_attributes(&mut self, at: At<'_>, mode: u32, owner: Option<Owner>) -> Result<(), Error> {
-        let looking = |source| Error::Io(IoError { doing: "looking at", path: at.path(), source });
-        let now = at.directory.look_at(at.name).map_err(looking)?.map(|it| Owner { uid: it.st_uid, gid: it.st_gid });
-        self.root.set_attributes(at, owner.filter(|owner| now != Some(*owner)), mode)
+    fn change_attributes(&mut self, path: &Path, mode: u32, owner: Option<Owner>) -> Result<(), Error> {
+        self.enter(path)?;
+        let (directory, name) = self.new.parent_of(path)?;
+        let now = directory.look_at(name)?.map(|it| Owner { uid: it.st_uid, gid: it.st_gid });
+        // The owner first: changing it may clear bits of the mode.
+        self.root.disk.set_owner(At::new(&directory, name), owner.filter(|owner| now != Some(*owner)))?;
+        self.root.disk.set_mode(At::new(&directory, name), mode)
     }
 
     /// Makes everything durable, settles what was interrupted, decides, and swaps the entries in.
@@ -169,12 +158,11 @@ impl Staging {
 
     /// Makes the first part of a path one of the entries, or the second in a directory that stays.
     fn enter(&mut self, path: &Path) -> Result<(), Error> {
-        let invalid = |source| Error::Io(IoError { doing: "staging", path: path.to_owned(), source });
         let parts: Option<Vec<&str>> =
             path.components().map(|part| part.as_os_str().to_str().filter(|part| is_one_name(part))).collect();
         let parts = parts.unwrap_or_default();
         let entry = match parts.as_slice() {
-            [] => return Err(invalid(std::io::ErrorKind::InvalidInput.into())),
+            [] => return Err(IoError::when("staging", path)(std::io::ErrorKind::InvalidInput.into()).into()),
             [first, second, ..] if self.staying.iter().any(|name| name == first) => format!("{first}/{second}"),
             [first, ..] => (*first).to_owned(),
         };
@@ -231,9 +219,8 @@ impl Staging {
 impl Drop for Staging {
     fn drop(&mut self) {
         if !self.decided {
-            let name = self.stage.path().file_name().unwrap_or_default();
             // The error that led here matters more; what is left is removed by the next command.
-            let _ = self.root.disk.remove_tree(At::new(&self.root.directory, name));
+            let _ = self.root.disk.remove_tree(At::new(&self.root.directory, self.stage.name()));
         }
     }
 }

@@ -1,7 +1,6 @@
 //! From the commit point on: each entry swapped in, or all put back.
 
 use std::cell::OnceCell;
-use std::io;
 use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
@@ -95,13 +94,12 @@ impl<'a> Swap<'a> {
         let (mut no_new, mut no_old) = (Vec::new(), Vec::new());
         for entry in &self.journal.entries {
             let found = self.whereabouts(entry)?;
-            let staged = |side: Side| self.stage.path().join(side.name()).join(&entry.name);
             if !found.can_finish() {
-                no_new.push(staged(Side::New));
+                no_new.push(self.staged(Side::New, &entry.name));
             }
             if !found.can_undo() {
                 let is_kept = found.kept.is_some();
-                no_old.push(if is_kept { staged(Side::Old) } else { self.root.path().join(&entry.name) });
+                no_old.push(if is_kept { self.staged(Side::Old, &entry.name) } else { self.root.path().join(&entry.name) });
             }
         }
         match (no_new.is_empty(), no_old.is_empty()) {
@@ -115,7 +113,7 @@ impl<'a> Swap<'a> {
     pub(super) fn path_after(&self, name: &str, direction: Direction) -> Option<PathBuf> {
         let entry = self.journal.entries.iter().find(|entry| entry.name == name)?;
         let found = self.whereabouts(entry).ok()?;
-        let staged = |side: Side| self.stage.path().join(side.name()).join(name);
+        let staged = |side| self.staged(side, name);
         Some(match (direction, found.holder()) {
             (Direction::Finish, Holder::New) => self.root.path().join(name),
             (Direction::Finish, _) => staged(Side::New),
@@ -125,6 +123,10 @@ impl<'a> Swap<'a> {
             (Direction::Undo, _) if found.kept.is_some() => staged(Side::Old),
             (Direction::Undo, _) => self.root.path().join(name),
         })
+    }
+
+    fn staged(&self, side: Side, name: &str) -> PathBuf {
+        self.stage.path().join(side.name()).join(name)
     }
 
     fn finish(&self, disk: &mut Disk) -> Result<(), Error> {
@@ -192,8 +194,7 @@ impl<'a> Swap<'a> {
             Some(entry) => self.root.path().join(&entry.name),
             None => {
                 let entry = self.first(|found| !found.can_finish())?;
-                let name = entry.map(|entry| entry.name.as_str()).unwrap_or_default();
-                self.stage.path().join(Side::New.name()).join(name)
+                self.staged(Side::New, entry.map_or("", |entry| &entry.name))
             }
         };
         Ok(Error::Changed { path })
@@ -217,7 +218,7 @@ impl<'a> Swap<'a> {
     /// An empty directory is not kept.
     fn retire_side(&self, disk: &mut Disk, side: Side) -> Result<Option<PathBuf>, Error> {
         let Some(directory) = find(self.stage, side.name())? else { return Ok(None) };
-        let entries = directory.entries().map_err(|source| reading(&directory, source))?;
+        let entries = directory.entries()?;
         let mut is_empty = true;
         for (name, _) in &entries {
             match directory.child(name).and_then(|entry| entry.is_empty()) {
@@ -240,7 +241,7 @@ impl<'a> Swap<'a> {
     fn free_name(&self) -> Result<String, Error> {
         let mut name = self.journal.replaced.clone();
         for suffix in 2_u32.. {
-            if inode(At::new(self.root, &name))?.is_none() {
+            if self.root.inode(&name)?.is_none() {
                 break;
             }
             name = format!("{}-{suffix}", self.journal.replaced);
@@ -251,9 +252,8 @@ impl<'a> Swap<'a> {
     /// Removes the journal, and with it all meaning of the stage, then the stage.
     fn clear(&self, disk: &mut Disk) -> Result<(), Error> {
         disk.remove_file(At::new(self.stage, JOURNAL))?;
-        let name = self.stage.path().file_name().unwrap_or_default();
         // Should the journal come back, or the stage stay, then the next command deals with it and nothing is half.
-        let _ = disk.sync_directory(self.stage).and_then(|()| disk.remove_tree(At::new(self.root, name)));
+        let _ = disk.sync_directory(self.stage).and_then(|()| disk.remove_tree(At::new(self.root, self.stage.name())));
         Ok(())
     }
 
@@ -359,22 +359,11 @@ fn make(disk: &mut Disk, parent: &Directory, name: &str) -> Result<Directory, Er
 /// A directory, unless there is none: a link or a file in its place is none.
 fn find(parent: &Directory, name: &str) -> Result<Option<Directory>, Error> {
     match parent.child(name) {
-        Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) => {
+        Err(error) if matches!(Errno::from_io_error(&error.source), Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) => {
             Ok(None)
         }
-        found => found
-            .map(Some)
-            .map_err(|source| Error::Io(IoError { doing: "opening", path: parent.path().join(name), source })),
+        found => Ok(Some(found?)),
     }
-}
-
-/// The inode of an entry, if there is one; a symbolic link has its own.
-pub(super) fn inode(at: At<'_>) -> Result<Option<u64>, Error> {
-    at.directory.inode(at.name).map_err(|source| Error::Io(IoError { doing: "looking at", path: at.path(), source }))
-}
-
-fn reading(directory: &Directory, source: io::Error) -> Error {
-    Error::Io(IoError { doing: "reading", path: directory.path().to_owned(), source })
 }
 
 /// The error of a rename, made specific where the entry can't be moved.

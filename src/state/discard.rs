@@ -17,10 +17,10 @@ pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     };
     let above = Directory::open(above).map_err(&removing)?;
     let mut kept = Vec::new();
-    let directory = above.child(name).map_err(&removing)?;
-    walk(&directory, Path::new(""), Then::Remove, &mut kept)?;
-    if directory.entries().map_err(&removing)?.is_empty() {
-        above.remove_dir(name).map_err(removing)?;
+    let directory = above.child(name)?;
+    walk(&directory, Path::new(""), true, &mut kept)?;
+    if directory.is_empty()? {
+        above.remove_dir(name)?;
     }
     Ok(kept)
 }
@@ -30,50 +30,31 @@ pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
 pub(crate) fn not_rafts(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let mut found = Vec::new();
     let directory = Directory::open(replaced).map_err(IoError::when("reading", replaced))?;
-    walk(&directory, Path::new(""), Then::Keep, &mut found)?;
+    walk(&directory, Path::new(""), false, &mut found)?;
     Ok(found)
 }
 
-/// Action on the servers' files.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Then {
-    Remove,
-    Keep,
-}
-
-impl Then {
-    fn doing(self) -> &'static str {
-        match self {
-            Then::Remove => "removing",
-            Then::Keep => "reading",
-        }
-    }
-}
-
-/// Collects in `kept` what is no part of a server's state. `inside` is the path of `directory` in what was replaced.
-fn walk(directory: &Directory, inside: &Path, then: Then, kept: &mut Vec<PathBuf>) -> Result<(), durable::Error> {
-    let fail = IoError::when(then.doing(), directory.path());
-    for (name, kind) in directory.entries().map_err(&fail)? {
+/// Collects in `kept` what is no part of a server's state, and `removes` the rest. `inside` is the path of `directory` in what was replaced.
+fn walk(directory: &Directory, inside: &Path, removes: bool, kept: &mut Vec<PathBuf>) -> Result<(), durable::Error> {
+    for (name, kind) in directory.entries()? {
         let path = inside.join(&name);
         let part = part_of(&path);
         let is_file = part.is_file() || path == Path::new(CLUSTER_FILE);
         let is_ours = match kind {
-            FileType::RegularFile => is_file && !directory.is_mount_point(&name).map_err(&fail)?,
-            FileType::Directory => part.is_directory() && !directory.is_mount_point(&name).unwrap_or(true),
+            FileType::RegularFile => is_file,
+            FileType::Directory => part.is_directory(),
             _ => false,
         };
-        if !is_ours {
+        if !is_ours || directory.is_mount_point(&name).unwrap_or(true) {
             kept.push(directory.path().join(&name));
-            continue;
-        }
-        if kind == FileType::Directory {
-            let child = directory.child(&name).map_err(&fail)?;
-            walk(&child, &path, then, kept)?;
-            if then == Then::Remove && child.entries().map_err(&fail)?.is_empty() {
-                directory.remove_dir(&name).map_err(&fail)?;
+        } else if kind == FileType::Directory {
+            let child = directory.child(&name)?;
+            walk(&child, &path, removes, kept)?;
+            if removes && child.is_empty()? {
+                directory.remove_dir(&name)?;
             }
-        } else if then == Then::Remove {
-            directory.remove_file(&name).map_err(&fail)?;
+        } else if removes {
+            directory.remove_file(&name)?;
         }
     }
     Ok(())

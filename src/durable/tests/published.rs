@@ -57,12 +57,12 @@ fn what_another_process_is_making_is_left_alone() {
 fn a_stage_is_left_over_when_nobody_has_any_lock_on_it() {
     let dir = temp_dir();
     let first = Publication::begin(dir.path()).unwrap();
-    let stage = File::open(first.path()).unwrap();
+    let stage = fs::File::open(first.path()).unwrap();
     assert!(flock(&stage, FlockOperation::NonBlockingLockShared).is_err(), "its own lock is for nobody else");
     drop(first);
     let left_over = dir.path().join(".op-conductor-init~new-dead");
     fs::create_dir(&left_over).unwrap();
-    let reader = File::open(&left_over).unwrap();
+    let reader = fs::File::open(&left_over).unwrap();
     flock(&reader, FlockOperation::LockShared).unwrap();
     let publish = |name: &str| {
         let mut publication = Publication::begin(dir.path()).unwrap();
