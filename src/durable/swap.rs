@@ -99,7 +99,11 @@ impl<'a> Swap<'a> {
             }
             if !found.can_undo() {
                 let is_kept = found.kept.is_some();
-                no_old.push(if is_kept { self.staged(Side::Old, &entry.name) } else { self.root.path().join(&entry.name) });
+                no_old.push(if is_kept {
+                    self.staged(Side::Old, &entry.name)
+                } else {
+                    self.root.path().join(&entry.name)
+                });
             }
         }
         match (no_new.is_empty(), no_old.is_empty()) {
@@ -359,7 +363,9 @@ fn make(disk: &mut Disk, parent: &Directory, name: &str) -> Result<Directory, Er
 /// A directory, unless there is none: a link or a file in its place is none.
 fn find(parent: &Directory, name: &str) -> Result<Option<Directory>, Error> {
     match parent.child(name) {
-        Err(error) if matches!(Errno::from_io_error(&error.source), Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) => {
+        Err(error)
+            if matches!(Errno::from_io_error(&error.source), Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) =>
+        {
             Ok(None)
         }
         found => Ok(Some(found?)),

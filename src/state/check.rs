@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::damage::{ADD_AGAIN, DANGLING, NO_FILE};
 use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use super::node::Node;
-use super::other_store::OtherStore;
+use super::other_store;
 use super::salvaged;
 use super::snapshots::{self, Ignored};
 use super::store::Store;
@@ -44,7 +44,7 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
         many_snapshots,
         directory_name,
         salvaged::check,
-        left_over_store,
+        |node: &Node| other_store::check(&node.path),
     ];
     for check in checks {
         let found = check(node);
@@ -221,19 +221,6 @@ fn directory_name(node: &Node) -> Vec<Finding> {
 fn is_being_made(directory: &Path) -> bool {
     let age = || directory.metadata().ok()?.modified().ok()?.elapsed().ok();
     directory.extension().is_some_and(|extension| extension == "tmp") && age().is_some_and(|age| age < LONGEST_SNAPSHOT)
-}
-
-fn left_over_store(node: &Node) -> Vec<Finding> {
-    let finding = |store: OtherStore| {
-        let name = store.path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        let message = format!(
-            "a log of raft in another store ({}): raft-log.db was written long after it, and is in use",
-            store.writer
-        );
-        let hint = "move it out of the server's directory, so that nobody takes it for the server's log";
-        Finding::new("NODE-029", Severity::Note, message).in_file(&name).hint(hint)
-    };
-    OtherStore::left_over(&node.path).map(finding).into_iter().collect()
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Logs of raft that op-conductor doesn't write, but forks of it. Beside them is often a raft-log.db from before, which nobody
 //! has written to since.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::{self, Metadata};
@@ -11,6 +12,7 @@ use std::time::{Duration, SystemTime};
 use super::part::{OTHER_STORES, Part, is_empty};
 use crate::durable::open_file;
 use crate::raft::{LOG_FILE, STABLE_FILE};
+use crate::report::{Finding, Severity};
 
 /// Directories in which a store may have its files: itself, and those of etcd's server.
 const PLACES: [&str; 3] = ["", "wal", "member/wal"];
@@ -44,6 +46,8 @@ pub enum StoreWriter {
     Lmdb,
     /// SQLite.
     Sqlite,
+    /// conductor-rs, an op-conductor in Rust.
+    ConductorRs,
     /// Known by its name alone.
     Unknown,
 }
@@ -57,6 +61,7 @@ impl fmt::Display for StoreWriter {
             StoreWriter::Badger => "Badger",
             StoreWriter::Lmdb => "LMDB",
             StoreWriter::Sqlite => "SQLite",
+            StoreWriter::ConductorRs => "conductor-rs",
             StoreWriter::Unknown => "another store than raft-boltdb",
         })
     }
@@ -74,15 +79,8 @@ impl OtherStore {
         OtherStore::all(directory).into_iter().find(|store| !store.is_left_over(directory))
     }
 
-    /// A store that was left over: op-conductor's own log was written long after it.
-    pub(super) fn left_over(directory: &Path) -> Option<OtherStore> {
-        OtherStore::all(directory).into_iter().find(|store| store.is_left_over(directory))
-    }
-
     fn is_left_over(&self, directory: &Path) -> bool {
-        let own = written_at(&directory.join(LOG_FILE));
-        let since = own.zip(written_at(&self.path)).and_then(|(own, other)| own.duration_since(other).ok());
-        since.is_some_and(|since| since > LONGEST_COPY)
+        is_long_after(&directory.join(LOG_FILE), &self.path)
     }
 
     /// Whether op-conductor's own log is older, so that nobody uses it any more.
@@ -91,9 +89,7 @@ impl OtherStore {
     }
 
     fn all(directory: &Path) -> Vec<OtherStore> {
-        let mut names = names_in(directory);
-        names.sort();
-        let found = names.into_iter().filter_map(|name| {
+        let found = names_in(directory).into_iter().filter_map(|name| {
             let path = directory.join(&name);
             match Part::of(&name) {
                 Part::OtherStore if is_named_store(&path) => {
@@ -106,6 +102,51 @@ impl OtherStore {
         });
         found.collect()
     }
+}
+
+/// Findings about stores that are left over, and about unknown files that may be one in use.
+pub(super) fn check(directory: &Path) -> Vec<Finding> {
+    let stores = OtherStore::all(directory);
+    let finding = |name: OsString| {
+        let path = directory.join(&name);
+        let finding = match stores.iter().find(|store| store.path == path) {
+            Some(store) if store.is_left_over(directory) => {
+                let message = format!(
+                    "a log of raft in another store ({}): raft-log.db was written long after it, and is in use",
+                    store.writer
+                );
+                let hint = "move it out of the server's directory, so that nobody takes it for the server's log";
+                Finding::new("NODE-029", Severity::Note, message).hint(hint)
+            }
+            None if Part::of(&name) == Part::Foreign
+                && is_long_after(&path, &directory.join(LOG_FILE))
+                && !is_for_people(&path) =>
+            {
+                let message = "not one of raft's files, and written a day or more after raft-log.db: another op-conductor may keep the server's log in it";
+                Finding::new("NODE-039", Severity::Warning, message)
+                    .hint("find out which program writes it before you rely on this state")
+            }
+            _ => return None,
+        };
+        Some(finding.in_file(&name.to_string_lossy()))
+    };
+    names_in(directory).into_iter().filter_map(finding).collect()
+}
+
+/// Whether it is a log or a note: by a word of its name, or because it is text other than JSON.
+fn is_for_people(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let is_named = name.split('.').any(|word| ["log", "logs", "out", "notes", "peers"].contains(&word));
+    let mut start = Vec::new();
+    let is_read = open_file(path).and_then(|file| file.take(512).read_to_end(&mut start)).is_ok();
+    let is_text = start.iter().all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace() || *byte == 0x1b);
+    is_named || is_read && is_text && !start.trim_ascii_start().starts_with(b"{")
+}
+
+/// Whether `path` was written after `other`, by more than copying both takes.
+fn is_long_after(path: &Path, other: &Path) -> bool {
+    let since = written_at(path).zip(written_at(other)).and_then(|(it, other)| it.duration_since(other).ok());
+    since.is_some_and(|since| since >= LONGEST_COPY)
 }
 
 /// Time at which a file, or one of a store's, was last written to.
@@ -143,6 +184,9 @@ fn writer_of(path: &Path) -> Option<StoreWriter> {
     if path.is_dir() {
         return PLACES.iter().find_map(|place| writer_by_names(&names_in(&path.join(place))));
     }
+    if path.ends_with("raft-store.json") {
+        return Some(StoreWriter::ConductorRs);
+    }
     // sqlite.org/fileformat2.html, The Database Header
     const MAGIC: &[u8; 16] = b"SQLite format 3\0";
     let mut start = [0; MAGIC.len()];
@@ -151,7 +195,7 @@ fn writer_of(path: &Path) -> Option<StoreWriter> {
 }
 
 /// The software whose files have these names.
-fn writer_by_names(names: &[OsString]) -> Option<StoreWriter> {
+fn writer_by_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
     let has = |is_one: &dyn Fn(&str) -> bool| names.iter().filter_map(|name| name.to_str()).any(is_one);
     // hashicorp/raft-wal metadb/metadb.go FileName, segment/filer.go segmentFileNamePattern
     if has(&|name| name == "wal-meta.db" || name.len() == 41 && name.ends_with(".wal")) {
@@ -172,7 +216,7 @@ fn writer_by_names(names: &[OsString]) -> Option<StoreWriter> {
     has(&|name| name == "data.mdb").then_some(StoreWriter::Lmdb)
 }
 
-fn names_in(path: &Path) -> Vec<OsString> {
+fn names_in(path: &Path) -> BTreeSet<OsString> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     entries.take(MOST_NAMES).map(|entry| entry.file_name()).collect()
 }

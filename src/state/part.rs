@@ -12,7 +12,7 @@ pub(crate) const LOST_FOUND: &str = "lost+found";
 /// Name of the mark on salvaged state, beside the databases.
 pub const SALVAGE_FILE: &str = "salvage.json";
 /// Names of stores of raft that forks of op-conductor write. Others are known by what is in them.
-pub(super) const OTHER_STORES: [&str; 3] = ["raft-wal", "etcd-raft", "raft.db"];
+pub(super) const OTHER_STORES: [&str; 4] = ["raft-wal", "etcd-raft", "raft.db", "raft-store.json"];
 
 /// Role of an entry in a server's directory, by its path in there.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -388,6 +388,10 @@ const CASES: &[Case] = &[
         fs::remove_file(it.node("a").join(LOG_FILE)).unwrap();
         symlink("/not/mounted/raft-log.db", it.node("a").join(LOG_FILE)).unwrap();
     }),
+    ("NODE-039", &[], |it| {
+        let store = File::create(it.node("a").join("state.redb")).unwrap();
+        store.set_len(4096).and_then(|()| store.set_modified(SystemTime::now() + Duration::from_hours(25))).unwrap();
+    }),
     ("NODE-029", &[], |it| {
         fs::create_dir(it.node("a").join("raft-wal")).unwrap();
         let store = File::create(it.node("a").join("raft-wal/wal-meta.db")).unwrap();

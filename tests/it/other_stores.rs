@@ -92,3 +92,37 @@ fn verify_says_which_store_has_the_log_and_nothing_of_the_old_one() {
     assert!(stdout.contains("hashicorp/raft-wal") && stdout.contains("Change nothing"), "{stdout}");
     assert!(tree(&state) == before);
 }
+
+#[test]
+fn the_store_of_conductor_rs_is_named_and_no_backup_leaves_it_out() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    fs::write(state.join("b/raft-store.json"), r#"{"vote":null}"#).unwrap();
+    let (state, backups) = (state.to_str().unwrap(), dir.path().join("backups"));
+    let (code, stdout, _) = run(&["verify", state]);
+    assert!(code == 1 && stdout.contains("NODE-022  b/raft-store.json") && stdout.contains("conductor-rs"), "{stdout}");
+    let (code, _, stderr) = run(&["backup", state, backups.to_str().unwrap()]);
+    assert!(code == 1 && stderr.contains("raft-store.json") && !backups.exists(), "{stderr}");
+}
+
+#[test]
+fn an_unknown_file_that_is_a_day_newer_than_the_log_is_a_warning_unless_it_is_for_people() {
+    let dir = temp_dir();
+    let server = cluster(dir.path()).join("a");
+    let files: [(&str, &[u8]); 5] = [
+        ("state.redb", b"redb\x1a\n\0"),
+        ("store.json", b"{}"),
+        ("op-conductor.log.1", b"{}\n{}\n"),
+        ("NOTES.txt", b"moved here in May\n"),
+        ("why", b"see the ticket\n"),
+    ];
+    files.iter().for_each(|(name, bytes)| fs::write(server.join(name), bytes).unwrap());
+    let named_after = |hours| {
+        let log = File::open(server.join("raft-log.db")).unwrap();
+        log.set_modified(SystemTime::now() - Duration::from_hours(hours)).unwrap();
+        let (_, stdout, _) = run(&["verify", server.to_str().unwrap()]);
+        files.map(|(name, _)| stdout.contains(&format!("NODE-039  a/{name}")))
+    };
+    assert_eq!(named_after(23), [false; 5]);
+    assert_eq!(named_after(25), [true, true, false, false, false]);
+}
