@@ -93,113 +93,55 @@ const V3_ONLY: &str =
 /// (op-conductor/consensus/raft_fsm.go unmarshalSSZ of each tag; the release notes for dates and names)
 pub const RELEASES: [Release; 10] = [
     Release {
-        name: "v0.1.0-rc.1",
-        date: "2024-10",
         also: &["v0.0.1", "v0.1.0", "v1.9.3", "v1.10.0"],
         raft: "1.7.1",
-        store: "bbolt 1.3.5",
         reads: V3,
-        tried: Tried::Built { module: "v1.9.3", with: None },
         faults: &[V3_ONLY, EMPTY_SNAPSHOT],
+        ..usual("v0.1.0-rc.1", "2024-10", built("v1.9.3", None))
     },
     Release {
-        name: "v1.12.2",
-        date: "2025-03",
         also: &["v1.11.0", "v1.11.2"],
         raft: "1.7.2",
-        store: "bbolt 1.3.5",
-        reads: V3_V4,
-        tried: Tried::Built { module: "v1.12.2", with: Some("op-geth v1.101605.0-synctest.1") },
-        faults: &[EMPTY_SNAPSHOT],
+        ..usual("v1.12.2", "2025-03", built("v1.12.2", Some("op-geth v1.101605.0-synctest.1")))
     },
     Release {
-        name: "v0.5.1-rc.3",
-        date: "2025-05",
         also: &["v0.7.0", "v0.7.1"],
         raft: "1.7.2",
-        store: "bbolt 1.3.5",
-        reads: V3_V4,
-        tried: Tried::Before { release: "v1.12.2" },
-        faults: &[EMPTY_SNAPSHOT],
+        ..usual("v0.5.1-rc.3", "2025-05", Tried::Before { release: "v1.12.2" })
     },
+    Release { also: &["v1.13.7"], ..usual("v0.7.3", "2025-09", built("v1.13.7", None)) },
+    Release { also: &["v0.8.0", "v1.14.3"], ..usual("v0.9.0", "2025-10", Tried::Like { release: "v0.9.3" }) },
+    usual("v0.9.2", "by 2026-03", Tried::Like { release: "v0.9.3" }),
+    Release { also: &["v1.16.10"], ..usual("v0.9.3", "2026-03", built("v1.16.10", Some("op-geth v1.101701.0"))) },
     Release {
-        name: "v0.7.3",
-        date: "2025-09",
-        also: &["v1.13.7"],
-        raft: "1.7.3",
-        store: "bbolt 1.3.5",
-        reads: V3_V4,
-        tried: Tried::Built { module: "v1.13.7", with: None },
-        faults: &[EMPTY_SNAPSHOT],
-    },
-    Release {
-        name: "v0.9.0",
-        date: "2025-10",
-        also: &["v0.8.0", "v1.14.3"],
-        raft: "1.7.3",
-        store: "bbolt 1.3.5",
-        reads: V3_V4,
-        tried: Tried::Like { release: "v0.9.3" },
-        faults: &[EMPTY_SNAPSHOT],
-    },
-    Release {
-        name: "v0.9.2",
-        date: "by 2026-03",
-        also: &[],
-        raft: "1.7.3",
-        store: "bbolt 1.3.5",
-        reads: V3_V4,
-        tried: Tried::Like { release: "v0.9.3" },
-        faults: &[EMPTY_SNAPSHOT],
-    },
-    Release {
-        name: "v0.9.3",
-        date: "2026-03",
-        also: &["v1.16.10"],
-        raft: "1.7.3",
-        store: "bbolt 1.3.5",
-        reads: V3_V4,
-        tried: Tried::Built { module: "v1.16.10", with: Some("op-geth v1.101701.0") },
-        faults: &[EMPTY_SNAPSHOT],
-    },
-    Release {
-        name: "v0.9.4",
-        date: "2026-05",
         also: &["v1.19.0", "v1.19.1", "v1.19.2"],
-        raft: "1.7.3",
         store: "bbolt 1.3.6",
-        reads: V3_V4,
-        tried: Tried::Built { module: "v1.19.0", with: None },
-        faults: &[EMPTY_SNAPSHOT],
+        ..usual("v0.9.4", "2026-05", built("v1.19.0", None))
     },
     Release {
-        name: "v1.19.6",
-        date: "2026-09",
         also: &["v1.19.5"],
-        raft: "1.7.3",
         store: "bbolt 1.3.6",
-        reads: V3_V4,
-        tried: Tried::Built { module: "v1.19.6", with: Some("an empty list of well-known chains") },
-        faults: &[EMPTY_SNAPSHOT],
+        ..usual("v1.19.6", "2026-09", built("v1.19.6", Some("an empty list of well-known chains")))
     },
-    Release {
-        name: "v0.9.6",
-        date: "by 2026-11",
-        also: &[],
-        raft: "1.7.3",
-        store: "bbolt 1.3.6",
-        reads: V3_V4,
-        tried: Tried::Like { release: "v1.19.6" },
-        faults: &[EMPTY_SNAPSHOT],
-    },
+    Release { store: "bbolt 1.3.6", ..usual("v0.9.6", "by 2026-11", Tried::Like { release: "v1.19.6" }) },
 ];
+
+/// A release with what most of them have.
+const fn usual(name: &'static str, date: &'static str, tried: Tried) -> Release {
+    let faults = &[EMPTY_SNAPSHOT];
+    Release { name, date, also: &[], raft: "1.7.3", store: "bbolt 1.3.5", reads: V3_V4, tried, faults }
+}
+
+const fn built(module: &'static str, with: Option<&'static str>) -> Tried {
+    Tried::Built { module, with }
+}
 
 /// Repository with the images of all releases. (the notes of each release)
 const IMAGES: &str = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor";
 
 /// The name is not that of a release.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a release of op-conductor, such as one of {}, found {found:?}", names().join(", "))]
+#[error("expected a release of op-conductor, such as one of {}, found {found:?}", RELEASES.map(|release| release.name).join(", "))]
 #[non_exhaustive]
 pub struct UnknownRelease {
     /// The name that was asked for.
@@ -339,8 +281,4 @@ fn kept(name: String) -> &'static str {
     let name: &'static str = name.leak();
     kept.insert(name);
     name
-}
-
-fn names() -> Vec<&'static str> {
-    RELEASES.iter().map(|release| release.name).collect()
 }
