@@ -192,6 +192,13 @@ impl Database {
     }
 }
 
+/// A file that is bent where the `choices` say.
+pub fn bent(file: Vec<u8>, page_size: usize, choices: &[u8]) -> Vec<u8> {
+    let mut database = Database::from_file(file, page_size);
+    database.bend(&mut Recipe(choices));
+    database.file
+}
+
 /// Keys and values, by the bucket that they are put into.
 type Transaction = Vec<(&'static [u8], Vec<u8>, Vec<u8>)>;
 

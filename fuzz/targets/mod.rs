@@ -23,8 +23,8 @@ use std::time::Duration;
 
 pub use backups::{backups, manifest, restore};
 pub use bolt::{bolt_check, bolt_live, bolt_read, bolt_write};
-#[allow(unused_imports, reason = "inputs are only changed by the fuzzer")]
-pub use database::mend_metas;
+#[allow(unused_imports, reason = "the one is for tests, the other for the fuzzer")]
+pub use database::{bent, mend_metas};
 pub use members::members;
 pub use raft::{configuration, log_entry, snapshot_meta};
 pub use recovery::{plan_file, recover};

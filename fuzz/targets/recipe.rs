@@ -25,7 +25,7 @@ const EDGES: [u64; 16] = [
 
 /// The choices that are left. When no byte is left, each choice is the first.
 #[derive(Debug)]
-pub(crate) struct Recipe<'a>(&'a [u8]);
+pub(crate) struct Recipe<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Recipe<'a> {
     /// The recipe in an input; `None` if the input is to be taken as it is.

@@ -1,7 +1,7 @@
 //! The corpus of the fuzz targets once more, on stable Rust: each file ends soon, and none panics.
 
 #[path = "../../fuzz/targets/mod.rs"]
-mod targets;
+pub(crate) mod targets;
 
 use std::fs;
 use std::path::Path;

@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use crate::common::command::judge_severity;
-use crate::common::{SplitMix, mend_meta, number, processor_time, temp_dir};
+use crate::common::{SplitMix, number, processor_time, temp_dir};
 use op_conductor_init::backup;
 use op_conductor_init::bolt::{BulkWriter, Db, Meta, PageHeader, PageId, Reader, check};
 use op_conductor_init::compact::{self, Destination, compact};
@@ -114,74 +114,11 @@ fn judge(directory: &Path) -> (Vec<&'static str>, usize, Duration) {
     (ids, report.counts().errors, info.max(processor_time() - start))
 }
 
-/// Makes the checksums of both metas right again.
-fn mend_metas(bytes: &mut [u8], page_size: usize) {
-    for slot in 0..2 {
-        if let Some(meta) = bytes.get_mut(slot * page_size + 16..).filter(|meta| meta.len() >= 64) {
-            mend_meta(meta);
-        }
-    }
-}
-
-/// Damages a file in one of a few ways.
+/// Damages a file as the fuzz targets do.
 fn mutate(bytes: &mut Vec<u8>, page_size: usize, random: &mut SplitMix) {
-    for _ in 0..1 + random.skewed(8) {
-        if bytes.is_empty() {
-            return;
-        }
-        let pages = (bytes.len() / page_size).max(1);
-        let page = random.index(pages) * page_size;
-        // Headers and element tables, where a change hurts most.
-        let reach = 16 * (1 + random.index(20));
-        let near_start = (page + random.index(reach)).min(bytes.len() - 1);
-        match random.below(8) {
-            0 => bytes[near_start] ^= 1 << random.below(8),
-            1 => bytes[near_start] = u8::try_from(random.below(256)).unwrap(),
-            2 => {
-                let (from, to) = (random.index(pages) * page_size, random.index(pages) * page_size);
-                let page = bytes[from..(from + page_size).min(bytes.len())].to_vec();
-                let end = (to + page.len()).min(bytes.len());
-                bytes[to..end].copy_from_slice(&page[..end - to]);
-            }
-            3 => {
-                let at = random.index(bytes.len());
-                bytes[at] ^= 1 << random.below(8);
-            }
-            4 => {
-                let value = [0, 1, 0xffff_ffff, 0x7fff_ffff, 4096][random.index(5)];
-                let at = near_start & !3;
-                if let Some(field) = bytes.get_mut(at..at + 4) {
-                    field.copy_from_slice(&u32::to_le_bytes(value));
-                }
-            }
-            5 => {
-                let at = near_start & !7;
-                let value = match random.below(3) {
-                    0 => random.below(pages as u64 + 2),
-                    1 => u64::MAX - random.below(3),
-                    _ => random.next(),
-                };
-                if let Some(field) = bytes.get_mut(at..at + 8) {
-                    field.copy_from_slice(&value.to_le_bytes());
-                }
-            }
-            6 => {
-                let end = (near_start + random.index(64)).min(bytes.len());
-                bytes[near_start..end].fill(0);
-            }
-            _ if random.below(4) == 0 => bytes.truncate(random.index(bytes.len())),
-            _ => {
-                // The first page's own pointers, counts and ids.
-                let at = 16 + random.index(64);
-                let field = page_size * random.index(2) + at;
-                if let Some(byte) = bytes.get_mut(field) {
-                    *byte = u8::try_from(random.below(256)).unwrap();
-                }
-            }
-        }
-    }
-    if random.below(4) != 0 {
-        mend_metas(bytes, page_size);
+    let sound = bytes.clone();
+    while *bytes == sound {
+        *bytes = crate::corpus::targets::bent(sound.clone(), page_size, &random.bytes(256));
     }
 }
 
