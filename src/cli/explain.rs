@@ -2,14 +2,16 @@
 
 use anyhow::anyhow;
 
+use crate::durable::read_given;
 use crate::report::explain::{Explanation, add_again, all, find, find_check, titled};
 use crate::report::symptoms::{self, Symptom};
 
 use super::args::FormatOption;
 use super::failure::{Failure, Verdict};
-use super::output::{print, print_json};
 use super::text::{filled, table, wrapped};
-use super::values::Format;
+
+/// Bytes of a log that are read.
+const MOST_LEN: u64 = 256 << 20;
 
 /// Explain a finding, a check of gate, or a line of a log
 #[derive(Debug, clap::Args)]
@@ -42,53 +44,58 @@ pub(super) fn known(id: &str) -> Result<&'static Explanation, String> {
 
 /// The findings that a text names, as answers do: `See explain PAY-002.`
 fn ids_in(text: &str) -> Vec<&'static Explanation> {
-    let mut found: Vec<&Explanation> = Vec::new();
-    for explanation in text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-').filter_map(find) {
-        if !found.iter().any(|known| known.id == explanation.id) {
-            found.push(explanation);
+    distinct(text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '-').filter_map(find))
+}
+
+/// The first of those that are equal, in their order.
+fn distinct<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
+    let mut found = Vec::new();
+    for one in all {
+        if !found.contains(&one) {
+            found.push(one);
         }
     }
     found
 }
 
-/// What the words are about.
+/// What the words are about, and the answer for programs.
+#[derive(serde::Serialize)]
+#[serde(untagged)]
 enum Topic {
     Finding(&'static Explanation),
     /// All that the words name.
-    Named(Vec<&'static Explanation>),
+    Named {
+        findings: Vec<&'static Explanation>,
+    },
     /// A list of them.
-    Findings(Vec<&'static Explanation>),
-    Symptoms(Vec<&'static Symptom>),
+    Findings {
+        findings: Vec<&'static Explanation>,
+    },
+    Symptoms {
+        symptoms: Vec<&'static Symptom>,
+    },
 }
 
 impl Options {
     pub(super) fn run(&self) -> Result<Verdict, Failure> {
         let topic = self.topic()?;
-        match (self.format.get(), &topic) {
-            (Format::Text, Topic::Finding(explanation)) => print(&text(explanation))?,
-            (Format::Text, Topic::Named(findings)) => {
-                print(&findings.iter().map(|finding| text(finding)).collect::<Vec<_>>().join("\n"))?;
-            }
-            (Format::Text, Topic::Findings(findings)) => print(&list(findings))?,
-            (Format::Text, Topic::Symptoms(symptoms)) => {
-                print(&symptoms_text(symptoms))?;
-            }
-            (Format::Json, Topic::Finding(explanation)) => print_json(explanation)?,
-            (Format::Json, Topic::Named(findings) | Topic::Findings(findings)) => {
-                print_json(&Explanations { findings })?;
-            }
-            (Format::Json, Topic::Symptoms(symptoms)) => print_json(&Symptoms { symptoms })?,
-        }
+        let text = || match &topic {
+            Topic::Finding(explanation) => text(explanation),
+            Topic::Named { findings } => findings.iter().map(|finding| text(finding)).collect::<Vec<_>>().join("\n"),
+            Topic::Findings { findings } => list(findings),
+            Topic::Symptoms { symptoms } => symptoms_text(symptoms),
+        };
+        self.format.print(text, || &topic)?;
         Ok(Verdict::Fine)
     }
 
     fn topic(&self) -> Result<Topic, Failure> {
         let words = self.words.join(" ");
         if words == "-" {
-            return in_lines(&std::io::read_to_string(std::io::stdin()).map_err(Failure::unable)?);
+            return in_lines(&String::from_utf8_lossy(&read_given("-".as_ref(), MOST_LEN).map_err(Failure::unable)?));
         }
         if words.trim().is_empty() {
-            return Ok(Topic::Findings(all().iter().collect()));
+            return Ok(Topic::Findings { findings: all().iter().collect() });
         }
         if let Some(explanation) = known(&words).ok().or_else(|| find_check(words.trim())) {
             return Ok(Topic::Finding(explanation));
@@ -96,47 +103,34 @@ impl Options {
         match ids_in(&words)[..] {
             [] => {}
             [explanation] => return Ok(Topic::Finding(explanation)),
-            ref several => return Ok(Topic::Named(several.to_vec())),
+            ref several => return Ok(Topic::Named { findings: several.to_vec() }),
         }
         let symptoms = symptoms::in_line(&words);
         if !symptoms.is_empty() {
-            return Ok(Topic::Symptoms(symptoms));
+            return Ok(Topic::Symptoms { symptoms });
         }
         match titled(&words)[..] {
             [] => Err(unknown(&words)),
             [explanation] => Ok(Topic::Finding(explanation)),
-            ref several => Ok(Topic::Findings(several.to_vec())),
+            ref several => Ok(Topic::Findings { findings: several.to_vec() }),
         }
     }
 }
 
 /// Symptoms in the lines of a log, each once.
 fn in_lines(text: &str) -> Result<Topic, Failure> {
-    let mut found: Vec<&Symptom> = Vec::new();
-    for symptom in text.lines().flat_map(symptoms::in_line) {
-        if !found.iter().any(|known| known.phrases == symptom.phrases) {
-            found.push(symptom);
-        }
+    let symptoms = distinct(text.lines().flat_map(symptoms::in_line));
+    if symptoms.is_empty() {
+        Err(unknown(text.lines().last().unwrap_or_default()))
+    } else {
+        Ok(Topic::Symptoms { symptoms })
     }
-    if found.is_empty() { Err(unknown(text.lines().last().unwrap_or_default())) } else { Ok(Topic::Symptoms(found)) }
 }
 
 fn unknown(words: &str) -> Failure {
     let nearest = symptoms::nearest(words).map(|phrase| format!("the nearest line that is known: explain {phrase:?}"));
     let hint = nearest.unwrap_or_else(|| "`op-conductor-init verify DIR` says what is wrong with a server".to_owned());
     Failure::unable(anyhow!("nothing is known about {words:?}")).with_hint(Some(hint))
-}
-
-/// The answer for programs when no finding is named.
-#[derive(serde::Serialize)]
-struct Explanations<'a> {
-    findings: &'a [&'static Explanation],
-}
-
-/// The answer for programs about words of a log.
-#[derive(serde::Serialize)]
-struct Symptoms<'a> {
-    symptoms: &'a [&'static Symptom],
 }
 
 fn list(explanations: &[&Explanation]) -> String {
@@ -163,12 +157,7 @@ fn plain(text: &str) -> String {
 /// The symptoms, then what their cures need: steps, and the function of their calls.
 fn symptoms_text(symptoms: &[&Symptom]) -> String {
     let mut text = symptoms.iter().map(|symptom| symptom_text(symptom)).collect::<Vec<_>>().join("\n");
-    let mut sections: Vec<&str> = Vec::new();
-    for section in symptoms.iter().flat_map(|symptom| symptom.steps()) {
-        if !sections.contains(&section) {
-            sections.push(section);
-        }
-    }
+    let sections = distinct(symptoms.iter().flat_map(|symptom| symptom.steps()));
     sections.iter().for_each(|section| text += &format!("\n{}", section_text(section)));
     let has_calls = |symptom: &&Symptom| symptom.look.contains("`rpc ") || symptom.cure.contains("`rpc ");
     if !sections.is_empty() || symptoms.iter().any(has_calls) {
