@@ -29,11 +29,8 @@ impl LogChecker {
         let index = match Index::from_key(key) {
             Ok(index) => index,
             Err(error) => {
-                self.findings.add(Finding::new(
-                    "RAFT-001",
-                    Severity::Error,
-                    format!("{error}: raft-boltdb panics on it or reads another index"),
-                ));
+                let message = format!("{error}: raft-boltdb panics on it or reads another index");
+                self.findings.add(Finding::new("RAFT-001", Severity::Error, message));
                 return None;
             }
         };
@@ -57,7 +54,7 @@ impl LogChecker {
         (self.summary, self.findings.finish())
     }
 
-    fn add(&mut self, index: Index, id: &'static str, severity: Severity, message: String) {
+    fn add(&mut self, index: Index, id: &'static str, severity: Severity, message: impl Into<String>) {
         self.findings.add(Finding::new(id, severity, message).at_index(index.0));
     }
 
@@ -70,12 +67,8 @@ impl LogChecker {
             self.add(index, "RAFT-003", Severity::Error, message);
         }
         if index == Index(0) {
-            self.add(
-                index,
-                "RAFT-004",
-                Severity::Error,
-                "an entry at index 0: raft treats a log that begins there as empty".to_owned(),
-            );
+            let message = "an entry at index 0: raft treats a log that begins there as empty";
+            self.add(index, "RAFT-004", Severity::Error, message);
         }
         if index.0 > LAST_NUMBER || log.term.0 > LAST_NUMBER {
             let message = format!(
@@ -119,7 +112,7 @@ impl LogChecker {
         let form = EntryForm::of(value, is_written);
         *self.summary.forms.entry(form).or_default() += 1;
         if form != EntryForm::Usual {
-            let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it".to_owned();
+            let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
             self.add(index, "RAFT-010", Severity::Note, message);
         }
     }
@@ -129,9 +122,7 @@ impl LogChecker {
             self.add(index, "RAFT-009", Severity::Error, format!("the configuration breaks raft's own rules: {error}"));
         }
         let taken = ConfigurationAt { index, term, configuration: Arc::new(configuration) };
-        if self.summary.first_configuration.is_none() {
-            self.summary.first_configuration = Some(taken.clone());
-        }
+        self.summary.first_configuration.get_or_insert_with(|| taken.clone());
         self.summary.latest_configuration = Some(taken);
     }
 

@@ -122,6 +122,13 @@ pub struct Log<'a> {
     pub appended_at: AppendedAt,
 }
 
+impl<'a> Log<'a> {
+    /// An entry that no leader appended: it has the zero time, and no extensions.
+    pub fn new(index: Index, term: Term, kind: LogType, data: Option<Cow<'a, [u8]>>) -> Log<'a> {
+        Log { index, term, kind, data, extensions: None, appended_at: AppendedAt::ZERO }
+    }
+}
+
 /// A time as Go's `MarshalBinary` has it: seconds since the year 1, nanoseconds, minutes east of UTC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct AppendedAt {

@@ -18,14 +18,11 @@ pub use check::LogChecker;
 pub use check::{ConfigurationAt, LogSummary};
 pub use configuration::{Configuration, ConfigurationError, Server, Suffrage};
 pub use error::{DecodeError, Error};
-pub use log::EntryForm;
-pub use log::{AppendedAt, Index, Log, LogType, Term};
+pub use log::{AppendedAt, EntryForm, Index, Log, LogType, Term};
 pub(crate) use snapshot_meta::CRC64;
-#[doc(hidden)]
-pub use snapshot_meta::checksum;
 pub use snapshot_meta::{META_FILE, STATE_FILE, SnapshotMeta};
 #[doc(hidden)]
-pub use snapshot_meta::{decode_meta, encode_meta};
+pub use snapshot_meta::{checksum, decode_meta, encode_meta};
 #[doc(hidden)]
 pub use stable_store::check_stable;
 pub use stable_store::{CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState, Vote};

@@ -7,12 +7,12 @@ use std::time::Duration;
 use super::Error;
 use super::place::Place;
 use super::snapshot::Snapshot;
-use crate::bolt::{self, BulkWriter, ReadAt, Reader};
+use crate::bolt::{self, ReadAt, Reader};
 use crate::durable::{Committed, Recovery};
-use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET};
+use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::{Finding, Progress, Severity};
 use crate::state::Destination;
-use crate::state::compact::open_sound;
+use crate::state::compact::{copy_pairs, open_sound};
 use crate::state::dir::LOG_FILE;
 
 /// Ids of the findings that refuse a cut, and can be allowed.
@@ -43,19 +43,19 @@ pub fn cut_log(
     progress: &dyn Progress,
 ) -> Result<Cut, Error> {
     let mut place = Place::open(state_dir, Destination::InPlace, lock_timeout)?;
-    let path = place.dir().log_path();
+    let path = place.dir.log_path();
     let fail = |source| Error::Bolt { path: path.clone(), source };
     let reader = open_sound(&path)?;
     let removed = copy_to(&reader, after, place.create_file(LOG_FILE)?, progress).map_err(fail)?;
-    let Some((first, last)) = removed else { return Ok(Cut { recovered: place.give_up(), ..Cut::default() }) };
+    let Some((first, last)) = removed else { return Ok(Cut { recovered: place.stage.give_up(), ..Cut::default() }) };
     // A snapshot that raft can't load has nothing.
-    let snapshot = Snapshot::newest(place.dir()).filter(Snapshot::is_whole);
+    let snapshot = Snapshot::newest(&place.dir).filter(Snapshot::is_whole);
     let covered = snapshot.map_or(Index(0), |snapshot| snapshot.index);
     if last > covered && !is_allowed {
         let refused = Some(guard(first.max(Index(covered.0.saturating_add(1))), last));
-        return Ok(Cut { removed, refused, replaced: None, recovered: place.give_up() });
+        return Ok(Cut { removed, refused, replaced: None, recovered: place.stage.give_up() });
     }
-    let Committed { replaced, recovered } = place.commit()?;
+    let Committed { replaced, recovered } = place.stage.commit()?;
     Ok(Cut { removed, refused: None, replaced, recovered })
 }
 
@@ -73,21 +73,11 @@ pub(super) fn copy_to<R: ReadAt>(
     file: File,
     progress: &dyn Progress,
 ) -> Result<Option<(Index, Index)>, bolt::Error> {
-    let mut writer = BulkWriter::new(file, reader.metas().page_size)?;
     let mut removed: Option<(Index, Index)> = None;
-    for name in [LOGS_BUCKET, CONF_BUCKET] {
-        let Some(bucket) = reader.bucket(name)? else { continue };
-        let mut copy = writer.bucket(name, bucket.header().sequence)?;
-        let mut cursor = bucket.cursor();
-        while let Some(entry) = cursor.next()? {
-            match Index::from_key(entry.key).ok().filter(|index| name == LOGS_BUCKET && *index > last) {
-                Some(index) => removed = Some((removed.map_or(index, |removed| removed.0), index)),
-                None => copy.push(entry.key, entry.value)?,
-            }
-            progress.advance(entry.value.len() as u64);
-        }
-        copy.finish()?;
-    }
-    writer.finish()?;
+    copy_pairs(reader, file, progress, &mut |bucket, pair| {
+        let later = Index::from_key(pair.key).ok().filter(|index| bucket == LOGS_BUCKET && *index > last);
+        removed = later.map(|index| (removed.map_or(index, |removed| removed.0), index)).or(removed);
+        later.is_none()
+    })?;
     Ok(removed)
 }

@@ -2,12 +2,13 @@
 //! docs/FINDINGS.md explains.
 
 use super::blocks::Judged;
+use super::snapshot::Rebuilt;
 use super::step::Ends;
 use crate::bolt::{Check, Problem};
 use crate::raft::{Index, Term};
 use crate::report::{Finding, Severity};
-use crate::state::describe_damage;
 use crate::state::dir::SNAPSHOTS_DIR;
+use crate::state::{damage_finding, describe_damage};
 
 /// Problems that say nothing against the content: those of the older meta, of headers of metas, of the freelist and of pages that are
 /// neither free nor in use.
@@ -26,9 +27,7 @@ fn doubt(id: &'static str, message: impl Into<String>) -> Finding {
 pub(super) fn damage(check: &Check) -> Vec<Finding> {
     let finding = |problem: &Problem| {
         let severity = if is_beside_content(problem) { Severity::Note } else { Severity::Warning };
-        let mut finding = Finding::new(problem.kind.id(), severity, describe_damage(problem));
-        (finding.place.page, finding.place.offset) = (problem.page.map(|page| page.0), problem.offset);
-        finding
+        damage_finding(problem, severity)
     };
     check.problems.iter().take(MOST_SHOWN).map(finding).collect()
 }
@@ -146,27 +145,19 @@ pub(super) fn older([older, last]: [Ends; 2]) -> Finding {
     doubt("SALVAGE-013", message)
 }
 
-const SNAPSHOT: &str = "SALVAGE-014";
-
-/// The newest snapshot, of which a file is gone or changed; `rebuilt` is the one that could be made anew.
-pub(super) fn snapshot(name: &str, rebuilt: Option<&str>) -> Finding {
+/// The newest snapshot, of which a file is gone or changed. In place only databases are replaced, not one that was `rebuilt`.
+pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool) -> Finding {
+    let broken = |why| doubt("SALVAGE-014", format!("a file of the newest snapshot is gone or changed, and {why}"));
     let finding = match rebuilt {
-        Some(file) => {
-            Finding::new("SALVAGE-015", Severity::Note, format!("{file} was gone or changed, and was made anew"))
+        None => broken("can't be made anew: raft can't load it"),
+        Some(_) if is_in_place => {
+            broken("is not replaced in place").hint("run this with --output-dir instead: it makes that file anew")
         }
-        None => doubt(
-            SNAPSHOT,
-            "a file of the newest snapshot is gone or changed, and can't be made anew: raft can't load it",
-        ),
+        Some(Rebuilt { path, .. }) => {
+            Finding::new("SALVAGE-015", Severity::Note, format!("{path} was gone or changed, and was made anew"))
+        }
     };
     finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
-}
-
-/// The same where it could be made anew in another directory: in place only databases are replaced.
-pub(super) fn snapshot_in_place(name: &str) -> Finding {
-    doubt(SNAPSHOT, "a file of the newest snapshot is gone or changed, and is not replaced in place")
-        .in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
-        .hint("run this with --output-dir instead: it makes that file anew")
 }
 
 /// A database that isn't there.

@@ -124,14 +124,14 @@ pub fn salvage(
     progress: &dyn Progress,
 ) -> Result<Salvaged, Error> {
     let mut place = Place::open(state_dir, target, lock_timeout)?;
-    let dir = place.dir().clone();
+    let dir = place.dir.clone();
     if are_exchanged(&dir) {
         return Err(Error::Exchanged { path: dir.path().to_owned() });
     }
     let mut salvaged = Salvaged::write(which, &mut place, progress)?;
     match target {
         Destination::InPlace if !salvaged.nothing_lost => {
-            salvaged.recovered = place.give_up();
+            salvaged.recovered = place.stage.give_up();
             return Ok(salvaged);
         }
         Destination::InPlace => salvaged.directory = Some(dir.path().to_owned()),
@@ -141,7 +141,7 @@ pub fn salvage(
             salvaged.directory = Some(directory.join(dir.id()));
         }
     }
-    let Committed { replaced, recovered } = place.commit()?;
+    let Committed { replaced, recovered } = place.stage.commit()?;
     (salvaged.replaced, salvaged.recovered) = (replaced, recovered);
     Ok(salvaged)
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::Error;
 use super::snapshot::Rebuilt;
 use crate::bolt::Reader;
-use crate::durable::{Committed, IoError, Recovery, open_file};
+use crate::durable::{IoError, open_file};
 use crate::state::copy::{CopiedAs, each_part};
 use crate::state::dir::{DIR_MODE, FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::{Destination, SALVAGE_FILE, Servers, Stage, StateDir, compact};
@@ -15,9 +15,10 @@ use crate::state::{Destination, SALVAGE_FILE, Servers, Stage, StateDir, compact}
 /// The stage of one server.
 #[derive(Debug)]
 pub(super) struct Place {
-    dir: StateDir,
-    stage: Stage,
-    is_in_place: bool,
+    pub(super) dir: StateDir,
+    pub(super) stage: Stage,
+    /// Whether the databases are replaced where they are, and nothing else.
+    pub(super) is_in_place: bool,
     /// A file of a snapshot that goes in the place of what is there.
     pub(super) rebuilt: Option<Rebuilt>,
 }
@@ -35,11 +36,6 @@ impl Place {
         Ok(Place { dir, stage, is_in_place, rebuilt: None })
     }
 
-    /// The server's directory.
-    pub(super) fn dir(&self) -> &StateDir {
-        &self.dir
-    }
-
     /// Makes a database, with mode and owner of the one that it stands for.
     pub(super) fn create_file(&mut self, name: &str) -> Result<File, Error> {
         let to = self.stage.path(self.dir.id(), name);
@@ -55,11 +51,6 @@ impl Place {
     pub(super) fn write_file(&mut self, name: &str, bytes: &[u8]) -> Result<(), Error> {
         let to = self.stage.path(self.dir.id(), name);
         Ok(self.stage.files.write_file(to, bytes, FILE_MODE)?)
-    }
-
-    /// Whether the databases are replaced where they are, and nothing else.
-    pub(super) fn is_in_place(&self) -> bool {
-        self.is_in_place
     }
 
     /// The new log, which is written.
@@ -86,21 +77,10 @@ impl Place {
         })?;
         match (new_path, rebuilt) {
             (Some(path), Some(rebuilt)) => {
-                let to = stage.path(id, path);
-                Ok(stage.files.write_file(to, &rebuilt.bytes, FILE_MODE)?)
+                Ok(stage.files.write_file(stage.path(id, path), &rebuilt.bytes, FILE_MODE)?)
             }
             _ => Ok(()),
         }
-    }
-
-    /// Leaves everything as it is; returns what was settled.
-    pub(super) fn give_up(self) -> Vec<Recovery> {
-        self.stage.give_up()
-    }
-
-    /// Puts everything in its place.
-    pub(super) fn commit(self) -> Result<Committed, Error> {
-        Ok(self.stage.commit()?)
     }
 }
 

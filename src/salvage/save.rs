@@ -5,7 +5,6 @@ use super::pieces::Piece;
 use super::place::Place;
 use super::snapshot::Snapshot;
 use super::stable::FoundStable;
-use super::step::End;
 use super::{Error, Origin, Salvaged, Span, WhichLog, cut, doubt, input, log, step, write};
 use crate::raft::{Index, StableState, Term};
 use crate::report::{Finding, Progress, Severity};
@@ -18,7 +17,7 @@ type Last = Option<(Index, Term)>;
 impl Salvaged {
     /// Reads both databases, and writes what they have to where the new ones are staged.
     pub(super) fn write(which: WhichLog, place: &mut Place, progress: &dyn Progress) -> Result<Salvaged, Error> {
-        let dir = &place.dir().clone();
+        let dir = &place.dir.clone();
         let newest = Snapshot::newest(dir);
         let snapshot = newest.as_ref().map(|newest| (newest.index, newest.term));
         let mut salvaged = Salvaged { id: dir.id().to_owned(), ..Salvaged::default() };
@@ -31,12 +30,7 @@ impl Salvaged {
         if let Some(broken) = newest.filter(|newest| !newest.is_whole()) {
             let rebuilt =
                 broken.rebuild(&place.log()?).map_err(|source| Error::Bolt { path: dir.log_path(), source })?;
-            if rebuilt.is_some() && place.is_in_place() {
-                salvaged.doubts.push(broken.finding_in_place());
-            } else {
-                salvaged.doubts.push(broken.finding(rebuilt.as_ref()));
-            }
-            let rebuilt = rebuilt.filter(|_| !place.is_in_place());
+            salvaged.doubts.push(doubt::snapshot(&broken.name, rebuilt.as_ref(), place.is_in_place));
             place.rebuilt = rebuilt;
         }
         salvaged.doubts.extend(of_mark(dir));
@@ -46,7 +40,7 @@ impl Salvaged {
 
     /// Saves the log; returns its last entry.
     fn add_log(&mut self, snapshot: Last, place: &mut Place, progress: &dyn Progress) -> Result<Last, Error> {
-        let path = &place.dir().log_path();
+        let path = &place.dir.log_path();
         let fail = |source| Error::Bolt { path: path.to_owned(), source };
         let database = Database::open(path, progress).map_err(fail)?;
         let file = place.create_file(LOG_FILE)?;
@@ -68,7 +62,7 @@ impl Salvaged {
 
     /// Saves the log of the other meta; returns its last entry.
     fn add_older_log(&mut self, place: &mut Place, progress: &dyn Progress) -> Result<Last, Error> {
-        let path = &place.dir().log_path();
+        let path = &place.dir.log_path();
         let fail = |source| Error::Bolt { path: path.to_owned(), source };
         let database = Database::open(path, progress).map_err(fail)?;
         let Some((database, older)) = database.as_ref().and_then(|it| Some((it, it.before.as_ref()?))) else {
@@ -78,19 +72,14 @@ impl Salvaged {
         self.add_damage(database, LOG_FILE);
         let ends = [Some(older), database.last.as_ref()].map(|state| step::ends(state?).ok()?);
         self.doubts.push(doubt::older(ends).in_file(LOG_FILE));
-        let [first, last] = ends[0].map_or([None, None], |ends| ends.map(Some));
-        let span = |(first, last): (End, End)| Span {
-            first_index: first.index,
-            last_index: last.index,
-            origin: Origin::StateBefore,
-        };
-        self.entries = first.zip(last).map(span).into_iter().collect();
-        Ok(last.map(|last| (last.index, last.term)))
+        let Some([first, last]) = ends[0] else { return Ok(None) };
+        self.entries = vec![Span { first_index: first.index, last_index: last.index, origin: Origin::StateBefore }];
+        Ok(Some((last.index, last.term)))
     }
 
     /// Saves term and vote; `newest` is the entry with the highest term.
     fn add_stable(&mut self, newest: Last, place: &mut Place, progress: &dyn Progress) -> Result<(), Error> {
-        let path = &place.dir().stable_path();
+        let path = &place.dir.stable_path();
         let fail = |source| Error::Bolt { path: path.to_owned(), source };
         let database = Database::open(path, progress).map_err(fail)?;
         let found = FoundStable::read(database.as_ref(), newest).map_err(fail)?;
@@ -114,12 +103,8 @@ impl Salvaged {
     /// The mark for the new directory.
     pub(super) fn mark(&self) -> SalvageMark {
         let doubts = self.doubts.iter().map(|doubt| format!("{}: {}", doubt.place, doubt.message)).collect();
-        SalvageMark {
-            format_version: SalvageMark::VERSION,
-            nothing_lost: self.nothing_lost,
-            doubts,
-            is_replaced: false,
-        }
+        let nothing_lost = self.nothing_lost;
+        SalvageMark { format_version: SalvageMark::VERSION, nothing_lost, doubts, is_replaced: false }
     }
 }
 
@@ -136,12 +121,10 @@ fn of_mark(dir: &StateDir) -> Option<Finding> {
 fn spans(taken: &[Piece]) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
     for piece in taken {
+        let last_index = Index(piece.last);
         match spans.last_mut() {
-            Some(span) if span.origin == piece.origin => span.last_index = Index(piece.last),
-            _ => {
-                let (first_index, last_index) = (Index(piece.first), Index(piece.last));
-                spans.push(Span { first_index, last_index, origin: piece.origin });
-            }
+            Some(span) if span.origin == piece.origin => span.last_index = last_index,
+            _ => spans.push(Span { first_index: Index(piece.first), last_index, origin: piece.origin }),
         }
     }
     spans

@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 
 use super::blocks::Block;
-use super::doubt;
 use crate::bolt::{self, Reader};
 use crate::durable::read_file;
 use crate::raft::codec::{decode_configuration, decode_log, encode_peers};
@@ -11,8 +10,8 @@ use crate::raft::{
     Configuration, Index, LOGS_BUCKET, Log, LogType, META_FILE, STATE_FILE, SnapshotMeta, Term, checksum, decode_meta,
     encode_meta,
 };
-use crate::report::Finding;
 use crate::state::StateDir;
+use crate::state::snapshots::numbers_in;
 
 /// Bytes of the longest file that is read: a state is one block.
 const MOST_LEN: u64 = 64 << 20;
@@ -21,7 +20,7 @@ const MOST_LEN: u64 = 64 << 20;
 #[derive(Debug)]
 pub(super) struct Snapshot {
     /// `<term>-<index>-<milliseconds>`.
-    name: String,
+    pub(super) name: String,
     pub(super) index: Index,
     pub(super) term: Term,
     meta: Option<SnapshotMeta>,
@@ -41,7 +40,7 @@ impl Snapshot {
     pub(super) fn newest(dir: &StateDir) -> Option<Snapshot> {
         let entries = fs::read_dir(dir.snapshots_path()).ok()?.flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        let (term, index, _, name) = names.filter_map(parse).max()?;
+        let ([term, index, _], name) = names.filter_map(|name| Some((numbers_in(&name)?, name))).max()?;
         let read = |file| read_file(&dir.snapshots_path().join(&name).join(file), MOST_LEN).ok();
         let meta = read(META_FILE).and_then(|text| decode_meta(&text, &name).ok());
         Some(Snapshot { index: Index(index), term: Term(term), meta, state: read(STATE_FILE), name })
@@ -61,16 +60,6 @@ impl Snapshot {
             _ => return Ok(None),
         };
         Ok(bytes.map(|bytes| Rebuilt { path: format!("{}/{file}", self.name), bytes }))
-    }
-
-    /// Finding about a snapshot that was in doubt, or was rebuilt.
-    pub(super) fn finding(&self, rebuilt: Option<&Rebuilt>) -> Finding {
-        doubt::snapshot(&self.name, rebuilt.map(|rebuilt| rebuilt.path.as_str()))
-    }
-
-    /// That it could be rebuilt, but not in its place.
-    pub(super) fn finding_in_place(&self) -> Finding {
-        doubt::snapshot_in_place(&self.name)
     }
 
     /// The meta.json of a state whose block is right: the members are those of the log at the snapshot's index.
@@ -120,11 +109,4 @@ fn each_log(reader: &Reader<File>, each: &mut dyn FnMut(&Log<'_>)) -> Result<(),
         decode_log(entry.value).iter().for_each(&mut *each);
     }
     Ok(())
-}
-
-/// Term, index, time and name.
-fn parse(name: String) -> Option<(u64, u64, u64, String)> {
-    let mut numbers = name.split('-').map(|part| part.parse().ok());
-    let found = (numbers.next()??, numbers.next()??, numbers.next()??);
-    numbers.next().is_none().then_some((found.0, found.1, found.2, name))
 }

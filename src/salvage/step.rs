@@ -71,7 +71,7 @@ impl Step {
 /// The first and the last entry of a state.
 pub(super) fn ends(state: &State) -> Result<Ends, bolt::Error> {
     let missing = || bolt::Error::NoBucket { name: LOGS_BUCKET.to_vec() };
-    let bucket = state.reader.bucket(LOGS_BUCKET)?.ok_or_else(missing)?;
+    let bucket = state.reader.needed(LOGS_BUCKET)?;
     let mut cursor = bucket.cursor();
     let end = |found: Option<bolt::LeafElement<'_>>| {
         let Some(found) = found else { return Ok(None) };

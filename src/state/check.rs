@@ -10,16 +10,14 @@ use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use super::node::Node;
 use super::other_store;
 use super::salvaged;
-use super::snapshots::{self, Ignored};
+use super::snapshots::{self, Ignored, MOST_CHECKED};
 use super::store::Store;
 use super::stray;
-use crate::raft::{Index, check_stable};
+use crate::raft::{ConfigurationAt, Index, check_stable};
 use crate::report::{Finding, Severity};
 
 /// An unfinished snapshot that is older than this was abandoned.
 const LONGEST_SNAPSHOT: Duration = Duration::from_mins(10);
-/// Number of the newest snapshots that are checked; op-conductor keeps one.
-const MOST_CHECKED: usize = 100;
 /// Up to this number, each directory that raft ignores has its own finding.
 const MOST_NAMED: usize = 3;
 /// From this number of snapshots on, something prevents raft from removing old ones.
@@ -30,7 +28,7 @@ const GAP: &str = "RAFT-005";
 /// Adds the findings that need several files, and the server's id to all of its findings.
 pub(super) fn check(node: &mut Node, with_snapshots: bool) {
     if with_snapshots {
-        node.findings.extend(check_snapshots(node));
+        node.findings.extend(snapshots::check_all(&node.path.join(SNAPSHOTS_DIR), &node.snapshots.listed));
         node.findings.extend(stray::check(node));
     }
     downgrade_gaps_before_snapshot(node);
@@ -53,19 +51,6 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
     for finding in &mut node.findings {
         finding.place.node = Some(node.id.clone());
     }
-}
-
-/// Whether raft could load the snapshots. One that a running node removes during the check is skipped.
-fn check_snapshots(node: &Node) -> Vec<Finding> {
-    let directory = node.path.join(SNAPSHOTS_DIR);
-    let mut findings = Vec::new();
-    for (position, meta) in node.snapshots.listed.iter().enumerate().take(MOST_CHECKED) {
-        let found = snapshots::check(&directory, meta, position == 0);
-        if found.is_empty() || directory.join(&meta.directory).is_dir() {
-            findings.extend(found);
-        }
-    }
-    findings
 }
 
 /// A follower that received its leader's snapshot keeps the end of its old log, and continues after the snapshot: raft
@@ -155,9 +140,8 @@ fn ignored_snapshots(node: &Node) -> Vec<Finding> {
             "raft ignores {} snapshots of {size} bytes, from {first} to {last}; the first: {reason}",
             old.len()
         );
-        let mut finding = Finding::new("SNAP-001", Severity::Warning, message).in_file(SNAPSHOTS_DIR);
-        finding.count = old.len() as u64;
-        return vec![finding];
+        let finding = Finding::new("SNAP-001", Severity::Warning, message).in_file(SNAPSHOTS_DIR);
+        return vec![Finding { count: old.len() as u64, ..finding }];
     }
     old.into_iter().map(|(name, reason)| reason.finding(name)).collect()
 }
@@ -172,9 +156,7 @@ fn many_snapshots(node: &Node) -> Vec<Finding> {
     let message = format!(
         "{count} snapshots of {size} bytes are here, and op-conductor keeps one: something prevents it from removing old ones; the newest {MOST_CHECKED} were checked"
     );
-    let mut finding = Finding::new("SNAP-014", Severity::Note, message).in_file(SNAPSHOTS_DIR);
-    finding.count = count as u64;
-    vec![finding]
+    vec![Finding { count: count as u64, ..Finding::new("SNAP-014", Severity::Note, message).in_file(SNAPSHOTS_DIR) }]
 }
 
 /// Bytes of the files in a directory.
@@ -203,18 +185,15 @@ fn lost_log(node: &Node) -> Vec<Finding> {
 
 fn directory_name(node: &Node) -> Vec<Finding> {
     let latest = node.latest_configuration().filter(|_| node.known_log().is_some());
-    let latest = latest.filter(|latest| latest.configuration.server(&node.id).is_none());
-    let finding = |message| {
-        Finding::new("NODE-002", Severity::Warning, message)
-            .hint("op-conductor uses the directory that --raft.server.id names; the ids must be equal")
+    let Some(ConfigurationAt { index, .. }) = latest.filter(|latest| latest.server(&node.id).is_none()) else {
+        return Vec::new();
     };
-    let message = latest.map(|latest| {
-        format!(
-            "the directory is {:?}, but no member of the latest configuration (entry {}) has this id",
-            node.id, latest.index
-        )
-    });
-    message.map(finding).into_iter().collect()
+    let message = format!(
+        "the directory is {:?}, but no member of the latest configuration (entry {index}) has this id",
+        node.id
+    );
+    let hint = "op-conductor uses the directory that --raft.server.id names; the ids must be equal";
+    vec![Finding::new("NODE-002", Severity::Warning, message).hint(hint)]
 }
 
 /// Whether a running node may still be writing this snapshot: its name says that it is unfinished, and it is new.

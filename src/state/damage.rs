@@ -16,6 +16,13 @@ pub fn describe_damage(problem: &Problem) -> String {
     problem.with_meaning(meaning(&problem.kind))
 }
 
+/// A problem of a bolt file as a finding at its page.
+pub(crate) fn damage_finding(problem: &Problem, severity: Severity) -> Finding {
+    let mut finding = Finding::new(problem.kind.id(), severity, describe_damage(problem));
+    (finding.place.page, finding.place.offset) = (problem.page.map(|page| page.0), problem.offset);
+    finding
+}
+
 /// Whether a finding says that a bolt file is damaged.
 pub(crate) fn is_damage(finding: &Finding) -> bool {
     finding.severity == Severity::Error && finding.id.starts_with("BOLT-")

@@ -25,7 +25,7 @@ pub(crate) fn is_beyond(last: (Index, Term), snapshot: (Index, Term)) -> bool {
 }
 
 /// Content of one server's directory.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct Node {
     /// Name of the directory, which must be the server's id.
     pub id: String,

@@ -9,10 +9,10 @@ use super::damage::NO_FILE;
 use super::dir::{LOG_FILE, STABLE_FILE};
 use super::log_store::read_log;
 use super::snapshots::{self, Snapshots, head_of_snapshot};
-use super::store::{Store, read_stable};
+use super::store::read_stable;
 use super::{Depth, Error, Node, OtherStore, StateDir};
 use crate::durable::IoError;
-use crate::raft::{Log, LogSummary, StableState};
+use crate::raft::Log;
 use crate::report::{Finding, Severity};
 
 /// Whether something else than a file is in its place; what the system itself says has a number.
@@ -55,18 +55,8 @@ impl Node {
 
     /// A server of which only this is known.
     fn unknown(dir: &StateDir, finding: Finding) -> Node {
-        Node {
-            id: dir.id().to_owned(),
-            path: dir.path().to_owned(),
-            log_store: Store::default(),
-            stable_store: Store::default(),
-            log: LogSummary::default(),
-            stable: StableState::default(),
-            head: None,
-            payload_versions: Vec::new(),
-            snapshots: Snapshots::default(),
-            findings: vec![finding.in_node(dir.id())],
-        }
+        let findings = vec![finding.in_node(dir.id())];
+        Node { id: dir.id().to_owned(), path: dir.path().to_owned(), findings, ..Node::default() }
     }
 
     /// Reads the directory `dir`, a [`StateDir`] or its path; `each` sees every entry of the log that can be decoded, in order.

@@ -8,7 +8,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::Error;
-use super::damage::{ADD_AGAIN, describe_damage};
+use super::damage::{ADD_AGAIN, damage_finding};
 use super::dir::STABLE_FILE;
 use crate::bolt::{
     self, Attempts, BulkWriter, Limits, LiveError, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, TxId,
@@ -117,7 +117,7 @@ fn no_bucket(name: &[u8]) -> Finding {
 }
 
 fn walk(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<(), bolt::Error> {
-    let bucket = reader.bucket(bucket)?.ok_or_else(|| bolt::Error::NoBucket { name: bucket.to_vec() })?;
+    let bucket = reader.needed(bucket)?;
     let mut cursor = bucket.cursor();
     while let Some(entry) = cursor.next()? {
         each(entry.key, entry.value);
@@ -239,7 +239,8 @@ pub type Database = Reader<LiveSource<File>>;
 
 /// The checker's problems as findings.
 fn structure(check: &bolt::Check) -> Vec<Finding> {
-    let mut findings: Vec<Finding> = check.problems.iter().map(problem).collect();
+    let severity = |it: &bolt::Problem| if it.kind.is_harmless() { Severity::Warning } else { Severity::Error };
+    let mut findings: Vec<Finding> = check.problems.iter().map(|it| damage_finding(it, severity(it))).collect();
     if let Some(first) = findings.iter_mut().find(|finding| finding.severity == Severity::Error) {
         first.hint = Some(ADD_AGAIN.to_owned());
     }
@@ -248,13 +249,6 @@ fn structure(check: &bolt::Check) -> Vec<Finding> {
         findings.push(Finding::new("REPORT-001", Severity::Error, message));
     }
     findings
-}
-
-fn problem(problem: &bolt::Problem) -> Finding {
-    let severity = if problem.kind.is_harmless() { Severity::Warning } else { Severity::Error };
-    let mut finding = Finding::new(problem.kind.id(), severity, describe_damage(problem));
-    (finding.place.page, finding.place.offset) = (problem.page.map(|page| page.0), problem.offset);
-    finding
 }
 
 /// Present term and vote in the stable store of the server's directory `directory`.

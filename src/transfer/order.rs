@@ -6,7 +6,7 @@ use super::line::LineError;
 use super::lines::Entry;
 use super::scratch::Scratch;
 use super::{Error, Imported};
-use crate::bolt::{self, Reader};
+use crate::bolt::Reader;
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, LOGS_BUCKET, Term};
 
@@ -73,8 +73,7 @@ impl Order {
     /// Sets aside all that was written: something comes before it.
     pub(super) fn take_back(&mut self, file: &File) -> Result<(), Error> {
         let reader = Reader::open(file)?;
-        let bucket = reader.bucket(LOGS_BUCKET)?;
-        let bucket = bucket.ok_or_else(|| bolt::Error::NoBucket { name: LOGS_BUCKET.to_vec() })?;
+        let bucket = reader.needed(LOGS_BUCKET)?;
         let mut cursor = bucket.cursor();
         while let Some(entry) = cursor.next()? {
             if let Ok(index) = Index::from_key(entry.key) {

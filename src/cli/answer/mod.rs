@@ -40,7 +40,7 @@ macro_rules! object {
 }
 
 pub(super) use object;
-pub(super) use pages::{map, metas, page, pages, tree, use_word};
+pub(super) use pages::{fill, map, metas, page, pages, tree, use_word};
 pub(super) use state::{Row, info, members, snapshot, snapshot_check, snapshots, verify};
 
 /// One of two forms.

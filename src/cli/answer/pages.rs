@@ -26,14 +26,20 @@ fn damaged(survey: &Survey) -> impl Serialize + use<> {
     survey.damaged.iter().map(damage).collect::<Vec<_>>()
 }
 
-pub(in crate::cli) fn pages<R: ReadAt>(reader: &Reader<R>) -> Result<impl Serialize + use<R>, bolt::Error> {
-    let (survey, mut found) = (reader.survey()?, BTreeMap::new());
+/// Of each branch and leaf: its elements, the bytes that these use, and its bytes.
+pub(in crate::cli) fn fill<R: ReadAt>(reader: &Reader<R>) -> Result<BTreeMap<PageId, (usize, u64, u64)>, bolt::Error> {
+    let mut found = BTreeMap::new();
     reader.walk_tree(&mut |item| {
         if let TreeItem::Page(page) = item {
             found.insert(page.id, (page.count, page.used, page.len));
         }
         true
     })?;
+    Ok(found)
+}
+
+pub(in crate::cli) fn pages<R: ReadAt>(reader: &Reader<R>) -> Result<impl Serialize + use<R>, bolt::Error> {
+    let (survey, found) = (reader.survey()?, fill(reader)?);
     let run = |(kind, first, pages): (PageUse, PageId, u64)| {
         let of_tree =
             found.get(&first).map(|(count, used, len)| object! { elements: *count, used_len: *used, len: *len });

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::{object, shown};
-use crate::bolt::PageCounts;
 use crate::cli::failure::Verdict;
 use crate::payload::Head;
 use crate::raft::{ConfigurationAt, LogType, Server, SnapshotMeta, StableState};
@@ -66,9 +65,22 @@ pub(in crate::cli) fn info(nodes: &[(Node, VecDeque<Row>)]) -> impl Serialize {
     object! { nodes: nodes.iter().map(|(node, entries)| server(node, is_one.then_some(entries))).collect::<Vec<_>>() }
 }
 
-/// One server. What could not be read is null.
-fn server<'a>(node: &'a Node, entries: Option<&'a VecDeque<Row>>) -> impl Serialize + use<'a> {
+/// The facts that `info` and `verify` have of each server. What could not be read is null.
+fn facts(node: &Node) -> impl Serialize {
     let (log, stable) = (node.known_log(), node.known_stable());
+    object! {
+        id: &node.id,
+        path: shown(&node.path),
+        current_term: stable.map(StableState::term),
+        vote: stable.and_then(StableState::last_vote),
+        first_index: log.and_then(|log| log.first).map(|first| first.0),
+        last_index: log.and_then(|log| log.last).map(|last| last.0),
+        entry_count: log.map(|log| log.count),
+        unsafe_head: node.head,
+    }
+}
+
+fn server<'a>(node: &'a Node, entries: Option<&'a VecDeque<Row>>) -> impl Serialize + use<'a> {
     let by_type = node.log.by_type.iter().map(|(kind, count)| (LogType::from_byte(*kind).to_string(), *count));
     let snapshot = |it: &'a SnapshotMeta| object! { id: &it.id, index: it.index, term: it.term, size: it.size };
     let store = |store: &Store| {
@@ -82,17 +94,10 @@ fn server<'a>(node: &'a Node, entries: Option<&'a VecDeque<Row>>) -> impl Serial
         }
     };
     object! {
-        id: &node.id,
-        path: shown(&node.path),
-        current_term: stable.map(StableState::term),
-        vote: stable.and_then(StableState::last_vote),
-        first_index: log.and_then(|log| log.first).map(|first| first.0),
-        last_index: log.and_then(|log| log.last).map(|last| last.0),
+        #[serde(flatten)] facts: facts(node),
         last_term: node.known_last().map(|(_, term)| term),
-        entry_count: log.map(|log| log.count),
         entries_by_type: by_type.collect::<BTreeMap<_, _>>(),
-        entries_by_form: log.map(|log| &log.forms),
-        unsafe_head: node.head,
+        entries_by_form: node.known_log().map(|log| &log.forms),
         configuration: node.latest_configuration().map(|at| configuration(&at)),
         campaign: node.candidacy(),
         snapshots: node.snapshots.listed.iter().map(snapshot).collect::<Vec<_>>(),
@@ -161,25 +166,7 @@ pub(in crate::cli) fn verify(
 }
 
 fn verified(node: &Node) -> impl Serialize {
-    let (log, stable) = (node.known_log(), node.known_stable());
-    let pages = |pages: &PageCounts| {
-        let PageCounts { page_size, total, branch, leaf, overflow, free, freelist } = *pages;
-        object! {
-            page_size: page_size, total: total, branch: branch, leaf: leaf, overflow: overflow, free: free, freelist: freelist,
-        }
-    };
-    object! {
-        id: &node.id,
-        path: shown(&node.path),
-        current_term: stable.map(StableState::term),
-        vote: stable.and_then(StableState::last_vote),
-        first_index: log.and_then(|log| log.first).map(|first| first.0),
-        last_index: log.and_then(|log| log.last).map(|last| last.0),
-        entry_count: log.map(|log| log.count),
-        unsafe_head: node.head,
-        log_pages: pages(&node.log_store.pages),
-        stable_pages: pages(&node.stable_store.pages),
-    }
+    object! { #[serde(flatten)] facts: facts(node), log_pages: node.log_store.pages, stable_pages: node.stable_store.pages }
 }
 
 fn outlook(outlook: &verify::Outlook) -> impl Serialize {

@@ -18,8 +18,8 @@ use crate::report::Progress;
 pub use crate::state::Destination;
 pub use crate::state::dir::Error;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{Part, Servers, StateDir, Store};
-pub(crate) use rewrite::open_sound;
+use crate::state::{Part, Servers, StateDir, Store, snapshots};
+pub(crate) use rewrite::{copy_pairs, open_sound};
 
 // Its name up to 0.1.0.
 #[doc(hidden)]
@@ -73,7 +73,7 @@ pub fn compact(
     let (servers, replacement) = target.open(state_dir, lock_timeout, refuse_damaged)?;
     let dirs = servers.dirs();
     // Each byte is copied, and then compared.
-    progress.expect(2 * space(dirs, replacement.root().path())?);
+    progress.expect(2 * space(dirs, replacement.root().path(), target)?);
     let mut stage = replacement.stage()?;
     let mut files = Vec::new();
     for dir in dirs {
@@ -107,14 +107,17 @@ fn refuse_damaged(servers: &Servers, root: &Root) -> Result<(), Error> {
 }
 
 /// Total length of the files. Only their used pages must fit: most of a file can be free pages.
-fn space(dirs: &[StateDir], root: &Path) -> Result<u64, Error> {
+fn space(dirs: &[StateDir], root: &Path, target: Destination<'_>) -> Result<u64, Error> {
     let (mut len, mut needed) = (0, 0);
     for file in dirs.iter().flat_map(|dir| [dir.log_path(), dir.stable_path()]) {
         let of_file = metadata(&file)?.len();
         len += of_file;
         needed += Store::read(&file).map_or(of_file, |store| store.used_len().min(of_file));
     }
-    let free = durable::free_space(root)?;
+    // A copy has the snapshots too.
+    let snapshots = dirs.iter().filter_map(|dir| snapshots::list(&dir.snapshots_path()).ok()).flat_map(|it| it.listed);
+    let copied = snapshots.filter(|_| matches!(target, Destination::Directory(_)));
+    let (needed, free) = (copied.fold(needed, |sum, meta| meta.size.saturating_add(sum)), durable::free_space(root)?);
     if free < needed {
         return Err(Error::NoSpace { path: root.to_owned(), needed, free });
     }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 
 use super::{Error, metadata};
-use crate::bolt::{self, BulkWriter, LeafElement, Reader};
+use crate::bolt::{self, BulkWriter, LeafElement, ReadAt, Reader};
 use crate::durable::{IoError, Staging, open_file};
 use crate::report::Progress;
 
@@ -28,26 +28,15 @@ pub(super) fn rewrite(
 ) -> Result<(u64, u64), Error> {
     let fail = |source| Error::Bolt { path: from.to_owned(), source };
     let reader = open_sound(from)?;
-    let file = staging.create_file(to)?;
-    let mut writer = BulkWriter::new(file, reader.metas().page_size).map_err(fail)?;
-    let root = reader.root();
-    let mut names = root.cursor();
-    while let Some(LeafElement { key: name, .. }) = names.next().map_err(fail)? {
-        let missing = || fail(bolt::Error::NoBucket { name: name.to_vec() });
-        let bucket = reader.bucket(name).map_err(fail)?.ok_or_else(missing)?;
-        let mut copy = writer.bucket(name, bucket.header().sequence).map_err(fail)?;
-        let mut cursor = bucket.cursor();
-        while let Some(entry) = cursor.next().map_err(fail)? {
-            if entry.is_bucket() {
-                let bucket = String::from_utf8_lossy(name).into_owned();
-                return Err(Error::Nested { path: from.to_owned(), bucket });
-            }
-            copy.push(entry.key, entry.value).map_err(fail)?;
-            progress.advance(entry.value.len() as u64);
-        }
-        copy.finish().map_err(fail)?;
+    let mut nested = None;
+    let copy = copy_pairs(&reader, staging.create_file(to)?, progress, &mut |bucket, pair| {
+        nested = nested.take().or_else(|| pair.is_bucket().then(|| String::from_utf8_lossy(bucket).into_owned()));
+        nested.is_none()
+    });
+    if let Some(bucket) = nested {
+        return Err(Error::Nested { path: from.to_owned(), bucket });
     }
-    let written = Reader::open(writer.finish().map_err(fail)?).map_err(fail)?;
+    let written = copy.and_then(Reader::open).map_err(fail)?;
     let sound = written.check().map_err(fail)?.problems.is_empty();
     if !(sound && says_the_same(&reader, &written, progress).map_err(fail)?) {
         return Err(Error::Differs { path: from.to_owned() });
@@ -55,6 +44,29 @@ pub(super) fn rewrite(
     let lengths = (reader.file_len(), written.file_len());
     staging.copy_attributes(to, &metadata(from)?)?;
     Ok(lengths)
+}
+
+/// Packs all buckets into `file`, with the pairs that `keeps` wants of each.
+pub(crate) fn copy_pairs<R: ReadAt>(
+    reader: &Reader<R>,
+    file: File,
+    progress: &dyn Progress,
+    keeps: &mut dyn FnMut(&[u8], LeafElement<'_>) -> bool,
+) -> Result<File, bolt::Error> {
+    let (mut writer, root) = (BulkWriter::new(file, reader.metas().page_size)?, reader.root());
+    let mut names = root.cursor();
+    while let Some(LeafElement { key: name, .. }) = names.next()? {
+        let bucket = reader.needed(name)?;
+        let (mut copy, mut cursor) = (writer.bucket(name, bucket.header().sequence)?, bucket.cursor());
+        while let Some(pair) = cursor.next()? {
+            if keeps(name, pair) {
+                copy.push(pair.key, pair.value)?;
+            }
+            progress.advance(pair.value.len() as u64);
+        }
+        copy.finish()?;
+    }
+    writer.finish()
 }
 
 /// Whether both have the same buckets with the same sequences and pairs.

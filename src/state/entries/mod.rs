@@ -80,16 +80,8 @@ impl Entries {
     /// The log store `path`, from index `from` on.
     pub fn open_file(path: &Path, from: Index) -> Result<Entries, Error> {
         let file = open_file(path).map_err(IoError::when("opening", path))?;
-        let chunk = Chunk::default();
-        Ok(Entries {
-            path: path.to_owned(),
-            file,
-            chunk,
-            from: from.0,
-            last: None,
-            chunk_len: CHUNK_LEN,
-            at_end: false,
-        })
+        let (path, chunk) = (path.to_owned(), Chunk::default());
+        Ok(Entries { path, file, chunk, from: from.0, last: None, chunk_len: CHUNK_LEN, at_end: false })
     }
 
     /// Reads few entries at first, for those who want no more. Not for a whole log: between two chunks a running node may cut
@@ -155,7 +147,8 @@ impl Entries {
     /// The next entry, decoded.
     pub fn next_log(&mut self) -> Result<Option<Log<'_>>, Error> {
         let Some(at) = self.advance()? else { return Ok(None) };
-        self.log(at).map(Some)
+        let fail = |source| Error::Entry { path: self.path.clone(), index: self.chunk.ends[at].0, source };
+        decode_log(self.chunk.entry(at)).map(Some).map_err(fail)
     }
 
     /// The next entry as it is stored.
@@ -172,12 +165,6 @@ impl Entries {
         let at = self.chunk.given;
         self.chunk.given += 1;
         Ok(Some(at))
-    }
-
-    fn log(&self, at: usize) -> Result<Log<'_>, Error> {
-        let (index, _) = self.chunk.ends[at];
-        let fail = |source| Error::Entry { path: self.path.clone(), index, source };
-        decode_log(self.chunk.entry(at)).map_err(fail)
     }
 
     /// Reads the next chunk; false at the end of the log.
@@ -249,8 +236,7 @@ impl Chunk {
         self.bytes.clear();
         self.ends.clear();
         self.given = 0;
-        let bucket = reader.bucket(LOGS_BUCKET)?;
-        let bucket = bucket.ok_or_else(|| bolt::Error::NoBucket { name: LOGS_BUCKET.to_vec() })?;
+        let bucket = reader.needed(LOGS_BUCKET)?;
         let mut cursor = bucket.cursor();
         let start = last.map_or(from, |(index, _)| index.0);
         let mut next = cursor.seek(&start.to_be_bytes())?;

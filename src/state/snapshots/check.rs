@@ -1,9 +1,9 @@
 //! Whether raft and op-conductor can load a snapshot.
 
-use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use super::PEEK_LEN;
 use crate::durable::open_file;
 use crate::payload::{Head, NotAPayload};
 use crate::raft::codec::decode_peers;
@@ -11,8 +11,8 @@ use crate::raft::{CRC64, META_FILE, STATE_FILE, SnapshotMeta};
 use crate::report::{Finding, Severity};
 use crate::state::damage::ADD_AGAIN;
 
-/// Bytes that say which block a state is.
-const PEEK_LEN: usize = 4096;
+/// Number of the newest snapshots that are checked; op-conductor keeps one.
+pub(in crate::state) const MOST_CHECKED: usize = 100;
 
 /// Actual content of a state.bin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,23 +28,24 @@ pub struct StateFile {
 impl StateFile {
     /// Reads it to its end.
     pub fn read(snapshot: &Path) -> io::Result<StateFile> {
-        let mut file: File = open_file(&snapshot.join(STATE_FILE))?;
-        let mut digest = CRC64.digest();
-        let mut beginning = Vec::new();
-        let mut chunk = vec![0; 1 << 16];
-        let mut len = 0;
-        loop {
-            let read = file.read(&mut chunk)?;
-            if read == 0 {
-                break;
-            }
-            digest.update(&chunk[..read]);
-            let wanted = PEEK_LEN.saturating_sub(beginning.len()).min(read);
-            beginning.extend_from_slice(&chunk[..wanted]);
-            len += read as u64;
+        let file = open_file(&snapshot.join(STATE_FILE))?;
+        let (mut digest, mut chunk, mut len, mut head) = (CRC64.digest(), Vec::new(), 0, Head::peek(&[]));
+        while (&file).take(PEEK_LEN).read_to_end(&mut chunk)? > 0 {
+            head = if len == 0 { Head::peek(&chunk) } else { head };
+            digest.update(&chunk);
+            len += chunk.len() as u64;
+            chunk.clear();
         }
-        Ok(StateFile { len, crc: digest.finalize(), head: Head::peek(&beginning) })
+        Ok(StateFile { len, crc: digest.finalize(), head })
     }
+}
+
+/// Checks the `listed` snapshots of `directory`. One that a running node removes during the check is skipped.
+pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Finding> {
+    let found = |(at, meta): (usize, &SnapshotMeta)| {
+        Some(check(directory, meta, at == 0)).filter(|_| directory.join(&meta.directory).is_dir())
+    };
+    listed.iter().enumerate().take(MOST_CHECKED).filter_map(found).flatten().collect()
 }
 
 /// Checks a snapshot in `directory`, the snapshot store. `is_newest`: op-conductor keeps one and tries no other, so what is

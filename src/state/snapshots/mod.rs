@@ -16,13 +16,15 @@ use crate::report::{Finding, Severity};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::part::LOST_FOUND;
+pub(super) use check::MOST_CHECKED;
+pub(crate) use check::check_all;
 pub use check::{StateFile, check};
 
 /// Bytes of the longest meta.json that is read: one with 100,000 servers is shorter.
 const MAX_META_LEN: u64 = 16 << 20;
 
-/// Bytes of an envelope that say which block it is.
-const PEEK_LEN: u64 = 4096;
+/// Bytes of a state that are read at a time: the first say which block it is.
+const PEEK_LEN: u64 = 32 << 10;
 
 /// Before a directory without a meta.json is looked at again: removing it takes less.
 const PAUSES: [Duration; 4] =
@@ -101,7 +103,7 @@ fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
             Err(Ignored::Unreadable(_)) if name == LOST_FOUND || name.starts_with('.') => {}
             // Another user may read it, and for that one raft loads it.
             Err(Ignored::Unreadable(error))
-                if error.source.kind() == io::ErrorKind::PermissionDenied && is_name(&name) =>
+                if error.source.kind() == io::ErrorKind::PermissionDenied && numbers_in(&name).is_some() =>
             {
                 return Err(IoError::when("reading", &error.path)(io::ErrorKind::PermissionDenied.into()));
             }
@@ -133,10 +135,9 @@ fn head_in_snapshot(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
     Some(StoredHead { head, index: meta.index.0, term: meta.term.0, in_snapshot: true })
 }
 
-/// Whether raft gives a snapshot such a name: its term, its index and a time. (snapshotName)
-fn is_name(name: &str) -> bool {
-    let parts: Vec<&str> = name.split('-').collect();
-    parts.len() == 3 && parts.iter().all(|part| part.parse::<u64>().is_ok())
+/// Term, index and time in a name that raft gives a snapshot. (snapshotName)
+pub(crate) fn numbers_in(name: &str) -> Option<[u64; 3]> {
+    name.split('-').map(|part| part.parse().ok()).collect::<Option<Vec<u64>>>()?.try_into().ok()
 }
 
 fn read_meta(directory: &Path, name: &str) -> Result<SnapshotMeta, Ignored> {
