@@ -62,10 +62,8 @@ impl Progress for Bar {
 
     fn advance(&self, bytes: u64) {
         if self.step == NEVER {
-            // Threads that count together wait for each other.
             return;
         }
-        // What another thread adds meanwhile is counted the next time.
         let done = self.done.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
         if done < self.step {
             return;

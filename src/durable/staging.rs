@@ -88,7 +88,7 @@ impl Staging {
     /// [`Staging::create_dir`].
     pub fn create_file(&mut self, path: impl AsRef<Path>) -> Result<File, Error> {
         self.enter(path.as_ref())?;
-        let (directory, name) = self.new.parent_of(path.as_ref())?;
+        let (directory, name) = self.new.top().parent_of(path.as_ref())?;
         self.root.disk.write_new(At::new(&directory, name), &[])
     }
 
@@ -131,7 +131,7 @@ impl Staging {
     /// Sets the owner where it is another, and the mode: not everybody may set what is so already.
     fn change_attributes(&mut self, path: &Path, mode: u32, owner: Option<Owner>) -> Result<(), Error> {
         self.enter(path)?;
-        let (directory, name) = self.new.parent_of(path)?;
+        let (directory, name) = self.new.top().parent_of(path)?;
         let now = directory.look_at(name)?.map(|it| Owner { uid: it.st_uid, gid: it.st_gid });
         // The owner first: changing it may clear bits of the mode.
         self.root.disk.set_owner(At::new(&directory, name), owner.filter(|owner| now != Some(*owner)))?;

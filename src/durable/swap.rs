@@ -1,7 +1,5 @@
 //! From the commit point on: each entry swapped in, or all put back.
 
-use std::cell::OnceCell;
-use std::ops::Deref;
 use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
@@ -20,8 +18,6 @@ pub(super) struct Swap<'a> {
     pub(super) root: &'a Directory,
     pub(super) stage: &'a Directory,
     pub(super) journal: &'a Journal,
-    /// The directories of the stage that were looked for and found. They stay where they are until all entries do.
-    sides: [OnceCell<Directory>; 3],
 }
 
 /// Outcome of a decided replacement.
@@ -63,7 +59,7 @@ impl Side {
 
 impl<'a> Swap<'a> {
     pub(super) fn new(root: &'a Directory, stage: &'a Directory, journal: &'a Journal) -> Swap<'a> {
-        Swap { root, stage, journal, sides: [const { OnceCell::new() }; 3] }
+        Swap { root, stage, journal }
     }
 
     /// Finishes the replacement from wherever it is, or undoes it.
@@ -280,74 +276,32 @@ impl<'a> Swap<'a> {
     }
 
     fn whereabouts(&self, entry: &Entry) -> Result<Whereabouts, Error> {
-        let identity = |directory: &Directory| Identity::of(At::new(directory, entry.last_name()));
-        let staged = |side: Side| match self.side(side)?.map(|side| Holding::find(side, entry)).transpose()?.flatten() {
-            Some(directory) => identity(&directory),
+        let identity = |directory: Directory| Identity::of(At::new(&directory, entry.last_name()));
+        let staged = |side: Side| match find(self.stage, side.name())? {
+            Some(side) => holding(side, entry)?.map_or(Ok(None), identity),
             None => Ok(None),
         };
-        let place = self.place(entry).and_then(|directory| identity(&directory))?;
-        Ok(Whereabouts::new(entry, [staged(Side::New)?, place, staged(Side::Old)?]))
-    }
-
-    /// The directory of a side, if there is one.
-    fn side(&self, side: Side) -> Result<Option<&Directory>, Error> {
-        let known = &self.sides[side as usize];
-        match known.get() {
-            None => Ok(find(self.stage, side.name())?.map(|found| known.get_or_init(|| found))),
-            found => Ok(found),
-        }
+        Ok(Whereabouts::new(entry, [staged(Side::New)?, identity(self.place(entry)?)?, staged(Side::Old)?]))
     }
 
     /// The directory in which the entry has its place.
-    fn place(&self, entry: &Entry) -> Result<Holding<'_>, Error> {
-        Holding::find(self.root, entry)?.ok_or_else(|| {
-            let missing = self.root.path().join(entry.directory().unwrap_or_default());
-            altered(self.stage.path(), vec![missing])
-        })
+    fn place(&self, entry: &Entry) -> Result<Directory, Error> {
+        let missing = || altered(self.stage.path(), vec![self.root.path().join(entry.directory().unwrap_or_default())]);
+        holding(self.root.try_clone()?, entry)?.ok_or_else(missing)
     }
 
     /// The directory for the entry on a side of the stage, which is made where it is missing.
-    fn room(&self, disk: &mut Disk, side: Side, entry: &Entry) -> Result<Holding<'_>, Error> {
-        let directory = match self.side(side)? {
-            Some(there) => there,
-            None => {
-                let made = make(disk, self.stage, side.name())?;
-                self.sides[side as usize].get_or_init(|| made)
-            }
-        };
-        match entry.directory() {
-            None => Ok(Holding::Top(directory)),
-            Some(name) => make(disk, directory, name).map(Holding::Inner),
-        }
+    fn room(&self, disk: &mut Disk, side: Side, entry: &Entry) -> Result<Directory, Error> {
+        let side = make(disk, self.stage, side.name())?;
+        entry.directory().into_iter().try_fold(side, |side, name| make(disk, &side, name))
     }
 }
 
-/// The directory that has an entry itself.
-enum Holding<'a> {
-    /// It has all entries that are in none of their own.
-    Top(&'a Directory),
-    /// It stays, and only entries in it are replaced.
-    Inner(Directory),
-}
-
-impl<'a> Holding<'a> {
-    /// The one below `top`, if there is one.
-    fn find(top: &'a Directory, entry: &Entry) -> Result<Option<Holding<'a>>, Error> {
-        match entry.directory() {
-            None => Ok(Some(Holding::Top(top))),
-            Some(name) => Ok(find(top, name)?.map(Holding::Inner)),
-        }
-    }
-}
-
-impl Deref for Holding<'_> {
-    type Target = Directory;
-
-    fn deref(&self) -> &Directory {
-        match self {
-            Holding::Top(directory) => directory,
-            Holding::Inner(directory) => directory,
-        }
+/// The directory that has an entry itself: `top`, or the one in it that stays.
+fn holding(top: Directory, entry: &Entry) -> Result<Option<Directory>, Error> {
+    match entry.directory() {
+        None => Ok(Some(top)),
+        Some(name) => find(&top, name),
     }
 }
 

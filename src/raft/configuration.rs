@@ -139,8 +139,7 @@ impl<S: Borrow<Server>> Configuration<S> {
     /// Checks it as raft does before it accepts one: ids and addresses present and unique, at least one voter; and that
     /// each suffrage is one that raft writes.
     pub fn check(&self) -> Result<(), ConfigurationError> {
-        let room = || HashSet::with_capacity_and_hasher(self.servers.len(), foldhash::fast::RandomState::default());
-        let (mut ids, mut addresses) = (room(), room());
+        let (mut ids, mut addresses) = (HashSet::new(), HashSet::new());
         for server in &self.servers {
             let Server { id, address, suffrage } = server.borrow();
             if let Suffrage::Unknown(suffrage) = *suffrage {
