@@ -23,6 +23,8 @@ pub enum Cause {
     Unpublished { url: String },
     #[error("op-conductor at {url} doesn't find its sequencer healthy")]
     Unhealthy { url: String },
+    #[error("{url} can't sequence")]
+    NotEnabled { url: String },
     /// The new op-node may still run, and makes no block that counts.
     #[error("{cause} (the lead was moved away from its op-conductor)")]
     Fenced { cause: Box<Cause> },
@@ -35,6 +37,7 @@ impl Cause {
             Cause::Unpublished { .. } => {
                 "restart the new op-node with the --p2p.sequencer.key of the old one (the others' logs have \"invalid block signature\"), and call this again"
             }
+            Cause::NotEnabled { .. } => start_hint(NOT_ENABLED),
             Cause::Fenced { .. } => {
                 "restart the new op-node, which then starts stopped: until then it goes on as soon as its op-conductor leads again. Then move the lead back to it, and call this again"
             }
@@ -52,7 +55,9 @@ impl Cause {
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum Error {
     #[error("nothing was changed: {cause}\nhint: correct the URL, or start the program")]
-    Unanswered { cause: RpcError },
+    Node { cause: RpcError },
+    #[error("nothing was changed: {cause}\nhint: correct the URL, or start the program")]
+    Conductor { cause: RpcError },
     #[error("nothing was changed: {cause}\nhint: {hint}")]
     NoMethod { cause: String, hint: &'static str },
     #[error("nothing was changed: expected {expected} at {url}, found {found}\nhint: correct the URL")]
@@ -70,14 +75,14 @@ pub enum Error {
         "nothing was changed: two of --conductor and --follower are one op-conductor: {url}\nhint: name each op-conductor once: with --follower those that don't lead. If they are two, conductor_overrideLeader was called on one: take that back"
     )]
     OneConductor { url: String },
-    #[error("nothing was changed: {one} and {other} are on different chains\nhint: correct one of these URLs")]
-    OtherChain { one: String, other: String },
+    #[error("nothing was changed: {from} and {to} are on different chains\nhint: correct one of these URLs")]
+    OtherChain { from: String, to: String },
     /// `stop` are those that should not go on: one, if it is known which.
     #[error(
-        "nothing was changed: {one} and {other} both sequence\nhint: two sequencers fork the chain: stop {}",
+        "nothing was changed: {from} and {to} both sequence\nhint: two sequencers fork the chain: stop {}",
         which(stop)
     )]
-    BothActive { one: String, other: String, stop: Vec<String> },
+    BothActive { from: String, to: String, stop: Vec<String> },
     #[error(
         "nothing was changed: neither op-node sequences, and new blocks come: another server makes them\nhint: name the op-node that sequences as --from"
     )]
@@ -169,7 +174,7 @@ pub enum Error {
 
 impl From<RpcError> for Error {
     fn from(cause: RpcError) -> Error {
-        Error::Unanswered { cause }
+        Error::Node { cause }
     }
 }
 
@@ -183,7 +188,8 @@ impl Error {
     pub fn is_refusal(&self) -> bool {
         !matches!(
             self,
-            Error::Unanswered { .. }
+            Error::Node { .. }
+                | Error::Conductor { .. }
                 | Error::NoMethod { .. }
                 | Error::OtherProgram { .. }
                 | Error::BothActive { .. }

@@ -90,7 +90,7 @@ impl Survey {
         let leader = self.conductors.iter().find(|member| member.leads);
         let chains = [Some((&to.url, &to.chain)), leader.and_then(|it| Some((&it.url, it.chain.as_ref()?)))];
         if let Some((other, _)) = chains.into_iter().flatten().find(|(_, chain)| **chain != from.chain) {
-            return Err(Error::OtherChain { one: from.url.clone(), other: other.clone() });
+            return Err(Error::OtherChain { from: from.url.clone(), to: other.clone() });
         }
         let task = match (from.is_active, to.is_active) {
             (true, false) => Task::Switch,
@@ -118,8 +118,11 @@ impl Survey {
             _ => {}
         }
         if let Some(third) = joined.iter().find(|it| it.sequences && task == Task::Switch) {
-            let (one, other) = (from.url.clone(), third.url.clone());
-            return Err(Error::BothActive { stop: vec![one.clone()], one, other });
+            return Err(Error::BothActive {
+                stop: vec![from.url.clone()],
+                from: from.url.clone(),
+                to: third.url.clone(),
+            });
         }
         if task != Task::Finish {
             // Each that is awake could start a second sequencer.
@@ -157,9 +160,10 @@ impl Survey {
             (false, true) => vec![other.clone()],
             _ => vec![one.clone(), other.clone()],
         };
-        Error::BothActive { one, other, stop }
+        Error::BothActive { from: one, to: other, stop }
     }
 }
+
 /// Without a quorum that follows the leader, op-node can't commit its blocks.
 fn check_cluster(cluster: &[&Member], task: Task) -> Result<(), Error> {
     let [first, followers @ ..] = cluster else { return Ok(()) };
@@ -238,7 +242,7 @@ impl Member {
         };
         ask().map_err(|cause| {
             let found = cause.refusal().and_then(|_| conductor.program());
-            Error::of_program(conductor.to_string(), "an op-conductor", found).unwrap_or(Error::Unanswered { cause })
+            Error::of_program(conductor.to_string(), "an op-conductor", found).unwrap_or(Error::Conductor { cause })
         })
     }
 }

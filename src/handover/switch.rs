@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::nodes::{ALREADY_RUNNING, Block, Conductor, OpNode, POLL};
+use super::nodes::{ALREADY_RUNNING, Block, Conductor, NOT_ENABLED, OpNode, POLL};
 use super::survey::{Survey, Task};
 use super::{Cause, Done, Error, Limits, Nodes, Step, Watcher};
 use crate::head::RpcError;
@@ -183,7 +183,7 @@ impl<'a> Switch<'a> {
             // old one can go on.
             let is_brief = match &cause {
                 Cause::Rpc(error) => is_new && !error.is_later(),
-                _ => false,
+                cause => is_new && matches!(cause, Cause::NotEnabled { .. }),
             };
             if begin.elapsed() > if is_brief { self.limits.takeover / 8 } else { self.limits.takeover } {
                 return Err(NotStarted::No(cause));
@@ -198,11 +198,13 @@ impl<'a> Switch<'a> {
             return Ok(());
         };
         self.step(node, "admin_startSequencer", error.to_string());
-        if error.refusal().is_some_and(|reason| reason.contains(ALREADY_RUNNING)) {
-            return Ok(());
-        }
-        if error.is_without_effect() {
-            return Err(NotStarted::No(error.into()));
+        match error.refusal().unwrap_or_default() {
+            reason if reason.contains(ALREADY_RUNNING) => return Ok(()),
+            reason if reason.contains(NOT_ENABLED) => {
+                return Err(NotStarted::No(Cause::NotEnabled { url: node.to_string() }));
+            }
+            _ if error.is_without_effect() => return Err(NotStarted::No(error.into())),
+            _ => {}
         }
         match self.settled(node, Some(&error), true) {
             Some(true) => Ok(()),
