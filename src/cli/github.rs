@@ -44,46 +44,24 @@ const OUTPUT: &str = "GITHUB_OUTPUT";
 /// of ours, and each can end with an error of the shell besides.
 const MOST: usize = 4;
 
-/// How an annotation is shown.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Level {
-    Error,
-    Warning,
-    Notice,
-}
-
-impl Level {
-    const fn command(self) -> &'static str {
-        match self {
-            Level::Error => "error",
-            Level::Warning => "warning",
-            Level::Notice => "notice",
-        }
-    }
-}
-
-/// What GitHub shows beside a job.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Annotation {
-    pub(super) level: Level,
-    pub(super) title: String,
-    pub(super) message: String,
-}
+/// What GitHub shows beside a job: how, its title, and its message.
+pub(super) type Annotation = (Severity, String, String);
 
 /// Annotations for findings: the worst first, and of these the cluster's before those of one server.
 pub(super) fn annotations(findings: &[Finding]) -> String {
     let mut findings: Vec<&Finding> = findings.iter().collect();
     findings.sort_by_key(|finding| (std::cmp::Reverse(finding.severity), finding.place.node.is_some()));
-    annotations_of(findings.into_iter().map(finding))
+    let title = |it: &Finding| format!("{} {}", it.id, it.place).trim_end().to_owned();
+    annotations_of(findings.into_iter().map(|it| (it.severity, title(it), with_hint(it))))
 }
 
 /// As many as are shown, and how many more there are.
 pub(super) fn annotations_of(all: impl IntoIterator<Item = Annotation>) -> String {
     let mut all = all.into_iter();
-    let shown: String = all.by_ref().take(MOST).map(|it| annotation(it.level, &it.title, &it.message)).collect();
+    let shown: String = all.by_ref().take(MOST).map(|(level, title, text)| annotation(level, &title, &text)).collect();
     match all.count() {
         0 => shown,
-        more => shown + &annotation(Level::Notice, "and more", &format!("{more} more in the summary")),
+        more => shown + &annotation(Severity::Note, "and more", &format!("{more} more in the summary")),
     }
 }
 
@@ -92,19 +70,13 @@ pub(super) fn add_failure(failure: &Failure) {
     let message = failure.to_string();
     let message = message.strip_prefix("error: ").unwrap_or(&message);
     // The log says it too, and why these can't be written would hide why the verb failed.
-    _ = print_commands(&annotation(Level::Error, "op-conductor-init", message));
+    _ = print_commands(&annotation(Severity::Error, "op-conductor-init", message));
     _ = add_summary(&format!("## op-conductor-init: {}\n\n{}\n", failure.title(), cell_text(message)));
 }
 
-fn finding(finding: &Finding) -> Annotation {
-    let level = match finding.severity {
-        Severity::Error => Level::Error,
-        Severity::Warning => Level::Warning,
-        Severity::Note => Level::Notice,
-    };
-    let hint = finding.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default();
-    let title = format!("{} {}", finding.id, finding.place).trim_end().to_owned();
-    Annotation { level, title, message: format!("{}{hint}", finding.message) }
+/// The message of a finding, and its hint in a line of its own.
+pub(super) fn with_hint(finding: &Finding) -> String {
+    finding.message.clone() + &finding.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default()
 }
 
 /// The findings of `verify` as the summary of a job, in Markdown.
@@ -118,19 +90,11 @@ pub(super) fn summary(findings: &[Finding], fails: bool) -> String {
     format!("## verify: {verdict}\n\n{rows}")
 }
 
-/// A line that GitHub shows as an annotation.
-fn annotation(level: Level, title: &str, message: &str) -> String {
-    format!("::{} title={}::{}\n", level.command(), property(title), data(message))
-}
-
-/// Escapes a message. (actions/toolkit core/src/command.ts escapeData)
-fn data(text: &str) -> String {
-    text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A")
-}
-
-/// Escapes a property. (actions/toolkit core/src/command.ts escapeProperty)
-fn property(text: &str) -> String {
-    data(text).replace(':', "%3A").replace(',', "%2C")
+/// A line that GitHub shows as an annotation. (actions/toolkit core/src/command.ts escapeData, escapeProperty)
+fn annotation(level: Severity, title: &str, message: &str) -> String {
+    let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
+    let command = if level == Severity::Note { "notice".to_owned() } else { level.to_string() };
+    format!("::{command} title={}::{}\n", data(title).replace(':', "%3A").replace(',', "%2C"), data(message))
 }
 
 /// A table in Markdown.
@@ -165,10 +129,7 @@ fn append(variable: &str, lines: &str) -> anyhow::Result<()> {
     let Some(path) = std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from) else {
         return Ok(());
     };
-    let appended = OpenOptions::new().append(true).create(true).open(&path).and_then(|mut file| {
-        file.write_all(lines.as_bytes())?;
-        file.write_all(b"\n")
-    });
+    let appended = OpenOptions::new().append(true).create(true).open(&path).and_then(|mut it| writeln!(it, "{lines}"));
     appended.with_context(|| format!("{variable}: {}", path.display()))
 }
 
@@ -178,7 +139,7 @@ mod tests {
 
     #[test]
     fn an_annotation_is_one_line_whatever_is_in_it() {
-        let line = annotation(Level::Error, "a: b, c", "100%\nof it\r");
+        let line = annotation(Severity::Error, "a: b, c", "100%\nof it\r");
         assert_eq!(line, "::error title=a%3A b%2C c::100%25%0Aof it%0D\n");
     }
 

@@ -24,7 +24,6 @@ pub(super) fn failure(verb: &str, failure: &Failure) -> String {
 }
 
 /// A table of cells that are markup.
-#[cfg(feature = "gate")]
 pub(super) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
     let rows: String = rows.map(|cells| format!("<tr><td>{}</td></tr>\n", cells.join("</td><td>"))).collect();
     format!("<table>\n<tr><th>{}</th></tr>\n{rows}</table>\n", head.join("</th><th>"))

@@ -2,19 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use serde_json::Value;
 
-use super::archive::Packer;
-use super::container::{Container, Launch, Line};
+use super::archive::Files;
+use super::container::{Container, Launch, Line, Storage, shown};
 use super::event::Event;
 use super::image::Image;
 use super::site::Site;
 use super::timeline::{self, Happened, Moment};
-use super::{Error, RPC_PORT, http, wait_for};
+use super::{Error, RPC_PORT, locked, wait_for};
 
 /// Port of raft's transport, where a test doesn't care.
 pub(super) const RAFT_PORT: u16 = 50050;
@@ -34,15 +34,6 @@ pub struct Campaign {
     pub leads: bool,
 }
 
-/// Place of a node's state.
-#[derive(Debug, Clone, Copy)]
-pub(super) enum Storage<'a> {
-    /// In its container, as a copy of this directory.
-    Copy(&'a Path),
-    /// In this directory itself.
-    Mount(&'a Path),
-}
-
 /// Id of a node, host name and port by which the others reach it, and where its state is.
 pub(super) type Place<'a> = (&'a str, (&'a str, u16), Storage<'a>);
 
@@ -51,13 +42,13 @@ pub(super) type Place<'a> = (&'a str, (&'a str, u16), Storage<'a>);
 pub struct Cluster {
     nodes: BTreeMap<String, Container>,
     /// Lines of containers that were removed, by id of the node.
-    past: BTreeMap<String, [Vec<Line>; 2]>,
+    past: BTreeMap<String, Vec<Line>>,
     /// Our actions, with their times.
     moments: Mutex<Vec<Moment>>,
     /// Ids of the nodes that were stopped together, by their addresses.
     by_address: Mutex<Vec<String>>,
     /// Removes the nodes, when it is dropped or ends.
-    site: Site,
+    pub(super) site: Site,
 }
 
 impl Cluster {
@@ -89,54 +80,46 @@ impl Cluster {
         &mut self,
         image: &Image,
         nodes: Vec<(Place<'_>, Vec<String>)>,
-        files: &[(&str, &[u8])],
+        files: Files<'_>,
     ) -> Result<(), Error> {
-        let started = nodes.into_iter().map(|(place, command)| self.launch(image, place, command, files));
+        let mut started = Vec::new();
+        for ((id, (host, _), storage), command) in nodes {
+            let cluster = &*self;
+            started.push(async move {
+                // Without the leading slash: names in archives have none.
+                let path = format!("{}/{id}", &DATA[1..]);
+                let launch = Launch { image, command, host: Some(host), files, directory: Some((&path, storage)) };
+                let container = Container::start(&cluster.site, &cluster.site.next_name("node"), launch).await?;
+                cluster.note(id, Happened::Started { image: image.name.clone() });
+                Ok::<_, Error>((id.to_owned(), container))
+            });
+        }
         let started = try_join_all(started).await?;
         self.nodes.extend(started);
         Ok(())
     }
 
-    async fn launch(
-        &self,
-        image: &Image,
-        (id, (host, _), storage): Place<'_>,
-        command: Vec<String>,
-        more: &[(&str, &[u8])],
-    ) -> Result<(String, Container), Error> {
-        let directory = format!("{DATA}/{id}");
-        let (mut files, mut mount) = (Packer::new(image.owner)?, None);
-        match storage {
-            // Without the leading slash: names in archives have none.
-            Storage::Copy(from) => files = files.directory(&directory[1..], from)?,
-            Storage::Mount(from) => mount = Some((from, directory)),
-        }
-        for (path, bytes) in more {
-            files = files.bytes(path, bytes)?;
-        }
-        let launch = Launch { image, command, host: Some(host), files: Some(files.finish()?), mount };
-        let container = Container::start(&self.site, &self.site.next_name("node"), launch).await?;
-        self.note(id, Happened::Started { image: image.name.clone() });
-        Ok((id.to_owned(), container))
-    }
-
     /// Remembers what was just done.
     pub(super) fn note(&self, id: &str, what: Happened) {
         let moment = Moment { time: jiff::Timestamp::now(), server: id.to_owned(), what };
-        self.moments.lock().unwrap_or_else(PoisonError::into_inner).push(moment);
+        locked(&self.moments).push(moment);
     }
 
     /// Events of the nodes, in the order of time.
     pub(super) async fn timeline(&self) -> Result<Vec<Moment>, Error> {
-        let mut moments = self.moments.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let mut moments = locked(&self.moments).clone();
         for (id, line) in self.all_lines().await? {
-            moments.extend(timeline::entered(&line).map(|what| Moment { time: line.0, server: id.to_owned(), what }));
+            moments.extend(timeline::entered(&line).map(|what| Moment {
+                time: line.time,
+                server: id.to_owned(),
+                what,
+            }));
         }
         moments.sort();
         Ok(moments)
     }
 
-    fn node(&self, id: &str) -> Result<&Container, Error> {
+    pub(super) fn node(&self, id: &str) -> Result<&Container, Error> {
         self.nodes.get(id).ok_or_else(|| no_node(id))
     }
 
@@ -149,11 +132,11 @@ impl Cluster {
         self.nodes.remove(id).ok_or_else(|| no_node(id))?.remove().await
     }
 
-    /// Lines that node `id` printed on standard output and standard error, in all containers that it had.
-    async fn lines(&self, id: &str) -> Result<[Vec<Line>; 2], Error> {
+    /// Lines that node `id` printed, in all containers that it had.
+    async fn lines(&self, id: &str) -> Result<Vec<Line>, Error> {
         let mut printed = self.past.get(id).cloned().unwrap_or_default();
         if let Some(node) = self.nodes.get(id) {
-            printed.iter_mut().zip(node.lines().await?).for_each(|(past, now)| past.extend(now));
+            printed.extend(node.lines().await?);
         }
         Ok(printed)
     }
@@ -161,7 +144,7 @@ impl Cluster {
     /// Lines of all nodes, with the node's id.
     async fn all_lines(&self) -> Result<Vec<(&str, Line)>, Error> {
         let printed = try_join_all(self.ids().into_iter().map(|id| self.lines(id))).await?;
-        let of_node = |(id, lines): (_, [Vec<Line>; 2])| lines.into_iter().flatten().map(move |line| (id, line));
+        let of_node = |(id, lines): (_, Vec<Line>)| lines.into_iter().map(move |line| (id, line));
         Ok(self.ids().into_iter().zip(printed).flat_map(of_node).collect())
     }
 
@@ -172,8 +155,7 @@ impl Cluster {
 
     /// Standard output of a node, where op-conductor's own log goes.
     pub async fn stdout(&self, id: &str) -> Result<String, Error> {
-        let [out, _] = self.lines(id).await?;
-        Ok(out.into_iter().map(|(_, line)| line + "\n").collect())
+        Ok(self.lines(id).await?.into_iter().filter(|line| !line.is_stderr).map(|line| line.text + "\n").collect())
     }
 
     /// Asks all nodes to end; their state stays in their containers.
@@ -183,14 +165,14 @@ impl Cluster {
             ids.push((node.own_address().await?, id.clone()));
         }
         ids.sort();
-        *self.by_address.lock().unwrap_or_else(PoisonError::into_inner) = ids.into_iter().map(|(_, id)| id).collect();
+        *locked(&self.by_address) = ids.into_iter().map(|(_, id)| id).collect();
         try_join_all(self.nodes.keys().map(|id| self.stop(id))).await.map(drop)
     }
 
     /// Starts all nodes again on what they left, in the order of their addresses: Docker gives each the lowest free one, so each gets its
     /// own. An op-node that went on asking for its op-conductor would else come to another one, and stay there.
     pub async fn start_all(&self) -> Result<(), Error> {
-        let by_address = self.by_address.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let by_address = locked(&self.by_address).clone();
         let others = self.nodes.keys().filter(|id| !by_address.contains(id));
         for id in by_address.iter().chain(others) {
             self.restart(id).await?;
@@ -218,7 +200,7 @@ impl Cluster {
     pub async fn restart(&self, id: &str) -> Result<(), Error> {
         let node = self.node(id)?;
         node.start_again().await?;
-        self.note(id, Happened::Started { image: node.image().to_owned() });
+        self.note(id, Happened::Started { image: node.image.clone() });
         Ok(())
     }
 
@@ -232,7 +214,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::NoRoom`] too: then it says nothing about what the node runs.
     pub(super) async fn ended(&self) -> Result<Option<(String, i64)>, Error> {
-        let moments = self.moments.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let moments = locked(&self.moments).clone();
         let is_stopped = |id: &str| {
             let mut last = moments.iter().rev().filter(|moment| moment.server == id).map(|moment| &moment.what);
             last.find(|what| matches!(what, Happened::Started { .. } | Happened::Stopped)) == Some(&Happened::Stopped)
@@ -240,7 +222,7 @@ impl Cluster {
         for (id, node) in self.nodes.iter().filter(|(id, _)| !is_stopped(id)) {
             let Some(code) = node.exit_code().await? else { continue };
             let said = self.last_words(id).await?;
-            if node.lacked_memory().await? || said.contains("no space left on device") {
+            if node.state().await?.oom_killed == Some(true) || said.contains("no space left on device") {
                 return Err(Error::NoRoom { node: id.clone(), said });
             }
             return Ok(Some((id.clone(), code)));
@@ -250,7 +232,7 @@ impl Cluster {
 
     /// Time at which a node was last started.
     pub(super) async fn started(&self, id: &str) -> Result<Option<jiff::Timestamp>, Error> {
-        self.node(id)?.started().await
+        Ok(self.node(id)?.state().await?.started_at.and_then(|time| time.parse().ok()))
     }
 
     /// Copies a node's directory to `to`.
@@ -266,22 +248,25 @@ impl Cluster {
         Ok(found)
     }
 
+    /// The nodes that became leader, in the order of time.
+    pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
+        Ok(self.campaigns().await?.into_iter().filter(|campaign| campaign.leads).collect())
+    }
+
     /// The node that became leader last, if any did.
     pub(super) async fn leader(&self) -> Result<Option<String>, Error> {
-        let campaigns = self.campaigns().await?;
-        Ok(campaigns.into_iter().rfind(|campaign| campaign.leads).map(|campaign| campaign.node))
+        Ok(self.leaders().await?.pop().map(|campaign| campaign.node))
     }
 
     /// Waits until some node leads.
     pub async fn wait_for_leader(&self, timeout: Duration) -> Result<String, Error> {
-        let first = || async { Ok(self.campaigns().await?.into_iter().find(|campaign| campaign.leads)) };
-        Ok(wait_for("a leader", timeout, first).await?.node)
+        Ok(wait_for("a leader", timeout, || async { Ok(self.leaders().await?.into_iter().next()) }).await?.node)
     }
 
     /// All that nodes of raft alone said so far, in the order of time.
     pub async fn events(&self) -> Result<Vec<Event>, Error> {
         let lines = self.all_lines().await?;
-        let mut events: Vec<Event> = lines.iter().filter_map(|(_, (_, line))| Event::parse(line)).collect();
+        let mut events: Vec<Event> = lines.iter().filter_map(|(_, line)| Event::parse(&line.text)).collect();
         events.sort_by_key(|event| event.time);
         Ok(events)
     }
@@ -294,49 +279,25 @@ impl Cluster {
         found: impl FnMut(&[Event]) -> Option<T>,
     ) -> Result<T, Error> {
         let found = Mutex::new(found);
-        wait_for(what, timeout, || async {
-            let events = self.events().await?;
-            Ok(found.lock().unwrap_or_else(PoisonError::into_inner)(&events))
-        })
-        .await
+        wait_for(what, timeout, || async { self.events().await.map(|events| locked(&found)(&events)) }).await
     }
 
     /// Why node `id` ended, in its own words: the first line of a crash, or else the last complaint, or the last line.
     pub(super) async fn last_words(&self, id: &str) -> Result<String, Error> {
-        let mut lines: Vec<Line> = self.lines(id).await?.into_iter().flatten().collect();
-        lines.sort_by_key(|(time, _)| *time);
-        let started = self.started(id).await?;
-        let lines = lines.iter().filter(|(time, _)| started.is_none_or(|started| *time >= started));
-        let lines: Vec<&str> = lines.map(|(_, line)| line.trim()).filter(|line| !line.is_empty()).collect();
+        let (lines, started) = (self.lines(id).await?, self.started(id).await?);
+        let lines = lines.iter().filter(|line| started.is_none_or(|started| line.time >= started));
+        let lines: Vec<&str> = lines.map(|line| line.text.trim()).filter(|line| !line.is_empty()).collect();
         Ok(telling(&lines).unwrap_or("nothing").to_owned())
     }
 
     /// Output of all nodes, for a person who wants to know why.
     pub async fn logs(&self) -> String {
-        let mut text = String::new();
-        for id in self.ids() {
-            let printed = self
-                .lines(id)
-                .await
-                .unwrap_or_else(|error| [vec![(jiff::Timestamp::UNIX_EPOCH, error.to_string())], Vec::new()]);
-            for (name, lines) in ["stdout", "stderr"].into_iter().zip(printed) {
-                text += &format!("---- {id} {name}\n");
-                lines.iter().for_each(|(_, line)| text += &format!("{line}\n"));
-            }
-        }
-        text
+        join_all(self.ids().into_iter().map(|id| async move { shown(id, self.lines(id).await) })).await.concat()
     }
 
     /// Calls a node's control, or its RPC.
     pub async fn call(&self, id: &str, method: &str, path: &str, body: &str) -> Result<Value, Error> {
-        let address = self.node(id)?.address().await?;
-        let fail = |source| Error::Call { node: id.to_owned(), call: format!("{method} {path}"), source };
-        http::call(&address, method, path, body).await.map_err(fail)
-    }
-
-    /// Leaves everything as it is.
-    pub(super) fn keep(self) {
-        self.site.keep();
+        self.node(id)?.http(id, method, path, body).await
     }
 
     /// Removes all nodes and the network.
@@ -372,7 +333,7 @@ fn campaign(node: &str, line: &Line) -> Option<Campaign> {
         Happened::Candidate => false,
         _ => return None,
     };
-    Some(Campaign { time: line.0, node: node.to_owned(), leads })
+    Some(Campaign { time: line.time, node: node.to_owned(), leads })
 }
 
 pub(super) fn no_node(id: &str) -> Error {

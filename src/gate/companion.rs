@@ -1,18 +1,13 @@
 //! What an op-conductor talks to: a stub that plays both op-node and execution client, or the real ones.
 
-use std::time::Duration;
-
 use serde::Deserialize;
 use serde_json::json;
 
-use super::container::Line;
+use super::container::{Container, Line};
 use super::image::Image;
-use super::service::Service;
 use super::site::Site;
-use super::{Error, RPC_PORT};
-
-/// A stub that starts answers within this time.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
+use super::timeline::Happened;
+use super::{Error, RPC_PORT, START_TIMEOUT, wait_for};
 
 /// Head of the stub's chain, seen from the seeded block.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,14 +34,13 @@ pub struct Call {
 }
 
 impl Call {
-    /// Whether it started the sequencer.
-    pub(super) fn starts(&self) -> bool {
-        self.event == "admin_startSequencer" && self.result.as_deref() == Some("ok")
-    }
-
-    /// Whether it stopped the sequencer.
-    pub(super) fn stops(&self) -> bool {
-        self.event == "admin_stopSequencer"
+    /// What it did to the sequencer.
+    pub(super) fn effect(&self) -> Option<Happened> {
+        match (self.event.as_str(), self.result.as_deref()) {
+            ("admin_startSequencer", Some("ok")) => Some(Happened::Sequencing),
+            ("admin_stopSequencer", _) => Some(Happened::SequencingStopped),
+            _ => None,
+        }
     }
 }
 
@@ -54,8 +48,8 @@ impl Call {
 #[derive(Debug)]
 pub(super) struct Companion {
     /// A stub, when there is no client.
-    pub node: Service,
-    pub client: Option<Service>,
+    pub node: Container,
+    pub client: Option<Container>,
     /// URLs of the other execution clients: blocks that were made while this one was down are fetched from them.
     pub peers: Vec<String>,
 }
@@ -64,7 +58,7 @@ impl Companion {
     /// Starts a stub with this name, unique on the site; `payload` is the envelope that its chain is built around.
     pub(super) async fn stub(
         site: &Site,
-        host: String,
+        host: &str,
         image: &Image,
         payload: &[u8],
         head: ChainHead,
@@ -73,8 +67,9 @@ impl Companion {
         // Some releases count the blocks, and a chain's own rollup configuration says how many they expect.
         let listen = format!("--addr=0.0.0.0:{RPC_PORT}");
         let command = [&listen, "--block-time=1s", "--head-file=/head.ssz", "--head", &head].map(str::to_owned).into();
-        let node = Service::start(site, image, host, command, &[("head.ssz", payload)], None).await?;
-        node.container.wait_for_line("\"started\"", START_TIMEOUT).await?;
+        let node = Container::serve(site, host, image, command, &[("head.ssz", payload)]).await?;
+        let started = || async { Ok(node.lines().await?.into_iter().find(|line| line.text.contains("\"started\""))) };
+        wait_for(&format!("{host} to start"), START_TIMEOUT, started).await?;
         Ok(Companion { node, client: None, peers: Vec::new() })
     }
 
@@ -92,21 +87,11 @@ impl Companion {
     pub(super) async fn is_sequencing(&self) -> Result<bool, Error> {
         Ok(self.node.is_running().await? && self.node.call("admin_sequencerActive", &json!([])).await? == true)
     }
-
-    /// Output of both.
-    pub(super) async fn log(&self) -> Result<String, Error> {
-        let mut text = String::new();
-        for service in [Some(&self.node), self.client.as_ref()].into_iter().flatten() {
-            text += &format!("---- {}\n", service.host);
-            service.lines().await?.iter().for_each(|(_, line)| text += &format!("{line}\n"));
-        }
-        Ok(text)
-    }
 }
 
 /// The call that a line of a stub has, or the start or stop of the sequencer that a line of op-node's log reports.
 /// (op-node/rollup/sequencing/sequencer.go forceStart, Stop)
-fn call((time, line): &Line) -> Option<Call> {
+fn call(Line { time, text: line, .. }: &Line) -> Option<Call> {
     let event = match line {
         line if line.starts_with('{') => return serde_json::from_str(line).ok(),
         line if line.contains("Starting sequencing") => "admin_startSequencer",
@@ -125,8 +110,8 @@ mod tests {
     /// Lines of op-node v1.19.0.
     #[test]
     fn op_node_s_log_says_who_sequences() {
-        let time: jiff::Timestamp = "2026-11-23T05:28:41.049Z".parse().unwrap();
-        let seen = |line: &str| call(&(time, line.to_owned())).map(|call| (call.event, call.hash));
+        let seen =
+            |text: &str| call(&Line { text: text.into(), ..Line::default() }).map(|call| (call.event, call.hash));
         let hash = format!("0x{}", "ab".repeat(32));
         let line = format!(
             "t=2026-11-23T05:28:41+0000 lvl=info msg=\"Starting sequencing on top of known pre-state\" head={hash}:17"

@@ -9,16 +9,16 @@ use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, Place, RAFT_PORT, Storage, no_node};
+use super::cluster::{Cluster, Place, RAFT_PORT, no_node};
 use super::companion::{Call, ChainHead, Companion};
-use super::http::{CallError, request, result};
+use super::container::{Storage, shown};
+use super::event::Member;
 use super::image::Image;
 use super::program::{ConductorImage, ROLLUP_PATH};
 use super::site::Site;
 use super::timeline::{Happened, Moment};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
-use crate::raft::{Server, Suffrage};
 
 /// A sequencer that was started.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,27 +31,12 @@ pub struct Started {
     pub hash: String,
 }
 
-/// A member as a node describes it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub(super) struct Member {
-    pub id: String,
-    #[serde(alias = "addr")]
-    pub address: String,
-    pub suffrage: u8,
-}
-
-impl Member {
-    pub(super) fn of(server: &Server) -> Member {
-        let suffrage = u8::from(server.suffrage != Suffrage::Voter);
-        Member { id: server.id.clone(), address: server.address.clone(), suffrage }
-    }
-}
-
 /// op-conductors that can reach each other, and what they talk to. Without companions, the nodes are of raft alone.
 #[derive(Debug)]
 pub struct Conductors {
-    companions: BTreeMap<String, Companion>,
-    cluster: Cluster,
+    /// By id of the node.
+    pub(super) companions: BTreeMap<String, Companion>,
+    pub(super) cluster: Cluster,
 }
 
 /// The nodes.
@@ -72,17 +57,12 @@ impl DerefMut for Conductors {
 impl Conductors {
     /// A cluster without nodes.
     pub fn new(site: Site) -> Conductors {
-        Conductors::with(site, BTreeMap::new())
-    }
-
-    /// A cluster without op-conductors yet, whose companions run.
-    pub(super) fn with(site: Site, companions: BTreeMap<String, Companion>) -> Conductors {
-        Conductors { companions, cluster: Cluster::new(site) }
+        Conductors { companions: BTreeMap::new(), cluster: Cluster::new(site) }
     }
 
     /// Starts the stub of node `id`; `payload` is the envelope that its chain is built around.
     pub async fn start_stub(&mut self, image: &Image, id: &str, payload: &[u8], head: ChainHead) -> Result<(), Error> {
-        let stub = Companion::stub(self.site(), self.site().next_name("stub"), image, payload, head).await?;
+        let stub = Companion::stub(self.site(), &self.site().next_name("stub"), image, payload, head).await?;
         self.companions.insert(id.to_owned(), stub);
         Ok(())
     }
@@ -96,8 +76,8 @@ impl Conductors {
         head: ChainHead,
     ) -> Result<(), Error> {
         let old = self.companions.remove(id).ok_or_else(|| no_node(id))?.node;
-        old.container.remove().await?;
-        let stub = Companion::stub(self.site(), old.host, image, payload, head).await?;
+        old.remove().await?;
+        let stub = Companion::stub(self.site(), &old.host, image, payload, head).await?;
         self.companions.insert(id.to_owned(), stub);
         Ok(())
     }
@@ -155,11 +135,6 @@ impl Conductors {
         self.companions.get(id).ok_or_else(|| no_node(id))
     }
 
-    /// The companions, by id of the node.
-    pub(super) fn companions(&self) -> &BTreeMap<String, Companion> {
-        &self.companions
-    }
-
     /// Whether real op-nodes make the blocks.
     pub(super) fn make_blocks(&self) -> bool {
         self.companions.values().any(|companion| companion.client.is_some())
@@ -174,7 +149,8 @@ impl Conductors {
 
     /// The sequencers that were started, in the order of time.
     pub async fn sequencing(&self) -> Result<Vec<Started>, Error> {
-        let starts = self.all_calls().await?.into_iter().filter(|(_, call)| call.starts());
+        let starts =
+            self.all_calls().await?.into_iter().filter(|(_, call)| call.effect() == Some(Happened::Sequencing));
         let started = |(node, call): (&String, Call)| Started {
             node: node.clone(),
             time: call.time,
@@ -196,12 +172,7 @@ impl Conductors {
     pub(super) async fn timeline(&self) -> Result<Vec<Moment>, Error> {
         let mut moments = self.cluster.timeline().await?;
         for (id, call) in self.all_calls().await? {
-            let what = match &call {
-                call if call.starts() => Happened::Sequencing,
-                call if call.stops() => Happened::SequencingStopped,
-                _ => continue,
-            };
-            moments.push(Moment { time: call.time, server: id.clone(), what });
+            moments.extend(call.effect().map(|what| Moment { time: call.time, server: id.clone(), what }));
         }
         moments.sort();
         Ok(moments)
@@ -229,32 +200,28 @@ impl Conductors {
 
     /// Calls a method of op-conductor's own RPC; its result.
     pub async fn call(&self, id: &str, method: &str, params: &Value) -> Result<Value, Error> {
-        let answer = self.cluster.call(id, "POST", "/", &request(method, params)).await?;
-        let fail = |source| Error::Call { node: id.to_owned(), call: method.to_owned(), source };
-        result(answer).map_err(fail)
+        self.node(id)?.rpc(id, method, params).await
+    }
+
+    /// Calls this method of op-conductor, or of raft alone this path of its control.
+    async fn ask(&self, id: &str, method: &str, (verb, path): (&str, &str)) -> Result<Value, Error> {
+        if self.companions.is_empty() {
+            return self.cluster.call(id, verb, path, "").await;
+        }
+        self.call(id, method, &json!([])).await
     }
 
     /// Makes node `id`, which leads, transfer leadership to another one.
     pub(super) async fn transfer_leadership(&self, id: &str) -> Result<(), Error> {
-        let done = match self.companions.is_empty() {
-            true => self.cluster.call(id, "POST", "/transfer", "").await,
-            false => self.call(id, "conductor_transferLeader", &json!([])).await,
-        };
-        done.map(drop)
+        self.ask(id, "conductor_transferLeader", ("POST", "/transfer")).await.map(drop)
     }
 
     /// The members as node `id` sees them.
     pub(super) async fn members(&self, id: &str) -> Result<BTreeSet<Member>, Error> {
-        let members = match self.companions.is_empty() {
-            true => self.cluster.call(id, "GET", "/configuration", "").await?,
-            // An older release answers with the list itself.
-            false => self.call(id, "conductor_clusterMembership", &json!([])).await?,
-        };
-        BTreeSet::deserialize(members.get("servers").unwrap_or(&members)).map_err(|_| Error::Call {
-            node: id.to_owned(),
-            call: "membership".to_owned(),
-            source: CallError::Unexpected { expected: "members", found: members.to_string() },
-        })
+        let members = self.ask(id, "conductor_clusterMembership", ("GET", "/configuration")).await?;
+        // An older release answers with the list itself.
+        let list = BTreeSet::deserialize(members.get("servers").unwrap_or(&members));
+        list.map_err(|_| Error::unexpected(id, "membership", "members", &members))
     }
 
     /// Commits a block through node `id`, which must lead, and sends it to all execution clients.
@@ -264,11 +231,7 @@ impl Conductors {
             return self.cluster.call(id, "POST", "/apply", &body).await.map(drop);
         }
         let method = "conductor_commitUnsafePayload";
-        let block = block.to_json().map_err(|error| Error::Call {
-            node: id.to_owned(),
-            call: method.to_owned(),
-            source: CallError::Unexpected { expected: "a block", found: error.to_string() },
-        })?;
+        let block = block.to_json().map_err(|error| Error::unexpected(id, method, "a block", &error))?;
         self.call(id, method, &json!([block])).await?;
         self.post_to_stubs(&block).await
     }
@@ -277,15 +240,11 @@ impl Conductors {
     pub async fn logs(&self) -> String {
         let mut text = self.cluster.logs().await;
         for (id, companion) in &self.companions {
-            let log = companion.log().await.unwrap_or_else(|error| error.to_string());
-            text += &format!("---- op-node and execution client of {id}\n{log}\n");
+            for program in [Some(&companion.node), companion.client.as_ref()].into_iter().flatten() {
+                text += &shown(&format!("{} of {id}", program.host), program.lines().await);
+            }
         }
         text
-    }
-
-    /// Leaves everything as it is.
-    pub(super) fn keep(self) {
-        self.cluster.keep();
     }
 
     /// Removes all containers and the network.

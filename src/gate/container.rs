@@ -8,7 +8,6 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::time::Duration;
 
 use futures_util::TryStreamExt;
 use testcontainers::bollard::container::LogOutput;
@@ -16,15 +15,15 @@ use testcontainers::bollard::models::{
     ContainerCreateBody, ContainerState, EndpointSettings, HostConfig, NetworkingConfig, PortBinding,
 };
 use testcontainers::bollard::query_parameters::{
-    DownloadFromContainerOptionsBuilder, LogsOptionsBuilder, RemoveContainerOptionsBuilder,
-    StopContainerOptionsBuilder, UploadToContainerOptionsBuilder,
+    DownloadFromContainerOptionsBuilder, LogsOptionsBuilder, StopContainerOptionsBuilder,
+    UploadToContainerOptionsBuilder,
 };
 use testcontainers::bollard::{Docker, body_try_stream};
 
-use super::archive::Archive;
+use super::archive::{Files, pack, unpack};
 use super::image::Image;
-use super::site::Site;
-use super::{Error, LABEL, RPC_PORT, wait_for};
+use super::site::{Site, remove_container};
+use super::{Error, LABEL, RPC_PORT};
 use crate::durable::IoError;
 
 /// Settings of a container to be started.
@@ -35,10 +34,19 @@ pub(super) struct Launch<'a> {
     pub command: Vec<String>,
     /// Name by which others on the network reach it; without one it has no network.
     pub host: Option<&'a str>,
-    /// Files that are unpacked at the root of its file system before it starts.
-    pub files: Option<Archive>,
-    /// A directory of this machine that it uses, and where. It runs as the owner of that.
-    pub mount: Option<(&'a Path, String)>,
+    /// Files at the root of its file system.
+    pub files: Files<'a>,
+    /// A directory, by its path below that root, and where it comes from.
+    pub directory: Option<(&'a str, Storage<'a>)>,
+}
+
+/// Place of a directory that a container uses.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Storage<'a> {
+    /// In the container, as a copy of this directory.
+    Copy(&'a Path),
+    /// In this directory itself. The container runs as its owner.
+    Mount(&'a Path),
 }
 
 /// A container of a [`Site`], which removes it.
@@ -46,41 +54,57 @@ pub(super) struct Launch<'a> {
 pub(super) struct Container {
     docker: Docker,
     name: String,
-    image: String,
+    /// Name by which others on the network reach it.
+    pub host: String,
+    /// Name of its image.
+    pub image: String,
 }
 
-/// A line that a container printed: time by Docker's clock, and the text.
-pub(super) type Line = (jiff::Timestamp, String);
+/// A line that a container printed.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Line {
+    /// By Docker's clock.
+    pub time: jiff::Timestamp,
+    pub text: String,
+    pub is_stderr: bool,
+}
 
 impl Container {
     /// Creates a container, unpacks its files and starts it. `name` must be unique on the site.
     pub(super) async fn start(site: &Site, name: &str, launch: Launch<'_>) -> Result<Container, Error> {
-        let name = format!("{}-{name}", site.name());
+        let (name, docker) = (format!("{}-{name}", site.name()), site.docker.clone());
         site.create_container(&name, body(site, &launch)?).await?;
-        let image = launch.image.name.clone();
-        let container = Container { docker: site.docker().clone(), name, image };
-        if let Some(files) = launch.files {
-            container.upload(files).await?;
-        }
-        container.start_again().await?;
-        Ok(container)
-    }
-
-    /// Name of its image.
-    pub(super) fn image(&self) -> &str {
-        &self.image
-    }
-
-    async fn upload(&self, archive: Archive) -> Result<(), Error> {
+        let copy = match launch.directory {
+            Some((path, Storage::Copy(from))) => Some((path, from)),
+            _ => None,
+        };
+        let archive = body_try_stream(pack(launch.image.owner, copy, launch.files)?);
         let options = UploadToContainerOptionsBuilder::new().path("/").build();
-        Ok(self.docker.upload_to_container(&self.name, Some(options), body_try_stream(archive.into_stream())).await?)
+        docker.upload_to_container(&name, Some(options), archive).await?;
+        docker.start_container(&name, None).await?;
+        Ok(Container {
+            docker,
+            name,
+            host: launch.host.unwrap_or_default().to_owned(),
+            image: launch.image.name.clone(),
+        })
+    }
+
+    /// The same for a program that the others reach by this name.
+    pub(super) async fn serve(
+        site: &Site,
+        host: &str,
+        image: &Image,
+        command: Vec<String>,
+        files: Files<'_>,
+    ) -> Result<Container, Error> {
+        Container::start(site, host, Launch { image, command, host: Some(host), files, directory: None }).await
     }
 
     /// Copies the directory `path` out, into the directory `to`.
     pub(super) async fn download(&self, path: &str, to: &Path) -> Result<(), Error> {
         let options = DownloadFromContainerOptionsBuilder::new().path(path).build();
-        let stream = self.docker.download_from_container(&self.name, Some(options)).map_err(Error::from);
-        Archive::from_stream(stream).await?.unpack(to)
+        unpack(self.docker.download_from_container(&self.name, Some(options)).map_err(Error::from), to).await
     }
 
     /// Starts it after it has ended.
@@ -95,18 +119,12 @@ impl Container {
     }
 
     /// Removes it, running or not.
-    pub(super) async fn remove(self) -> Result<(), Error> {
-        let force = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
-        Ok(self.docker.remove_container(&self.name, Some(force)).await?)
+    pub(super) async fn remove(&self) -> Result<(), Error> {
+        remove_container(&self.docker, &self.name).await
     }
 
-    async fn state(&self) -> Result<ContainerState, Error> {
+    pub(super) async fn state(&self) -> Result<ContainerState, Error> {
         Ok(self.docker.inspect_container(&self.name, None).await?.state.unwrap_or_default())
-    }
-
-    /// Time at which it was last started.
-    pub(super) async fn started(&self) -> Result<Option<jiff::Timestamp>, Error> {
-        Ok(self.state().await?.started_at.and_then(|time| time.parse().ok()))
     }
 
     /// Exit code, if it has ended.
@@ -115,9 +133,8 @@ impl Container {
         Ok(if state.running == Some(true) { None } else { state.exit_code })
     }
 
-    /// Whether it was killed because there was no memory left.
-    pub(super) async fn lacked_memory(&self) -> Result<bool, Error> {
-        Ok(self.state().await?.oom_killed == Some(true))
+    pub(super) async fn is_running(&self) -> Result<bool, Error> {
+        Ok(self.exit_code().await?.is_none())
     }
 
     /// Its address on the site; none when it has ended.
@@ -137,33 +154,33 @@ impl Container {
         Ok(format!("{}:{port}", daemon_host()))
     }
 
-    /// Waits until it has printed a line with this text on standard output.
-    pub(super) async fn wait_for_line(&self, text: &str, timeout: Duration) -> Result<(), Error> {
-        let what = format!("{text} from {}", self.name);
-        let printed = || async { Ok(self.lines().await?[0].iter().any(|(_, line)| line.contains(text)).then_some(())) };
-        wait_for(&what, timeout, printed).await
-    }
-
-    /// Lines that it printed on standard output, and on standard error.
-    pub(super) async fn lines(&self) -> Result<[Vec<Line>; 2], Error> {
+    /// Lines that it printed, in the order of time.
+    pub(super) async fn lines(&self) -> Result<Vec<Line>, Error> {
         let options = LogsOptionsBuilder::new().stdout(true).stderr(true).timestamps(true).build();
         let mut printed = [Vec::new(), Vec::new()];
         let mut logs = self.docker.logs(&self.name, Some(options));
         while let Some(output) = logs.try_next().await? {
-            match output {
-                LogOutput::StdErr { message } => printed[1].extend_from_slice(&message),
-                LogOutput::StdOut { message } | LogOutput::Console { message } => {
-                    printed[0].extend_from_slice(&message);
-                }
-                LogOutput::StdIn { .. } => {}
-            }
+            printed[usize::from(matches!(output, LogOutput::StdErr { .. }))].extend_from_slice(output.as_ref());
         }
-        Ok(printed.map(|bytes| String::from_utf8_lossy(&bytes).lines().filter_map(line).collect()))
+        let mut lines = Vec::new();
+        for (bytes, is_stderr) in printed.iter().zip([false, true]) {
+            let line =
+                |(time, text): (&str, &str)| Some(Line { time: time.parse().ok()?, text: text.into(), is_stderr });
+            lines.extend(String::from_utf8_lossy(bytes).lines().filter_map(|text| line(text.split_once(' ')?)));
+        }
+        lines.sort_by_key(|line| line.time);
+        Ok(lines)
     }
 }
 
+/// Lines under a title, for a person who wants to know why.
+pub(super) fn shown(title: &str, lines: Result<Vec<Line>, Error>) -> String {
+    let lines = lines.map(|lines| lines.into_iter().map(|line| line.text + "\n").collect());
+    format!("---- {title}\n{}", lines.unwrap_or_else(|error| format!("{error}\n")))
+}
+
 fn body(site: &Site, launch: &Launch<'_>) -> Result<ContainerCreateBody, Error> {
-    let (binds, user) = launch.mount.as_ref().map(mount).transpose()?.unzip();
+    let (binds, user) = mount(launch)?.unzip();
     // Its files were given to this user, whatever the image calls it.
     let (uid, gid) = launch.image.owner;
     let mut body = ContainerCreateBody {
@@ -194,22 +211,18 @@ fn body(site: &Site, launch: &Launch<'_>) -> Result<ContainerCreateBody, Error> 
     Ok(body)
 }
 
-/// A mount, and the user who owns it, as Docker takes them.
-fn mount((directory, path): &(&Path, String)) -> Result<(Vec<String>, String), Error> {
+/// Its mount, and the user who owns that, as Docker takes them.
+fn mount(launch: &Launch<'_>) -> Result<Option<(Vec<String>, String)>, Error> {
+    let Some((path, Storage::Mount(directory))) = launch.directory else { return Ok(None) };
     let fail = IoError::when("mounting", directory);
     let directory = directory.canonicalize().map_err(&fail)?;
     let owner = directory.metadata().map_err(fail)?;
-    Ok((vec![format!("{}:{path}", directory.display())], format!("{}:{}", owner.uid(), owner.gid())))
+    Ok(Some((vec![format!("{}:/{path}", directory.display())], format!("{}:{}", owner.uid(), owner.gid()))))
 }
 
 /// The port that is published to us.
 fn rpc_port() -> String {
     format!("{RPC_PORT}/tcp")
-}
-
-fn line(text: &str) -> Option<Line> {
-    let (time, line) = text.split_once(' ')?;
-    Some((time.parse().ok()?, line.to_owned()))
 }
 
 /// Host name of the daemon, as we reach it.

@@ -44,6 +44,22 @@ pub enum What {
     Other,
 }
 
+/// A member as a node describes it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+pub(super) struct Member {
+    pub id: String,
+    #[serde(alias = "addr")]
+    pub address: String,
+    pub suffrage: u8,
+}
+
+impl Member {
+    pub(super) fn of(server: &Server) -> Member {
+        let suffrage = u8::from(server.suffrage != Suffrage::Voter);
+        Member { id: server.id.clone(), address: server.address.clone(), suffrage }
+    }
+}
+
 #[derive(Deserialize)]
 struct Line {
     time: jiff::Timestamp,
@@ -51,28 +67,19 @@ struct Line {
     event: String,
     source: Option<String>,
     state: Option<State>,
-    servers: Option<Vec<LineServer>>,
+    servers: Option<Vec<Member>>,
     sha256: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct LineServer {
-    suffrage: u8,
-    id: String,
-    address: String,
 }
 
 impl Event {
     /// Parses a line; none when it isn't one.
     pub fn parse(line: &str) -> Option<Event> {
         let line: Line = serde_json::from_str(line).ok()?;
-        let server = |server: LineServer| {
-            Some(Server { suffrage: Suffrage::from_byte(server.suffrage), id: server.id, address: server.address })
-        };
+        let server = |it: Member| Server { suffrage: Suffrage::from_byte(it.suffrage), id: it.id, address: it.address };
         let what = match (line.event.as_str(), line.source.as_deref()) {
             ("started", _) => What::Started,
             ("state", Some("log")) => What::Entered(line.state?),
-            ("configuration", _) => What::Configuration(line.servers?.into_iter().filter_map(server).collect()),
+            ("configuration", _) => What::Configuration(line.servers?.into_iter().map(server).collect()),
             ("applied", _) => What::Applied(line.sha256?),
             _ => What::Other,
         };

@@ -9,17 +9,16 @@ mod cluster;
 mod companion;
 mod conductor;
 mod container;
+mod error;
 mod event;
 mod fitted;
-mod http;
 mod image;
-mod labels;
 mod moved;
 mod options;
 mod program;
 mod report;
+mod rpc;
 mod run;
-mod service;
 mod settings;
 mod site;
 mod sources;
@@ -29,14 +28,13 @@ mod sweep;
 mod target;
 mod timeline;
 
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use crate::durable::IoError;
-
-pub use http::CallError;
-pub use image::{Image, NoImage};
+pub use error::{Cause, Cause as CallError, Cause as NoImage, Error, Error as StateCopyError};
+pub use image::Image;
 pub use moved::MovedServer;
 pub use options::{GateOptions, Stack};
 pub use report::{BootedImage, Check, Status, TargetReport};
@@ -46,8 +44,8 @@ pub(crate) use settings::Settings;
 pub use site::docker_answers;
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;
-pub use staged::{StateCopy, StateCopyError};
-pub(crate) use sweep::{remove_all, sweep_dead, temp_dir};
+pub use staged::StateCopy;
+pub(crate) use sweep::{remove_all, sweep_dead};
 pub use target::{Job, ParseTargetError, ParseUpgradeError, Target, Upgrade};
 pub use timeline::{Happened, Moment};
 
@@ -73,6 +71,8 @@ pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ss
 
 /// Port in each container of a program's JSON-RPC, or of the control of raft alone.
 const RPC_PORT: u16 = 8545;
+/// A program that starts answers, or ends, within this time.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// Between two looks at a container.
 const POLL: Duration = Duration::from_millis(100);
 
@@ -99,48 +99,10 @@ where
     wait(timeout, look).await?.ok_or_else(fail)
 }
 
+/// What a mutex has: a panic leaves none of them half changed.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Receives messages about the progress, one line at a time.
 pub(crate) type OnProgress<'a> = &'a (dyn Fn(&str) + Sync);
-
-/// Reasons why a cluster could not be booted or asked.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the texts say what the fields are")]
-pub enum Error {
-    /// No daemon answers.
-    #[error("no Docker daemon answers ({cause}): start dockerd, or set DOCKER_HOST")]
-    NoDocker { cause: Box<dyn std::error::Error + Send + Sync> },
-    /// Docker refused.
-    #[error("docker: {0}")]
-    Docker(#[from] testcontainers::bollard::errors::Error),
-    /// An image isn't there and can't be made.
-    #[error("no image {image}: {reason}")]
-    NoImage { image: String, reason: NoImage },
-    /// A temporary file or directory could not be read or written.
-    #[error(transparent)]
-    Io(#[from] IoError),
-    /// A call to a node didn't succeed.
-    #[error("{node}: {call}")]
-    Call { node: String, call: String, source: CallError },
-    /// A node with this id was never started.
-    #[error("expected a node that was started, found {node}")]
-    NotStarted { node: String },
-    /// A node ended because this machine has no room for it.
-    #[error("{node} has no room on this machine: {said}")]
-    NoRoom { node: String, said: String },
-    /// A container has no published port: it has ended.
-    #[error("{node} has ended: its port is not published")]
-    Ended { node: String },
-    /// A program of the real stack doesn't answer.
-    #[error("{program} doesn't start; it said last: {last}")]
-    NoStart { program: String, last: String, cause: Box<Error> },
-    /// The state can't be put on the chain of the real stack.
-    #[error("the state can't be put on a chain of its own: {cause}")]
-    NotFit { cause: Box<dyn std::error::Error + Send + Sync> },
-    /// A member has no address that can be dialled.
-    #[error("{node} has no address")]
-    NoAddress { node: String },
-    /// An expected event did not happen in time.
-    #[error("timed out after {seconds} s waiting for {what}")]
-    Timeout { what: String, seconds: u64 },
-}

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 /// The op-node and execution client that op-conductor finds.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Stack {
     /// A stub that plays both, on the head of the state.
     #[default]
     Stub,
-    /// Both, on a chain of their own that makes blocks. The state is put on it.
+    /// Real ones too, on a chain of their own: takes about 750 MiB, and half a minute longer.
     Real,
 }
 

@@ -1,18 +1,15 @@
 //! What a node is started from: raft alone, or an image of op-conductor with the flags that it knows.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use super::cluster::{DATA, raft_arguments};
-use super::container::{Container, Launch, Line};
+use super::container::{Container, Launch};
 use super::image::Image;
 use super::settings::Settings;
 use super::site::Site;
 use super::target::Target;
-use super::{Error, NoImage, RPC_PORT, wait};
+use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait};
 
-/// A program that only prints its help ends within this time.
-const HELP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Path of the rollup configuration in the container.
 pub(super) const ROLLUP_PATH: &str = "rollup.json";
 /// The least that op-conductor accepts as a rollup configuration.
@@ -38,18 +35,12 @@ impl ConductorImage {
     /// It isn't an op-conductor, or Docker failed.
     pub async fn of(image: Image, site: &Site) -> Result<ConductorImage, Error> {
         let help = help(&image, site).await?;
-        let flags: BTreeSet<String> = help.iter().flat_map(|(_, line)| flags_in(line)).collect();
+        let flags: BTreeSet<String> = help.iter().flat_map(|line| flags_in(line)).collect();
         if !flags.contains("raft.server.id") {
-            return Err(Error::NoImage { image: image.name, reason: NoImage::NotOpConductor });
+            return Err(Error::NoImage { image: image.name, reason: Cause::NotOpConductor });
         }
         let version = version_in(&help);
-        Ok(ConductorImage { version, flags, ..ConductorImage::of_raft(image) })
-    }
-
-    /// Raft alone.
-    fn of_raft(image: Image) -> ConductorImage {
-        let (flags, own, rollup) = (BTreeSet::new(), Vec::new(), ROLLUP.to_vec());
-        ConductorImage { image, version: None, flags, own, rollup }
+        Ok(ConductorImage { image, version, flags, own: Vec::new(), rollup: ROLLUP.to_vec() })
     }
 
     /// The program of a target, by its image, with what it knows of the user's settings.
@@ -60,7 +51,7 @@ impl ConductorImage {
         site: &Site,
     ) -> Result<ConductorImage, Error> {
         if !target.has_conductor() {
-            return Ok(ConductorImage::of_raft(image));
+            return Ok(ConductorImage { image, version: None, flags: [].into(), own: Vec::new(), rollup: Vec::new() });
         }
         let mut program = ConductorImage::of(image, site).await?;
         program.own = settings.used(&program.flags);
@@ -119,13 +110,13 @@ impl ConductorImage {
 }
 
 /// Lines that the image prints when it is asked for help.
-async fn help(image: &Image, site: &Site) -> Result<Vec<Line>, Error> {
-    let launch = Launch { image, command: vec!["--help".to_owned()], host: None, files: None, mount: None };
+async fn help(image: &Image, site: &Site) -> Result<Vec<String>, Error> {
+    let launch = Launch { image, command: vec!["--help".to_owned()], host: None, files: &[], directory: None };
     let container = Container::start(site, &site.next_name("help"), launch).await?;
-    wait(HELP_TIMEOUT, || async { container.exit_code().await }).await?;
+    wait(START_TIMEOUT, || async { container.exit_code().await }).await?;
     let lines = container.lines().await?;
     container.remove().await?;
-    Ok(lines.into_iter().flatten().collect())
+    Ok(lines.into_iter().map(|line| line.text).collect())
 }
 
 /// The flags that a line of help names, without their dashes.
@@ -140,8 +131,8 @@ fn flags_in(line: &str) -> impl Iterator<Item = String> + '_ {
 
 /// The line after `VERSION:`, without commit and date. (urfave/cli v2 template.go AppHelpTemplate,
 /// op-service/version.go FormatVersion)
-fn version_in(help: &[Line]) -> Option<String> {
-    let mut lines = help.iter().map(|(_, line)| line.trim()).skip_while(|line| *line != "VERSION:");
+fn version_in(help: &[String]) -> Option<String> {
+    let mut lines = help.iter().map(|line| line.trim()).skip_while(|line| *line != "VERSION:");
     let is_stamp = |part: &&str| part.len() >= 8 && part.chars().all(|c| c.is_ascii_hexdigit());
     let parts: Vec<&str> = lines.nth(1)?.split('-').filter(|part| !is_stamp(part)).collect();
     Some(parts.join("-")).filter(|version| !version.is_empty())
@@ -161,8 +152,7 @@ mod tests {
 
     #[test]
     fn help_tells_the_version() {
-        let help =
-            |text: &str| text.lines().map(|line| (jiff::Timestamp::UNIX_EPOCH, line.to_owned())).collect::<Vec<_>>();
+        let help = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
         let version = |text: &str| version_in(&help(text));
         assert_eq!(
             version("NAME:\n   x\nVERSION:\n   v0.9.4-1234abcd-1747561234\n\nFLAGS:").as_deref(),

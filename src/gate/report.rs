@@ -1,16 +1,16 @@
 //! Report of the gate: a list of checks for each target.
 
 use std::borrow::Cow;
+use std::fmt;
 use std::time::Duration;
 
-use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
+use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
-use super::image::Image;
-use super::program::ConductorImage;
 use super::target::{Job, Target, Upgrade};
 use super::timeline::Moment;
 use crate::payload::Head;
+use crate::report::junit;
 
 /// Outcome of a check, or of a target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -63,14 +63,10 @@ pub struct BootedImage {
     pub version: Option<String>,
 }
 
-impl BootedImage {
-    /// One that isn't asked what it is.
-    pub(super) fn of_image(image: &Image) -> BootedImage {
-        BootedImage { name: image.name.clone(), version: None }
-    }
-
-    pub(super) fn of(program: &ConductorImage) -> BootedImage {
-        BootedImage { name: program.image.name.clone(), version: program.version.clone() }
+impl fmt::Display for BootedImage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let version = self.version.as_ref().map(|version| format!(", which says it is {version}"));
+        write!(f, "{}{}", self.name, version.unwrap_or_default())
     }
 }
 
@@ -119,10 +115,7 @@ pub struct TargetReport {
 impl TargetReport {
     /// A report of this job in which nothing was checked.
     pub(super) fn new(job: &Job) -> TargetReport {
-        let upgrade = match job {
-            Job::Boot(_) => None,
-            Job::Upgrade(upgrade) => Some(upgrade.clone()),
-        };
+        let upgrade = if let Job::Upgrade(upgrade) = job { Some(upgrade.clone()) } else { None };
         let built_with: Vec<String> = job.targets().into_iter().filter_map(Target::built_with).collect();
         TargetReport {
             target: job.to_string(),
@@ -171,33 +164,18 @@ impl TargetReport {
         let mut suite = TestSuite::new(self.target.as_str());
         suite.set_time(Duration::from_secs_f64(self.seconds));
         for check in &self.checks {
-            suite.add_test_case(self.case(check));
+            let status = match check.outcome {
+                Status::Passed => TestCaseStatus::success(),
+                Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
+                Status::Skipped => TestCaseStatus::skipped(),
+                Status::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
+            };
+            let mut case = junit::case(&self.target, &check.name, status, &check.detail);
+            case.set_time(Duration::from_secs_f64(check.seconds));
+            suite.add_test_case(case);
         }
-        let notes = self.notes();
-        if !notes.is_empty() {
-            suite.set_system_out(notes.join("\n"));
-        }
-        if let Some(logs) = &self.logs {
-            suite.set_system_err(logs.as_str());
-        }
+        suite.system_out = Some(self.notes().join("\n")).filter(|notes| !notes.is_empty()).map(Into::into);
+        suite.system_err = self.logs.as_deref().map(Into::into);
         suite
-    }
-
-    fn case(&self, check: &Check) -> TestCase {
-        let mut status = match check.outcome {
-            Status::Passed => TestCaseStatus::success(),
-            Status::Failed => TestCaseStatus::non_success(NonSuccessKind::Failure),
-            Status::Skipped => TestCaseStatus::skipped(),
-            Status::Unknown => TestCaseStatus::non_success(NonSuccessKind::Error),
-        };
-        if check.outcome != Status::Passed {
-            status.set_message(check.detail.as_str());
-        }
-        let mut case = TestCase::new(&*check.name, status);
-        case.set_classname(self.target.as_str()).set_time(Duration::from_secs_f64(check.seconds));
-        if check.outcome == Status::Passed {
-            case.set_system_out(check.detail.as_str());
-        }
-        case
     }
 }

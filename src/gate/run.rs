@@ -1,14 +1,14 @@
 //! One target on one state: boots it, does the checks one after the other, and reports.
 
-use std::collections::BTreeMap;
+use std::collections::VecDeque;
 
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::checks::{CheckName, SNAPSHOT_FLAGS, Seen, Stop, Trial, state};
-use super::cluster::Storage;
+use super::checks::{SNAPSHOT_FLAGS, Seen, Stop, Trial, plan, state};
 use super::companion::{ChainHead, Companion};
 use super::conductor::Conductors;
+use super::container::Storage;
 use super::image::{Image, check_known};
 use super::options::{GateOptions, Stack};
 use super::program::ConductorImage;
@@ -18,14 +18,12 @@ use super::site::{Site, docker_answers};
 use super::stack::Chain;
 use super::staged::StateCopy;
 use super::target::Job;
-use super::{Error, OnProgress, SAMPLE_HEAD};
+use super::{Error, OnProgress};
 use crate::report::with_sources;
 
 /// Does a job on a copy of the state and reports. Containers and network are removed, unless they are to be kept.
 pub async fn run(staged: &StateCopy, job: &Job, options: GateOptions, progress: OnProgress<'_>) -> TargetReport {
-    let told = |check: &Check| {
-        progress(&format!("{job}: {}: {}: {}", check.name, check.outcome.word(), check.detail));
-    };
+    let told = |it: &Check| progress(&format!("{job}: {}: {}: {}", it.name, it.outcome.word(), it.detail));
     watch(staged, job, options, &Settings::default(), progress, &told).await
 }
 
@@ -39,13 +37,13 @@ pub(crate) async fn watch(
     on_check: OnCheck<'_>,
 ) -> TargetReport {
     let now = Instant::now();
-    let planned = CheckName::of(job, options.stack, staged.nodes.len());
+    let planned = plan(job, options.stack, staged.nodes.len()).into();
     let report = TargetReport { unused_settings: settings.unused(), ..TargetReport::new(job) };
-    let mut run = Run { staged, job, options, settings, progress, on_check, report, planned, started: now, since: now };
+    let mut run = Run { staged, job, options, settings, progress, on_check, report, planned, since: now };
     if let Err(error) = run.fill().await {
         run.report.reason = Some(with_sources(&error));
     }
-    run.finish()
+    TargetReport { seconds: tenths(now), ..run.finish() }
 }
 
 /// Gets a check when it is done.
@@ -60,8 +58,8 @@ struct Run<'a> {
     progress: OnProgress<'a>,
     on_check: OnCheck<'a>,
     report: TargetReport,
-    planned: Vec<CheckName>,
-    started: Instant,
+    /// Names of the checks that are not done yet.
+    planned: VecDeque<String>,
     /// Start of the check that is being done.
     since: Instant,
 }
@@ -69,7 +67,7 @@ struct Run<'a> {
 impl Run<'_> {
     async fn fill(&mut self) -> Result<(), Error> {
         // What is known already isn't built for minutes.
-        self.add(CheckName::State, state(self.staged, self.job))?;
+        self.add(state(self.staged, self.job))?;
         if self.has_failed() {
             return Ok(());
         }
@@ -77,26 +75,23 @@ impl Run<'_> {
         docker_answers().await?;
         let site = Site::create_for(self.options.keep).await?;
         let programs = self.programs(&site).await?;
-        self.report.images = programs.iter().map(BootedImage::of).collect();
+        self.report.images = programs.iter().map(|it| booted(&it.image, it.version.clone())).collect();
         if let Some((program, flag)) = programs.iter().find_map(|it| Some((it, it.unknown(self.settings)?))) {
             let why = format!("{} doesn't know {flag}, and ends at it", program.image.name);
-            return self.add(CheckName::Boot, Err(Stop::Refused(why)));
+            return self.add(Err(Stop::Refused(why)));
         }
-        let chain = self.planned.iter().position(|name| *name == CheckName::Chain).unwrap_or(self.planned.len());
-        let (own, on_chain) = (self.planned[1..chain].to_vec(), self.planned[chain..].to_vec());
         let companions = self.start_stubs(&site).await?;
-        self.live(self.staged, &programs, site, companions, &own, on_chain.is_empty()).await?;
-        if on_chain.is_empty() || self.has_failed() {
+        self.live(self.staged, &programs, site, companions).await?;
+        if self.is_over() {
             return Ok(());
         }
         let site = Site::create_for(self.options.keep).await?;
         let hosts = self.staged.nodes.iter().map(|id| Ok(self.staged.address(id)?.0));
         let hosts = hosts.collect::<Result<Vec<_>, Error>>()?;
         let Chain { companions, head, images } = Chain::start(&site, &hosts, self.progress).await?;
-        self.report.images.extend(images.iter().map(BootedImage::of_image));
+        self.report.images.extend(images.iter().map(|image| booted(image, None)));
         self.report.chain = Some(head.head);
-        let fitted = self.staged.with_head(&head)?;
-        self.live(&fitted, &programs, site, companions, &on_chain, true).await
+        self.live(&self.staged.with_head(&head)?, &programs, site, companions).await
     }
 
     /// The programs of all targets, and all else that is built: a build takes all processors, and a program that is asked for its
@@ -110,14 +105,11 @@ impl Run<'_> {
             Image::stub(self.progress).await?;
         }
         if self.options.stack == Stack::Real {
-            Image::op_geth(self.progress).await?;
-            Image::op_node(self.progress).await?;
+            Image::stack(self.progress).await?;
         }
         // At the same time: each of them takes a second.
-        let programs = images
-            .into_iter()
-            .map(|(target, image)| async move { ConductorImage::of_target(target, image, self.settings, site).await });
-        try_join_all(programs).await
+        try_join_all(images.into_iter().map(|(it, image)| ConductorImage::of_target(it, image, self.settings, site)))
+            .await
     }
 
     /// A stub for each op-conductor.
@@ -126,25 +118,22 @@ impl Run<'_> {
             return Ok(Vec::new());
         }
         let image = &Image::stub(self.progress).await?;
-        // Without a head there is nothing to sequence on, but op-conductor needs somebody to talk to.
-        let head = self.staged.head.as_ref().map_or(SAMPLE_HEAD, |(_, bytes)| bytes);
-        let start = |_| Companion::stub(site, site.next_name("stub"), image, head, ChainHead::Seeded);
-        try_join_all(self.staged.nodes.iter().map(start)).await
+        let hosts: Vec<String> = self.staged.nodes.iter().map(|_| site.next_name("stub")).collect();
+        let head = self.staged.payload();
+        try_join_all(hosts.iter().map(|host| Companion::stub(site, host, image, head, ChainHead::Seeded))).await
     }
 
-    /// Boots the state, each server with its companion, and does one check after the other, until one fails.
+    /// Boots the state, each server with its companion, and does one check after the other, until one fails or needs a chain of its own.
     async fn live(
         &mut self,
         staged: &StateCopy,
         programs: &[ConductorImage],
         site: Site,
         companions: Vec<Companion>,
-        checks: &[CheckName],
-        is_last: bool,
     ) -> Result<(), Error> {
         (self.progress)(&format!("{}: starting {} servers", self.job, staged.nodes.len()));
-        let companions: BTreeMap<_, _> = staged.nodes.iter().cloned().zip(companions).collect();
-        let mut nodes = Conductors::with(site, companions);
+        let mut nodes = Conductors::new(site);
+        nodes.companions.extend(staged.nodes.iter().cloned().zip(companions));
         let snapshots: &[&str] = if let Job::Upgrade(_) = self.job { &SNAPSHOT_FLAGS } else { &[] };
         let directories: Vec<_> = staged.nodes.iter().map(|id| (id, staged.directory(id))).collect();
         let places = directories.iter().map(|(id, path)| Ok((id.as_str(), staged.address(id)?, Storage::Copy(path))));
@@ -155,43 +144,36 @@ impl Run<'_> {
         let (leader, tip, to_replace) = (None, None, Vec::new());
         let mut trial = Trial { staged, job, programs, options, nodes, leader, led, tip, to_replace };
         let mut done = Ok(());
-        for name in checks {
-            let seen = trial.check(*name).await;
-            done = self.add(*name, seen);
-            if done.is_err() || self.has_failed() {
+        while let Some(name) = self.planned.front().cloned() {
+            let seen = trial.check(&name).await;
+            done = self.add(seen);
+            if done.is_err() || self.has_failed() || self.planned.front().is_some_and(|next| next == "chain") {
                 break;
             }
         }
-        let is_last = is_last || done.is_err() || self.has_failed();
-        self.end(trial.nodes, is_last && self.options.keep, done).await
-    }
-
-    /// Removes what was started, unless it is to be kept.
-    async fn end(&mut self, nodes: Conductors, keep: bool, done: Result<(), Error>) -> Result<(), Error> {
         // Without it the page lacks a picture, and no more.
-        self.report.timeline.extend(nodes.timeline().await.unwrap_or_default());
+        self.report.timeline.extend(trial.nodes.timeline().await.unwrap_or_default());
         if done.is_err() || self.has_failed() {
-            self.report.logs = Some(nodes.logs().await);
+            self.report.logs = Some(trial.nodes.logs().await);
         }
-        if keep {
-            self.report.kept = Some(nodes.site().name().to_owned());
-            nodes.keep();
+        if self.options.keep && (done.is_err() || self.is_over()) {
+            self.report.kept = Some(trial.nodes.site().name().to_owned());
+            trial.nodes.cluster.site.keep();
             return done;
         }
-        let ended = nodes.end().await;
-        done.and(ended)
+        done.and(trial.nodes.end().await)
     }
 
-    /// Adds a check that was done; the error says why it couldn't be.
-    fn add(&mut self, name: CheckName, seen: Seen) -> Result<(), Error> {
+    /// Adds the next check, which was done; the error says why it couldn't be.
+    fn add(&mut self, seen: Seen) -> Result<(), Error> {
         let (outcome, detail) = match seen {
             Ok(detail) => (Status::Passed, detail),
             Err(Stop::Refused(detail)) => (Status::Failed, detail),
             Err(Stop::Unable(error)) => return Err(error),
         };
-        let seconds = tenths(self.since);
+        let name = self.planned.pop_front().unwrap_or_default().into();
+        let check = Check { name, outcome, detail, seconds: tenths(self.since) };
         self.since = Instant::now();
-        let check = Check { name: name.word(), outcome, detail, seconds };
         (self.on_check)(&check);
         self.report.checks.push(check);
         Ok(())
@@ -201,34 +183,32 @@ impl Run<'_> {
         self.report.checks.iter().any(|check| check.outcome == Status::Failed)
     }
 
-    fn finish(mut self) -> TargetReport {
-        self.report.outcome = match (&self.report.reason, self.has_failed()) {
-            (_, true) => Status::Failed,
-            (Some(_), false) => Status::Unknown,
-            (None, false) => Status::Passed,
-        };
-        self.add_not_done();
-        self.report.seconds = tenths(self.started);
-        self.report
+    fn is_over(&self) -> bool {
+        self.planned.is_empty() || self.has_failed()
     }
 
-    /// The checks that were not done, so that a report has the same ones whatever happens, and one more when the clean-up
-    /// fails: the first is an error when one was the reason, and the rest are skipped.
-    fn add_not_done(&mut self) {
+    /// Adds the checks that were not done, so that a report has the same ones whatever happens: the first is unknown when an
+    /// error was the reason, and the rest are skipped.
+    fn finish(mut self) -> TargetReport {
         let mut error = self.report.reason.clone().filter(|_| !self.has_failed());
-        let left = self.planned.iter().skip(self.report.checks.len()).map(|name| name.word());
+        self.report.outcome = match error {
+            _ if self.has_failed() => Status::Failed,
+            Some(_) => Status::Unknown,
+            None => Status::Passed,
+        };
         // All was checked, and then what was started could not be removed.
-        let left: Vec<_> =
-            left.chain((self.report.checks.len() == self.planned.len()).then(|| "clean-up".into())).collect();
-        for name in left {
-            let (outcome, detail) = match error.take() {
-                Some(reason) => (Status::Unknown, reason),
-                None if name == "clean-up" => return,
-                None => (Status::Skipped, "not done: a check before it did not pass".to_owned()),
-            };
-            self.report.checks.push(Check { name, outcome, detail, seconds: 0.0 });
+        let clean_up = (error.is_some() && self.planned.is_empty()).then(|| "clean-up".to_owned());
+        for name in self.planned.into_iter().chain(clean_up) {
+            let skipped = (Status::Skipped, "not done: a check before it did not pass".to_owned());
+            let (outcome, detail) = error.take().map_or(skipped, |reason| (Status::Unknown, reason));
+            self.report.checks.push(Check { name: name.into(), outcome, detail, seconds: 0.0 });
         }
+        self.report
     }
+}
+
+fn booted(image: &Image, version: Option<String>) -> BootedImage {
+    BootedImage { name: image.name.clone(), version }
 }
 
 /// Seconds since then, rounded.

@@ -2,14 +2,14 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use testcontainers::bollard::Docker;
 use testcontainers::bollard::errors::Error::DockerResponseServerError;
-use testcontainers::bollard::models::{ContainerCreateBody, ContainerSummary, NetworkCreateRequest};
+use testcontainers::bollard::models::{ContainerCreateBody, NetworkCreateRequest};
 use testcontainers::bollard::query_parameters::{
     CreateContainerOptionsBuilder, ListContainersOptionsBuilder, ListNetworksOptionsBuilder,
     RemoveContainerOptionsBuilder,
@@ -17,11 +17,16 @@ use testcontainers::bollard::query_parameters::{
 use testcontainers::core::client::docker_client_instance;
 use tokio::time::{Instant, sleep};
 
-use super::labels::labels;
-use super::{Error, LABEL, POLL};
+use super::{Error, LABEL, POLL, locked};
 
 /// A daemon finishes what it was asked for within this time, also when nobody waits for the answer any more.
 const LONGEST_REQUEST: Duration = Duration::from_secs(5);
+/// Label of a network: the machine, and there the processes, among which the run's number means its process.
+pub(super) const HOME: &str = "op-conductor-init.home";
+/// Label of a network that was to be kept.
+pub(super) const KEPT: &str = "op-conductor-init.kept";
+/// Label of a network: when it was made, in seconds since 1970.
+pub(super) const SINCE: &str = "op-conductor-init.since";
 
 /// A network and the containers on it; all carry [`LABEL`] with the site's name.
 ///
@@ -29,7 +34,7 @@ const LONGEST_REQUEST: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub struct Site {
     name: String,
-    docker: Docker,
+    pub(super) docker: Docker,
     /// Number of names that were handed out: none is used twice.
     named: AtomicUsize,
     /// Names of the network and of containers that the daemon was asked to create, and didn't answer yet.
@@ -71,7 +76,7 @@ impl Site {
         let site = Site { name, docker, named: AtomicUsize::new(0), asked_for, ended: false };
         let request = NetworkCreateRequest { name: site.name.clone(), labels, ..NetworkCreateRequest::default() };
         let created = site.docker.create_network(request).await;
-        site.asked_for().remove(&site.name);
+        locked(&site.asked_for).remove(&site.name);
         created?;
         Ok(site)
     }
@@ -89,18 +94,10 @@ impl Site {
     /// Asks the daemon for a container. When this is given up half way, the container is removed with the others.
     pub(super) async fn create_container(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
         let options = CreateContainerOptionsBuilder::new().name(name).build();
-        self.asked_for().insert(name.to_owned());
+        locked(&self.asked_for).insert(name.to_owned());
         let created = self.docker.create_container(Some(options), body).await;
-        self.asked_for().remove(name);
+        locked(&self.asked_for).remove(name);
         Ok(created.map(drop)?)
-    }
-
-    fn asked_for(&self) -> std::sync::MutexGuard<'_, BTreeSet<String>> {
-        self.asked_for.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn docker(&self) -> &Docker {
-        &self.docker
     }
 
     /// Leaves everything as it is.
@@ -121,7 +118,7 @@ impl Drop for Site {
         if self.ended {
             return;
         }
-        let (name, asked_for) = (self.name.clone(), self.asked_for().clone());
+        let (name, asked_for) = (self.name.clone(), locked(&self.asked_for).clone());
         // A thread and a client of its own: the runtime that we are dropped in may be ending. When it fails, nobody is left
         // to report it to; `docker ps` with the label shows what remains.
         let swept = std::thread::spawn(move || {
@@ -151,35 +148,51 @@ async fn wait_for(docker: &Docker, names: &BTreeSet<String>) {
 
 /// Removes the containers and networks of the site `name`.
 pub(super) async fn sweep(docker: &Docker, name: &str) -> Result<(), Error> {
-    let label = HashMap::from([("label".to_owned(), vec![format!("{LABEL}={name}")])]);
-    let all = ListContainersOptionsBuilder::new().all(true).filters(&label).build();
-    let remove = |container: ContainerSummary| async move {
-        let force = RemoveContainerOptionsBuilder::new().force(true).v(true).build();
-        gone_is_fine(docker.remove_container(&container.id.unwrap_or_default(), Some(force)).await)
-    };
-    try_join_all(docker.list_containers(Some(all)).await?.into_iter().map(remove)).await?;
+    let label = labelled(&format!("{LABEL}={name}"));
+    let all =
+        docker.list_containers(Some(ListContainersOptionsBuilder::new().all(true).filters(&label).build())).await?;
+    try_join_all(all.iter().map(|it| remove_container(docker, it.id.as_deref().unwrap_or_default()))).await?;
     let networks = ListNetworksOptionsBuilder::new().filters(&label).build();
     // A container that somebody else is removing is attached until that is done.
     let end = Instant::now() + LONGEST_REQUEST;
     for network in docker.list_networks(Some(networks)).await? {
         let id = network.id.unwrap_or_default();
         while let Err(error) = docker.remove_network(&id).await {
-            if matches!(error, DockerResponseServerError { status_code: 404, .. }) {
-                break;
+            match error {
+                DockerResponseServerError { status_code: 404, .. } => break,
+                _ if Instant::now() >= end => return Err(error.into()),
+                _ => sleep(POLL).await,
             }
-            if Instant::now() >= end {
-                return Err(error.into());
-            }
-            sleep(POLL).await;
         }
     }
     Ok(())
 }
 
-/// Somebody else may be removing it: 404, or 409 until that is done.
-fn gone_is_fine(result: Result<(), testcontainers::bollard::errors::Error>) -> Result<(), Error> {
-    match result {
+/// Removes a container, running or not. Somebody else may be removing it: 404, or 409 until that is done.
+pub(super) async fn remove_container(docker: &Docker, name: &str) -> Result<(), Error> {
+    match docker.remove_container(name, Some(RemoveContainerOptionsBuilder::new().force(true).v(true).build())).await {
         Err(DockerResponseServerError { status_code: 404 | 409, .. }) => Ok(()),
         other => Ok(other?),
     }
+}
+
+/// The filter for what has this label.
+pub(super) fn labelled(label: &str) -> HashMap<String, Vec<String>> {
+    HashMap::from([("label".to_owned(), vec![label.to_owned()])])
+}
+
+/// The labels of a site's network.
+pub(super) fn labels(name: &str, is_kept: bool) -> HashMap<String, String> {
+    let since = jiff::Timestamp::now().as_second().to_string();
+    let labels = [(LABEL, name.to_owned()), (HOME, home()), (SINCE, since), (KEPT, is_kept.to_string())];
+    labels.map(|(label, value)| (label.to_owned(), value)).into()
+}
+
+/// Identity of this machine, to tell its processes from those of others that use the daemon too: another container
+/// counts its own.
+pub(super) fn home() -> String {
+    let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    let processes = std::fs::read_link("/proc/self/ns/pid").unwrap_or_default();
+    let host = rustix::system::uname();
+    format!("{} {} {}", host.nodename().to_string_lossy(), boot.trim(), processes.display())
 }

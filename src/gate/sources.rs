@@ -70,41 +70,45 @@ const SOURCES: &[SourceFile] = sources![
     "write.go",
 ];
 
-/// Sources that the binary of one image is built from.
+/// How the binary of one image is built.
 #[derive(Debug)]
 pub(super) struct Recipe {
+    /// Name and tag of the image, the argument of build.sh, and the file that this makes.
+    pub tag: String,
+    pub wanted: String,
+    pub binary: String,
     files: Vec<SourceFile>,
 }
 
 impl Recipe {
     /// For the oracle with a version of raft.
     pub(super) fn raft(version: &str) -> Recipe {
-        let of_version = format!("versions/raft-{version}.");
-        Recipe::of(|path| {
-            let go = !path.contains('/') && (path.ends_with(".go") || path.starts_with("go."));
-            go || path.starts_with(&of_version)
-        })
+        let is_go = |path: &str| !path.contains('/') && (path.ends_with(".go") || path.starts_with("go."));
+        let is_source = |path: &str| is_go(path) || path.starts_with(&format!("versions/raft-{version}."));
+        Recipe::of([&format!("oracle:raft-{version}"), version, &format!("oracle-raft-{version}")], is_source)
     }
 
     /// For a release of op-conductor.
     pub(super) fn conductor(release: &str) -> Recipe {
-        let of_release = format!("op-conductor/{release}/");
-        Recipe::of(|path| path.starts_with(&of_release) && !path.contains("/stub/"))
+        let is_source = |path: &str| path.starts_with(&format!("op-conductor/{release}/")) && !path.contains("/stub/");
+        let tag = format!("op-conductor:{release}");
+        Recipe::of([&tag, &tag, &format!("op-conductor-{release}")], is_source)
     }
 
-    /// For op-node and op-geth.
-    pub(super) fn stack() -> Recipe {
-        Recipe::of(|path| path.starts_with("stack/"))
+    /// For op-node or op-geth.
+    pub(super) fn stack(program: &str) -> Recipe {
+        Recipe::of([&format!("{program}:v0.9.4"), program, program], |path| path.starts_with("stack/"))
     }
 
     /// For the stub.
     pub(super) fn stub() -> Recipe {
-        Recipe::of(|path| path.starts_with("op-conductor/v0.9.4/"))
+        Recipe::of(["stub:v0.9.4", "stub", "stub"], |path| path.starts_with("op-conductor/v0.9.4/"))
     }
 
-    fn of(wanted: impl Fn(&str) -> bool) -> Recipe {
-        let always = |path: &str| matches!(path, "build.sh" | "Dockerfile");
-        Recipe { files: SOURCES.iter().copied().filter(|(path, _)| always(path) || wanted(path)).collect() }
+    fn of(names: [&str; 3], is_source: impl Fn(&str) -> bool) -> Recipe {
+        let [tag, wanted, binary] = names.map(str::to_owned);
+        let files = SOURCES.iter().filter(|(path, _)| matches!(*path, "build.sh" | "Dockerfile") || is_source(path));
+        Recipe { tag, wanted, binary, files: files.copied().collect() }
     }
 
     /// Twelve hexadecimal digits that change when a source does.

@@ -1,6 +1,5 @@
 //! A private copy of the state that is booted, with addresses that work on a network of containers.
 
-use std::borrow::Cow;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,102 +10,19 @@ use tempfile::TempDir;
 use super::moved::{MovedServer, moves, split};
 use super::sweep::temp_dir;
 use super::target::Job;
-use super::{Error, POLL};
-use crate::durable::IoError;
-use crate::payload::{Head, StoredHead};
+use super::{Error, POLL, SAMPLE_HEAD};
+use crate::payload::Head;
 use crate::raft::{Configuration, Index, STATE_FILE, Server};
 use crate::report::{Finding, Severity};
-use crate::state;
 use crate::state::copy::copy_state;
-use crate::state::dir::{self, SNAPSHOTS_DIR};
+use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::state::rename::{self, NewNames as _, rename};
+use crate::state::rename::{NewNames as _, rename};
 use crate::state::{Node, Servers, StateDir, StateLock, lock_shared};
 use crate::verify::{self, verify};
 
 /// Who writes a server's state has done it within this time.
 const PATIENCE: Duration = Duration::from_secs(5);
-
-/// Reasons why state can't be booted.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum StateCopyError {
-    /// It can't be read.
-    #[error(transparent)]
-    Read(#[from] state::Error),
-    /// Another program uses it.
-    #[error("{}: another program uses it, such as a running op-conductor, or its file system has no locks", path.display())]
-    InUse {
-        /// The server's directory.
-        path: PathBuf,
-    },
-    /// A server's directory can't be looked at.
-    #[error(transparent)]
-    Locked(#[from] dir::Error),
-    /// It can't be copied.
-    #[error(transparent)]
-    Copy(#[from] IoError),
-    /// The copy can't be given other addresses.
-    #[error(transparent)]
-    Rename(#[from] rename::Error),
-    /// Nobody knows who belongs to the cluster.
-    #[error("{}: no configuration in any directory: raft would start without members", path.display())]
-    NoMembers {
-        /// The directory.
-        path: PathBuf,
-    },
-    /// Nobody could lead.
-    #[error("{}: {here} of the {voters} voters have a directory here, and a quorum is {quorum}: nobody could lead", path.display())]
-    TooFew {
-        /// The directory.
-        path: PathBuf,
-        /// Voters that have one.
-        here: usize,
-        /// All voters.
-        voters: usize,
-        /// Number of voters that elect a leader.
-        quorum: usize,
-    },
-    /// Nobody could sequence: no longer a reason, because such a state is booted with `--paused`.
-    #[error("the state has no unsafe head: a leader has no block to sequence on")]
-    NoHead,
-    /// Nobody could win.
-    #[error("no server can win an election with this state")]
-    NoWinner,
-    /// The directory and the members don't match.
-    #[error("{}: no directory has the id of a member ({members})", path.display())]
-    NoNode {
-        /// The directory.
-        path: PathBuf,
-        /// The members' ids.
-        members: String,
-    },
-}
-
-impl StateCopyError {
-    /// Whether it speaks against the state: no release could run it.
-    pub fn is_refusal(&self) -> bool {
-        matches!(
-            self,
-            StateCopyError::NoMembers { .. }
-                | StateCopyError::TooFew { .. }
-                | StateCopyError::NoNode { .. }
-                | StateCopyError::NoWinner
-        )
-    }
-
-    /// The user's next step, if one is known.
-    pub fn hint(&self) -> Option<&'static str> {
-        match self {
-            StateCopyError::InUse { .. } => Some("stop the servers first, or pass a backup of the state"),
-            StateCopyError::TooFew { .. } => {
-                Some("pass the directories of all servers, or recover the cluster first: `recover plan`")
-            }
-            StateCopyError::NoMembers { .. } | StateCopyError::NoWinner => Some("`verify` says what is wrong with it"),
-            _ => None,
-        }
-    }
-}
 
 /// The copy, ready to be booted.
 #[derive(Debug)]
@@ -133,31 +49,33 @@ pub struct StateCopy {
 impl StateCopy {
     /// Copies the state in `path`, a directory with a directory for each server, or one server's. The original is locked
     /// meanwhile and not changed.
-    pub fn copy(path: &Path) -> Result<StateCopy, StateCopyError> {
+    pub fn copy(path: &Path) -> Result<StateCopy, Error> {
         let servers = Servers::find(path)?;
-        let copy = temp_dir()?;
+        let copy = temp_dir().map_err(Error::Copy)?;
         let locks = servers.dirs().iter().map(lock).collect::<Result<Vec<_>, _>>()?;
         for dir in servers.dirs() {
-            copy_state(dir, &copy.path().join(dir.id()))?;
+            copy_state(dir, &copy.path().join(dir.id())).map_err(Error::Copy)?;
         }
         // Of the original, because the copy has only what raft reads.
         let report = verify(path, None, &())?;
-        let members = report.members().ok_or_else(|| StateCopyError::NoMembers { path: path.to_owned() })?;
+        let members = report.members().ok_or_else(|| Error::NoMembers { path: path.to_owned() })?;
         let members = members.configuration.as_ref();
         let moved = moves(members, |server| report.nodes.iter().any(|node| node.id == server.id));
         let staged = StateCopy::new(copy, &report, members, moved);
         drop(locks);
         if staged.nodes.is_empty() {
             let members = staged.members.servers.iter().map(|server| server.id.as_str()).collect::<Vec<_>>().join(", ");
-            return Err(StateCopyError::NoNode { path: path.to_owned(), members });
+            return Err(Error::NoNode { path: path.to_owned(), members });
         }
         let voters = || staged.members.voters();
         let here = voters().filter(|voter| staged.nodes.contains(&voter.id)).count();
         let (count, quorum) = (voters().count(), staged.members.quorum());
         if here < quorum {
-            return Err(StateCopyError::TooFew { path: path.to_owned(), here, voters: count, quorum });
+            return Err(Error::TooFew { path: path.to_owned(), here, voters: count, quorum });
         }
-        staged.move_all()?;
+        for id in staged.nodes.iter().filter(|_| !staged.moved.is_empty()) {
+            rename(&StateDir::new(staged.directory(id)), staged.moved.as_slice())?;
+        }
         Ok(staged)
     }
 
@@ -181,8 +99,8 @@ impl StateCopy {
     ///
     /// # Errors
     /// Fails if no release could do the job with it.
-    pub fn check_for(&self, _: &Job) -> Result<(), StateCopyError> {
-        if self.candidates.is_empty() { Err(StateCopyError::NoWinner) } else { Ok(()) }
+    pub fn check_for(&self, _: &Job) -> Result<(), Error> {
+        if self.candidates.is_empty() { Err(Error::NoWinner) } else { Ok(()) }
     }
 
     /// Flags of op-conductor that the state is made for: without a head it waits for `handover`.
@@ -190,9 +108,9 @@ impl StateCopy {
         if self.head.is_none() { &["--paused"] } else { &[] }
     }
 
-    /// The directory that holds the copy.
-    pub(super) fn path(&self) -> &Path {
-        self.copy.path()
+    /// The envelope of the head. Without one there is nothing to sequence on, but a stub needs a chain.
+    pub(super) fn payload(&self) -> &[u8] {
+        self.head.as_ref().map_or(SAMPLE_HEAD, |(_, bytes)| bytes)
     }
 
     /// The directory of a node in the copy.
@@ -205,24 +123,15 @@ impl StateCopy {
         let address = self.members.server(id).and_then(|server| split(&server.address));
         address.ok_or_else(|| Error::NoAddress { node: id.to_owned() })
     }
-
-    fn move_all(&self) -> Result<(), StateCopyError> {
-        if !self.moved.is_empty() {
-            for id in &self.nodes {
-                rename(&StateDir::new(self.directory(id)), self.moved.as_slice())?;
-            }
-        }
-        Ok(())
-    }
 }
 
 /// A lock that other readers have too; who writes keeps it for a moment, and a server while it runs.
-fn lock(dir: &StateDir) -> Result<StateLock, StateCopyError> {
+fn lock(dir: &StateDir) -> Result<StateLock, Error> {
     let end = Instant::now() + PATIENCE;
     loop {
         match lock_shared(dir)? {
             Some(lock) => return Ok(lock),
-            None if Instant::now() > end => return Err(StateCopyError::InUse { path: dir.path().to_owned() }),
+            None if Instant::now() > end => return Err(Error::InUse { path: dir.path().to_owned() }),
             None => std::thread::sleep(POLL),
         }
     }
@@ -239,18 +148,12 @@ pub(super) fn told(finding: &Finding) -> String {
 fn highest_head<'a>(nodes: impl Iterator<Item = &'a Node>) -> Option<(Head, Vec<u8>)> {
     let heads = nodes.filter_map(|node| Some((node, node.head?)));
     let (node, stored) = heads.max_by_key(|(_, stored)| stored.head.number)?;
-    let bytes = if stored.in_snapshot { state_of_snapshot(node) } else { entry(node, stored) };
-    Some((stored.head, bytes?))
-}
-
-fn entry(node: &Node, stored: StoredHead) -> Option<Vec<u8>> {
-    let mut entries = Entries::open(&node.path, Index(stored.index)).ok()?.one();
-    entries.next_log().ok()??.data.map(Cow::into_owned)
-}
-
-fn state_of_snapshot(node: &Node) -> Option<Vec<u8>> {
-    let newest = node.snapshots.listed.first()?;
-    fs::read(node.path.join(SNAPSHOTS_DIR).join(&newest.id).join(STATE_FILE)).ok()
+    let bytes = if stored.in_snapshot {
+        fs::read(node.path.join(SNAPSHOTS_DIR).join(&node.snapshots.listed.first()?.id).join(STATE_FILE)).ok()?
+    } else {
+        Entries::open(&node.path, Index(stored.index)).ok()?.one().next_log().ok()??.data?.into_owned()
+    };
+    Some((stored.head, bytes))
 }
 
 #[cfg(test)]
@@ -311,9 +214,9 @@ mod tests {
         let read = lock_shared(&dir).unwrap();
         assert!(StateCopy::copy(directory.path()).is_ok());
         drop(read);
-        let held = state::lock(&[dir], Duration::ZERO).unwrap();
+        let held = crate::state::lock(&[dir], Duration::ZERO).unwrap();
         let error = StateCopy::copy(directory.path()).unwrap_err();
-        assert!(matches!(error, StateCopyError::InUse { .. }) && !error.is_refusal(), "{error}");
+        assert!(matches!(error, Error::InUse { .. }) && !error.is_refusal(), "{error}");
         drop(held);
     }
 }

@@ -11,8 +11,7 @@ use testcontainers::bollard::query_parameters::{
     ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveImageOptionsBuilder,
 };
 
-use super::labels::{HOME, KEPT, SINCE, home};
-use super::site::{client, sweep};
+use super::site::{HOME, KEPT, SINCE, client, home, labelled, sweep};
 use super::{Error, LABEL};
 use crate::durable::{self, IoError, Sha256};
 
@@ -37,7 +36,7 @@ pub(crate) struct Removed {
 }
 
 /// A temporary directory. When this run is killed, a later one removes it.
-pub(crate) fn temp_dir() -> Result<TempDir, IoError> {
+pub(super) fn temp_dir() -> Result<TempDir, IoError> {
     durable::temp_dir(&format!("{}oci{}", place(), std::process::id()))
 }
 
@@ -77,8 +76,7 @@ pub(crate) async fn sweep_dead() -> Result<usize, Error> {
 pub(crate) async fn remove_all() -> Result<Removed, Error> {
     let docker = client().await?;
     let mut removed = Removed { runs: sweep_where(&docker, |_| true).await?, ..Removed::default() };
-    let label = HashMap::from([("label".to_owned(), vec![MANAGED.to_owned()])]);
-    for image in docker.list_images(Some(ListImagesOptionsBuilder::new().filters(&label).build())).await? {
+    for image in docker.list_images(Some(ListImagesOptionsBuilder::new().filters(&labelled(MANAGED)).build())).await? {
         // By the names that were given here: whoever gave it another one wants to keep it. Not forced: another run may use it.
         let ours = image.repo_tags.iter().filter(|tag| tag.starts_with(PREFIX)).cloned();
         let is_nameless = image.repo_tags.iter().all(|tag| tag.starts_with("<none>"));
@@ -98,7 +96,7 @@ pub(crate) async fn remove_all() -> Result<Removed, Error> {
 
 /// Sweeps up after those runs that have ended and that are wanted.
 async fn sweep_where(docker: &Docker, wanted: impl Fn(&HashMap<String, String>) -> bool) -> Result<usize, Error> {
-    let (label, home) = (HashMap::from([("label".to_owned(), vec![LABEL.to_owned()])]), home());
+    let (label, home) = (labelled(LABEL), home());
     let wanted = |labels: &HashMap<String, String>| has_ended(labels, &home) && wanted(labels);
     let networks = docker.list_networks(Some(ListNetworksOptionsBuilder::new().filters(&label).build())).await?;
     let mut swept = 0;
@@ -129,7 +127,7 @@ fn is_alive(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gate::labels::labels;
+    use crate::gate::site::labels;
 
     #[test]
     fn a_run_is_dead_when_its_process_is() {

@@ -153,23 +153,6 @@ fn target_or_image(text: &str) -> Result<Target, ParseTargetError> {
     }
 }
 
-impl Upgrade {
-    /// Known limit of raft itself while servers of both run, if there is one.
-    pub(crate) fn known_limit(&self) -> Option<&'static str> {
-        let votes_first = |target: &Target| match target {
-            Target::Raft(version) => Some(*version != "1.6.1"),
-            Target::Conductor(_) => Some(true),
-            Target::Image(_) => None,
-        };
-        // hashicorp/raft 1.7.0 raft.go preElectSelf; 1.6.1 net_transport.go handleCommand closes at an unknown RPC.
-        (votes_first(&self.from)? != votes_first(&self.to)?).then_some(
-            "raft 1.7 asks for a pre-vote before an election, and raft 1.6 closes the connection when it gets one: while both \
-             run, a server with 1.7 is not elected if it needs the vote of one with 1.6, except by a transfer of \
-             leadership, which asks for no pre-vote",
-        )
-    }
-}
-
 impl Job {
     /// The target that is booted on the state.
     pub fn from(&self) -> &Target {
@@ -179,12 +162,20 @@ impl Job {
         }
     }
 
-    /// Known limit of raft itself in it, if there is one.
+    /// Known limit of raft itself while both sides of an upgrade run, if there is one.
     pub(crate) fn known_limit(&self) -> Option<&'static str> {
-        match self {
-            Job::Boot(_) => None,
-            Job::Upgrade(upgrade) => upgrade.known_limit(),
-        }
+        let Job::Upgrade(Upgrade { from, to, .. }) = self else { return None };
+        let votes_first = |target: &Target| match target {
+            Target::Raft(version) => Some(*version != "1.6.1"),
+            Target::Conductor(_) => Some(true),
+            Target::Image(_) => None,
+        };
+        // hashicorp/raft 1.7.0 raft.go preElectSelf; 1.6.1 net_transport.go handleCommand closes at an unknown RPC.
+        (votes_first(from)? != votes_first(to)?).then_some(
+            "raft 1.7 asks for a pre-vote before an election, and raft 1.6 closes the connection when it gets one: while both \
+             run, a server with 1.7 is not elected if it needs the vote of one with 1.6, except by a transfer of \
+             leadership, which asks for no pre-vote",
+        )
     }
 
     /// The flag and its value that try the images of releases which nothing here builds; none when all can be built.
@@ -278,7 +269,7 @@ mod tests {
 
     #[test]
     fn only_a_pair_with_raft_1_6_has_a_known_limit() {
-        let limit = |text: &str| text.parse::<Upgrade>().unwrap().known_limit().is_some();
+        let limit = |text: &str| Job::Upgrade(text.parse().unwrap()).known_limit().is_some();
         assert!(limit("raft:1.6.1..raft:1.7.3") && limit("raft:1.8.0..raft:1.6.1"));
         assert!(!limit("raft:1.7.1..raft:1.8.0") && !limit("v0.1.0..v0.9.4"));
     }

@@ -49,7 +49,7 @@ pub enum Happened {
 /// The state that a line of raft's own log says that raft entered: the truth, which polling would miss.
 pub(super) fn entered(line: &Line) -> Option<Happened> {
     // The oracle's events say the same again.
-    let text = line.1.as_str();
+    let text = line.text.as_str();
     let state = text.split_once("entering ")?.1.split_once(" state")?.0;
     match state {
         _ if text.starts_with('{') => None,
@@ -66,13 +66,13 @@ mod tests {
 
     #[test]
     fn raft_s_log_says_who_entered_which_state() {
-        let time: jiff::Timestamp = "2026-11-23T05:28:41.049Z".parse().unwrap();
-        let state = |text: &str| entered(&(time, format!("2026-11-23T05:28:41.049Z {text}")));
+        let line = |text: String| Line { text, ..Line::default() };
+        let state = |text: &str| entered(&line(format!("2026-11-23T05:28:41.049Z {text}")));
         assert_eq!(state("[INFO]  raft: entering leader state: leader=\"Node\""), Some(Happened::Leader));
         assert_eq!(state("[INFO]  raft: entering candidate state: node=\"Node\""), Some(Happened::Candidate));
         assert_eq!(state("[INFO]  raft: entering follower state: follower=\"Node\""), Some(Happened::Follower));
         assert_eq!(state("[WARN]  raft: heartbeat timeout reached, starting election"), None);
-        assert_eq!(entered(&(time, "{\"event\":\"entering leader state\"}".to_owned())), None);
+        assert_eq!(entered(&line("{\"event\":\"entering leader state\"}".to_owned())), None);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 pub mod explain;
 mod finding;
 mod json;
+pub(crate) mod junit;
 #[doc(hidden)]
 pub mod progress;
 mod shown;

@@ -43,10 +43,10 @@ fn the_page_says_of_each_server_how_it_stands() {
     assert_eq!(status, 1, "{stderr}");
     let text = fs::read_to_string(&page).unwrap();
     for words in [
-        "<td>n1</td><td class=\"failed\">differs from entry 42 on</td>",
-        "<td>n2</td><td class=\"failed\">lacks 9 entries</td>",
-        "<td>n3</td><td class=\"passed\">has all entries</td>",
-        "<td>n4</td><td class=\"failed\">not looked at; not reached by the others</td>",
+        "<td>n1</td><td><span class=\"failed\">differs from entry 42 on</span></td>",
+        "<td>n2</td><td><span class=\"failed\">lacks 9 entries</span></td>",
+        "<td>n3</td><td><span class=\"passed\">has all entries</span></td>",
+        "<td>n4</td><td><span class=\"failed\">not looked at; not reached by the others</span></td>",
         "<td>&lt;i&gt;n4&lt;/i&gt;</td>",
         "<td>term 1: entries 1 to 30; term 2: entries 31 to 60</td>",
     ] {

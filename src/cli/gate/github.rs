@@ -3,25 +3,23 @@
 use std::fmt::Write;
 
 use crate::cli::failure::Verdict;
-use crate::cli::github::{Annotation, Level, annotations_of, cell_text, table};
+use crate::cli::github::{annotations_of, cell_text, table};
 use crate::gate::{Check, Status, TargetReport};
+use crate::report::Severity;
 
 use super::outcome::Outcome;
 
 /// The verdict, then an annotation for each check that did not pass, and notes.
 pub(super) fn annotations(outcome: &Outcome<'_>) -> String {
-    let annotation = |level, title: &str, message: String| Annotation { level, title: title.to_owned(), message };
-    let level = if let Verdict::Fine = outcome.status() { Level::Notice } else { Level::Error };
-    let mut all = vec![annotation(level, "gate", outcome.verdict())];
-    for report in outcome.reports {
+    let level = if let Verdict::Fine = outcome.status() { Severity::Note } else { Severity::Error };
+    let (mut all, mut notes) = (vec![(level, "gate".to_owned(), outcome.verdict())], Vec::new());
+    for report @ TargetReport { target, .. } in outcome.reports {
         // What was skipped has its reason in the check before it.
         let wrong = report.checks.iter().filter(|it| matches!(it.outcome, Status::Failed | Status::Unknown));
-        all.extend(
-            wrong.map(|it| annotation(Level::Error, &format!("{} {}", report.target, it.name), it.detail.clone())),
-        );
+        all.extend(wrong.map(|it| (Severity::Error, format!("{target} {}", it.name), it.detail.clone())));
+        notes.extend(report.notes().into_iter().map(|note| (Severity::Note, target.clone(), note)));
     }
-    let notes = outcome.reports.iter().flat_map(|report| report.notes().into_iter().map(|note| (&report.target, note)));
-    all.extend(notes.map(|(target, note)| annotation(Level::Notice, target, note)));
+    all.extend(notes);
     let mut text = annotations_of(all) + &format!("Verdict: {}.\n", outcome.verdict());
     outcome.next.iter().for_each(|command| _ = writeln!(text, "Next: {command}"));
     text
@@ -37,9 +35,7 @@ pub(super) fn outputs(outcome: &Outcome<'_>) -> [(&'static str, String); 2] {
 /// The summary of a job, in Markdown.
 pub(super) fn summary(outcome: &Outcome<'_>) -> String {
     let mut text = format!("## gate: {}\n", cell_text(&outcome.verdict()));
-    for report in outcome.reports {
-        text += &target(report);
-    }
+    text.extend(outcome.reports.iter().map(target));
     if !outcome.next.is_empty() {
         text += "\nNot tried yet:\n\n";
         outcome.next.iter().for_each(|command| _ = writeln!(text, "    {command}"));

@@ -35,16 +35,9 @@ pub(super) fn page(outcome: &Outcome<'_>) -> String {
 }
 
 fn target(html: &mut String, number: usize, report: &TargetReport) {
-    let (badge_of_all, name) = (badge(report.outcome), escape(&report.target));
-    let seconds = report.seconds;
-    _ = writeln!(
-        html,
-        "<section id=\"target-{number}\">\n<h2>{badge_of_all} {name} <small>{seconds:.1} s</small></h2>"
-    );
-    for image in &report.images {
-        let version = image.version.as_ref().map(|version| format!(", which says it is {version}")).unwrap_or_default();
-        _ = writeln!(html, "<p>Image {}{}</p>", escape(&image.name), escape(&version));
-    }
+    let title = format!("{} {} <small>{:.1} s</small>", badge(report.outcome), escape(&report.target), report.seconds);
+    _ = writeln!(html, "<section id=\"target-{number}\">\n<h2>{title}</h2>");
+    report.images.iter().for_each(|image| _ = writeln!(html, "<p>Image {}</p>", escape(&image.to_string())));
     report.notes().iter().for_each(|note| _ = writeln!(html, "<p>Note: {}</p>", escape(note)));
     timeline(html, &report.timeline);
     let row = |check: &Check| {

@@ -4,7 +4,6 @@ mod clean;
 mod cluster;
 mod github;
 mod html;
-mod json;
 mod live;
 mod outcome;
 mod picture;
@@ -19,16 +18,15 @@ use std::time::Duration;
 use crate::durable::read_given;
 use crate::gate::{self, GateOptions, Job, Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade};
 use crate::payload::{RELEASES, Release};
+use crate::report::junit;
+use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
-use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, stream};
-use quick_junit::Report;
 use tokio::runtime::Runtime;
 
 use self::cluster::ClusterOptions;
 use self::live::Live;
 use self::outcome::Outcome;
-use self::signals::Signals;
 use self::source::Source;
 use super::failure::{Failure, Verdict};
 use super::github::{CiFormat, CiFormatOption, add_output, add_summary};
@@ -59,29 +57,9 @@ Examples:
     op-conductor-init gate --state-dir ./raft-state --stack real
 
 Each target gets a copy of the state, a network of its own, and a stub in place
-of op-node and execution client. Checks, in order:
-  state         verify finds no error, and the release reads the blocks
-  boot          every server runs
-  first-leader  who led first, and whether the state lets only that server win
-  members       all servers see the members that the state has
-  sequencing    only the leader sequences, and it starts on the unsafe head
-  next-block    the leader commits a block on top of it
-  restart       all are stopped and started again; one leads and sequences
-  state-left    verify finds no error; the last block is in every log
-With --stack real, the first ones are done so too. Then each server gets a real
-op-node and op-geth, on a small chain of their own. A copy of the state is put
-on its first block, as generate and recover do it: members, addresses and the
-first leader stay. Blocks are made by the leader's op-node:
-  chain         all of the above, there
-  transfer      the leader hands over leadership; the next one causes no reorg
-  failover      the leader's machine dies; another takes over; it comes back
-  restored      all are killed, backed up, restored, started; blocks continue
-With --upgrade, instead of restart:
-  snapshot      all servers take a snapshot
-  upgrade-N     one server is replaced, the leader last, by a transfer of
-                leadership; one leads and sequences and commits a block, all
-                logs have it, and verify finds no error for either release
-  new-snapshot, rollback-N  the same again, on the way back
+of op-node and execution client. The checks, in order:
+{checks}With --stack real, from chain on each server has a real op-node and op-geth.
+With --upgrade, snapshot and upgrade take the place of restart.
 
 `explain first-leader` says more about a check. Images of known releases are
 built on first use, with Go or by Docker; --clean removes them.
@@ -93,13 +71,20 @@ Exit status:
   130  interrupted by Ctrl-C; what was started is removed
   143  interrupted by SIGTERM; what was started is removed";
 
+/// The help, with the titles of the checks as `explain` has them.
+fn help() -> String {
+    let titles =
+        include_str!("../../../docs/CHECKS.md").lines().filter_map(|it| it.strip_prefix("## ")?.split_once(": "));
+    HELP.replace("{checks}", &titles.map(|(name, title)| format!("  {name:<14}{title}\n")).collect::<String>())
+}
+
 /// Boot a cluster's state on real op-conductor or raft, in containers
 ///
 /// Reports whether a release accepts the state: whether the named leader leads first, starts sequencing, and leaves
 /// state that is sound. The state is copied and never touched. Without --state-dir and --nodes, it is ./raft-state, or where
 /// that isn't, a sample. Needs Docker.
 #[derive(Debug, Args)]
-#[command(after_help = HELP)]
+#[command(after_help = help())]
 pub(crate) struct Gate {
     /// Directory with a directory for each server, such as generate's output; or a backup, or a directory of backups, of which
     /// the newest is taken [default: ./raft-state]
@@ -129,7 +114,7 @@ pub(crate) struct Gate {
 
     /// What op-conductor finds in place of its op-node and execution client
     #[arg(long, value_name = "STACK", value_enum, default_value = "stub")]
-    stack: StackName,
+    stack: Stack,
 
     /// The chain's rollup configuration: some releases end at a field that they don't know
     #[arg(long, value_name = "FILE")]
@@ -174,24 +159,6 @@ pub(crate) struct Gate {
     head: super::head::HeadOptions,
 }
 
-/// The values of --stack.
-#[derive(Debug, Clone, Copy, ValueEnum)]
-enum StackName {
-    /// A stub that plays both, on the state's own head
-    Stub,
-    /// Real ones, on a chain of their own: takes about 750 MiB, and half a minute longer
-    Real,
-}
-
-impl From<StackName> for Stack {
-    fn from(name: StackName) -> Stack {
-        match name {
-            StackName::Stub => Stack::Stub,
-            StackName::Real => Stack::Real,
-        }
-    }
-}
-
 /// generate's flags of the unsafe head, as they are here: only for state that is made.
 pub(super) fn adapt(arg: clap::Arg) -> clap::Arg {
     match arg.get_id().as_str() {
@@ -212,7 +179,7 @@ impl Gate {
         }
         refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
         // Before anything is made that must not be left behind.
-        let signals = Signals::listen()?;
+        let signals = signals::listen()?;
         let live = Live::new(self.format.get() == CiFormat::Text);
         let tried = self.try_state(&runtime, signals, &live);
         live.end();
@@ -231,7 +198,7 @@ impl Gate {
     fn answer(&self, outcome: &Outcome<'_>, checks_were_seen: bool) -> Result<(), Failure> {
         match self.format.get() {
             CiFormat::Text => print(&text::answer(outcome, checks_were_seen)),
-            CiFormat::Json => print_json(&json::Answer::new(self.state_dir(), outcome)),
+            CiFormat::Json => print_json(&outcome.json(self.state_dir())),
             CiFormat::Github => {
                 print_commands(&github::annotations(outcome))?;
                 add_output(&github::outputs(outcome))?;
@@ -242,9 +209,8 @@ impl Gate {
 
     /// Writes the files that are asked for. One that can't be written costs a warning, not the verdict.
     fn write_reports(&self, outcome: &Outcome<'_>) {
-        let mut junit = Report::new("op-conductor-init gate");
-        junit.add_test_suites(outcome.reports.iter().map(TargetReport::to_junit));
-        let junit = self.junit.as_ref().map(|file| try_report("--junit", file, &junit.to_string()?));
+        let xml = || junit::xml("op-conductor-init gate", outcome.reports.iter().map(TargetReport::to_junit));
+        let junit = self.junit.as_ref().map(|file| try_report("--junit", file, &xml()?));
         let html = self.html.as_ref().map(|file| try_report("--html", file, &html::page(outcome)));
         [junit, html].into_iter().flatten().filter_map(Result::err).for_each(|error| warn(&error));
     }
@@ -258,7 +224,7 @@ impl Gate {
             // Its flags may have secrets.
             Source::Generated => return Vec::new(),
         };
-        let stack = if let StackName::Real = self.stack { " --stack real" } else { "" };
+        let stack = if self.stack == Stack::Real { " --stack real" } else { "" };
         let newer = RELEASES.into_iter().rev().take_while(|release| *release != Release::newest());
         let newer = newer
             .map(|release| Job::Boot(Target::Conductor(release)))
@@ -272,7 +238,7 @@ impl Gate {
     fn try_state(
         &self,
         runtime: &Runtime,
-        mut signals: Signals,
+        signals: impl Future<Output = Failure>,
         live: &Live,
     ) -> Result<(Source, StateCopy, Vec<TargetReport>), Failure> {
         let settings = self.settings()?;
@@ -280,13 +246,16 @@ impl Gate {
             Some(path) => source::open(path)?,
             None => self.cluster.stage(&self.head)?,
         };
-        self.jobs().iter().try_for_each(|job| staged.check_for(job)).map_err(source::failure)?;
+        self.jobs()
+            .iter()
+            .try_for_each(|job| staged.check_for(job))
+            .map_err(|it| source::failure(&it, str::to_owned))?;
         self.check_stack(&staged)?;
         live.shows(|| text::state(&source, &staged));
         let reports = runtime.block_on(async {
             tokio::select! {
                 reports = self.do_jobs(&staged, &settings, live) => Ok(reports),
-                signal = signals.wait() => Err(signal),
+                signal = signals => Err(signal),
             }
         })?;
         Ok((source, staged, reports))
@@ -313,7 +282,7 @@ impl Gate {
     fn check_stack(&self, staged: &StateCopy) -> Result<(), Failure> {
         let (servers, most) = (staged.nodes.len(), gate::MAX_SERVERS);
         let why = match self.jobs().iter().find(|job| !job.from().has_conductor()) {
-            _ if Stack::from(self.stack) == Stack::Stub => return Ok(()),
+            _ if self.stack == Stack::Stub => return Ok(()),
             Some(job) => format!("{job} is raft alone, which talks to no op-node"),
             None if servers > most => format!("expected at most {most} servers, found {servers}"),
             None => return Ok(()),
@@ -342,8 +311,7 @@ impl Gate {
         if let Ok(runs @ 1..) = gate::sweep_dead().await {
             live.says(&format!("removed what {} left", super::text::count(runs as u64, "killed run", "killed runs")));
         }
-        let mut options = GateOptions::default();
-        (options.timeout, options.keep, options.stack) = (self.timeout, self.keep, self.stack.into());
+        let options = GateOptions { timeout: self.timeout, keep: self.keep, stack: self.stack };
         let run = |job: Job| async move {
             let target = job.to_string();
             let on_check = |check: &gate::Check| live.checked(&target, check);

@@ -1,5 +1,10 @@
 //! The answer to what was asked: targets that were tried on a state, and their results.
 
+use std::path::Path;
+
+use serde::Serialize;
+
+use crate::cli::answer::object;
 use crate::cli::failure::Verdict;
 use crate::gate::{StateCopy, Status, TargetReport, Upgrade};
 
@@ -72,14 +77,30 @@ impl Outcome<'_> {
         format!("{later}{chain}")
     }
 
+    /// The answer for programs; `state_dir` is none when the state was made for this.
+    #[allow(non_camel_case_types, reason = "each value of an `object!` has a type with the name of its key")]
+    pub(super) fn json(&self, state_dir: Option<&Path>) -> impl Serialize {
+        object! {
+            state_dir: state_dir.map(Path::to_string_lossy),
+            state: self.source.words(),
+            servers: &self.staged.members.servers,
+            started: &self.staged.nodes,
+            first_leaders: &self.staged.candidates,
+            unsafe_head: self.staged.head.as_ref().map(|(head, _)| head),
+            moved: &self.staged.moved,
+            verdict: self.verdict(),
+            #[serde(flatten)]
+            if_any: (!self.next.is_empty()).then_some(object! { next: self.next }),
+            targets: self.reports,
+        }
+    }
+
     pub(super) fn status(&self) -> Verdict {
         let any = |status| self.reports.iter().any(|report| report.outcome == status);
-        if any(Status::Failed) {
-            Verdict::Bad
-        } else if any(Status::Unknown) {
-            Verdict::Inconclusive
-        } else {
-            Verdict::Fine
+        match (any(Status::Failed), any(Status::Unknown)) {
+            (true, _) => Verdict::Bad,
+            (false, true) => Verdict::Inconclusive,
+            (false, false) => Verdict::Fine,
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::cli::failure::Failure;
-use crate::gate::{StateCopy, StateCopyError};
+use crate::gate::{Error, StateCopy};
 use crate::report::with_sources;
 
 /// Kind of the state that was booted.
@@ -34,17 +34,13 @@ impl Source {
 /// A copy of the state at `path`: of servers' directories, or of what is in a backup.
 pub(super) fn open(path: &Path) -> Result<(Source, StateCopy), Failure> {
     let opened = crate::cli::source::Source::open(path)?;
-    let fail = |error: StateCopyError| {
-        let text = opened.named(&format!("--state-dir: {}", with_sources(&error)));
-        Failure::refused_if(error.is_refusal(), anyhow::Error::msg(text)).with_hint(error.hint())
-    };
-    let copy = StateCopy::copy(opened.path()).map_err(fail)?;
+    let copy = StateCopy::copy(opened.path()).map_err(|error| failure(&error, |text| opened.named(text)))?;
     let source = if opened.is_unpacked() { Source::Backup(opened.name) } else { Source::Directory(opened.name) };
     Ok((source, copy))
 }
 
-/// No release could run the copy.
-pub(super) fn failure(error: StateCopyError) -> Failure {
-    let (refused, hint) = (error.is_refusal(), error.hint());
-    Failure::refused_if(refused, anyhow::Error::new(error).context("--state-dir")).with_hint(hint)
+/// The state can't be booted; `named` puts the user's name for it into the words.
+pub(super) fn failure(error: &Error, named: impl Fn(&str) -> String) -> Failure {
+    let text = named(&format!("--state-dir: {}", with_sources(error)));
+    Failure::refused_if(error.is_refusal(), anyhow::Error::msg(text)).with_hint(error.hint())
 }

@@ -68,10 +68,7 @@ fn member(staged: &StateCopy, server: &Server) -> Vec<String> {
 /// What is worth knowing about a target besides its checks.
 fn notes(report: &TargetReport) -> String {
     let mut text = String::new();
-    for image in &report.images {
-        let version = image.version.as_ref().map(|version| format!(", which says it is {version}")).unwrap_or_default();
-        text += &filled("  image                  ", INDENT, &format!("{}{version}", image.name));
-    }
+    report.images.iter().for_each(|image| text += &filled("  image                  ", INDENT, &image.to_string()));
     report.notes().iter().for_each(|note| text += &filled("  note                   ", INDENT, note));
     if let Some(kept) = &report.kept {
         _ = writeln!(text, "  kept: docker ps --all --filter label=op-conductor-init.cluster={kept}");

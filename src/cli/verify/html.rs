@@ -3,8 +3,7 @@
 use std::fmt::Write;
 
 use super::steps::WhatToDo;
-use crate::cli::html::{escape, page as whole};
-use crate::report::printable;
+use crate::cli::html::{escape, page as whole, table};
 use crate::state::Node;
 use crate::verify::{Course, Report};
 
@@ -13,31 +12,24 @@ const MOST: usize = 100;
 
 /// `text` is the answer for people, and `verdict` its last word.
 pub(super) fn page(text: &str, verdict: &str, report: &Report, what_to_do: &WhatToDo) -> String {
-    let mut html = format!("</header>\n<main>\n<pre>{}</pre>\n<table>\n", shown(&what_to_do.text()));
-    html += "<tr><th>Server</th><th>How it stands</th><th>Its log</th><th>Address</th></tr>\n";
     let rows = rows(report);
-    for (id, standing, log, address) in rows.iter().take(MOST) {
+    let cells = |[id, standing, log, address]: &[String; 4]| {
         let class = if standing == HAS_ALL { "passed" } else { "failed" };
-        let cells = [log, address].map(|cell| format!("<td>{}</td>", shown(cell))).concat();
-        _ = writeln!(html, "<tr><td>{}</td><td class=\"{class}\">{}</td>{cells}</tr>", shown(id), shown(standing));
-    }
-    html += "</table>\n";
+        [escape(id), format!("<span class=\"{class}\">{}</span>", escape(standing)), escape(log), escape(address)]
+    };
+    let mut html = format!("</header>\n<main>\n<pre>{}</pre>\n", escape(&what_to_do.text()));
+    html += &table(["Server", "How it stands", "Its log", "Address"], rows.iter().take(MOST).map(cells));
     if let Some(more @ 1..) = rows.len().checked_sub(MOST) {
         _ = writeln!(html, "<p>and {more} more</p>");
     }
-    _ = writeln!(html, "<pre>{}</pre>", shown(text));
+    _ = writeln!(html, "<pre>{}</pre>", escape(text));
     whole("verify", verdict.trim_start_matches("Verdict: ").split('.').next().unwrap_or_default().trim(), &html)
-}
-
-/// Text for people in which nothing is markup, and nothing is invisible.
-fn shown(text: &str) -> String {
-    escape(&printable(text))
 }
 
 const HAS_ALL: &str = "has all entries";
 
 /// Id, standing, log and address of each server that was looked at, then of the other members.
-fn rows(report: &Report) -> Vec<(String, String, String, String)> {
+fn rows(report: &Report) -> Vec<[String; 4]> {
     let members = report.members().map(|at| at.configuration).unwrap_or_default();
     let address = |id: &str| members.server(id).map_or_else(|| "not a member".to_owned(), |it| it.address.clone());
     let reached =
@@ -56,12 +48,12 @@ fn rows(report: &Report) -> Vec<(String, String, String, String)> {
         let shared = course.shared.map(|index| index.0);
         let standing = reached(standing(obstacle, last(node).map(|(_, index)| index.0), shared, newest), &node.id);
         let terms = course.terms.iter().map(|it| format!("term {}: entries {} to {}", it.term, it.first, it.last));
-        (node.id.clone(), standing, terms.collect::<Vec<_>>().join("; "), address(&node.id))
+        [node.id.clone(), standing, terms.collect::<Vec<_>>().join("; "), address(&node.id)]
     };
     let absent = members.servers.iter().filter(|server| report.nodes.iter().all(|node| node.id != server.id));
     let absent = absent.map(|server| {
         let standing = reached("not looked at".to_owned(), &server.id);
-        (server.id.clone(), standing, "-".to_owned(), server.address.clone())
+        [server.id.clone(), standing, "-".to_owned(), server.address.clone()]
     });
     looked_at().map(row).chain(absent).collect()
 }

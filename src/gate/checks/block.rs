@@ -1,9 +1,8 @@
 //! `next-block`, and the blocks that later checks commit.
 
 use super::{Seen, Stop, Trial, refused};
-use crate::gate::SAMPLE_HEAD;
 use crate::gate::timeline::Happened;
-use crate::payload::{Envelope, EnvelopeError, Head};
+use crate::payload::{Envelope, Head};
 
 impl Trial<'_> {
     /// Commits a block on top of the head.
@@ -22,9 +21,8 @@ impl Trial<'_> {
         let (head, bytes) = if self.nodes.make_blocks() {
             self.made_next(leader).await?
         } else {
-            let next = self.child();
-            let next =
-                next.map_err(|error| Stop::Refused(format!("no block can be put on top of the head: {error}")))?;
+            let next = Envelope::decode(self.tip.as_deref().unwrap_or(self.staged.payload())).and_then(|it| it.child());
+            let next = next.or_else(|error| refused(format!("no block can be put on top of the head: {error}")))?;
             self.nodes.commit(leader, &next).await.map_err(Stop::of_call)?;
             (next.head(), next.encode())
         };
@@ -40,20 +38,15 @@ impl Trial<'_> {
         let after = last.map_or(0, |last| last.number);
         let maker = self.nodes.companion(leader)?;
         let made = || async { Ok(Some(maker.newest_block().await?).filter(|made| made.head.number > after)) };
-        let Some(made) = self.until(made).await? else {
-            return refused(format!("{leader} made no block after {after} within {} s", self.seconds()));
-        };
-        for (id, companion) in self.nodes.companions() {
+        let made = self.within(&format!("{leader} made no block after {after}"), made).await?;
+        for (id, companion) in &self.nodes.companions {
             if !companion.node.is_running().await? {
                 continue;
             }
             let has_it = || async { Ok(companion.has_block(&made.head).await?.then_some(())) };
-            if self.until(has_it).await?.is_none() {
-                let Head { number, hash, .. } = made.head;
-                return refused(format!(
-                    "the execution client of {id} has no block {number} {hash}, which {leader} made"
-                ));
-            }
+            let Head { number, hash, .. } = made.head;
+            self.within(&format!("the execution client of {id} got no block {number} {hash} of {leader}"), has_it)
+                .await?;
             if let Some(last) = &last
                 && !companion.has_block(last).await?
             {
@@ -62,10 +55,5 @@ impl Trial<'_> {
             }
         }
         Ok((made.head, made.bytes))
-    }
-
-    fn child(&self) -> Result<Envelope, EnvelopeError> {
-        let head = self.staged.head.as_ref().map_or(SAMPLE_HEAD, |(_, bytes)| bytes);
-        Envelope::decode(self.tip.as_deref().unwrap_or(head))?.child()
     }
 }

@@ -3,11 +3,10 @@
 use futures_util::future::try_join_all;
 use tempfile::TempDir;
 
-use super::{Seen, Trial, refused};
-use crate::durable::IoError;
-use crate::gate::Error;
+use super::{SETTLE, Seen, Trial, refused};
 use crate::gate::staged::told;
 use crate::gate::sweep::temp_dir;
+use crate::gate::{Error, wait};
 use crate::payload::Head;
 use crate::report::{Severity, with_sources};
 use crate::verify::{self, Report};
@@ -15,10 +14,15 @@ use crate::verify::{self, Report};
 impl Trial<'_> {
     /// Stops all and looks at what they leave.
     pub(super) async fn state_left(&self) -> Seen {
-        self.settle().await?;
-        self.all_run().await?;
-        self.nodes.stop_all().await?;
+        self.stop_all().await?;
         self.look_at_state().await
+    }
+
+    /// Stops all when the last block is in all logs, or soon: when it isn't, a later look says so.
+    pub(super) async fn stop_all(&self) -> Seen<()> {
+        wait(SETTLE, || async { Ok::<_, Error>(self.look_at_state().await.ok()) }).await?;
+        self.all_run().await?;
+        Ok(self.nodes.stop_all().await?)
     }
 
     /// Copies the state of all servers, stopped or running, and looks whether `verify` finds no error in it for any
@@ -38,14 +42,9 @@ impl Trial<'_> {
     /// The directories of all servers, in a temporary directory.
     pub(super) async fn copy_out(&self) -> Result<TempDir, Error> {
         let directory = temp_dir()?;
-        let copies = self.staged.nodes.iter().map(|id| {
-            let to = directory.path().join(id);
-            async move {
-                std::fs::create_dir(&to).map_err(IoError::when("creating", &to))?;
-                self.nodes.copy_out(id, &to).await
-            }
-        });
-        try_join_all(copies).await?;
+        let to = directory.path();
+        try_join_all(self.staged.nodes.iter().map(|id| async move { self.nodes.copy_out(id, &to.join(id)).await }))
+            .await?;
         Ok(directory)
     }
 

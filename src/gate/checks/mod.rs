@@ -1,18 +1,11 @@
 //! The checks of one target on one state, as one table.
 
+mod again;
 mod block;
-mod failover;
-mod leader;
 mod left;
-mod members;
-mod restart;
-mod restored;
-mod sequencing;
-mod snapshot;
-mod state;
+mod start;
 mod upgrade;
 
-use std::borrow::Cow;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -26,100 +19,30 @@ use super::target::Job;
 use super::{Error, wait};
 use crate::payload::Head;
 use crate::report::with_sources;
-pub(super) use snapshot::SNAPSHOT_FLAGS;
-pub(super) use state::state;
+pub(super) use start::state;
+pub(super) use upgrade::SNAPSHOT_FLAGS;
 
 /// Time to keep watching after there is a leader: a second sequencer would start at the next health check. What was
 /// committed reaches all servers sooner.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// One of the checks. They are done in an order in which each builds on those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum CheckName {
-    /// `verify` finds no error, and the release reads the blocks.
-    State,
-    /// Every server runs.
-    Boot,
-    /// The server that led first, and whether the state lets only that one win.
-    FirstLeader,
-    /// All servers see the members that the state has.
-    Members,
-    /// The sequencer was started on the leader alone, on the unsafe head.
-    Sequencing,
-    /// The leader commits a block on top of it.
-    NextBlock,
-    /// The same, with a copy that was put on a chain of its own; the ones after it are done there.
-    Chain,
-    /// The leader gives leadership to another one, which goes on without a reorg.
-    Transfer,
-    /// The leader's machine dies, another one goes on without a reorg, and it comes back.
-    Failover,
-    /// All are stopped and started again; one leads and sequences.
-    Restart,
-    /// All are killed, backed up, restored and started; one leads and sequences.
-    Restored,
-    /// All take a snapshot.
-    Snapshot,
-    /// This server, counted from 1, is replaced by one of the new target; the leader is the last.
-    Upgrade(usize),
-    /// All take a snapshot, now that all are of the new target.
-    NewSnapshot,
-    /// This server, counted from 1, is replaced by one of the old target; the leader is the last.
-    Rollback(usize),
-    /// `verify` finds no error in what they leave; the last block is in every log.
-    StateLeft,
-}
-
-impl CheckName {
-    /// The checks of a job on this number of servers.
-    pub(super) fn of(job: &Job, stack: Stack, servers: usize) -> Vec<CheckName> {
-        use CheckName::{
-            Boot, Chain, Failover, FirstLeader, Members, NewSnapshot, NextBlock, Restart, Restored, Sequencing,
-            Snapshot, State, StateLeft, Transfer,
-        };
-        let has_conductor = job.from().has_conductor();
-        let mut names = vec![State, Boot, FirstLeader, Members];
+/// Names of the checks of a job on this number of servers, each of which builds on those before it. They are stable, and
+/// docs/CHECKS.md explains them.
+pub(super) fn plan(job: &Job, stack: Stack, servers: usize) -> Vec<String> {
+    let round = |step: &str| (1..=servers).map(|number| format!(" {step}-{number}")).collect::<String>();
+    let middle = match job {
+        Job::Boot(_) => "transfer failover restart restored".to_owned(),
+        Job::Upgrade(it) if it.rollback => format!("snapshot{} new-snapshot{}", round("upgrade"), round("rollback")),
+        Job::Upgrade(_) => format!("snapshot{}", round("upgrade")),
+    };
+    let is_done = |name: &&str| match *name {
         // Raft alone sequences nothing, and snapshots of the oracle's state machine are not op-conductor's.
-        names.extend(has_conductor.then_some(Sequencing));
-        names.push(NextBlock);
-        names.extend((stack == Stack::Real).then_some(Chain));
-        match job {
-            Job::Boot(_) if stack == Stack::Real => names.extend([Transfer, Failover, Restart, Restored]),
-            Job::Boot(_) => names.push(Restart),
-            Job::Upgrade(upgrade) => {
-                names.extend(has_conductor.then_some(Snapshot));
-                names.extend((1..=servers).map(CheckName::Upgrade));
-                if upgrade.rollback {
-                    names.extend(has_conductor.then_some(NewSnapshot));
-                    names.extend((1..=servers).map(CheckName::Rollback));
-                }
-            }
-        }
-        names.push(StateLeft);
-        names
-    }
-
-    /// Its name in answers: stable.
-    pub(crate) fn word(self) -> Cow<'static, str> {
-        Cow::Borrowed(match self {
-            CheckName::State => "state",
-            CheckName::Boot => "boot",
-            CheckName::FirstLeader => "first-leader",
-            CheckName::Members => "members",
-            CheckName::Sequencing => "sequencing",
-            CheckName::NextBlock => "next-block",
-            CheckName::Chain => "chain",
-            CheckName::Transfer => "transfer",
-            CheckName::Failover => "failover",
-            CheckName::Restart => "restart",
-            CheckName::Restored => "restored",
-            CheckName::Snapshot => "snapshot",
-            CheckName::Upgrade(number) => return format!("upgrade-{number}").into(),
-            CheckName::NewSnapshot => "new-snapshot",
-            CheckName::Rollback(number) => return format!("rollback-{number}").into(),
-            CheckName::StateLeft => "state-left",
-        })
-    }
+        "sequencing" | "snapshot" | "new-snapshot" => job.from().has_conductor(),
+        "chain" | "transfer" | "failover" | "restored" => stack == Stack::Real,
+        _ => true,
+    };
+    let all = format!("state boot first-leader members sequencing next-block chain {middle} state-left");
+    all.split(' ').filter(is_done).map(str::to_owned).collect()
 }
 
 /// Reason why a check didn't see what it looked for.
@@ -182,24 +105,22 @@ pub(super) struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    /// Does one check. Those before it must have passed.
-    pub(super) async fn check(&mut self, name: CheckName) -> Seen {
+    /// Does a check of the [`plan`], from `boot` on. Those before it must have passed.
+    pub(super) async fn check(&mut self, name: &str) -> Seen {
         match name {
-            CheckName::State => state(self.staged, self.job),
-            CheckName::Boot => self.boot().await,
-            CheckName::FirstLeader => self.first_leader().await,
-            CheckName::Members => self.members().await,
-            CheckName::Sequencing => self.sequencing().await,
-            CheckName::NextBlock => self.next_block().await,
-            CheckName::Chain => self.chain().await,
-            CheckName::Transfer => self.transfer().await,
-            CheckName::Failover => self.failover().await,
-            CheckName::Restart => self.restart().await,
-            CheckName::Restored => self.restored().await,
-            CheckName::Snapshot | CheckName::NewSnapshot => self.snapshot().await,
-            CheckName::Upgrade(_) => self.replace_next(true).await,
-            CheckName::Rollback(_) => self.replace_next(false).await,
-            CheckName::StateLeft => self.state_left().await,
+            "boot" => self.boot().await,
+            "first-leader" => self.first_leader().await,
+            "members" => self.members().await,
+            "sequencing" => self.sequencing().await,
+            "next-block" => self.next_block().await,
+            "chain" => self.chain().await,
+            "transfer" => self.transfer().await,
+            "failover" => self.failover().await,
+            "restart" => self.restart().await,
+            "restored" => self.restored().await,
+            "snapshot" | "new-snapshot" => self.snapshot().await,
+            "state-left" => self.state_left().await,
+            numbered => self.replace_next(numbered.starts_with("upgrade-")).await,
         }
     }
 
@@ -226,25 +147,33 @@ impl Trial<'_> {
         self.job.from().has_conductor() && self.staged.head.is_some()
     }
 
+    /// What a leader does, in words.
+    fn work(&self) -> &'static str {
+        if self.sequences() { "leads and sequences" } else { "leads" }
+    }
+
     /// The server that leads, and whose sequencer is the only active one when there are any.
     async fn working_leader(&self) -> Seen<Option<String>> {
-        let leader =
-            if self.sequences() { self.nodes.sequencing_leader() } else { return Ok(self.nodes.leader().await?) };
-        Ok(leader.await?)
+        Ok(if self.sequences() { self.nodes.sequencing_leader().await? } else { self.nodes.leader().await? })
     }
 
     /// The same, as soon as there is one.
     async fn wait_for_leader(&self) -> Seen {
-        let what = if self.sequences() { "leads and sequences" } else { "leads" };
         // Raft can't do it at all in some upgrades.
         let limit = self.job.known_limit().map(|limit| format!("; {limit}")).unwrap_or_default();
-        let leader = self.until(|| async { self.working_leader().await }).await?;
-        leader.ok_or_else(|| Stop::Refused(format!("nobody {what} within {} s{limit}", self.seconds())))
+        let leader = self.until(|| self.working_leader()).await?;
+        leader.ok_or_else(|| Stop::Refused(format!("nobody {} within {} s{limit}", self.work(), self.seconds())))
     }
 
-    /// Waits until the last block is in all logs, but not for long: when it isn't, a later look says so.
-    async fn settle(&self) -> Seen<()> {
-        wait(SETTLE, || async { Ok(self.look_at_state().await.ok()) }).await.map(drop)
+    /// The same, once it is another than `old`, to which this happened.
+    async fn next_leader(&self, old: &str, happened: &str) -> Seen {
+        let next = || async { Ok(self.working_leader().await?.filter(|next| next != old)) };
+        self.within(&format!("{old} {happened}, and nobody took its place"), next).await
+    }
+
+    /// Looks until there is something; when the time is over, the release is refused with these words.
+    async fn within<T, F: Future<Output = Seen<Option<T>>>>(&self, missing: &str, look: impl Fn() -> F) -> Seen<T> {
+        self.until(look).await?.ok_or_else(|| Stop::Refused(format!("{missing} within {} s", self.seconds())))
     }
 
     /// Looks until there is something; none when the time is over.
@@ -258,13 +187,8 @@ impl Trial<'_> {
 
     /// Sees that no server ended by itself; otherwise its own words say why.
     async fn all_run(&self) -> Seen<()> {
-        match self.nodes.ended().await? {
-            None => Ok(()),
-            Some((id, code)) => {
-                let said = self.nodes.last_words(&id).await?;
-                refused(format!("{id} ended with exit code {code}: {said}"))
-            }
-        }
+        let Some((id, code)) = self.nodes.ended().await? else { return Ok(()) };
+        refused(format!("{id} ended with exit code {code}: {}", self.nodes.last_words(&id).await?))
     }
 }
 
@@ -276,8 +200,8 @@ mod tests {
     #[test]
     fn every_check_is_explained() {
         let jobs = [Job::Boot("v0.9.4".parse().unwrap()), Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap())];
-        for name in jobs.iter().flat_map(|job| CheckName::of(job, Stack::Real, 12)) {
-            assert!(find_check(&name.word()).is_some(), "{}", name.word());
+        for name in jobs.iter().flat_map(|job| plan(job, Stack::Real, 12)) {
+            assert!(find_check(&name).is_some(), "{name}");
         }
     }
 }

@@ -6,19 +6,18 @@
 mod flags;
 mod genesis;
 
-use futures_util::future::try_join_all;
+use futures_util::future::{try_join, try_join_all};
 use serde_json::{Value, json};
 
 pub use self::flags::MAX_SERVERS;
 pub use self::flags::Place;
 pub use self::genesis::Genesis;
 use super::companion::Companion;
-use super::http::CallError;
+use super::container::{Container, Launch, Storage};
 use super::image::Image;
-use super::service::Service;
 use super::site::Site;
 use super::sweep::temp_dir;
-use super::{Error, OnProgress, RPC_PORT};
+use super::{Error, OnProgress, RPC_PORT, START_TIMEOUT, wait_for};
 use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead};
 use crate::payload::Head;
 
@@ -27,6 +26,7 @@ const SECRET: &[u8] = b"11111111111111111111111111111111111111111111111111111111
 
 /// Method that an op-node answers once it runs.
 const SYNC_STATUS: &str = "optimism_syncStatus";
+const BLOCK: &str = "eth_getBlockByNumber";
 const PEER_PORT: u16 = 30303;
 /// In a container, files are at its root.
 const IN_CONTAINER: Place<'_> = Place { listen: "0.0.0.0", files: "", data: "/data", peer_port: PEER_PORT };
@@ -42,28 +42,28 @@ pub(super) struct Chain {
 impl Chain {
     /// Starts a companion for each op-conductor, which will be at this host name and port.
     pub(super) async fn start(site: &Site, conductors: &[&str], progress: OnProgress<'_>) -> Result<Chain, Error> {
-        let images = [Image::op_geth(progress).await?, Image::op_node(progress).await?];
+        let images = Image::stack(progress).await?;
         let [op_geth, op_node] = &images;
         progress(&format!("starting an L1, and {} op-geth and op-node", conductors.len()));
         let genesis = Genesis::now();
-        let l1 = start_l1(site, op_geth, &genesis).await?;
-        let clients = try_join_all(conductors.iter().map(|_| start_client(site, op_geth, &genesis))).await?;
+        let clients = try_join_all(conductors.iter().map(|_| start_client(site, op_geth, &genesis)));
+        let (l1, clients) = try_join(start_l1(site, op_geth, &genesis), clients).await?;
         let first = clients.first().ok_or_else(|| Error::NotStarted { node: "an execution client".to_owned() })?;
         let rollup = genesis.rollup(&first_hash(&l1).await?, &first_hash(first).await?);
         let head = newest(first).await?;
         let nodes: Vec<String> = conductors.iter().map(|_| site.next_name("op-node")).collect();
         let peers: Vec<String> = nodes.iter().map(|host| format!("/dns4/{host}")).collect();
         let files: [(&str, &[u8]); 3] = [("rollup.json", &rollup), ("l1.json", &genesis.l1), ("jwt", SECRET)];
-        let start = |(number, (client, conductor)): (usize, (&Service, &&str))| {
+        let start = |(number, (client, conductor)): (usize, (&Container, &&str))| {
             let mut command = IN_CONTAINER.node(number, &peers, &l1.url(), &client.host);
             let conductor = format!("--conductor.rpc=http://{conductor}:{RPC_PORT}");
             command.extend([format!("--rpc.port={RPC_PORT}"), conductor]);
             command.extend(["--sequencer.stopped", "--conductor.enabled"].map(str::to_owned));
-            Service::start(site, op_node, nodes[number].clone(), command, &files, None)
+            Container::serve(site, &nodes[number], op_node, command, &files)
         };
         let started = try_join_all(clients.iter().zip(conductors).enumerate().map(start)).await?;
         let urls = try_join_all(clients.iter().map(peer_url)).await?;
-        let companion = |(client, node): (Service, Service)| {
+        let companion = |(client, node): (Container, Container)| {
             let peers = urls.iter().filter(|url| !url.contains(&format!("@{}:", client.host))).cloned().collect();
             Companion { node, client: Some(client), peers }
         };
@@ -77,7 +77,7 @@ impl Chain {
 
 /// Of the real stack alone.
 impl Companion {
-    fn client(&self) -> Result<&Service, Error> {
+    fn client(&self) -> Result<&Container, Error> {
         self.client.as_ref().ok_or_else(|| Error::NotStarted { node: "an execution client".to_owned() })
     }
 
@@ -91,16 +91,16 @@ impl Companion {
 
     /// Kills both at once; what they have on disk stays.
     pub(super) async fn kill(&self) -> Result<(), Error> {
-        self.node.container.stop(0).await?;
-        self.client()?.container.stop(0).await
+        self.node.stop(0).await?;
+        self.client()?.stop(0).await
     }
 
     /// Starts both again on what they left.
     pub(super) async fn restart(&self) -> Result<(), Error> {
-        self.client()?.container.start_again().await?;
+        self.client()?.start_again().await?;
         self.client()?.answers("eth_blockNumber").await?;
         self.join_peers().await?;
-        self.node.container.start_again().await?;
+        self.node.start_again().await?;
         self.node.answers(SYNC_STATUS).await
     }
 
@@ -116,57 +116,52 @@ impl Companion {
 }
 
 /// op-geth makes the blocks of the L1 by itself, but only on a genesis that is in its directory already.
-async fn start_l1(site: &Site, image: &Image, genesis: &Genesis) -> Result<Service, Error> {
+async fn start_l1(site: &Site, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
     let directory = temp_dir()?;
     let command = ["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"].map(str::to_owned).into();
-    let files: [(&str, &[u8]); 1] = [("l1.json", &genesis.l1)];
-    let init = Service::start(site, image, site.next_name("l1-genesis"), command, &files, None).await?;
-    init.take_result("/data", directory.path()).await?;
-    let data = Some(("data", directory.path()));
-    let l1 = Service::start(site, image, site.next_name("l1"), IN_CONTAINER.l1(), &[], data).await?;
+    let init =
+        Container::serve(site, &site.next_name("l1-genesis"), image, command, &[("l1.json", &genesis.l1)]).await?;
+    wait_for("the genesis of the L1", START_TIMEOUT, || init.exit_code()).await?;
+    init.download("/data", directory.path()).await?;
+    let (host, directory) = (site.next_name("l1"), Some(("data", Storage::Copy(directory.path()))));
+    let launch = Launch { image, command: IN_CONTAINER.l1(), host: Some(&host), files: &[], directory };
+    let l1 = Container::start(site, &host, launch).await?;
     l1.answers("eth_blockNumber").await?;
     Ok(l1)
 }
 
-async fn start_client(site: &Site, image: &Image, genesis: &Genesis) -> Result<Service, Error> {
+async fn start_client(site: &Site, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
     let mut command = IN_CONTAINER.client();
     // No transaction is sent, and gossip would only cost time.
     command.push("--rollup.disabletxpoolgossip=true".to_owned());
     let files: [(&str, &[u8]); 2] = [("l2.json", &genesis.l2), ("jwt", SECRET)];
-    let client = Service::start(site, image, site.next_name("op-geth"), command, &files, None).await?;
+    let client = Container::serve(site, &site.next_name("op-geth"), image, command, &files).await?;
     client.answers("eth_blockNumber").await?;
     Ok(client)
 }
 
 /// The header with this number; null when there is none.
-async fn block_at(client: &Service, number: u64) -> Result<Value, Error> {
-    client.call("eth_getBlockByNumber", &json!([format!("{number:#x}"), false])).await
+async fn block_at(client: &Container, number: u64) -> Result<Value, Error> {
+    client.call(BLOCK, &json!([format!("{number:#x}"), false])).await
 }
 
-async fn first_hash(client: &Service) -> Result<String, Error> {
+async fn first_hash(client: &Container) -> Result<String, Error> {
     let block = block_at(client, 0).await?;
-    block["hash"].as_str().map(str::to_owned).ok_or_else(|| unexpected(client, "a block", &block))
+    block["hash"].as_str().map(str::to_owned).ok_or_else(|| Error::unexpected(&client.host, BLOCK, "a block", &block))
 }
 
 /// The URL by which other execution clients connect to this one.
-async fn peer_url(client: &Service) -> Result<String, Error> {
+async fn peer_url(client: &Container) -> Result<String, Error> {
     let info = client.call("admin_nodeInfo", &json!([])).await?;
     let key = info["enode"].as_str().and_then(|url| url.split_once('@')).map(|(key, _)| key);
-    let key = key.ok_or_else(|| unexpected(client, "its own URL", &info))?;
+    let key = key.ok_or_else(|| Error::unexpected(&client.host, "admin_nodeInfo", "its own URL", &info))?;
     Ok(format!("{key}@{}:{PEER_PORT}", client.host))
 }
 
 /// As `generate --execution-rpc` asks for it.
-async fn newest(client: &Service) -> Result<UnsafeHead, Error> {
-    let fail =
-        |error: &dyn std::error::Error| unexpected(client, "the newest block", &Value::String(error.to_string()));
-    let endpoint =
-        Endpoint::new(&format!("http://{}", client.container.address().await?), []).map_err(|error| fail(&error))?;
+async fn newest(client: &Container) -> Result<UnsafeHead, Error> {
+    let fail = |error: &dyn ToString| Error::unexpected(&client.host, BLOCK, "the newest block", error);
+    let endpoint = Endpoint::new(&format!("http://{}", client.address().await?), []).map_err(|error| fail(&error))?;
     let asked = tokio::task::spawn_blocking(move || head::load(&Source::Rpc(endpoint, BlockId::Latest), true)).await;
     asked.map_err(|error| fail(&error))?.map_err(|error| fail(&error))
-}
-
-fn unexpected(client: &Service, expected: &'static str, found: &Value) -> Error {
-    let source = CallError::Unexpected { expected, found: found.to_string() };
-    Error::Call { node: client.host.clone(), call: "eth_getBlockByNumber".to_owned(), source }
 }
