@@ -100,22 +100,8 @@ runs:
         path: ${{ runner.temp }}/op-conductor-images.tar
         key: ${{ steps.install.outputs.key }}
         restore-keys: ${{ steps.install.outputs.any }}
-    - name: Verify
-      if: inputs.sample != 'true'
-      shell: bash
-      run: $GITHUB_ACTION_PATH/docs/ci/check.sh verify
-      env:
-        STATE_DIR: ${{ inputs.state-dir }}
-        CONFIG: ${{ inputs.config }}
-        FAIL_ON: ${{ inputs.fail-on }}
-        REPORTS: ${{ inputs.reports }}
-        FORMAT: github
-        OP_CONDUCTOR_INIT_VERIFY_FOR: ${{ inputs.for }}
-        OP_CONDUCTOR_INIT_VERIFY_EXPECT: ${{ inputs.expect }}
-        OP_CONDUCTOR_INIT_VERIFY_IGNORE: ${{ inputs.ignore }}
     - name: Boot
       id: gate
-      # Also when verify found something: what releases make of it is worth knowing.
       if: ${{ !cancelled() && steps.install.outcome == 'success' }}
       shell: bash
       run: |
@@ -135,6 +121,20 @@ runs:
         OP_CONDUCTOR_INIT_GATE_STACK: ${{ inputs.stack }}
         OP_CONDUCTOR_INIT_GATE_TIMEOUT: ${{ inputs.timeout }}
         OP_CONDUCTOR_INIT_GATE_PARALLEL: ${{ inputs.parallel }}
+    - name: Verify
+      # After the verdict, which is so the first of the errors that GitHub keeps.
+      if: ${{ !cancelled() && steps.install.outcome == 'success' && inputs.sample != 'true' }}
+      shell: bash
+      run: $GITHUB_ACTION_PATH/docs/ci/check.sh verify
+      env:
+        STATE_DIR: ${{ inputs.state-dir }}
+        CONFIG: ${{ inputs.config }}
+        FAIL_ON: ${{ inputs.fail-on }}
+        REPORTS: ${{ inputs.reports }}
+        FORMAT: github
+        OP_CONDUCTOR_INIT_VERIFY_FOR: ${{ inputs.for }}
+        OP_CONDUCTOR_INIT_VERIFY_EXPECT: ${{ inputs.expect }}
+        OP_CONDUCTOR_INIT_VERIFY_IGNORE: ${{ inputs.ignore }}
     # Pull requests can read what the main branch saved, and not what other pull requests did. What is saved can't be changed, so
     # it must be complete. A schedule is always of the main branch, and its event names no repository.
     - name: Collect the images

@@ -1,8 +1,8 @@
 # A workflow for GitHub: copy it to .github/workflows/, and set the repository and the version of the action.
 name: op-conductor state
 on:
+  # For all paths: a required check that is not started keeps a pull request from being merged.
   pull_request:
-    paths: [raft-state/**, gate.toml]
   # On the main branch the images of releases are saved, for all pull requests.
   push:
     branches: [main]
