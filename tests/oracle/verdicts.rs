@@ -1,12 +1,15 @@
 //! The one word of `gate`, for every kind of state: what it says, its exit status and all its reports agree.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::Mutex;
 
 use crate::common::command::shown;
-use crate::common::{image_of_the_oracle, nothing_left};
+use crate::common::damage::{CASES, damaged, store};
+use crate::common::{image_of_the_oracle, nothing_left, number};
+use op_conductor_init::report::Severity;
 use rustix::fs::{FlockOperation, flock};
 use serde_json::Value;
 use tempfile::TempDir;
@@ -37,10 +40,10 @@ const TABLE: [(&str, [Word; 3], &str); 7] = [
 ];
 const RELEASES: [&str; 3] = ["v0.9.4", "v0.1.0-rc.1", "v0.9.6"];
 
-fn generate(directory: &Path, head: bool) {
+fn generate(directory: &Path, head: bool, more: &[&str]) {
     let mut command = Command::new(PROGRAM);
     let members = ["--server-ids", "a,b,c", "--initial-leader", "b", "--nodes", "a:50050,b:50050,c:50050"];
-    command.arg("generate").args(members).arg("--output-dir").arg(directory);
+    command.arg("generate").args(members).args(more).arg("--output-dir").arg(directory);
     if head {
         command.args(["--unsafe-head", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz")]);
     }
@@ -74,7 +77,7 @@ fn states() -> (TempDir, File) {
     let dir = crate::common::temp_dir();
     let path = |name: &str| dir.path().join(name);
     for (name, _, _) in TABLE {
-        generate(&path(name), name != "without-head");
+        generate(&path(name), name != "without-head", &[]);
     }
     // What real op-conductors left.
     let output = gate(dir.path(), &["--state-dir", "sound", "--keep", "--format", "json"]);
@@ -145,25 +148,69 @@ fn the_word_the_status_and_all_reports_agree_for_every_state() {
             calls.extend(stacks.map(|stack| ((state, stack, release), expected, words)));
         }
     }
-    // Two at a time, the longest first.
-    calls.sort_by_key(|((_, stack, _), expected, _)| (*expected == Accepts, *stack == "real"));
-    let (calls, wrong) = (Mutex::new(calls), Mutex::new(Vec::new()));
-    let work = || {
-        loop {
-            let Some((call, expected, words)) = calls.lock().unwrap().pop() else { return };
-            wrong.lock().unwrap().extend(judge(dir.path(), call, expected, words).err());
+    judge_all(dir.path(), calls);
+}
+
+/// Two at a time are booted, the longest first; meanwhile the others are judged, which at most wait for a lock.
+fn judge_all(dir: &Path, mut calls: Vec<((&str, &str, &str), Word, &str)>) {
+    calls.sort_by_key(|((_, stack, _), _, _)| *stack == "real");
+    let (booted, others): (Vec<_>, Vec<_>) = calls.into_iter().partition(|(_, expected, _)| *expected == Accepts);
+    let (booted, others, wrong) = (Mutex::new(booted), Mutex::new(others), Mutex::new(Vec::new()));
+    std::thread::scope(|scope| {
+        for calls in [&booted, &booted, &others] {
+            scope.spawn(|| {
+                for (call, expected, words) in std::iter::from_fn(|| calls.lock().unwrap().pop()) {
+                    // Before the lock is taken, or the others wait for this call.
+                    let judged = judge(dir, call, expected, words);
+                    wrong.lock().unwrap().extend(judged.err());
+                }
+            });
         }
-    };
-    std::thread::scope(|scope| drop([scope.spawn(work), scope.spawn(work)]));
+    });
     let wrong = wrong.into_inner().unwrap();
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// One damage for each finding, or with ALL_DAMAGE each one, in a server's stable store. What `verify` calls an error is refused with
+/// its id; op-conductor is booted on the others, three in a state.
+#[test]
+fn damage_is_refused_unless_op_conductor_runs_on_it() {
+    let dir = crate::common::temp_dir();
+    let put = |state: &str, files: &[Vec<u8>]| {
+        let state = dir.path().join(state);
+        // The term of the store that is damaged.
+        generate(&state, true, &["--election", "open", "--initial-term", "4"]);
+        for (id, file) in ["a", "b", "c"].iter().zip(files) {
+            fs::write(state.join(id).join("raft-stable.db"), file).unwrap();
+        }
+        let errors = op_conductor_init::verify::verify(&state, None, &()).unwrap().findings.into_iter();
+        errors.filter(|finding| finding.severity == Severity::Error).map(|finding| finding.id).next()
+    };
+    assert_eq!(put("undamaged", &[store()]), None);
+    let (mut families, mut states, mut harmless) = (BTreeSet::new(), Vec::new(), Vec::new());
+    let mut is_wanted = |ids: &[&'static str]| families.insert(ids[0]) || number("ALL_DAMAGE", 0) == 1;
+    for (at, (_, _, damage)) in CASES.iter().filter(|(_, ids, _)| is_wanted(ids)).enumerate() {
+        let (name, file) = (format!("damage-{at}"), [damaged(*damage).0]);
+        match put(&name, &file) {
+            Some(id) => states.push((name, Refuses, format!("verify finds {id}"))),
+            None => harmless.extend(file),
+        }
+    }
+    assert!(states.len() > 10 && !harmless.is_empty(), "{} are refused", states.len());
+    for (at, files) in harmless.chunks(3).enumerate() {
+        let name = format!("harmless-{at}");
+        assert_eq!(put(&name, files), None);
+        states.push((name, Accepts, "v0.9.4 accepts".to_owned()));
+    }
+    let calls = states.iter().map(|(name, word, words)| ((name.as_str(), "stub", RELEASES[0]), *word, words.as_str()));
+    judge_all(dir.path(), calls.collect());
 }
 
 /// A server that isn't started may run elsewhere, under its own name.
 #[test]
 fn a_missing_server_is_not_called_by_its_name() {
     let dir = crate::common::temp_dir();
-    generate(&dir.path().join("state"), true);
+    generate(&dir.path().join("state"), true, &[]);
     fs::remove_dir_all(dir.path().join("state/c")).unwrap();
     let mut command = Command::new(PROGRAM);
     command.args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"]).arg(dir.path().join("state"));

@@ -86,6 +86,7 @@ fn finishes(world: &World, to: Who, case: &str) {
     assert_eq!(world.active(), [to], "{case}");
     let state = world.state.lock().unwrap();
     assert_eq!(state.paused, [to == Who::Single; 2], "{case}: op-conductors decide in a cluster, and only there");
+    assert_ne!(state.old_paused, Some(false), "{case}: the old cluster stays paused");
     assert!(!state.had_two, "{case}: two sequenced");
 }
 
@@ -100,7 +101,7 @@ fn sequencing_moves_there_and_back() {
 }
 
 /// Each call of a handover that works, failing in each way.
-fn breakages(to: Who) -> Vec<Broken> {
+fn breakages(to: Who, ready: fn(Who) -> World) -> Vec<Broken> {
     let world = ready(to);
     patiently(&world, to).unwrap();
     let calls: BTreeSet<Call> = world.state.lock().unwrap().calls.iter().cloned().collect();
@@ -121,7 +122,7 @@ fn breakages(to: Who) -> Vec<Broken> {
     found
 }
 
-fn survives(to: Who, broken: &Broken) {
+fn survives(to: Who, ready: fn(Who) -> World, broken: &Broken) {
     let case = format!("to {to:?}, {broken:?}");
     let world = ready(to);
     world.state.lock().unwrap().broken = Some(broken.clone());
@@ -143,14 +144,14 @@ fn survives(to: Who, broken: &Broken) {
 }
 
 /// They spend most of their time waiting.
-fn all_survive(to: Who) {
-    let (broken, next) = (breakages(to), AtomicUsize::new(0));
+fn all_survive(to: Who, ready: fn(Who) -> World) {
+    let (broken, next) = (breakages(to, ready), AtomicUsize::new(0));
     assert!(broken.len() > 60, "the calls are found: {}", broken.len());
     std::thread::scope(|scope| {
         for _ in 0..20 {
             scope.spawn(|| {
                 while let Some(broken) = broken.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    survives(to, broken);
+                    survives(to, ready, broken);
                 }
             });
         }
@@ -159,12 +160,17 @@ fn all_survive(to: Who) {
 
 #[test]
 fn whichever_call_fails_two_never_sequence_and_one_goes_on() {
-    all_survive(Who::Leader);
+    all_survive(Who::Leader, ready);
 }
 
 #[test]
 fn on_the_way_back_too() {
-    all_survive(Who::Single);
+    all_survive(Who::Single, ready);
+}
+
+#[test]
+fn between_two_clusters_too() {
+    all_survive(Who::Leader, |_| World::of_two_clusters());
 }
 
 #[test]

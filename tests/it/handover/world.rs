@@ -27,6 +27,8 @@ pub(super) enum Who {
     Leader,
     Conductor,
     Follower,
+    /// The op-conductor of the single op-node, where that is a cluster of its own.
+    Old,
 }
 
 /// How a call fails.
@@ -94,6 +96,8 @@ pub(super) struct State {
     /// Calls that a gateway in front of each still lets through, where it limits them, and whether it refused one.
     pub budget: Option<[usize; 4]>,
     pub was_busy: bool,
+    /// Whether [`Who::Old`] is paused, if there is one. Awake, it starts its sequencer.
+    pub old_paused: Option<bool>,
     /// Calls since the last block, and ticks since the last of them.
     answers: usize,
     quiet: usize,
@@ -104,6 +108,7 @@ pub(crate) struct World {
     pub(super) state: Arc<Mutex<State>>,
     /// Of the op-node without op-conductor, of the leader's, of the leading op-conductor, and of another one.
     pub(crate) urls: [String; 4],
+    old: Option<String>,
 }
 
 impl Drop for World {
@@ -130,7 +135,14 @@ impl World {
                 sleep(TICK);
             }
         });
-        World { state, urls }
+        World { state, urls, old: None }
+    }
+
+    /// The single op-node has an op-conductor too, which is awake.
+    pub(super) fn of_two_clusters() -> World {
+        let mut world = World::with(|state| state.old_paused = Some(false));
+        world.old = Some(serve(Who::Old, "127.0.0.1", &world.state));
+        world
     }
 
     pub(super) fn with(change: impl FnOnce(&mut State)) -> World {
@@ -145,7 +157,9 @@ impl World {
         let node = |who| OpNode::new(endpoint(who), timeout);
         let conductor = |who| Conductor::new(endpoint(who), timeout);
         let from = if to == Who::Leader { Who::Single } else { Who::Leader };
-        Nodes { from: node(from), to: node(to), conductors: vec![conductor(Who::Conductor), conductor(Who::Follower)] }
+        let mut conductors = vec![conductor(Who::Conductor), conductor(Who::Follower)];
+        conductors.extend(self.old.iter().map(|url| Conductor::new(Endpoint::new(url, []).unwrap(), timeout)));
+        Nodes { from: node(from), to: node(to), conductors }
     }
 
     /// From now on every call works.
@@ -170,6 +184,7 @@ impl State {
     fn tick(&mut self) -> bool {
         let is_dead = self.silent == Some((Who::Leader, Fault::Dies));
         self.active[1] |= self.has_head && !self.paused[0] && self.stuck != Some(Who::Leader) && !is_dead;
+        self.active[0] |= self.old_paused == Some(false);
         self.see();
         let [single, leader] = [Who::Single, Who::Leader].map(|who| self.sequences(who) && self.stuck != Some(who));
         self.has_head |= leader;
@@ -202,8 +217,26 @@ impl State {
         self.had_two |= self.sequences(Who::Single) && self.sequences(Who::Leader);
     }
 
+    fn call_old(&mut self, method: &str, params: &Value) -> Result<Value, String> {
+        let server = json!({"id": "x", "addr": "x:1", "suffrage": 0});
+        Ok(match method {
+            "conductor_leader" | "conductor_sequencerHealthy" => json!(true),
+            "conductor_leaderWithID" => server,
+            "conductor_clusterMembership" => json!({"servers": [server], "version": 1}),
+            "conductor_paused" => json!(self.old_paused),
+            "conductor_pause" | "conductor_resume" => {
+                self.old_paused = Some(method == "conductor_pause");
+                Value::Null
+            }
+            _ => return self.call(Who::Single, method, params),
+        })
+    }
+
     /// What the call does, and its answer.
     fn call(&mut self, who: Who, method: &str, params: &Value) -> Result<Value, String> {
+        if who == Who::Old {
+            return self.call_old(method, params);
+        }
         let is_conductor = [Who::Conductor, Who::Follower].contains(&who);
         let leads = (who == Who::Conductor) != self.is_led_elsewhere;
         // It passes some questions on, and looks then whether it leads. (op-conductor/rpc/api.go)
@@ -227,7 +260,7 @@ impl State {
         let member = node.saturating_sub(Who::Conductor as usize);
         Ok(match method {
             "admin_sequencerActive" => json!(self.active[node]),
-            "admin_conductorEnabled" => json!(who == Who::Leader),
+            "admin_conductorEnabled" => json!(who == Who::Leader || self.old_paused.is_some()),
             "optimism_rollupConfig" => rollup(0),
             "opp2p_self" => {
                 json!({"peerID": format!("{who:?}"), "addresses": ["/ip4/127.0.0.1/tcp/1/p2p/a", "/ip4/127.0.0.2/tcp/1/p2p/a"]})

@@ -5,13 +5,18 @@
 mod cluster;
 mod kubelet;
 
+use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use serde_json::Value;
 
-use self::cluster::Life;
+use self::cluster::{Life, docker, import_tool};
 use crate::common::{SplitMix, number};
 
 const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes");
@@ -265,4 +270,36 @@ fn pods_live_in_any_order() {
         life.goes_on();
     }
     life.end();
+}
+
+/// Our image has no certificates of a system.
+#[test]
+fn in_an_image_from_scratch_https_trusts_the_file_that_is_named() {
+    const TLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/tls");
+    let chain = vec![CertificateDer::from_pem_file(format!("{TLS}/server.pem")).unwrap()];
+    let key = PrivateKeyDer::from_pem_file(format!("{TLS}/server.key")).unwrap();
+    let config = Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
+    std::thread::spawn(move || {
+        for tcp in listener.incoming().flatten() {
+            let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), tcp);
+            // Who doesn't trust it asks nothing.
+            if stream.read(&mut [0; 4096]).is_ok() {
+                let body = r#"{"jsonrpc":"2.0","id":1,"error":{"code":1,"message":"heard by https"}}"#;
+                _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                // Until the client has read it.
+                _ = stream.flush().and_then(|()| stream.read_to_end(&mut Vec::new()));
+            }
+        }
+    });
+    let (image, volume) = (format!("op-conductor-init/oci{}-https", std::process::id()), format!("{TLS}:/tls:ro"));
+    import_tool(&image);
+    let said = ["SSL_CERT_FILE=/tls/ca.pem", "SSL_CERT_FILE="].map(|variable| {
+        let run = ["run", "--rm", "--network=host", "--user=65532", "--volume", &volume, "--env", variable, &image];
+        let generate = ["generate", "--nodes=a:1", "--server-ids=a", "--initial-leader=a", "--dry-run"];
+        docker(&[&run[..], &generate, &["--execution-rpc", &url]].concat()).1
+    });
+    docker(&["image", "rm", &image]);
+    assert!(said[0].contains("heard by https") && said[1].contains("UnknownIssuer"), "{said:#?}");
 }
