@@ -90,7 +90,7 @@ fuzz-all SECONDS:
     cargo +nightly fuzz build --fuzz-dir fuzz/.package --sanitizer none --codegen-units 16
     for target in $(cargo +nightly fuzz list --fuzz-dir fuzz/.package); do {{just_executable()}} fuzz "$target" {{SECONDS}} || exit; done
 
-# Check the plans in a model of raft within wide bounds (docs/MODEL.md has the table).
+# Check the plans in a model of raft within wide bounds (tests/model/README.md has the table).
 model *ARGS:
     MODEL=long cargo test -p raft-model -- --nocapture --test-threads 1 {{ARGS}}
 
@@ -122,11 +122,15 @@ pages *ARGS:
     ./tests/pages.sh {{ARGS}}
 
 # Boot the sample cluster on every release that builds, and roll it from each to the next and back (a quarter of an hour;
-# the first time, builds take two minutes each besides). docs/RELEASES.md has the result.
+# the first time, builds take two minutes each besides). docs/TESTING.md has the result.
 releases:
     cargo run --features gate -- gate --target v0.1.0,v1.12.2,v0.7.3,v0.9.3,v0.9.4,v1.19.6 \
         --upgrade v0.1.0..v1.12.2,v1.12.2..v0.7.3,v0.7.3..v0.9.3,v0.9.3..v0.9.4,v0.9.4..v1.19.6,v0.1.0..v1.19.6 \
         --html target/releases.html
+
+# Let the gate judge a state with each damage of tests/common/damage, and boot those in which `verify` finds no error.
+damage-verdicts:
+    ALL_DAMAGE=1 cargo test --features gate --test oracle verdicts::damage -- --nocapture
 
 # Play the action, the workflows and the template for GitLab (docs/ci) as their runners would.
 templates *ARGS:

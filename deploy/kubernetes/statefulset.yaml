@@ -70,7 +70,7 @@ spec:
             - { name: OP_CONDUCTOR_RPC_PORT, value: "8547" }
             # Yours: each op-conductor has an op-node and an execution client of its own.
             - { name: OP_CONDUCTOR_NODE_RPC, value: "http://op-node-$(POD_INDEX).op-node:8545" }
-            - { name: OP_CONDUCTOR_EXECUTION_RPC, value: "http://op-geth-$(POD_INDEX).op-geth:8545" }
+            - { name: OP_CONDUCTOR_EXECUTION_RPC, value: "http://op-reth-$(POD_INDEX).op-reth:8545" }
             - { name: OP_CONDUCTOR_ROLLUP_CONFIG, value: /chain/rollup.json }
             - { name: OP_CONDUCTOR_HEALTHCHECK_INTERVAL, value: "1" }
             - { name: OP_CONDUCTOR_HEALTHCHECK_UNSAFE_INTERVAL, value: "10" }

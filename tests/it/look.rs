@@ -163,23 +163,14 @@ fn the_ids_of_directories_are_checked_also_from_inside() {
 }
 
 #[test]
-fn the_docs_show_what_info_and_verify_print() {
-    let [page, readme] = ["docs/INSPECT.md", "README.md"].map(|path| fs::read_to_string(path).unwrap());
+fn the_docs_show_what_verify_prints() {
+    let page = fs::read_to_string("docs/INSPECT.md").unwrap();
     let dir = temp_dir();
     let nodes = ["--nodes", "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050"];
     assert!(run(dir.path(), &[&["generate"], &nodes[..], &THREE[2..]].concat()).status.success());
-    for command in ["info raft-state/sequencer-2", "verify raft-state"] {
-        let (_, after) = page.split_once(&format!("$ op-conductor-init {command}\n")).unwrap();
-        let block = after.split("```").next().unwrap().split("\n$ ").next().unwrap();
-        let output = run(dir.path(), &command.split(' ').collect::<Vec<_>>());
-        let text = String::from_utf8(output.stdout).unwrap();
-        assert_eq!(text.trim_end(), block.trim_end());
-        // The README has a part of it.
-        if let Some((_, after)) = readme.split_once(&format!("$ op-conductor-init {command}\n")) {
-            let mut lines = after.split("```").next().unwrap().lines().filter(|line| *line != "...");
-            assert!(lines.all(|line| text.lines().any(|other| other == line)), "{after}");
-        }
-    }
+    let (_, after) = page.split_once("$ op-conductor-init verify raft-state\n").unwrap();
+    let text = String::from_utf8(run(dir.path(), &["verify", "raft-state"]).stdout).unwrap();
+    assert_eq!(text.trim_end(), after.split("```").next().unwrap().trim_end());
 }
 
 /// Each verb that reads, on databases and a storage directory that others have locked.

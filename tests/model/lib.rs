@@ -1,5 +1,5 @@
 //! A model of hashicorp/raft (1.7.3), and what becomes of our plans in it: all orders of messages, lost, doubled and late ones,
-//! restarts and elections within stated bounds (docs/MODEL.md). What nodes start with comes from [`Plan`], so it is what we write.
+//! restarts and elections within stated bounds (tests/model/README.md). What nodes start with comes from [`Plan`], so it is what we write.
 //!
 //! [`Plan`]: op_conductor_init::plan::Plan
 #![cfg(test)]

@@ -31,7 +31,7 @@ impl Found {
         Found { states, depth, is_whole, took, names, example }
     }
 
-    /// Prints one line for docs/MODEL.md.
+    /// Prints one line for tests/model/README.md.
     pub(crate) fn told(self, what: &str) -> Found {
         let Found { states, depth, took, .. } = self;
         let bound = if self.is_whole { "all" } else { "random walks" };

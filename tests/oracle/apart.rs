@@ -19,10 +19,13 @@ const CLIENT: u16 = 8545;
 const CONDUCTOR: u16 = 8547;
 const SERVERS: [usize; 3] = [0, 1, 2];
 
+fn section(heading: &str) -> &'static str {
+    PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect("the page has this heading")
+}
+
 /// The commands under a heading of the page.
 fn commands(heading: &str) -> &'static str {
-    let section = PAGE.split("\n## ").find(|section| section.starts_with(heading)).expect("the page has this heading");
-    section.split("```sh\n").nth(1).and_then(|code| code.split("```").next()).expect("the section has commands")
+    section(heading).split("```sh\n").nth(1).and_then(|code| code.split("```").next()).expect("it has commands")
 }
 
 /// Three servers with op-conductor.
@@ -194,7 +197,7 @@ impl Cluster {
 
     /// Follows "Start by hand".
     fn start_by_hand(&self) {
-        let lines: Vec<&str> = commands("Start by hand").lines().collect();
+        let lines: Vec<&str> = section("Start by hand").lines().filter(|line| line.starts_with("rpc ")).collect();
         let [pause, status, transfer, start, resume] = lines[..] else { panic!("{lines:?}") };
         self.on_all(pause);
         let heads = self.on_all(status).into_iter().map(|answer| {

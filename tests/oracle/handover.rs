@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
-use op_conductor_init::handover::{Done, Error, Limits, Nodes, Step, Watcher, hand_over, look};
+use op_conductor_init::handover::{Cause, Done, Error, Limits, Nodes, Step, Watcher, hand_over, look};
 use op_conductor_init::head::Endpoint;
 use rustix::process::Signal;
 use serde_json::json;
@@ -96,6 +96,12 @@ impl Site {
         });
     }
 
+    /// Whether the third server has got no block but those of the first.
+    fn is_one_chain(&self) -> bool {
+        let [first, third] = [0, 2].map(|server| self.arrivals[server].lock().unwrap().clone());
+        third.iter().all(|(number, (_, hash))| first.get(number).is_none_or(|(_, other)| other == hash))
+    }
+
     /// Those that say that they sequence.
     fn active(&self) -> Vec<usize> {
         let is_active = |it: &usize| ask(&self.node(*it), "admin_sequencerActive", &json!([])) == Some(json!(true));
@@ -141,6 +147,9 @@ fn faults() {
     let error = site.moved(0, 1, &[1, 2], None).unwrap_err();
     assert!(error.hint().unwrap().contains("--p2p.sequencer.key"), "{error}");
     assert_eq!(site.active(), [0]);
+    let is_unpublished =
+        matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Unpublished { .. }));
+    holds("It goes on when nobody takes its blocks, as with another `--p2p.sequencer.key`.", is_unpublished);
     site.goes_on(start, "a wrong key");
     site.restart(1, |flag| key(flag, &wrong, &right));
 
@@ -155,6 +164,10 @@ fn faults() {
             site.reader.devnet.signal(&site.reader.devnet.server(1), "op-node", Signal::CONT);
         }
         site.goes_on(start, "the new op-node ends");
+        holds(
+            "It publishes no block that its op-conductor doesn't accept, and that accepts none unless it leads.",
+            site.is_one_chain(),
+        );
         site.restart(1, |flag| flag);
         assert_eq!(site.active(), [0]);
     }
@@ -170,10 +183,22 @@ fn faults() {
     assert_eq!(site.active(), [1]);
     site.goes_on(start, "the way back fails");
     site.restart(0, |flag| flag);
+    let alone = site.reader.devnet.flags(&site.reader.devnet.server(0), "op-node");
     between_clusters(&mut site);
     for (server, arrivals) in site.arrivals.iter().enumerate().skip(2) {
         nothing_is_lost(arrivals, &format!("http://{}:8545", site.reader.devnet.server(server)));
     }
+    // As between steps 4 and 5: the old server follows, and has no op-conductor.
+    let host = site.reader.devnet.server(0);
+    site.reader.devnet.stop(&host, "op-conductor");
+    site.reader.devnet.run(&host, "op-node", &alone);
+    site.ready(1, 0, &[1, 2]);
+    let newest = || *site.arrivals[0].lock().unwrap().last_key_value().unwrap().0;
+    blocks(&page, "When something goes wrong").iter().for_each(|block| site.reader.follow(block));
+    let before = newest();
+    wait_for("the old server alone", || (newest() > before + 2).then_some(()));
+    assert_eq!(site.active(), [0]);
+    nothing_is_lost(&site.arrivals[0], &format!("http://{host}:8545"));
 }
 
 /// The first server becomes a cluster of its own, which gets the sequencer from the other two, and gives it back.
@@ -239,10 +264,25 @@ fn rules(site: &mut Site) {
         own.contains(&format!("/ip4/{}/", site.reader.devnet.server(1))),
     );
     holds(
-        "It asks its execution client for `eth_getBlockByNumber`, and a follower refuses then: \"non-leader\".",
+        "op-conductor asks its execution client for `eth_getBlockByNumber`, and a follower refuses then: \"non-leader\".",
         has(&site.conductor(1), "eth") && block(1).is_empty() && block(2).contains("non-leader"),
     );
-    holds("A leader passes `optimism_rollupConfig` on to its op-node.", chain(&site.conductor(1)) == chain(&old));
+    holds(
+        "A leading op-conductor passes `optimism_rollupConfig` on to its op-node.",
+        chain(&site.conductor(1)) == chain(&old),
+    );
+    let head = &ask(&old, "optimism_syncStatus", &json!([])).unwrap()["unsafe_l2"];
+    let peers = ask(&old, "opp2p_peerStats", &json!([])).unwrap()["connected"].as_u64();
+    holds(
+        "`optimism_syncStatus` has the number, hash and time of its newest block, and `opp2p_peerStats` its connected peers.",
+        head["number"].is_u64() && head["hash"].is_string() && head["timestamp"].is_u64() && peers > Some(0),
+    );
+    let members = || ask(&site.conductor(1), "conductor_clusterMembership", &json!([])).unwrap()["servers"].clone();
+    let (all, removed) = (members(), ask(&site.conductor(1), "conductor_removeServer", &json!(["nobody", 0])));
+    holds(
+        "op-conductor removes nobody for an id that is not in its cluster, and answers no error.",
+        removed.is_some() && members() == all,
+    );
     let host = site.reader.devnet.server(2);
     let (waits, is_paused) = (site.reader.devnet.flags(&host, "op-conductor"), "conductor_paused");
     let awake: Vec<String> = waits.iter().filter(|flag| *flag != "--paused").cloned().collect();
@@ -254,7 +294,7 @@ fn rules(site: &mut Site) {
     let before = paused(&awake);
     ask(&url, "conductor_pause", &json!([])).unwrap();
     let forgets = before == false && paused(&awake) == false && paused(&waits) == true;
-    holds("It keeps no pause: one that restarts without `--paused` is awake.", forgets);
+    holds("op-conductor keeps no pause: one that restarts without `--paused` is awake.", forgets);
     site.restart(1, |flag| flag);
     holds("With `--conductor.enabled` it starts stopped, whatever it did before.", site.active() == [0]);
     let flags = site.reader.devnet.flags(&host, "op-node");
@@ -263,6 +303,17 @@ fn rules(site: &mut Site) {
     site.reader.devnet.run(&host, "op-node", &without);
     wait_for("op-node", || ask(&other, "optimism_rollupConfig", &json!([])));
     holds("A start without `--sequencer.enabled` is refused: \"not enabled\".", start(&other).contains("not enabled"));
+    let kept = [&flags[..], &["--rpc.admin-state=admin-state.json".to_owned()]].concat();
+    let starts = [(); 2].map(|()| {
+        site.reader.devnet.run(&host, "op-node", &kept);
+        wait_for("op-node", || {
+            let is_refused = site.reader.devnet.logs().contains("config persistence must be disabled");
+            let is_written = site.reader.devnet.home(&host).join("admin-state.json").exists();
+            let runs = is_written && ask(&other, "admin_sequencerActive", &json!([])).is_some();
+            (runs || is_refused).then_some(runs)
+        })
+    });
+    holds("With `--conductor.enabled` and `--rpc.admin-state` it starts only once.", starts == [true, false]);
     site.reader.devnet.run(&host, "op-node", &flags);
     let stops = std::fs::read_to_string(crate::upstream::source().join("op-node/node/node.go")).unwrap();
     let (rpc, sequencer) = (stops.find("n.server.Stop()"), stops.find("n.l2Driver.StopSequencer(ctx)"));

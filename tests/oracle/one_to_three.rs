@@ -21,16 +21,23 @@ const SHIM: &str = "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; e
 pub(crate) struct Block<'a> {
     pub commands: &'a str,
     answer: Option<&'a str>,
+    /// The servers, counted from 0, on which they are typed; none if it is all the same.
+    on: Vec<usize>,
 }
 
 /// The blocks of the sections with these titles.
 pub(crate) fn blocks<'a>(page: &'a str, title: &str) -> Vec<Block<'a>> {
     // What stands before the first title has none.
     let section = page.split("\n## ").find(|section| section.starts_with(title)).unwrap();
-    let code: Vec<&str> = section.split("```").skip(1).step_by(2).collect();
-    let answer = |at: usize| code.get(at + 1).and_then(|text| text.strip_prefix("text\n")).map(str::trim);
-    let commands = code.iter().enumerate().filter_map(|(at, text)| Some((at, text.strip_prefix("sh\n")?)));
-    commands.map(|(at, commands)| Block { commands, answer: answer(at) }).collect()
+    let parts: Vec<&str> = section.split("```").collect();
+    let block = |pair: &[&'a str]| {
+        let (words, commands) = (pair[0].trim_end().rsplit("\n\n").next()?, pair.get(1)?.strip_prefix("sh\n")?);
+        let after = |start: &str, end: &str| words.split_once(start)?.1.split(end).next();
+        let names = after("**on ", "**").unwrap_or_default();
+        let on = (0..3).filter(|server| names.contains(&format!("seq-{}", server + 1))).collect();
+        Some(Block { commands, answer: after("the answer is `", "`"), on })
+    };
+    parts.chunks(2).filter_map(block).collect()
 }
 
 /// When each block was first seen on an execution client, by its number, with its hash.
@@ -99,21 +106,19 @@ impl Reader {
         })
     }
 
-    fn shell(&self, commands: &str) -> Output {
-        let text = self.addressed(&format!("{}{commands}", self.names));
-        let host = text.lines().find_map(|line| line.strip_prefix("HOST=")?.split_whitespace().next());
-        let home = host.map_or_else(|| self.devnet.path().to_owned(), |host| self.devnet.home(host));
-        let flags = host.map(|host| self.devnet.node_flags(host).join(" ")).unwrap_or_default();
+    fn shell(&self, server: Option<usize>, commands: &str) -> Output {
+        let (mut home, mut own) = (self.devnet.path().to_owned(), String::new());
+        if let Some(server) = server {
+            let host = self.devnet.server(server);
+            (home, own) = (self.devnet.home(&host), format!("HOST={host} ID=sequencer-{}\n", server + 1));
+            fs::write(home.join("op-node.flags"), self.devnet.node_flags(&host).join(" ")).unwrap();
+        }
+        let text = self.addressed(&format!("{}{own}{commands}", self.names));
         let path = format!("{}/bin:{}", self.devnet.path().display(), std::env::var("PATH").unwrap());
         let started = self.devnet.path().join("started");
         let mut shell = Command::new("sh");
         // Variables are exported, for the shims.
-        shell
-            .args(["-aeuc", &text])
-            .current_dir(home)
-            .env("PATH", path)
-            .env("STARTED", started)
-            .env("OP_NODE_FLAGS", flags);
+        shell.args(["-aeuc", &text]).current_dir(home).env("PATH", path).env("STARTED", started);
         shell.output().unwrap()
     }
 
@@ -137,12 +142,10 @@ impl Reader {
         let _ = fs::remove_file(file);
     }
 
-    /// Pastes a block, and again for each other server that it names; looks until the answer is the page's.
+    /// Pastes a block on each server that the page names; looks until the answer is the page's.
     pub(crate) fn follow(&mut self, block: &Block<'_>) {
-        let (first, rest) = block.commands.split_once('\n').unwrap();
-        let others = first.split_once("# then ").into_iter().flat_map(|(_, others)| others.split(", then "));
-        let others = others.map(|names| format!("{names}\n{rest}"));
-        for commands in std::iter::once(block.commands.to_owned()).chain(others) {
+        let commands = block.commands;
+        for server in block.on.iter().copied().map(Some).chain(block.on.is_empty().then_some(None)) {
             // What changes nothing is looked at until it is as the page says.
             let is_question = !["handover \\", "handover --from", "generate", "transfer", "admin_", "mv ", "op-node $"]
                 .iter()
@@ -150,7 +153,7 @@ impl Reader {
                 || commands.contains("--dry-run");
             let end = Instant::now() + PATIENCE;
             loop {
-                let output = self.shell(&commands);
+                let output = self.shell(server, commands);
                 let text = String::from_utf8_lossy(&output.stdout).into_owned();
                 let is_right = output.status.success() && block.answer.is_none_or(|answer| text.contains(answer));
                 if is_right && heads_are_equal(&text) {
@@ -217,7 +220,7 @@ fn there_and_back() {
                 let both = std::mem::take(&mut handovers);
                 for commands in (1..number("HANDOVERS", 1)).flat_map(|_| &both) {
                     let start = Instant::now();
-                    reader.follow(&Block { commands, answer: None });
+                    reader.follow(&Block { commands, answer: None, on: Vec::new() });
                     gaps.push(longest(&arrivals, start));
                 }
             }

@@ -129,8 +129,11 @@ async fn a_running_cluster_is_changed_by_the_calls_of_the_page() {
     assert_eq!(cluster.ids().await, ["s1", "s2", "s3", "s4"]);
 
     cluster.conductors.take_away("s3", tempfile::tempdir().unwrap().path()).await.unwrap();
-    cluster.follow("Replace a machine", "", |method| method == "conductor_removeServer").await;
-    assert_eq!(cluster.ids().await, ["s1", "s2", "s4"]);
+    // The second time its id is in no cluster.
+    for _ in 0..2 {
+        cluster.follow("Remove a server", "", |_| true).await;
+        assert_eq!(cluster.ids().await, ["s1", "s2", "s4"]);
+    }
     cluster.start("s3", empty.path()).await;
     cluster.follow("Replace a machine", "", |method| method == "conductor_addServerAsVoter").await;
     assert_eq!(cluster.ids().await, ["s1", "s2", "s4", "s3"]);

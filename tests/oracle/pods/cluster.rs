@@ -47,7 +47,7 @@ pub(super) struct Life {
 }
 
 /// Runs docker; status, and all that it printed.
-fn docker(arguments: &[&str]) -> (i32, String) {
+pub(super) fn docker(arguments: &[&str]) -> (i32, String) {
     let output = Command::new("docker").args(arguments).output().unwrap();
     let printed = [output.stdout, output.stderr].concat();
     (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&printed).trim().to_owned())
@@ -61,7 +61,7 @@ fn docker_does(arguments: &[&str]) -> String {
 
 /// An image with the command as it was built here, and with directories of which a new volume gets owner, mode and content:
 /// `/data` and `/backups` are as Kubernetes mounts them for a group, and `/chain` has the chain's files.
-fn import_tool(name: &str) {
+pub(super) fn import_tool(name: &str) {
     let binary = env!("CARGO_BIN_EXE_op-conductor-init");
     let libraries = Command::new("ldd").arg(binary).output().unwrap();
     let libraries = String::from_utf8(libraries.stdout).unwrap();
@@ -154,7 +154,7 @@ impl Life {
         docker_does(&["run", "--rm", "--volume", &chain, &life.tool, "--version"]);
         for index in 0..STUBS {
             let container = format!("{}-stub-{index}", life.name);
-            let aliases = [format!("op-node-{index}.op-node"), format!("op-geth-{index}.op-geth")];
+            let aliases = [format!("op-node-{index}.op-node"), format!("op-reth-{index}.op-reth")];
             let mut arguments = life.run(&container);
             aliases.iter().for_each(|alias| arguments.extend(["--network-alias".to_owned(), alias.clone()]));
             arguments.extend(["--detach", "--publish", "127.0.0.1::8545", "--volume", &chain].map(str::to_owned));
