@@ -24,6 +24,8 @@ pub(crate) struct Conductor {
     pub pid: Option<u32>,
     /// Name of the service of systemd that would start it, when it doesn't run.
     pub service: Option<String>,
+    /// The user of that service.
+    pub user: Option<String>,
     pub settings: Settings,
     pub id: String,
     /// Its server's directory, as it is reached from here.
@@ -69,9 +71,10 @@ impl Processes {
         let own: Vec<(String, String)> =
             std::env::vars().filter(|(name, _)| name.starts_with("OP_CONDUCTOR_")).collect();
         let own = Settings::new([], own.iter().map(|(name, value)| (name.as_str(), value.as_str())));
-        let stopped = [(own, None)].into_iter().chain(services().into_iter().map(|(name, it)| (it, Some(name))));
-        for (settings, service) in stopped {
-            let it = self.stopped(settings, service);
+        let stopped = |settings| self.of_settings(settings, None, Some(Path::new("/")));
+        let services =
+            services().into_iter().map(|(name, user, it)| Conductor { service: Some(name), user, ..stopped(it) });
+        for it in services.chain([stopped(own)]) {
             if it.dir.is_some() && found.iter().all(|known| known.dir != it.dir) {
                 found.push(it);
             }
@@ -82,10 +85,6 @@ impl Processes {
     /// Identity of this process's network.
     pub(crate) fn network(&self) -> Option<u64> {
         fs::metadata(self.proc.join("self/net/tcp")).ok().map(|tcp| tcp.ino())
-    }
-
-    fn stopped(&self, settings: Settings, service: Option<String>) -> Conductor {
-        Conductor { service, ..self.of_settings(settings, None, Some(Path::new("/"))) }
     }
 
     fn conductor(&self, pid: u32) -> Option<Conductor> {
@@ -101,13 +100,9 @@ impl Processes {
         let settings = Settings::new(words, variables.split('\0').filter_map(|item| item.split_once('=')));
         let cwd = fs::read_link(self.path(pid, "cwd")).ok();
         let mut it = self.of_settings(settings, Some(pid), cwd.as_deref());
-        match self.stores(pid) {
-            None => it.stage = Stage::Hidden,
-            Some(stores) => {
-                it.stage = self.stage(pid, it.rpc.1, &stores);
-                it.stores = stores;
-            }
-        }
+        let stores = self.stores(pid);
+        it.stage = stores.as_ref().map_or(Stage::Hidden, |stores| self.stage(pid, it.rpc.1, stores));
+        it.stores = stores.unwrap_or_default();
         Some(it)
     }
 
@@ -138,6 +133,7 @@ impl Processes {
             stage: Stage::Stopped,
             stores: Vec::new(),
             service: None,
+            user: None,
             pid,
             settings,
             id,
@@ -159,15 +155,15 @@ impl Processes {
         if ["net/tcp", "net/tcp6"].iter().any(|name| self.text(pid, name).lines().any(listens)) {
             return Stage::Runs;
         }
-        let info: Vec<String> = stores.iter().map(|store| self.text(pid, &format!("fdinfo/{}", store.fd))).collect();
-        match info.first() {
-            Some(first) if !info.iter().any(|info| info.contains("FLOCK")) => Stage::Waits(self.holder(first)),
+        match stores.first() {
+            Some(first) if !stores.iter().any(|it| it.is_locked) => Stage::Waits(self.waited_for(pid, first)),
             _ => Stage::Starts,
         }
     }
 
-    /// The process that has the lock on the file of this `fdinfo`, which has its inode since Linux 5.14.
-    fn holder(&self, info: &str) -> Option<u32> {
+    /// The process that has the lock on the database. `fdinfo` has its inode since Linux 5.14.
+    fn waited_for(&self, pid: u32, store: &OpenStore) -> Option<u32> {
+        let info = self.text(pid, &format!("fdinfo/{}", store.fd));
         let inode = info.lines().find_map(|line| line.strip_prefix("ino:"))?.trim();
         let locks = fs::read_to_string(self.proc.join("locks")).ok()?;
         locks.lines().find_map(|line| match line.split_whitespace().collect::<Vec<_>>().as_slice() {
@@ -205,15 +201,15 @@ impl Conductor {
     }
 }
 
-/// What systemd would start as op-conductor, by the names of the services.
-fn services() -> Vec<(String, Settings)> {
-    let properties = "--property=Id,LoadState,ExecStart,Environment,EnvironmentFiles,WorkingDirectory";
+/// What systemd would start as op-conductor, with the name and the user of each service.
+fn services() -> Vec<(String, Option<String>, Settings)> {
+    let properties = "--property=Id,LoadState,ExecStart,Environment,EnvironmentFiles,User";
     let shown =
         tell("systemctl", &["show", properties, "op-conductor.service", "op-conductor*"].map(OsStr::new), LIMIT);
     shown.unwrap_or_default().split("\n\n").filter_map(service).collect()
 }
 
-fn service(shown: &str) -> Option<(String, Settings)> {
+fn service(shown: &str) -> Option<(String, Option<String>, Settings)> {
     let property = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
     let name = property("Id")?.strip_suffix(".service").filter(|_| property("LoadState") == Some("loaded"))?;
     // As `{ path=/usr/bin/op-conductor ; argv[]=/usr/bin/op-conductor --flag value ; ... }`.
@@ -229,7 +225,7 @@ fn service(shown: &str) -> Option<(String, Settings)> {
     let is_known = ["raft.server.id", "raft.storage.dir"]
         .iter()
         .all(|flag| settings.get(flag).is_some_and(|it| !it.contains('$')));
-    is_known.then(|| (name.to_owned(), settings))
+    is_known.then(|| (name.to_owned(), property("User").filter(|it| !it.is_empty()).map(str::to_owned), settings))
 }
 
 #[cfg(test)]
@@ -278,9 +274,10 @@ mod tests {
 
     #[test]
     fn a_service_that_does_not_run_is_known_by_what_systemd_would_start() {
-        let shown = "Id=op-conductor.service\nLoadState=loaded\nWorkingDirectory=\nEnvironment=OP_CONDUCTOR_RAFT_SERVER_ID=n1\n\
+        let shown = "Id=op-conductor.service\nLoadState=loaded\nUser=op\nEnvironment=OP_CONDUCTOR_RAFT_SERVER_ID=n1\n\
             ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir /data ; ignore_errors=no }";
-        let (name, settings) = service(shown).unwrap();
+        let (name, user, settings) = service(shown).unwrap();
+        assert_eq!(user.as_deref(), Some("op"));
         assert_eq!((name.as_str(), settings.get("raft.storage.dir")), ("op-conductor", Some("/data")));
         assert!(service(&shown.replace("/data", "$DATA")).is_none());
         assert!(service(&shown.replace("=loaded", "=not-found")).is_none());

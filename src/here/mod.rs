@@ -37,6 +37,8 @@ pub(crate) struct OpenStore {
     pub is_deleted: bool,
     /// Whether it may be written.
     pub is_written: bool,
+    /// Whether the process has its lock.
+    pub is_locked: bool,
 }
 
 /// A process that writes to a server's databases.
@@ -67,6 +69,15 @@ impl Processes {
     /// A process that has databases of one of these servers' directories open for writing, whether they are still there or not.
     /// Those of other users can't be seen, except by root.
     pub(crate) fn writer<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>) -> Option<Writer> {
+        self.with(dirs, |store| store.is_written)
+    }
+
+    /// The same of one that has a lock on them, for which op-conductor waits.
+    pub(crate) fn holder<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>) -> Option<Writer> {
+        self.with(dirs, |store| store.is_locked)
+    }
+
+    fn with<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>, is: fn(&OpenStore) -> bool) -> Option<Writer> {
         let dirs: Vec<_> = dirs.into_iter().filter_map(place).collect();
         // Other calls of this program wait for the locks of databases, too.
         let program = |process: &str| fs::read_link(self.proc.join(process).join("exe")).ok();
@@ -76,7 +87,7 @@ impl Processes {
             let stores = self.stores(pid)?;
             let is_there =
                 |store: &OpenStore| store.path.parent().and_then(place).is_some_and(|open| dirs.contains(&open));
-            let store = stores.into_iter().find(|store| store.is_written && is_there(store))?;
+            let store = stores.into_iter().find(|store| is(store) && is_there(store))?;
             Some(Writer { pid, name: self.name(pid), store })
         })
     }
@@ -130,6 +141,7 @@ impl Processes {
                 is_deleted: target.ends_with(DELETED),
                 // O_RDONLY is 0.
                 is_written: flags.is_none_or(|flags| flags & 3 != 0),
+                is_locked: info.contains("FLOCK"),
             })
         };
         Some(entries.filter_map(|entry| store(entry.file_name().to_str()?.parse().ok()?)).collect())

@@ -14,7 +14,7 @@ const MAX_LEN: u64 = 1 << 26;
 /// Why a program told nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mute {
-    /// It isn't there, or failed.
+    /// It isn't there, or failed and printed nothing.
     Failed,
     /// It took too long.
     Hangs,
@@ -40,7 +40,9 @@ pub(crate) fn tell(program: impl AsRef<OsStr>, args: &[&OsStr], limit: Duration)
         return Err(Mute::Hangs);
     };
     let is_fine = child.wait().is_ok_and(|status| status.success());
-    text.filter(|_| is_fine).map(|text| String::from_utf8_lossy(&text).into_owned()).ok_or(Mute::Failed)
+    text.filter(|text| is_fine || !text.is_empty())
+        .map(|text| String::from_utf8_lossy(&text).into_owned())
+        .ok_or(Mute::Failed)
 }
 
 #[cfg(test)]

@@ -36,6 +36,8 @@ pub enum Cause {
     CopiedWhileRunning { servers: Vec<String> },
     /// They were copied from another chain or site, whose servers have the same ids.
     OfOtherChain { servers: Vec<String> },
+    /// Their databases are older than their snapshots: an older copy was put over them.
+    OlderThanSnapshots { servers: Vec<String> },
     /// A leader of another cluster writes to them, since one of its members has the same address.
     WrittenByOthers { servers: Vec<String> },
     /// They run on other machines, and their directories here are unused copies of what was generated for them.
@@ -62,12 +64,14 @@ pub(super) fn find(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
         ids(&|node| !is_text(node) && !as_text.contains(&node.id) && (has(node, &OF_PARTS) || node.is_compressed()));
     let elsewhere = run_elsewhere(nodes, findings);
     let of_other_chain = ids(&|node| has(node, &[OTHER_CLUSTER]));
-    let is_explained = |node: &Node| {
-        [&as_text, &instead, &in_part, &elsewhere, &of_other_chain].iter().any(|ids| ids.contains(&node.id))
-    };
+    let set_back = if nodes.len() > 1 { set_back(nodes, findings) } else { BTreeSet::new() };
+    // Who took a snapshot had its entries, and one server of all took it.
+    let are_older = nodes.iter().all(Node::log_ends_below_snapshot);
+    let older = ids(&|node| are_older && set_back.contains(node.id.as_str()));
+    let explained = [&as_text, &instead, &in_part, &elsewhere, &of_other_chain, &older];
+    let is_explained = |node: &Node| explained.iter().any(|ids| ids.contains(&node.id));
     let mut running = ids(&|node| !is_explained(node) && (is_stable_older(node) || is_of_two_moments(node)));
     if running.is_empty() {
-        let set_back = set_back(nodes, findings);
         running = ids(&|node| !is_explained(node) && (has(node, &OF_MOMENTS) || set_back.contains(node.id.as_str())));
     }
     let found = [
@@ -77,6 +81,7 @@ pub(super) fn find(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
         Cause::RunElsewhere { servers: elsewhere },
         Cause::WrittenByOthers { servers: ids(&|node| is_equal_again(node, nodes, findings)) },
         Cause::OfOtherChain { servers: of_other_chain },
+        Cause::OlderThanSnapshots { servers: older },
         Cause::CopiedWhileRunning { servers: running },
     ];
     found.into_iter().filter(|cause| !cause.servers().is_empty()).collect()
@@ -90,6 +95,7 @@ impl Cause {
         | Cause::CopiedInPart { servers }
         | Cause::CopiedWhileRunning { servers }
         | Cause::OfOtherChain { servers }
+        | Cause::OlderThanSnapshots { servers }
         | Cause::WrittenByOthers { servers }
         | Cause::RunElsewhere { servers }) = self;
         servers
@@ -105,8 +111,8 @@ fn is_equal_again(node: &Node, nodes: &[Node], findings: &[Finding]) -> bool {
 }
 
 /// Servers without what a majority must have had, beside others that have it.
-fn set_back<'a>(nodes: &'a [Node], findings: &[Finding]) -> BTreeSet<&'a str> {
-    let is_found = nodes.len() > 1 && findings.iter().any(|finding| finding.id == "CLUSTER-014");
+pub(super) fn set_back<'a>(nodes: &'a [Node], findings: &[Finding]) -> BTreeSet<&'a str> {
+    let is_found = findings.iter().any(|finding| finding.id == "CLUSTER-014");
     let kin = if is_found { of_one_cluster(nodes, findings) } else { Vec::new() };
     behind(kin).map(|node| node.id.as_str()).collect()
 }

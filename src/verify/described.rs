@@ -3,37 +3,35 @@
 use std::path::Path;
 
 use crate::cluster::{CLUSTER_FILE, ClusterFile, Election};
+use crate::durable::ReadError;
 use crate::raft::Configuration;
 use crate::report::{Finding, Severity};
-use crate::state::{ClusterFileError, Node, read_cluster_file};
+use crate::state::{ClusterFileError, Error, Node, Servers, read_cluster_file};
 
-/// cluster.json of the directory, or the one beside a single server's directory.
-pub(super) fn read(path: &Path, above: Option<&Path>) -> Result<Option<ClusterFile>, ClusterFileError> {
-    for directory in [Some(path), above].into_iter().flatten() {
-        if let Some(found) = read_cluster_file(&directory.join(CLUSTER_FILE))? {
-            return Ok(Some(found));
+/// Compares `nodes` and their `winners` with cluster.json of the directory `path`, or with the one beside a single server's directory.
+pub(super) fn check(
+    path: &Path,
+    servers: &Servers,
+    (nodes, winners): (&[Node], Option<&[String]>),
+    findings: &mut Vec<Finding>,
+) -> Result<(), Error> {
+    let mut dirs = [Some(path), servers.is_one().then(|| servers.root())].into_iter().flatten();
+    let reason = match dirs.find_map(|dir| read_cluster_file(&dir.join(CLUSTER_FILE)).transpose()) {
+        None => return Ok(()),
+        Some(Ok(description)) => {
+            compare(&description, nodes, winners, findings);
+            return Ok(());
         }
-    }
-    Ok(None)
-}
-
-/// A description that there is, but can't be compared with.
-pub(super) fn unreadable(error: &ClusterFileError) -> Finding {
-    let reason = match error {
-        ClusterFileError::Decode { source, .. } => source.to_string(),
-        other => other.to_string(),
+        Some(Err(ClusterFileError::Read(ReadError::Io(error)))) => return Err(error.into()),
+        Some(Err(ClusterFileError::Decode { source, .. })) => source.to_string(),
+        Some(Err(other)) => other.to_string(),
     };
     let message = format!("not a description of the cluster, so the state was not compared with it: {reason}");
-    Finding::new("CLUSTER-009", Severity::Warning, message).in_file(CLUSTER_FILE)
+    findings.push(Finding::new("CLUSTER-009", Severity::Warning, message).in_file(CLUSTER_FILE));
+    Ok(())
 }
 
-/// Whether the state is what `cluster.json` says was generated.
-pub(super) fn compare(
-    description: &ClusterFile,
-    nodes: &[Node],
-    winners: Option<&[String]>,
-    findings: &mut Vec<Finding>,
-) {
+fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>, findings: &mut Vec<Finding>) {
     let described = Configuration { servers: description.servers.clone() };
     let first = description.first_index();
     // Each recovery has an index of its own.
@@ -50,12 +48,8 @@ pub(super) fn compare(
             let message = format!(
                 "the configuration at index {first} is not that of {CLUSTER_FILE}: this is the state of another cluster"
             );
-            findings.push(
-                Finding::new("CLUSTER-007", Severity::Error, message)
-                    .in_node(&node.id)
-                    .at_index(first.0)
-                    .hint("remove the description or the directories of the other cluster"),
-            );
+            let finding = Finding::new("CLUSTER-007", Severity::Error, message).in_node(&node.id).at_index(first.0);
+            findings.push(finding.hint("remove the description or the directories of the other cluster"));
         }
     }
     let whole = nodes.iter().all(Node::is_planned) && nodes.len() == description.servers.len();

@@ -38,17 +38,14 @@ pub(super) fn check(nodes: &[Node]) -> Vec<Finding> {
             let finding = too_long(store).or_else(as_text);
             found.extend(finding.map(|finding| finding.in_node(&node.id).in_file(name)));
         }
-        let has_peers = node.path.join(PEERS_FILE).is_file();
-        found.extend(has_peers.then(|| peers().in_node(&node.id).in_file(PEERS_FILE)));
+        let message =
+            "op-conductor doesn't read this file, unlike Consul, Nomad and Vault: the members stay those of the log";
+        let peers = node.path.join(PEERS_FILE).is_file().then(|| Finding::new("NODE-025", Severity::Note, message));
+        let peers = peers
+            .map(|it| it.in_file(PEERS_FILE).hint("where a quorum is lost, use `recover plan`; else remove the file"));
+        found.extend(peers.map(|finding| finding.in_node(&node.id)));
     }
     found
-}
-
-fn peers() -> Finding {
-    let message =
-        "op-conductor doesn't read this file, unlike Consul, Nomad and Vault: the members stay those of the log";
-    let hint = "where a quorum is lost, use `recover plan`; else remove the file";
-    Finding::new("NODE-025", Severity::Note, message).hint(hint)
 }
 
 fn as_text(path: &Path) -> Option<Finding> {
@@ -67,12 +64,7 @@ fn as_text(path: &Path) -> Option<Finding> {
 /// Kind of a text that somebody brought in place of a database, and the way to that; none for bytes that may be a database which was
 /// changed on the way.
 fn text_instead(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
-    let text = match std::str::from_utf8(bytes) {
-        Ok(text) => text,
-        // The sample ends within a character.
-        Err(error) if error.error_len().is_none() => std::str::from_utf8(&bytes[..error.valid_up_to()]).ok()?,
-        Err(_) => return None,
-    };
+    let text = text_of(bytes)?;
     // Each database has zeros, and what isn't UTF-8 in it becomes this character.
     if text.trim().is_empty() || text.contains(['\0', char::REPLACEMENT_CHARACTER]) {
         return None;
@@ -97,6 +89,12 @@ fn text_instead(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     })
 }
 
+/// A sample as text; it may end within a character.
+fn text_of(bytes: &[u8]) -> Option<&str> {
+    let end = str::from_utf8(bytes).err().filter(|error| error.error_len().is_none());
+    str::from_utf8(&bytes[..end.map_or(bytes.len(), |error| error.valid_up_to())]).ok()
+}
+
 /// Whether a file has whole pages but for a carriage return before each line feed: a short log can have such a pair by chance.
 fn has_grown_by_returns(path: &Path) -> bool {
     let (mut len, mut feeds, mut buffer) = (0_u64, 0_u64, vec![0; 1 << 16]);
@@ -112,17 +110,11 @@ fn has_grown_by_returns(path: &Path) -> bool {
 fn text_change(bytes: &[u8]) -> Option<&'static str> {
     let feeds = bytes.iter().filter(|byte| **byte == b'\n').count();
     let returned = bytes.windows(2).filter(|pair| pair == b"\r\n").count();
-    // Each has bytes that are no text, such as its magic number.
-    let end = match std::str::from_utf8(bytes) {
-        Ok(_) => bytes.len(),
-        // The sample ends within a character.
-        Err(error) if error.error_len().is_none() => error.valid_up_to(),
-        Err(_) => 0,
-    };
     if feeds > 0 && feeds == returned {
         return Some(RETURNS);
     }
-    (end > 0 && bytes.iter().any(|byte| *byte != 0)).then_some("all of it is UTF-8, which no database is")
+    // Each has bytes that are no text, such as its magic number.
+    text_of(bytes).filter(|text| text.bytes().any(|byte| byte != 0)).map(|_| "all of it is UTF-8, which no database is")
 }
 
 fn too_long(store: &Store) -> Option<Finding> {

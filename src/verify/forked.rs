@@ -1,17 +1,19 @@
-//! Servers whose log can't have come from the leaders of the others, though all have the same members: a volume of a chain that was
-//! reset, or of a copy that ran elsewhere.
+//! Servers that look like one cluster and are two, or the other way round: a volume of a chain that was reset, a copy that ran elsewhere, a
+//! backup that was restored with new names on some servers.
 
-use super::cluster::ahead;
-use super::history::{History, has_entry};
+use super::cluster::{ahead, members_of};
+use super::history::{History, Successive, has_entry, walk};
+use super::log_matching::content_at;
 use super::membership::OTHER_CLUSTER;
-use super::successive::Successive;
-use crate::raft::{Index, StableState, Term};
+use crate::cluster::canonical_address;
+use crate::raft::{Configuration, Index, LogType, Server, StableState, Term};
 use crate::report::{Finding, Severity};
 use crate::state::Node;
+use crate::state::entries::Entries;
 
 /// Reports servers that lack what a quorum of the others has confirmed, and have what no leader of these others can have sent. Servers
 /// that were rolled back are none: all that they have is in the newer logs. (Leader Completeness, Raft paper, 5.4.3)
-pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+pub(super) fn forked(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
     let all: Vec<(&Node, &History)> = nodes.iter().zip(histories).collect();
     let Some(Confirmed { index, term, holders }) = Confirmed::of(&all) else { return };
     for (node, history) in &all {
@@ -69,4 +71,74 @@ impl<'a> Confirmed<'a> {
             (holders.len() >= members.quorum()).then_some(Confirmed { index, term, holders })
         })
     }
+}
+
+/// Entries at the end of a log among which a block is looked for.
+const END: u64 = 1000;
+
+/// The servers that were restored with new names: they have the members under other names than the first one, in an entry that both have, and the same blocks.
+pub(super) fn renamed(nodes: &[Node]) -> Vec<String> {
+    let Some((first, others)) = nodes.split_first() else { return Vec::new() };
+    let is_renamed = |node: &&Node| {
+        let pairs = known(first).flat_map(|one| known(node).map(move |other| (one, other)));
+        let mut pairs = pairs.filter(|((index, _), (other, _))| index == other);
+        pairs.any(|((_, one), (_, other))| {
+            are_renamed(one, other) && has_its_blocks(first, node, has_same_ids(one, other))
+        })
+    };
+    others.iter().filter(is_renamed).map(|node| node.id.clone()).collect()
+}
+
+/// The members that a server knows of, each with the index of their entry.
+pub(super) fn known(node: &Node) -> impl Iterator<Item = (Index, &Configuration)> {
+    let logged = [&node.log.first_configuration, &node.log.latest_configuration].into_iter().flatten();
+    let logged = logged.map(|at| (at.index, &*at.configuration));
+    logged.chain(node.snapshots.listed.iter().map(|meta| (meta.configuration_index, &meta.configuration)))
+}
+
+/// Whether they can be the same members, some under other names: a restore keeps their order.
+fn are_renamed(one: &Configuration, other: &Configuration) -> bool {
+    let suffrages = |members: &Configuration| members.servers.iter().map(|server| server.suffrage).collect::<Vec<_>>();
+    // Of a cluster of one there are no other servers.
+    one != other && one.servers.len() > 1 && suffrages(one) == suffrages(other)
+}
+
+/// Whether all members have the same ids in both.
+fn has_same_ids(one: &Configuration, other: &Configuration) -> bool {
+    one.servers.iter().map(|server| &server.id).eq(other.servers.iter().map(|server| &server.id))
+}
+
+/// Whether the last block of a log that ends with, or before, the other one is also in that. `or_none`: whether logs without a block
+/// will do, which differ in none.
+fn has_its_blocks(one: &Node, other: &Node, or_none: bool) -> bool {
+    let (older, newer) = if one.last().0 <= other.last().0 { (one, other) } else { (other, one) };
+    let start = Index(older.last().0.0.saturating_sub(END));
+    let entries = walk(Entries::open(&older.path, start).ok(), |log| {
+        (log.kind == LogType::Command).then_some((log.index.0, log.term.0))
+    });
+    let last = entries.flatten().last();
+    last.map_or(or_none, |(index, term)| content_at(older, index, term) == content_at(newer, index, term))
+}
+
+/// Reports members of other clusters than that of `kin` at an address that one of its members has: raft doesn't check who sends entries, so
+/// both leaders write to the server there. Where all addresses are the same, it is one site under other names.
+pub(super) fn shared_addresses(nodes: &[Node], kin: &[&Node]) -> Vec<Finding> {
+    let own = members_of(kin.iter().copied());
+    let strangers = nodes.iter().filter(|node| node.has_run() && kin.iter().all(|it| it.id != node.id));
+    let at =
+        |it: &Server| own.servers.iter().find(|own| canonical_address(&own.address) == canonical_address(&it.address));
+    let shared = |other: &Server| {
+        let Server { id, address, .. } = &**at(other).filter(|own| own.id != other.id)?;
+        let message = format!(
+            "{id} and {}, members of two clusters, are both at {address}: both leaders write to the server there, and blocks can be lost",
+            other.id
+        );
+        let hint = format!(
+            "Remove the one of {id} and {} that isn't at {address}, by conductor_removeServer on its leader.",
+            other.id
+        );
+        Some(Finding::new("CLUSTER-026", Severity::Error, message).hint(hint))
+    };
+    let theirs = strangers.map(|node| members_of([node])).filter(|it| it.servers.iter().any(|it| at(it).is_none()));
+    theirs.flat_map(|theirs| theirs.servers.iter().filter_map(|it| shared(it)).collect::<Vec<_>>()).collect()
 }

@@ -1,10 +1,13 @@
 //! History of one server, from its log: the term of each index, and every configuration.
 
+use std::path::Path;
 use std::sync::Arc;
 
+use crate::payload::Head;
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, Term};
 use crate::state::Node;
+use crate::state::entries::{Entries, head};
 
 /// Maximum number of configurations of a log that are kept, the newest: no cluster changes its members more often
 /// between snapshots.
@@ -60,8 +63,7 @@ impl History {
 
     /// The term of the entry at `index`, when the log has it.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
-        let at = self.spans.partition_point(|span| span.last < index.0);
-        self.spans.get(at).filter(|span| span.first <= index.0).map(|span| span.term)
+        self.span_of(index).map(|span| span.term)
     }
 
     /// The configuration that the log has at `index`.
@@ -93,10 +95,11 @@ impl History {
     pub(super) fn matched(&self, node: &Node, other: &History, other_node: &Node) -> Index {
         let mut index = node.last().0.min(other_node.last().0);
         while index > Index(0) {
-            let (mine, theirs) = (term_of(node, self, index), term_of(other_node, other, index));
-            match (mine, theirs) {
-                (Some(mine), Some(theirs)) if mine == theirs => return index,
-                (Some(_), Some(_)) => index = Index(self.start_of(index).max(other.start_of(index)).saturating_sub(1)),
+            let start = |history: &History| history.span_of(index).map_or(index.0, |span| span.first);
+            match (term_of(node, self, index), term_of(other_node, other, index)) {
+                (Some(mine), Some(theirs)) if mine != theirs => {
+                    index = Index(start(self).max(start(other)).saturating_sub(1))
+                }
                 // What is before a snapshot was committed, and can't differ between servers of one cluster.
                 _ => return index,
             }
@@ -104,10 +107,8 @@ impl History {
         index
     }
 
-    /// The first index of the span that has `index`.
-    fn start_of(&self, index: Index) -> u64 {
-        let at = self.spans.partition_point(|span| span.last < index.0);
-        self.spans.get(at).filter(|span| span.first <= index.0).map_or(index.0, |span| span.first)
+    fn span_of(&self, index: Index) -> Option<&TermSpan> {
+        self.spans.get(self.spans.partition_point(|span| span.last < index.0)).filter(|span| span.first <= index.0)
     }
 }
 
@@ -140,6 +141,39 @@ fn term_of(node: &Node, history: &History, index: Index) -> Option<Term> {
 pub(super) fn has_entry(node: &Node, history: &History, index: Index, term: Term) -> bool {
     let in_snapshot = node.snapshots.listed.first().is_some_and(|meta| meta.index >= index && meta.term >= term);
     (in_snapshot && !node.log_ends_below_snapshot()) || history.term_at(index) == Some(term)
+}
+
+/// What `see` makes of each entry, as far as they can be read.
+pub(super) fn walk<T>(mut entries: Option<Entries>, see: impl Fn(&Log<'_>) -> T) -> impl Iterator<Item = T> {
+    std::iter::from_fn(move || Some(see(&entries.as_mut()?.next_log().ok()??)))
+}
+
+/// The blocks in the log of `dir` from entry `from` on, each with index and term of its entry.
+pub(super) fn blocks(dir: &Path, from: Index) -> impl Iterator<Item = (Head, (Index, Term))> + use<> {
+    walk(Entries::open(dir, from).ok(), |log| Some((head(log)?, (log.index, log.term)))).flatten()
+}
+
+/// Blocks of a log, each on the one before. They must have been confirmed: a sequencer makes none before the last one is. (op-node
+/// rollup/sequencing/sequencer.go onBuildSealed)
+pub(super) struct Successive {
+    /// Number of the first.
+    pub first: u64,
+    /// Number of the last, which alone may not have been confirmed.
+    pub last: u64,
+    /// The entry of the one before the last.
+    pub confirmed: (Index, Term),
+}
+
+impl Successive {
+    /// Those in the entries of `node` from `from` on.
+    pub(super) fn from(node: &Node, from: Index) -> Option<Successive> {
+        let mut before = None;
+        let pairs = blocks(&node.path, from).filter_map(|block| {
+            let (parent, confirmed) = before.replace(block).filter(|(it, _)| it.hash == block.0.parent_hash)?;
+            Some(Successive { first: parent.number, last: block.0.number, confirmed })
+        });
+        pairs.reduce(|all, next| Successive { first: all.first, ..next })
+    }
 }
 
 #[cfg(test)]

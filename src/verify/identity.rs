@@ -1,22 +1,22 @@
-//! Two directories that are one server's: the same files, or a copy.
-//!
-//! Neither the log nor the stable store says whose it is, and the followers of a calm cluster can have the very same
-//! bytes. Servers are told apart by what each does at its own time.
+//! Who a server is: directories that are one server's, one that runs under another id, and one that takes itself for the only member.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
 use super::cluster::recorded_vote;
+use super::history::walk;
 use super::snapshot_log::taken_at;
 use crate::bolt::TxId;
-use crate::raft::{Server, SnapshotMeta, StableState};
-use crate::report::{Finding, Severity};
+use crate::raft::{Configuration, ConfigurationAt, Index, LogType, Server, SnapshotMeta, StableState, Term};
+use crate::report::{Finding, Severity, plain};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::state::entries::Entries;
 
-/// Reports each server that has the files of one before it, or a copy.
-pub(super) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports each server that has the files of one before it, or a copy. Neither store says whose it is, and the followers of a calm cluster can
+/// have the very same bytes: servers are told apart by what each does at its own time.
+pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut seen: Vec<(&Node, Trace<'_>)> = Vec::new();
     for node in nodes {
         if let Some(id) = planned_for_other(node) {
@@ -58,10 +58,14 @@ impl Trace<'_> {
     fn of(node: &Node) -> Trace<'_> {
         let id = |metadata: Metadata| (metadata.dev(), metadata.ino());
         let file = |name: &'static str| Some((name, id(node.path.join(name).metadata().ok()?)));
+        // A leader sends its snapshot to all at once: a log that begins after it may have got it that way.
+        let is_own = |meta: &&SnapshotMeta| {
+            taken_at(meta).is_some() && node.log.first.is_some_and(|(first, _)| first <= meta.index)
+        };
         Trace {
             files: [LOG_FILE, STABLE_FILE].into_iter().filter_map(file).collect(),
             stable: (&node.stable, node.stable_store.txid),
-            snapshot: node.snapshots.listed.first().filter(|meta| taken_at(meta).is_some()),
+            snapshot: node.snapshots.listed.first().filter(is_own),
         }
     }
 
@@ -78,4 +82,80 @@ impl Trace<'_> {
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
         Some(Finding::new("CLUSTER-019", Severity::Warning, message).in_file(&file))
     }
+}
+
+/// A directory that op-conductor made for an id that no member has.
+pub(crate) const OTHER_ID: &str = "NODE-031";
+
+/// Reports empty directories of no member beside that of a member whose id is the same but for case, quotes or blanks, or that is alone
+/// here: op-conductor runs under another id than its state's.
+pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut Vec<Finding>) {
+    let is_member = |node: &&Node| members.server(&node.id).is_some();
+    let plain_id = |id: &str| plain(id).to_lowercase();
+    let known: Vec<&Node> = nodes.iter().filter(is_member).filter(|node| !node.is_empty()).collect();
+    for node in nodes.iter().filter(|node| !is_member(node) && node.is_empty()) {
+        let alike = known.iter().find(|known| plain_id(&known.id) == plain_id(&node.id));
+        let only = known.first().filter(|_| known.len() == 1 && nodes.len() == 2);
+        let Some(known) = alike.or(only) else { continue };
+        let message = format!(
+            "it is empty, and no member has this id: op-conductor runs here under it, and its state is that of {}",
+            known.id
+        );
+        let hint =
+            format!("Start op-conductor with --raft.server.id={}, unless this is a server to be added.", known.id);
+        findings.push(Finding::new(OTHER_ID, Severity::Error, message).in_node(&node.id).hint(hint));
+    }
+}
+
+/// A server takes itself for the only member, and isn't.
+pub(super) const ALONE: &str = "CLUSTER-024";
+
+/// Reports servers that were bootstrapped anew, on an empty disk, in a cluster that a release up to 0.3.0 generated; or else that it can happen.
+/// The cluster's first entry is that of raft's own bootstrap but for the members, and raft compares only index and term: such a server keeps its
+/// own, gets every block, and takes itself for the only member. When the leader pauses it leads alone, and what it confirms then is lost.
+pub(super) fn bootstrapped(nodes: &[Node]) -> Vec<Finding> {
+    // Any later configuration reaches such a server, too.
+    let first = |node: &Node| node.latest_configuration().filter(|at| at.index == Index(1) && node.has_run());
+    let known: Vec<(&Node, ConfigurationAt)> = nodes.iter().filter_map(|node| Some((node, first(node)?))).collect();
+    let alone: Vec<Finding> = known.iter().filter_map(|(node, at)| alone(node, at)).collect();
+    if alone.is_empty() { Vec::from_iter(known.iter().find_map(|(node, at)| unprotected(node, at))) } else { alone }
+}
+
+/// The finding, if the server has what it can't have written alone: a leader votes for itself in each term in which it appends something.
+fn alone(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
+    if !at.voters().map(|voter| &voter.id).eq([&node.id]) {
+        return None;
+    }
+    let (last, term) = node.known_log()?.last?;
+    let vote = node.known_stable()?.last_vote_term.unwrap_or_default();
+    let is_of_several = |end: &(Index, Term)| node.log.first.is_some_and(|(_, first)| end.1.0 > first.0 + 1);
+    let received = match planned_end(node).filter(is_of_several) {
+        Some((index, _)) => format!("entry {index} was generated for several servers"),
+        None if term > vote => format!("entry {last} is of term {term}, and its own last vote of term {vote}"),
+        None => return None,
+    };
+    let message = format!(
+        "by its own entry 1 it is the only member, but {received}: it was started on an empty disk with --raft.bootstrap=true, and follows a leader. When that pauses, it leads alone, and the blocks that it confirms are lost"
+    );
+    let hint = "if another server leads, remove this one there, and add it again with an empty directory and --raft.bootstrap=false. If none does, this can be the only copy: change nothing";
+    Some(Finding::new(ALONE, Severity::Error, message).in_node(&node.id).at_index(1).hint(hint))
+}
+
+/// What to do before it happens.
+fn unprotected(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
+    let is_early = node.log.first.is_some_and(|(_, term)| term <= Term(2));
+    let voter = at.voters().next().filter(|_| is_early && at.voters().count() > 1)?;
+    planned_end(node)?;
+    let message = "a release up to 0.3.0 generated this cluster: a server that comes back on an empty disk with --raft.bootstrap=true would take itself for the only member, and blocks could be lost";
+    let call = serde_json::json!([voter.id, voter.address, 0]);
+    let hint = format!("one call on the leader prevents it, and changes no member: conductor_addServerAsVoter {call}");
+    Some(Finding::new("CLUSTER-025", Severity::Note, message).hint(hint))
+}
+
+/// The Noop that `generate` wrote at the end of the leader's log up to 0.3.0, while the log still has it. Its term is that of the first entry
+/// and the number of voters.
+fn planned_end(node: &Node) -> Option<(Index, Term)> {
+    let entries = Entries::open(&node.path, Index(0)).ok().map(Entries::few);
+    let planned = walk(entries, |log| log.appended_at.is_zero().then_some((log.kind, (log.index, log.term))));
+    planned.map_while(|it| it).find(|(kind, _)| *kind == LogType::Noop).map(|(_, end)| end)
 }

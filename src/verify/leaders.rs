@@ -1,10 +1,11 @@
-//! Whether the servers agree with those who led them.
+//! Whether the servers agree with those who led them, and can follow the next one.
 
-use super::cluster::{Elected, elected};
+use super::cluster::{Elected, ahead, elected};
+use super::history::History;
 use super::membership::OTHER_CLUSTER;
 use super::outlook::{Rival, rivals};
 use crate::cluster::is_own_machine;
-use crate::raft::{Configuration, StableState};
+use crate::raft::{Configuration, Index, StableState};
 use crate::report::{Finding, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -63,5 +64,27 @@ pub(super) fn votes_for_own_machine(nodes: &[Node], members: &Configuration, fin
         findings.push(
             Finding::new("CLUSTER-023", Severity::Warning, message).in_node(&node.id).in_file(STABLE_FILE).hint(hint),
         );
+    }
+}
+
+/// Reports servers whose log diverges from the newest one right after their snapshot. A follower looks up the entry
+/// before the ones that it receives in its log, not in its snapshot, and has truncated that entry; a leader sends its
+/// snapshot only for entries that it has truncated itself. So they never agree. (hashicorp/raft raft.go appendEntries,
+/// replication.go setupAppendEntries)
+pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+    let Some(newest) = ahead(nodes) else { return };
+    let Some(position) = nodes.iter().position(|node| node.id == newest.id) else { return };
+    for (node, history) in nodes.iter().zip(histories).filter(|(node, _)| node.id != newest.id) {
+        let first = |node: &Node| node.known_log().and_then(|log| log.first).map(|(index, _)| index);
+        let (Some(mine), Some(theirs)) = (first(node), first(newest)) else { continue };
+        let matched = histories[position].matched(newest, history, node);
+        if mine > Index(1) && matched < mine && theirs.0 <= matched.0.saturating_add(1) {
+            let message = format!(
+                "its log begins at {mine}, and differs from that of {} from there on: raft can't find the entry before it, so this server can never follow a leader that has that log",
+                newest.id
+            );
+            let finding = Finding::new("CLUSTER-018", Severity::Warning, message);
+            findings.push(finding.in_node(&node.id).at_index(mine.0));
+        }
     }
 }

@@ -2,35 +2,27 @@
 
 mod access;
 mod advice;
-mod bootstrapped;
 mod causes;
 mod cluster;
-mod course;
 mod described;
+mod directories;
 mod files;
 mod forked;
 mod heads;
 mod history;
 mod identity;
-mod interrupted;
-mod joining;
 mod leaders;
 pub(crate) mod live;
 mod log_matching;
 mod looked;
 mod members;
 mod membership;
-mod nested;
 mod outlook;
 mod preflight;
 mod quorum;
-mod renamed;
-mod replaced;
 mod snapshot_log;
-mod successive;
 #[cfg(test)]
 mod tests;
-mod unmounted;
 mod witness;
 
 use std::collections::HashSet;
@@ -38,31 +30,32 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use crate::durable::{self, ReadError};
+use crate::durable;
 use crate::payload::Release;
 use crate::raft::ConfigurationAt;
 use crate::report::{Finding, Progress, Severity, worst_first};
 use crate::state::dir::is_backup;
-use crate::state::{ClusterFileError, Depth, Error, Node, OTHER_STORE, Servers, StateDir};
+use crate::state::{Depth, Error, Node, OTHER_STORE, Servers, StateDir};
 use files::TOO_LONG;
 use looked::{Looked, of_one_cluster, steady_look, strangers};
-use quorum::Quorums;
 
 pub use access::User;
 pub(crate) use access::owner_of;
 pub(crate) use advice::is_named_after;
 pub use advice::{Advice, Newest, Unseen};
 pub use causes::Cause;
-pub use course::Course;
+pub(crate) use cluster::members_of;
+pub(crate) use directories::{NESTED, replaced_state};
 pub(crate) use heads::latest as latest_head;
 pub use history::TermSpan;
+pub(crate) use identity::OTHER_ID;
+pub use looked::Course;
 #[doc(hidden)]
 #[expect(deprecated, reason = "who uses it is warned")]
 pub use members::{Expected, compare_members};
 pub use outlook::{Client, Lead, Needed, OneLost, OnlyOn, Outlook, Sequence, Start, Unreached};
 pub(crate) use preflight::is_read_only;
 pub use preflight::{Site, VolumeForecast};
-pub(crate) use replaced::replaced_state;
 pub(crate) use witness::{Proof, Votes};
 
 #[doc(hidden)]
@@ -132,8 +125,7 @@ impl Report {
 
     /// Servers that lack what a majority must have had, when there are too many of them for that.
     pub(crate) fn set_back(&self) -> impl Iterator<Item = &str> {
-        let found = self.findings.iter().any(|finding| finding.id == "CLUSTER-014");
-        cluster::behind(self.kin()).filter(move |_| found).map(|node| node.id.as_str())
+        causes::set_back(&self.nodes, &self.findings).into_iter()
     }
 
     /// Advice from all findings and servers together.
@@ -182,6 +174,14 @@ impl Report {
         self.add(found);
     }
 
+    /// A server whose log has the blocks that execution clients lack, and the number of the first.
+    pub(crate) fn blocks_for_clients(&self) -> Option<(&Node, u64)> {
+        let Sequence::Apart { clients, .. } = &self.outlook.sequence else { return None };
+        let lowest = clients.iter().map(|client| client.latest).min_by_key(|latest| latest.number)?;
+        let newest = cluster::ahead(&self.nodes).filter(|_| outlook::is_in_log(&self.nodes, &lowest) == Some(true))?;
+        Some((newest, lowest.number.saturating_add(1)))
+    }
+
     /// Reasons for the findings that are no faults of the servers.
     pub fn causes(&self) -> Vec<Cause> {
         causes::find(&self.nodes, &self.findings)
@@ -210,7 +210,7 @@ pub fn verify_all(
     let found = paths.iter().map(|path| find(path.as_ref())).collect::<Result<Vec<_>, Error>>()?;
     let mut report = verify_servers(&found, Depth::Structure, false, release, progress)?;
     report.add(quorum::too_few(&report.kin(), report.outlook.is_of_one));
-    report.add(bootstrapped::check(&report.nodes));
+    report.add(identity::bootstrapped(&report.nodes));
     Ok(report)
 }
 
@@ -240,22 +240,22 @@ pub(crate) fn doubtful(dirs: &[StateDir]) -> Result<Doubts, Error> {
     if let Some(Finding { message, place, .. }) = looked.of_other_clusters()?.into_iter().next() {
         return Ok(Doubts { stranger: place.node.map(|id| (id, message)), set_back: Vec::new() });
     }
-    let Looked { nodes, histories, digests, are_copies, .. } = looked;
+    let Looked { nodes, histories, digests, .. } = &looked;
     let mut findings = Vec::new();
     let doubt = |node: &Node, reason: &str| (node.id.clone(), reason.to_owned());
     let mut doubts = Vec::new();
-    for odd in log_matching::find(&nodes, &histories, &digests)? {
+    for odd in log_matching::find(nodes, histories, digests)? {
         // Unless most agree, it can't be told which of them is the cluster's.
         let doubted = if odd.is_overruled { &nodes[odd.node..=odd.node] } else { &nodes[..] };
         doubts.extend(doubted.iter().map(|node| doubt(node, "the logs contradict each other (CLUSTER-001)")));
     }
-    identity::check(&nodes, &mut findings);
+    identity::copies(nodes, &mut findings);
     let copies: HashSet<&str> = findings.iter().filter_map(|finding| finding.place.node.as_deref()).collect();
     let copies = nodes.iter().filter(|node| copies.contains(node.id.as_str()));
     doubts.extend(copies.map(|node| doubt(node, "it looks like a copy of another server (CLUSTER-019)")));
-    if let Some(id) = Quorums::new(&nodes, &histories, are_copies).check(&mut Vec::new()) {
+    if let Some(id) = looked.quorums().check(&mut Vec::new()) {
         let reason = format!("a majority may have had entries or a term that it lacks ({id})");
-        doubts.extend(cluster::behind(&nodes).map(|node| doubt(node, &reason)));
+        doubts.extend(cluster::behind(nodes).map(|node| doubt(node, &reason)));
     }
     Ok(Doubts { stranger: None, set_back: doubts })
 }
@@ -269,7 +269,7 @@ fn verify_servers(
 ) -> Result<Report, Error> {
     for (path, servers) in found {
         // A first call may have been interrupted before anything was in its place.
-        if servers.dirs().is_empty() && !interrupted::is_pending(path) {
+        if servers.dirs().is_empty() && !directories::is_pending(path) {
             return Err(Error::NoState { path: path.to_owned() });
         }
     }
@@ -283,19 +283,16 @@ fn verify_servers(
     let Looked { nodes, histories, mut findings, .. } = looked;
     findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
     let kin = of_one_cluster(&nodes, &between);
-    let newest = cluster::knowing(kin.iter().copied());
-    let members = newest.and_then(Node::members).map(|at| at.configuration).unwrap_or_default();
+    let members = members_of(kin.iter().copied());
     for (_, servers) in found {
-        unmounted::check(servers, &nodes, &members, &mut between);
+        directories::unmounted(servers, &nodes, &members, &mut between);
     }
-    if newest.is_some() {
-        findings.extend(cluster::even_voters(&members));
-        renamed::check_ids(&nodes, &members, &mut findings);
-        outlook::check_addresses(&members, &kin, &mut findings);
-        leaders::votes_for_own_machine(&nodes, &members, &mut findings);
-    }
+    findings.extend(cluster::even_voters(&members).into_iter().chain(forked::shared_addresses(&nodes, &kin)));
+    identity::check_ids(&nodes, &members, &mut findings);
+    outlook::check_addresses(&members, &kin, &mut findings);
+    leaders::votes_for_own_machine(&nodes, &members, &mut findings);
     let mut outlook = Outlook::of(&kin, &nodes, &histories, &between);
-    let courses = course::of_each(&nodes, &histories, &kin);
+    let courses = looked::courses(&nodes, &histories, &kin);
     drop(histories);
     let winners = (nodes.len() > 1).then(|| outlook.lead.candidates());
     // Who has its log in another store may win, for all that is known.
@@ -322,45 +319,18 @@ fn verify_servers(
         findings.push(finding);
     }
     for (path, servers) in found {
-        interruptions(path, servers, &mut findings);
-        nested::check(path, servers, &mut findings);
-        replaced::check(servers, &nodes, &mut findings);
-        match described::read(path, servers.is_one().then(|| servers.root())) {
-            Ok(None) => {}
-            Ok(Some(description)) => described::compare(&description, &nodes, winners.as_deref(), &mut findings),
-            Err(ClusterFileError::Read(ReadError::Io(error))) => return Err(error.into()),
-            Err(error) => findings.push(described::unreadable(&error)),
-        }
+        findings.extend(directories::interruptions(path, servers));
+        directories::nested(path, servers, &mut findings);
+        directories::replaced(servers, &nodes, &mut findings);
+        described::check(path, servers, (&nodes, winners.as_deref()), &mut findings)?;
     }
     deduplicate(&mut findings);
     let mut report = Report { nodes, findings: Vec::new(), winners, courses, release, outlook };
     report.add(findings);
     Ok(report)
 }
-
-/// Adds findings about what interrupted calls left where these servers are.
-fn interruptions(path: &Path, servers: &Servers, findings: &mut Vec<Finding>) {
-    interrupted::check(path, None, findings);
-    if servers.is_one() {
-        if interrupted::is_pending(servers.root()) {
-            interrupted::check(servers.root(), None, findings);
-        }
-        return;
-    }
-    // The files of a server that has a volume of its own are replaced within that.
-    for dir in servers.dirs().iter().filter(|dir| interrupted::is_pending(dir.path())) {
-        interrupted::check(dir.path(), Some(dir.id()), findings);
-    }
-}
-
 /// Keeps one of several findings that say the same about the cluster.
 fn deduplicate(findings: &mut Vec<Finding>) {
-    let mut kept: Vec<Finding> = Vec::with_capacity(findings.len());
     let mut seen = HashSet::new();
-    for finding in findings.drain(..) {
-        if finding.place.node.is_some() || seen.insert((finding.id, finding.message.clone())) {
-            kept.push(finding);
-        }
-    }
-    *findings = kept;
+    findings.retain(|finding| finding.place.node.is_some() || seen.insert((finding.id, finding.message.clone())));
 }

@@ -75,6 +75,23 @@ impl Site {
         }
         found
     }
+
+    /// What speaks against a start of `nodes`, each with the servers that it concerns.
+    fn objections(&self, nodes: &[Node]) -> Vec<(Vec<String>, Finding)> {
+        let closed = |node: &Node| match self.user.clone().or_else(|| access::owner_of(node)) {
+            Some(user) => access::check_for(&user, node),
+            None => access::against_parent(node).into_iter().collect(),
+        };
+        let mut found = Vec::new();
+        for it in self.forecast(nodes) {
+            let all =
+                [room(&it), file_system(&it.volume), fast_commits(&it.volume, &self.kernel)].into_iter().flatten();
+            let place = |finding: Finding| if let [only] = &it.nodes[..] { finding.in_node(only) } else { finding };
+            found.extend(all.map(|finding| (it.nodes.clone(), place(finding))));
+        }
+        let own = nodes.iter().flat_map(apart).chain(nodes.iter().flat_map(closed));
+        found.into_iter().chain(own.map(|finding| (finding.place.node.as_slice().to_vec(), finding))).collect()
+    }
 }
 
 impl Report {
@@ -82,33 +99,29 @@ impl Report {
     pub fn preflight(&mut self, site: &Site) {
         // The owners of the directories are judged again, as those who start it.
         self.findings.retain(|finding| finding.id != "NODE-007");
-        let check = |node: &Node| match site.user.clone().or_else(|| access::owner_of(node)) {
-            Some(user) => access::check_for(&user, node),
-            None => access::against_parent(node).into_iter().collect(),
-        };
-        let found: Vec<Finding> = self.nodes.iter().flat_map(check).collect();
-        self.add(found);
-        for forecast in site.forecast(&self.nodes) {
-            let found = [room(&forecast), file_system(&forecast.volume), fast_commits(&forecast.volume, &site.kernel)];
-            let place = |finding: Finding| match forecast.nodes.as_slice() {
-                [only] => finding.in_node(only),
-                _ => finding,
-            };
-            let found: Vec<Finding> = found.into_iter().flatten().map(place).collect();
-            if let Some(worst) = found.iter().find(|finding| finding.severity == Severity::Error) {
-                self.outlook.hinder(&forecast.nodes, worst);
-            }
-            self.add(found);
+        self.hinder(site.objections(&self.nodes));
+    }
+
+    /// Adds what surely keeps op-conductor from starting on this machine. What `fails` doesn't, as for copies, is a note if it is about room.
+    pub(crate) fn check_start(&mut self, user: Option<User>, fails: impl Fn(&Finding) -> bool) {
+        let found = Site::here(&self.nodes, user).map(|site| site.objections(&self.nodes)).unwrap_or_default();
+        let (errors, others): (Vec<_>, Vec<_>) =
+            found.into_iter().filter(|(_, it)| it.severity == Severity::Error).partition(|(_, it)| fails(it));
+        self.findings.retain(|known| known.id != "NODE-007" || errors.iter().all(|(_, it)| it.place != known.place));
+        self.hinder(errors);
+        self.add(others.into_iter().filter(|(_, it)| it.id == "NODE-015").map(|(_, it)| Finding {
+            id: "NODE-033",
+            severity: Severity::Note,
+            ..it
+        }));
+    }
+
+    /// Adds findings, each with the servers that don't start if it is an error.
+    fn hinder(&mut self, found: Vec<(Vec<String>, Finding)>) {
+        for (ids, finding) in found.iter().filter(|(_, finding)| finding.severity == Severity::Error) {
+            self.outlook.hinder(ids, finding);
         }
-        let of_parts: Vec<Finding> = self.nodes.iter().flat_map(apart).collect();
-        for finding in of_parts.iter().filter(|finding| finding.severity == Severity::Error) {
-            self.outlook.hinder(finding.place.node.as_slice(), finding);
-        }
-        self.add(of_parts);
-        let closed = self.findings.iter().filter(|it| it.id == "NODE-007" && it.severity == Severity::Error);
-        for finding in closed {
-            self.outlook.hinder(finding.place.node.as_slice(), finding);
-        }
+        self.add(found.into_iter().map(|(_, finding)| finding));
     }
 }
 

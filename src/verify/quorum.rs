@@ -11,9 +11,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::cluster::{ahead, knowing, members, rank, usable};
-use super::history::{History, has_entry};
-use super::successive::Successive;
-use crate::raft::{Configuration, ConfigurationAt, Index, Term};
+use super::history::{History, Successive, has_entry, walk};
+use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
 use crate::report::{Finding, Severity};
 use crate::state::Node;
 use crate::state::entries::Entries;
@@ -21,6 +20,8 @@ use crate::state::entries::Entries;
 /// A leader that hears from no quorum steps down after its lease, 500 ms in op-conductor: entries that one server
 /// appended over a longer time than this were sent to others that ran.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
+const HAVE_NOT: [&str; 2] = ["has not", "have not"];
+
 /// The end of the log is on fewer than a quorum.
 pub(super) const END_OF_LOG: &str = "CLUSTER-015";
 
@@ -70,17 +71,13 @@ pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
 
 /// All servers with what their logs say.
 pub(super) struct Quorums<'a> {
-    nodes: &'a [Node],
-    histories: &'a [History],
+    pub nodes: &'a [Node],
+    pub histories: &'a [History],
     /// Whether each may be of another moment.
-    are_copies: bool,
+    pub are_copies: bool,
 }
 
 impl<'a> Quorums<'a> {
-    pub(super) fn new(nodes: &'a [Node], histories: &'a [History], are_copies: bool) -> Quorums<'a> {
-        Quorums { nodes, histories, are_copies }
-    }
-
     /// Reports what a majority must have had and hasn't. Whether the servers that end before the newest one may have been rolled
     /// back, and by which finding.
     pub(super) fn check(&self, findings: &mut Vec<Finding>) -> Option<&'static str> {
@@ -91,18 +88,12 @@ impl<'a> Quorums<'a> {
         let found = self.terms().or_else(|| self.snapshots()).or_else(|| self.configurations());
         let found = found.or_else(|| self.received(&at));
         let found = found.or_else(|| self.blocks(&at).filter(|_| !self.are_copies));
-        if let Some(found) = found {
-            let id = found.id;
-            findings.push(found);
-            return Some(id);
-        }
-        if usable(self.nodes, &at.configuration).len() < at.configuration.quorum() {
-            return None;
-        }
-        let (finding, took_long) = self.end_of_log(&at)?;
+        let is_quorum = || usable(self.nodes, &at.configuration).len() >= at.configuration.quorum();
+        let (finding, is_set_back) =
+            found.map(|it| (it, true)).or_else(|| is_quorum().then(|| self.end_of_log(&at))?)?;
         let id = finding.id;
         findings.push(finding);
-        took_long.then_some(id)
+        is_set_back.then_some(id)
     }
 
     fn pairs(&self) -> impl Iterator<Item = (&'a Node, &'a History)> {
@@ -125,12 +116,8 @@ impl<'a> Quorums<'a> {
         };
         let forgot = |node: &&Node| node.seen_term().is_some_and(|seen| seen < term);
         let behind = self.voters_that(configuration, |node, _| forgot(&node));
-        let message = format!(
-            "{} has entries of term {term}, so a majority had stored this term, but {} at an earlier one",
-            holder.id,
-            list(&behind, "is", "are")
-        );
-        self.set_back(&[configuration], &behind, &message)
+        let proof = format!("{} has entries of term {term}, so a majority had stored this term", holder.id);
+        self.set_back(&[configuration], &behind, &proof, ["is at an earlier one", "are at an earlier one"])
     }
 
     /// A snapshot ends with a committed entry.
@@ -147,14 +134,12 @@ impl<'a> Quorums<'a> {
         let next = history.configurations().iter().find(|at| at.index > meta.index).map(|at| at.configuration.as_ref());
         let configurations: Vec<&Configuration> = [&meta.configuration].into_iter().chain(next).collect();
         let behind = self.without_entry(&meta.configuration, meta.index, meta.term);
-        let message = format!(
-            "the snapshot of {} ends with entry {} of term {}, so a majority had it in its log, but {} not",
-            holder.id,
-            meta.index,
-            meta.term,
-            have(&behind)
+        let SnapshotMeta { index, term, .. } = meta;
+        let proof = format!(
+            "the snapshot of {} ends with entry {index} of term {term}, so a majority had it in its log",
+            holder.id
         );
-        self.set_back(&configurations, &behind, &message)
+        self.set_back(&configurations, &behind, &proof, HAVE_NOT)
     }
 
     /// A leader appends a configuration only after the one before is committed.
@@ -164,16 +149,12 @@ impl<'a> Quorums<'a> {
             Some((committed, last, node))
         };
         let (committed, last, holder) = self.pairs().filter_map(changed).max_by_key(|(_, last, _)| last.term)?;
-        let behind = self.without_entry(&committed.configuration, committed.index, committed.term);
-        let message = format!(
-            "{} has the members of entry {}, so a majority had entry {} of term {}, but {} not",
-            holder.id,
-            last.index,
-            committed.index,
-            committed.term,
-            have(&behind)
+        let ConfigurationAt { index, term, configuration } = committed;
+        let proof = format!(
+            "{} has the members of entry {}, so a majority had entry {index} of term {term}",
+            holder.id, last.index
         );
-        self.set_back(&[&committed.configuration], &behind, &message)
+        self.set_back(&[configuration], &self.without_entry(configuration, *index, *term), &proof, HAVE_NOT)
     }
 
     /// A leader stores an entry before it sends it, so what a nonvoter has received was on a voter. (hashicorp/raft raft.go
@@ -193,13 +174,8 @@ impl<'a> Quorums<'a> {
         if behind.len() < at.configuration.voters().count() {
             return None;
         }
-        let message = format!(
-            "{}, a nonvoter, has received entries up to {} from a leader, but {} not",
-            holder.id,
-            holder.last().0,
-            have(&behind)
-        );
-        self.set_back(&[&at.configuration], &behind, &message)
+        let proof = format!("{}, a nonvoter, has received entries up to {} from a leader", holder.id, holder.last().0);
+        self.set_back(&[&at.configuration], &behind, &proof, HAVE_NOT)
     }
 
     /// A leader gets a block only after the one before is confirmed.
@@ -208,8 +184,7 @@ impl<'a> Quorums<'a> {
         let (first, _) = self.beyond_quorum(at, holder).filter(|_| holder.known_log().is_some())?;
         // The last copy of running servers has the blocks that were made since the first, also when it was restored.
         appended_over(holder, first).filter(|seconds| *seconds > LONGEST_LEASE.as_secs())?;
-        let blocks = Successive::from(holder, first)?;
-        let (index, term) = blocks.confirmed;
+        let Successive { first, last, confirmed: (index, term) } = Successive::from(holder, first)?;
         // The majority was one of the members of that time, or of the next ones.
         let members = || history.configurations().iter().map(|at| (at.index, at.configuration.as_ref()));
         let of_snapshot = holder.snapshots.listed.first().map(|meta| (meta.configuration_index, &meta.configuration));
@@ -218,15 +193,11 @@ impl<'a> Quorums<'a> {
         let configurations: Vec<&Configuration> = then.into_iter().chain(next).map(|(_, members)| members).collect();
         let behind: BTreeSet<&str> =
             configurations.iter().flat_map(|members| self.without_entry(members, index, term)).collect();
-        let behind: Vec<&str> = behind.into_iter().collect();
-        let message = format!(
-            "{} has blocks {} to {}, and no block is made before the last one is confirmed, so a majority had entry {index} of term {term}, but {} not",
-            holder.id,
-            blocks.first,
-            blocks.last,
-            have(&behind)
+        let proof = format!(
+            "{} has blocks {first} to {last}, and no block is made before the last one is confirmed, so a majority had entry {index} of term {term}",
+            holder.id
         );
-        self.set_back(&configurations, &behind, &message)
+        self.set_back(&configurations, &Vec::from_iter(behind), &proof, HAVE_NOT)
     }
 
     /// The first entry of `holder` that fewer than a quorum of the voters have here, and the voters that are here and lack the last one.
@@ -258,15 +229,15 @@ impl<'a> Quorums<'a> {
         let (first, lacking) = self.beyond_quorum(at, holder)?;
         let (last, _) = holder.last();
         let seconds = appended_over(holder, first)?;
-        let range = if first == last { format!("entry {first}") } else { format!("entries {first} to {last}") };
+        let (range, it, was) = match first == last {
+            true => (format!("entry {first}"), "it", "it was"),
+            false => (format!("entries {first} to {last}"), "them", "they were"),
+        };
         let took_long = seconds > LONGEST_LEASE.as_secs()
             && lacking.len() > at.configuration.voters().count() - at.configuration.quorum();
         let mut message = format!(
-            "{range} of {}: fewer than a quorum of the voters here have {}. If {} confirmed, a new leader among the others would lose {}",
-            holder.id,
-            if first == last { "it" } else { "them" },
-            if first == last { "it was" } else { "they were" },
-            if first == last { "it" } else { "them" },
+            "{range} of {}: fewer than a quorum of the voters here have {it}. If {was} confirmed, a new leader among the others would lose {it}",
+            holder.id
         );
         if took_long {
             message += &format!(
@@ -274,8 +245,8 @@ impl<'a> Quorums<'a> {
                 list(&lacking, "was", "were")
             );
         }
-        let mut finding = Finding::new(END_OF_LOG, Severity::Warning, message).in_node(&holder.id).at_index(first.0);
-        finding.place.last_index = Some(last.0);
+        let finding =
+            Finding::new(END_OF_LOG, Severity::Warning, message).in_node(&holder.id).at_indexes(first.0, last.0);
         Some((finding, took_long))
     }
 
@@ -294,14 +265,21 @@ impl<'a> Quorums<'a> {
     }
 
     /// The finding, when by each of the configurations too many servers are `behind` for a majority of the others.
-    fn set_back(&self, configurations: &[&Configuration], behind: &[&str], message: &str) -> Option<Finding> {
+    fn set_back(
+        &self,
+        configurations: &[&Configuration],
+        behind: &[&str],
+        proof: &str,
+        lack: [&str; 2],
+    ) -> Option<Finding> {
         let contradicts = |configuration: &&Configuration| {
             let voters = configuration.voters().count();
             let behind = configuration.voters().filter(|voter| behind.contains(&voter.id.as_str())).count();
             behind > voters - configuration.quorum().min(voters)
         };
         let message = format!(
-            "{message}: they were rolled back, or their disks were swapped. Confirmed entries can be lost, and a server that was rolled back can vote twice in one term"
+            "{proof}, but {}: they were rolled back, or their disks were swapped. Confirmed entries can be lost, and a server that was rolled back can vote twice in one term",
+            list(behind, lack[0], lack[1])
         );
         let is_proven = !configurations.is_empty() && configurations.iter().all(contradicts);
         is_proven.then(|| Finding::new("CLUSTER-014", Severity::Error, message))
@@ -311,15 +289,9 @@ impl<'a> Quorums<'a> {
 /// Seconds between the times at which a leader appended the entry `first` and the last one; none for entries that no
 /// leader appended.
 fn appended_over(node: &Node, first: Index) -> Option<u64> {
-    let mut entries = Entries::open(&node.path, first).ok()?;
-    let time = |log: crate::raft::Log<'_>| log.appended_at.timestamp();
-    let began = entries.next_log().ok()??;
-    let began = time(began)?;
-    let mut ended = began;
-    while let Some(log) = entries.next_log().ok()? {
-        ended = time(log).unwrap_or(ended);
-    }
-    Some(ended.duration_since(began).as_secs().try_into().unwrap_or_default())
+    let mut times = walk(Entries::open(&node.path, first).ok(), |log| log.appended_at.timestamp());
+    let began = times.next()??;
+    Some(times.flatten().last().unwrap_or(began).duration_since(began).as_secs().try_into().unwrap_or_default())
 }
 
 /// The servers, and what they do: `one` of a single server, `several` of others.
@@ -329,8 +301,4 @@ fn list(ids: &[&str], one: &str, several: &str) -> String {
         [only] => format!("{only} {one}"),
         [others @ .., last] => format!("{} and {last} {several}", others.join(", ")),
     }
-}
-
-fn have(ids: &[&str]) -> String {
-    list(ids, "has", "have")
 }

@@ -1,14 +1,11 @@
 //! Snapshots against logs: what a snapshot says of an entry must be what the logs say of it.
 
-use std::path::Path;
-
-use super::history::History;
-use crate::payload::{Head, StoredHead};
-use crate::raft::{Index, LogType, SnapshotMeta};
+use super::history::{History, blocks};
+use crate::payload::StoredHead;
+use crate::raft::{Index, SnapshotMeta};
 use crate::report::{Finding, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::entries::Entries;
 
 /// A snapshot from before the log beside it.
 pub(super) const OF_EARLIER_LOG: &str = "SNAP-015";
@@ -99,7 +96,11 @@ fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]
     let first = |at: usize| nodes[at].known_log().and_then(|log| log.first).map(|(first, _)| first);
     let has_end = |at: &usize| first(*at).is_some() && histories[*at].term_at(meta.index) == Some(meta.term);
     let at = (0..nodes.len()).filter(has_end).min_by_key(|at| first(*at))?;
-    let (highest, last) = heads_up_to(&nodes[at].path, meta.index)?;
+    let is_whole = nodes[at].findings.iter().all(|it| it.id != "RAFT-002");
+    let heads = blocks(&nodes[at].path, Index(1)).take_while(|(_, (index, _))| is_whole && *index <= meta.index);
+    let heads = heads.map(|(head, _)| (head, head));
+    let (highest, last) =
+        heads.reduce(|(top, _), (head, _)| (if head.number >= top.number { head } else { top }, head))?;
     let may_be_earlier = first(at) > Some(Index(1)) && stored.number > highest.number;
     if may_be_earlier || [highest, last].iter().any(|head| head.hash == stored.hash) {
         return None;
@@ -110,22 +111,4 @@ fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]
         stored.number, stored.hash, meta.index, highest.number, highest.hash
     );
     Some(Finding::new("SNAP-013", Severity::Error, message))
-}
-
-/// The highest and the last block of the commands up to `last`.
-fn heads_up_to(dir: &Path, last: Index) -> Option<(Head, Head)> {
-    let mut entries = Entries::open(dir, Index(1)).ok()?;
-    let mut found: Option<(Head, Head)> = None;
-    while let Some(log) = entries.next_log().ok()? {
-        if log.index > last {
-            break;
-        }
-        if log.kind == LogType::Command
-            && let Ok(head) = Head::peek(log.data.as_deref().unwrap_or_default())
-        {
-            let highest = found.map_or(head, |(highest, _)| if head.number >= highest.number { head } else { highest });
-            found = Some((highest, head));
-        }
-    }
-    found
 }

@@ -379,7 +379,7 @@ fn snapshots_of_one_millisecond_are_a_copy_unless_they_are_a_plans() {
         first.snapshots.listed.push(snapshot(b));
         second.snapshots.listed.push(snapshot(c));
         let mut findings = Vec::new();
-        identity::check(&[first, second], &mut findings);
+        identity::copies(&[first, second], &mut findings);
         findings.into_iter().map(|it| (it.id, it.severity, it.place.node)).collect::<Vec<_>>()
     };
     let copy = ("CLUSTER-019", Severity::Warning, Some("c".to_owned()));
@@ -405,7 +405,7 @@ fn only_a_log_without_its_beginning_can_never_follow_another() {
         a.log.first = Some((Index(1), Term(3)));
         b.log.first = Some((Index(first), Term(2)));
         let mut findings = Vec::new();
-        joining::check(&[a, b], &[of_a, of_b], &mut findings);
+        leaders::cannot_follow(&[a, b], &[of_a, of_b], &mut findings);
         findings.into_iter().map(|it| (it.id, it.place.first_index)).collect::<Vec<_>>()
     };
     assert_eq!(found(1), []);
@@ -419,8 +419,7 @@ fn a_stage_without_its_journal_and_one_of_another_user_are_told_apart() {
     fs::create_dir_all(stage.join("old")).unwrap();
     fs::set_permissions(&stage, Permissions::from_mode(0o700)).unwrap();
     let found = || {
-        let mut findings = Vec::new();
-        interrupted::check(dir.path(), None, &mut findings);
+        let findings = directories::interruptions(dir.path(), &Servers::find_any(dir.path()).unwrap());
         findings.into_iter().map(|it| (it.id, it.severity, it.message)).collect::<Vec<_>>()
     };
     let message = "a replacement was interrupted half-way, and its journal was removed".to_owned();
@@ -708,7 +707,7 @@ fn servers_of_an_open_election_are_alike_and_no_copies() {
             node.stable.last_vote_cand = Some(b"a.example:50050".to_vec());
         }
         let mut findings = Vec::new();
-        identity::check(&[first, second], &mut findings);
+        identity::copies(&[first, second], &mut findings);
         findings.len()
     };
     assert_eq!([1, 4].map(copies), [0, 1]);

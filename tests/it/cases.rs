@@ -9,6 +9,7 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{Depth, Node, StateDir};
 use serde_json::Value;
 
+use crate::client::client_with;
 use crate::common::command;
 use crate::common::state::{cluster, run_in};
 use crate::common::temp_dir;
@@ -125,7 +126,7 @@ fn two_removals_of_a_lost_leader_leave_nobody_who_can_win_alone() {
     assert!(text.contains("no server that is here, unless a votes for b"), "{text}");
     assert!(!text.contains("Verdict: fine"), "{text}");
     let (_, advice) = text.split_once("What to do:").unwrap();
-    assert!(advice.find("If a runs").unwrap() < advice.find("Stop every op-conductor").unwrap(), "{text}");
+    assert!(advice.find("Only if a runs").unwrap() < advice.find("Stop every op-conductor").unwrap(), "{text}");
 }
 
 #[test]
@@ -388,8 +389,10 @@ fn a_recovery_goes_on_without_members_that_are_gone_when_no_quorum_is_here() {
     assert!(steps(&report).contains("recover plan") && !steps(&report).contains("--remove"), "{}", steps(&report));
     // Alone on its machine, a sound server says what to do when the others are lost.
     let it = alike(&[(2, noop()), (2, block(100))]);
-    let alone = &verify(it.0.path(), "a", &[]).1["what_to_do"]["situation"];
-    assert_eq!(alone, "nothing: a is sound. If the others are lost for good, see `recover`.");
+    let (_, alone) = verify(it.0.path(), "a", &[]);
+    assert_eq!(alone["what_to_do"]["situation"], "nothing: a is sound.");
+    let lost = "Only if b, c are lost: Recover the cluster, then add the others again.";
+    assert_eq!(steps(&alone), format!("{lost}\nop-conductor-init recover plan a --output plan.json --remove b,c\n"));
 }
 
 /// c was down when a, the leader, removed it and added d. Then a's machine was lost.
@@ -446,7 +449,7 @@ fn of_two_members_with_one_address_it_is_asked_which_is_there() {
     let it = at(["[::ffff:10.9.0.3]:50050", "10.9.0.2:50050", "10.9.0.3:50050"]);
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, ids(&report, "error")), (1, vec!["CLUSTER-020".to_owned()]));
-    let said = "Find out which of a and c is really at 10.9.0.3:50050.\nOnly if c is there: On the leader, change the address of a.";
+    let said = "Find out which of a and c is really at 10.9.0.3:50050.\nStart the servers if they don't run.\nOnly if c is there: On the leader, change the address of a.";
     assert!(steps(&report).starts_with(said), "{}", steps(&report));
 }
 
@@ -458,8 +461,10 @@ fn servers_that_each_bootstrapped_themselves_are_as_many_clusters() {
     }
     let (_, report) = verify(it.0.path(), ".", &[]);
     let situation = report["what_to_do"]["situation"].as_str().unwrap();
-    assert_eq!(situation, "these are several clusters: one of b, one of c, one of a.");
-    assert!(ABC.iter().all(|id| steps(&report).contains(&format!("info --state-dir ./{id}\n"))), "{}", steps(&report));
+    assert_eq!(situation, "these are several clusters: one of b; one of c; one of a. None has a block: keep a.");
+    let steps = steps(&report);
+    assert!(steps.contains("mv ./b ./.b-old\n") && steps.contains("Start c with an empty directory"), "{steps}");
+    assert!(!steps.contains("mv ./a") && unconditional(&report).is_empty(), "{steps}");
 }
 
 /// a, b and e were the quorum; c and d are behind, and e isn't here.
@@ -524,8 +529,7 @@ fn no_call_that_depends_on_something_is_where_programs_find_it() {
     let (_, sound) = verify(it.0.path(), ".", &[]);
     assert!(!sound["what_to_do"].to_string().contains("only_if"), "{sound:#}");
     let (_, alone) = verify(it.0.path(), "a", &[]);
-    let look = "op-conductor-init verify --state-dir a --execution-rpc URL";
-    assert_eq!((unconditional(&alone), alone.to_string().contains("only_if")), (vec![&Value::from(look)], false));
+    assert!(unconditional(&alone).is_empty(), "{alone:#}");
     fs::remove_dir_all(it.0.path().join("c")).unwrap();
     let (_, report) = verify(it.0.path(), ".", &[]);
     assert!(unconditional(&report).is_empty(), "{report:#}");
@@ -642,4 +646,148 @@ fn members_whose_ids_nobody_would_choose_can_be_named() {
         let (code, _, stderr) = run_in(it.0.path(), &["recover", "plan", ".", "--remove", &format!("{id},")]);
         assert_eq!(code, 0, "{id}: {stderr}");
     }
+}
+
+/// Runs the commands of all steps in a shell.
+fn paste(dir: &Path, report: &Value) {
+    let program = format!("{} ", env!("CARGO_BIN_EXE_op-conductor-init"));
+    for command in report["what_to_do"]["steps"].as_array().unwrap().iter().filter_map(command_of) {
+        let command = command.replace("op-conductor-init ", &program);
+        let output = std::process::Command::new("sh").args(["-c", &command]).current_dir(dir).output().unwrap();
+        assert!(output.status.success(), "{command}: {}", command::shown(&output));
+    }
+}
+
+/// `scp -r` into a directory that was there already; op-conductor may have been started since.
+#[test]
+fn state_that_is_one_level_too_deep_is_moved_up() {
+    for was_started in [false, true] {
+        let it = alike(&[(2, noop()), (2, block(100))]);
+        let of = |path: &str| it.0.path().join(path);
+        fs::rename(of("a"), of("copy")).unwrap();
+        if was_started {
+            it.blank("a", 0)
+        } else {
+            fs::create_dir(of("a")).unwrap()
+        }
+        fs::rename(of("copy"), of("a/a")).unwrap();
+        let (_, report) = verify(it.0.path(), ".", &[]);
+        assert_eq!(report["what_to_do"]["situation"], "the state of a is one level too deep.");
+        paste(it.0.path(), &report);
+        assert_eq!(verify(it.0.path(), ".", &[]).1["findings"], serde_json::json!([]));
+    }
+}
+
+/// Somebody made room by deleting the largest file of each server.
+#[test]
+fn without_any_log_all_are_generated_on_the_block_of_a_client() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    ABC.iter().for_each(|id| fs::remove_file(state.join(id).join(LOG_FILE)).unwrap());
+    let (_, mut report) = verify(dir.path(), "state", &[]);
+    let url = client_with(vec![serde_json::from_str(include_str!("../vectors/payload/v3.block.json")).unwrap()]);
+    report = serde_json::from_str(&report.to_string().replace("rpc URL", &format!("rpc {url}"))).unwrap();
+    assert!(!steps(&report).contains("--force"), "{}", steps(&report));
+    paste(dir.path(), &report);
+    let (code, report) = verify(dir.path(), "state", &[]);
+    assert_eq!((code, &report["outlook"]["good"]), (0, &Value::Bool(true)), "{report:#}");
+}
+
+#[test]
+fn clients_that_are_behind_on_the_same_chain_get_the_blocks_of_the_log() {
+    let first = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
+    let blocks = std::iter::successors(Some(first), |block| block.child().ok()).take(4);
+    let it = alike(&blocks.map(|block| (2, (LogType::Command, block.encode()))).collect::<Vec<_>>());
+    let said = |latest: &str| {
+        let url = client_with(vec![serde_json::from_str(latest).unwrap()]);
+        steps(&verify(it.0.path(), ".", &["--execution-rpc", &url]).1)
+    };
+    let behind = said(include_str!("../vectors/payload/v4.block.json"));
+    let (first, _) = behind.split_once("Only if the chain is to go back").unwrap();
+    assert!(first.contains("--block 102.. ") && !first.contains("recover plan"), "{behind}");
+    // At another block 101, op-node drops what follows that of the log.
+    let apart = said(include_str!("../vectors/payload/v4-3-txs.block.json"));
+    assert!(apart.contains("waiting doesn't help") && apart.contains("recover plan"), "{apart}");
+}
+
+/// An older copy was put over all directories, and the newer snapshots stayed.
+#[test]
+fn databases_that_are_older_than_all_snapshots_are_compared_with_a_client_first() {
+    let it = alike(&[(2, noop()), (2, block(100))]);
+    ABC.iter().for_each(|id| it.snapshot(id, 9, 2, 1, ABC));
+    let (code, report) = verify(it.0.path(), ".", &[]);
+    assert_eq!((code, ids(&report, "error")), (1, vec!["CLUSTER-014".to_owned()]));
+    assert!(steps(&report).starts_with("The databases of a, b, c are older than their snapshots"), "{report:#}");
+}
+
+/// a3 is gone, was never removed, and a server of another cluster got its address.
+#[test]
+fn a_member_at_the_address_of_another_clusters_is_removed_first() {
+    let it = Cluster::new();
+    for (ids, hosts, here) in [(["a1", "a2", "a3"], [1, 2, 3], 2), (["b3", "b4", "b5"], [3, 4, 5], 3)] {
+        let addresses = hosts.map(|host| format!("10.9.0.{host}:50050"));
+        let all = members_at(&[0, 1, 2].map(|at| (ids[at], addresses[at].as_str())));
+        let entries = [(2, (LogType::Configuration, all)), (2, if here == 3 { block(100) } else { noop() })];
+        ids[..here].iter().for_each(|id| _ = it.server(id, 2, &ids, &entries));
+    }
+    let (code, report) = verify(it.0.path(), ".", &[]);
+    assert!(code == 1 && ids(&report, "error").contains(&"CLUSTER-026".to_owned()), "{report:#}");
+    assert!(steps(&report).starts_with("Remove the one of b3 and a3 that isn't at 10.9.0.3:50050"), "{report:#}");
+}
+
+#[test]
+fn an_empty_directory_has_the_calls_that_add_its_server_again() {
+    let dir = temp_dir();
+    fs::create_dir(dir.path().join("n2")).unwrap();
+    let (code, _, stderr) = run_in(dir.path(), &["verify", "n2"]);
+    let at = |words| stderr.find(words).unwrap_or_else(|| panic!("{stderr}"));
+    assert!(code == 2 && at("Only if n2 is a server") < at("conductor_removeServer"), "{stderr}");
+    assert!(at("[\"n2\",0]") < at("Start n2 with an empty directory"), "{stderr}");
+}
+
+#[test]
+fn names_from_kubernetes_fit_80_columns() {
+    let it = Cluster::new();
+    let names = [0, 1, 2].map(|pod| format!("op-conductor-sequencer-{pod}"));
+    let addresses = names.each_ref().map(|id| format!("{id}.op-conductor.optimism.svc.cluster.local:50050"));
+    let (ids, all) = (names.each_ref().map(String::as_str), [0, 1, 2].map(|at| (&*names[at], &*addresses[at])));
+    let entries = [(2, (LogType::Configuration, members_at(&all))), (2, block(100))];
+    ids.iter().for_each(|id| _ = it.server(id, 2, &ids, &entries));
+    fs::write(it.0.path().join(ids[1]).join(STABLE_FILE), "").unwrap();
+    let (_, text, _) = run_in(it.0.path(), &["verify", "."]);
+    assert!(text.lines().all(|line| line.len() <= 80) && addresses.iter().all(|it| text.contains(it)), "{text}");
+}
+
+#[test]
+fn who_has_the_databases_is_named_and_keeps_another_from_starting() {
+    let it = alike(&[(2, noop()), (2, block(100))]);
+    // The lock goes with the open file, which only the other process has then.
+    let file = fs::File::open(it.0.path().join("a").join(LOG_FILE)).unwrap();
+    file.lock().unwrap();
+    let mut holder = std::process::Command::new("sleep").arg("100").stdin(file).spawn().unwrap();
+    let (text, (_, report)) = (run_in(it.0.path(), &["verify", "a"]).1, verify(it.0.path(), "a", &["--preflight"]));
+    holder.kill().and_then(|()| holder.wait()).unwrap();
+    assert!(text.lines().nth(1).unwrap().contains("/a is in use by process "), "{text}");
+    assert!(ids(&report, "warning").contains(&"NODE-032".to_owned()), "{report:#}");
+}
+
+/// In namespaces of its own: a small volume without room, and no network.
+#[test]
+fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
+    let it = alike(&[(2, noop()), (2, block(100))]);
+    let unit = "Id=op-conductor.service\nLoadState=loaded\nExecStart={ argv[]=x --raft.server.id=a --raft.storage.dir=$PWD/full ; }";
+    let script = format!(
+        "mkdir full bin && mount -t tmpfs -o size=1m none full && cp -a a full/ && ! cat /dev/zero >full/.rest 2>&- &&
+         \"$0\" verify full/a --format json >copy.json &&
+         printf '#!/bin/sh\\ncat unit' >bin/systemctl && chmod +x bin/systemctl && echo \"{unit}\" >unit &&
+         PATH=$PWD/bin:$PATH \"$0\" verify full/a --format json >own.json"
+    );
+    let mut command = std::process::Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "--net", "sh", "-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")]);
+    let output = command.current_dir(it.0.path()).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{}", command::shown(&output));
+    let read = |name| serde_json::from_slice::<Value>(&fs::read(it.0.path().join(name)).unwrap()).unwrap();
+    assert!(ids(&read("copy.json"), "note").contains(&"NODE-033 a".to_owned()), "{:#}", read("copy.json"));
+    assert_eq!(ids(&read("own.json"), "error"), ["NODE-015 a"]);
+    assert!(steps(&read("own.json")).starts_with("Make room on this volume"), "{:#}", read("own.json"));
 }

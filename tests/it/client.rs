@@ -147,7 +147,7 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
     }
     let state = state.to_str().unwrap();
     for (block, verdict, guard) in [
-        (BLOCK_101, "wait until this client is at", "`log 4 --payload`"),
+        (BLOCK_101, "give it the blocks between", "`log 4 --payload`"),
         (OTHER_101, "give the state its head", "to keep the base's head"),
     ] {
         let url = client_at(block);

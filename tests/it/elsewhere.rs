@@ -176,12 +176,14 @@ fn a_storage_directory_with_the_name_of_its_server_is_sound_and_state_beside_it_
 }
 
 #[test]
-fn clusters_of_one_server_each_are_joined_and_not_moved_away() {
+fn clusters_of_one_server_each_are_joined_to_one_that_stays() {
     let it = Cluster::new();
     ABC.iter().for_each(|id| _ = it.server(id, 2, &[id], &[(2, noop()), (2, block(100))]));
     let (code, steps) = advice(it.0.path(), &[]);
     assert_eq!(code, 1);
     assert!(steps[0].starts_with("these are several clusters"), "{steps:#?}");
-    assert!(steps[2].starts_with("Was each server started with --raft.bootstrap=true?"), "{steps:#?}");
-    assert!(steps.iter().all(|step| !step.contains("mv ")), "{steps:#?}");
+    let moved = steps.iter().filter_map(|step| step.strip_prefix("Only if they are of one chain: ")?.split_once("mv "));
+    assert_eq!(moved.map(|(_, paths)| paths).collect::<Vec<_>>(), ["./b ./.b-old", "./c ./.c-old"]);
+    let count = |words| steps.iter().filter(|step| step.contains(words)).count();
+    assert_eq!(["mv ", "--raft.bootstrap=false", "add it"].map(count), [2; 3], "{steps:#?}");
 }

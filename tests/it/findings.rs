@@ -861,14 +861,14 @@ fn a_gap_is_an_error_only_behind_the_snapshot() {
 }
 
 /// Those of pages are made in tests/it/damage.rs, that of execution clients in tests/it/client.rs, BOLT-025 is told by info, NODE-006 in the library's own tests, and those of
-/// machines in tests/it/preflight.rs.
+/// machines in tests/it/preflight.rs and tests/it/cases.rs, which has CLUSTER-026 too.
 #[test]
 fn the_page_has_all_findings_and_no_others() {
     let here = CASES.iter().map(|(id, ..)| (*id).to_owned());
     let elsewhere = (1..=28)
         .map(|number| format!("BOLT-{number:03}"))
-        .chain([6, 15, 16, 17].map(|number| format!("NODE-{number:03}")))
-        .chain(["PAY-010".to_owned()]);
+        .chain([6, 15, 16, 17, 32, 33].map(|number| format!("NODE-{number:03}")))
+        .chain(["PAY-010", "CLUSTER-026"].map(str::to_owned));
     let made: BTreeSet<String> = here.chain(elsewhere).collect();
     // Those of backups, restores, recoveries and salvage happen in the files of their verbs in tests/it.
     let of_verify =

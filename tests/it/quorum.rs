@@ -776,7 +776,7 @@ fn advised(it: &Cluster) -> String {
     let (_, stdout, stderr) = run(&["verify", "--state-dir", it.0.path().to_str().unwrap()]);
     let advice = stdout.split_once("What to do: ").unwrap_or_else(|| panic!("{stdout}{stderr}")).1;
     // How long the path is decides where commands are broken.
-    advice.replace(" \\\n      ", "").replace(it.0.path().to_str().unwrap(), "DIR")
+    advice.replace(" \\\n        ", "").replace(it.0.path().to_str().unwrap(), "DIR")
 }
 
 #[test]

@@ -216,12 +216,12 @@ fn who_lacks_the_planned_state_is_told_to_apply_the_plan() {
     insta::assert_snapshot!(advice, @r"
     : c doesn't have the state of the plan yet.
       1. Stop c, and apply the plan to it.
-         op-conductor-init recover apply DIR/plan.json \
-           --state-dir DIR/state --only c
+           op-conductor-init recover apply DIR/plan.json \
+             --state-dir DIR/state --only c
       2. If that is refused because a server ran again, make a new plan for all
-      servers.
+         servers.
       3. Don't start b. Move its directory away.
-         mv DIR/state/b DIR/state/.b-old
+           mv DIR/state/b DIR/state/.b-old
     ");
     assert_eq!(code, 1);
 }

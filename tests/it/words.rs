@@ -172,7 +172,8 @@ fn many_findings_and_members_are_counted() {
         damage(&it, id);
     }
     let text = said(&it, &["verify --state-dir . --ignore PAY-002"]);
-    let lines: Vec<&str> = text.lines().filter(|line| !line.contains("not here")).collect();
+    let lines: Vec<&str> =
+        text.lines().filter(|line| !line.contains("not here") && !line.contains(": Voter at")).collect();
     assert_snapshot!(lines.join("\n"));
 }
 

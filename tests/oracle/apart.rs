@@ -232,8 +232,9 @@ impl Cluster {
         let report = self.paste(0, "op-conductor-init verify --state-dir raft-state --execution-rpc URL --format json");
         let report: Value = serde_json::from_str(&report).unwrap();
         let steps = report["what_to_do"]["steps"].as_array().unwrap();
-        let commands: Vec<&str> =
-            steps.iter().filter_map(|step| step["command"].as_str().or(step["only_if"]["command"].as_str())).collect();
+        let is_reorg = |it: &&Value| it["condition"].as_str().is_none_or(|it| !it.starts_with("no other sequencer"));
+        let does = steps.iter().map(|step| step.get("only_if").unwrap_or(step));
+        let commands: Vec<&str> = does.filter(is_reorg).filter_map(|it| it["command"].as_str()).collect();
         assert!(!commands.is_empty(), "{steps:#?}");
         commands.iter().for_each(|command| drop(self.paste(0, command)));
         self.start_conductors();

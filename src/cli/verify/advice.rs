@@ -1,254 +1,209 @@
 //! The advice of `verify` in words and commands.
 
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
-
 use super::clusters::{restore_all, separate};
-use super::place::Place;
-use super::recovery::{finish_recovery, give_addresses, give_head, new_address, recovery};
-use super::rejoin::{add_again, add_again_elsewhere, add_or_save, not_a_member, unseen_steps};
-use super::sound::{nothing, removed, warnings};
-use super::steps::{Step, WhatToDo, only_if, run, step};
-use super::trial::{HeadOf, lost, remove, try_plan};
+use super::place::{Known, Place, who};
+use super::recovery::{finish_recovery, generate, give_addresses, give_head, newest_log, recover_from};
+use super::rejoin::{add_again, add_again_elsewhere, add_or_save, begin_anew, named, not_a_member, unseen_steps};
+use super::sound::{alone, in_order, mount, nothing, of_warnings, own_files, plan_from_here};
+use super::steps::{Step, WhatToDo, advice, only_if, run, step};
+use super::trial::{HeadOf, members_flags};
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
-use crate::raft::{Server, Suffrage};
-use crate::report::{Finding, Severity, one_line};
+use crate::report::{Severity, one_line};
 use crate::state::Node;
 use crate::state::dir::is_backup;
-use crate::verify::{
-    Advice, Cause, Lead, Report, Sequence, User, is_named_after, is_read_only, owner_of, replaced_state,
-};
+use crate::verify::{Advice, Cause, NESTED, OTHER_ID, Report, Sequence, is_named_after, is_read_only};
 
-/// Parts of this call that the next look needs.
-pub(super) struct Again<'a> {
-    /// The flags that matter, each with a blank before it.
-    pub flags: String,
-    /// The file that the state was compared with.
-    pub expected: Option<&'a Path>,
-    /// The user that op-conductor runs as.
-    pub user: Option<&'a User>,
-    /// Whether execution clients were compared with the head.
-    pub has_clients: bool,
-}
-
-/// The advice, and the reasons for it that are no faults of the servers, where it takes something from them.
+/// The advice, and the reasons for it that are no faults of the servers, where it takes something from those that may be sound.
 pub(super) fn read(report: &Report) -> (Advice, Vec<Cause>) {
+    use Advice::{AddAgain, AddAgainElsewhere, AddAgainWith, AddOrSave, FinishRecovery, MoveAway, Recover};
     let advice = report.advice();
-    let causes = if stops_or_replaces(&advice) { report.causes() } else { Vec::new() };
-    (advice, causes)
+    let takes = matches!(advice, AddAgain { .. } | AddAgainElsewhere { .. } | AddAgainWith { .. } | AddOrSave { .. })
+        || matches!(advice, FinishRecovery { .. } | MoveAway { .. } | Recover { .. });
+    (advice, if takes { report.causes() } else { Vec::new() })
 }
 
-/// The advice for state in `dirs`, as the operator named them.
-pub(super) fn what_to_do(
-    report: &Report,
-    (advice, causes): &(Advice, Vec<Cause>),
-    dirs: &[PathBuf],
-    again: &Again<'_>,
-) -> WhatToDo {
-    let new_addresses: Vec<(String, String)> = report.outlook.reach.iter().map(new_address).collect();
-    let place = Place { dirs, nodes: &report.nodes, new_addresses: &new_addresses };
-    let verify = || run("Look again:", format!("op-conductor-init verify{}{}", place.flags(), again.flags));
-    let each = |servers: &[String], text: &str, command: &dyn Fn(&str) -> String| -> Vec<Step> {
-        servers.iter().map(|id| run(text.replace("{}", &one_line(id)), command(id))).collect()
+/// The words and commands for what was read.
+pub(super) fn what_to_do(report: &Report, (advice, causes): &(Advice, Vec<Cause>), known: &Known<'_>) -> WhatToDo {
+    let members = report.members().map(|at| at.configuration).unwrap_or_default();
+    let mut said = say(advice, Place { report, known, dirs: known.dirs, nodes: &report.nodes, members: &members });
+    said.steps.splice(0..0, causes.iter().map(cause));
+    said
+}
+
+fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
+    let report = place.report;
+    // A command for each server, and the next look; {} is their ids.
+    let each = |servers: &[String], situation: &str, text: &str, command: &dyn Fn(&str) -> String| {
+        let steps = servers.iter().map(|id| run(text.replace("{}", &one_line(id)), command(id)));
+        advice(situation.replace("{}", &listed(servers)), steps.chain([place.look_again()]))
     };
-    let (situation, steps) = match advice {
-        Advice::Nothing { newest: None, .. } if let Some(absent) = named_elsewhere(report) => {
-            let text = format!(
-                "Start {0} too: it leads first, and before that nobody else can. If {0} is lost, generate all servers again with another --initial-leader.",
-                one_line(absent)
-            );
-            (format!("nothing, if {} starts too.", one_line(absent)), vec![step(text)])
+    let cannot_start = |steps: Vec<Step>| {
+        advice("the state is intact, but op-conductor can't start here.", steps.into_iter().chain([place.look_again()]))
+    };
+    match it {
+        Advice::Nothing { newest, unseen } => nothing(newest.as_ref(), unseen, place),
+        Advice::ReadWarnings { first, rest, removed, strangers, copied, unseen } => {
+            let mut steps: Vec<Step> = strangers.iter().flat_map(|id| not_a_member(id, unseen, place)).collect();
+            let text = |id| format!("The cluster has removed {id}. Don't start it on this directory; move it away.");
+            steps.extend(removed.iter().map(|id| run(text(id), place.move_away(id))));
+            let text = |id| format!("If the directory of {id} was made from a copy, add it again with an empty one.");
+            steps.extend(copied.iter().map(|id| step(text(id))));
+            steps.extend([in_order(first, rest, !unseen.servers.is_empty(), place), of_warnings(place)].concat());
+            let begin = "If the chain runs on another sequencer, move it here with `handover`. If it stands still, `explain 'no unsafe head'` has the calls that start it.";
+            steps
+                .extend((!report.nodes.is_empty() && report.outlook.sequence == Sequence::NoHead).then(|| step(begin)));
+            let read = if report.is_urgent() { "Read the warnings." } else { "Nothing urgent; read the warnings." };
+            steps.extend(steps.is_empty().then(|| step(read)));
+            advice("no error.", steps).then(unseen_steps(unseen, strangers, place))
         }
-        Advice::Nothing { newest, unseen } => nothing(newest.as_ref(), unseen, again.has_clients, place),
+        Advice::Alone { server, others, has_warnings } => alone(server, others, *has_warnings, place),
+        Advice::LookAtOthers { absent } => {
+            let text = "For the whole cluster, bring the directories of {} here too, or verify each there.";
+            let look = step(text.replace("{}", &listed(absent)));
+            advice("no error was found, but fewer than a quorum were checked.", [look])
+                .then(plan_from_here(absent, place))
+        }
         Advice::Open { servers } => {
             let text = format!("Run this again as a user who may read all files of {}, such as root.", listed(servers));
             let disk = "If the disk fails, copy what can still be read, and verify the copy.";
-            ("not all files could be read.".to_owned(), vec![step(text), step(disk)])
+            advice("not all files could be read.", [step(text), step(disk)])
         }
-        Advice::Mount { servers } => {
-            let text = format!("Mount what is missing of {}. Don't start op-conductor there before.", listed(servers));
-            let away = |id: &String| {
-                if place.nodes.iter().any(|node| node.id == *id) {
-                    return vec![step(format!("If that of {id} is lost, remove the link to it."))];
-                }
-                let condition = format!("{id} runs on another machine, or its disk is lost");
-                only_if(&condition, [run("Remove what is here.", format!("rm -d {}", place.of(id)))])
-            };
-            let steps = [step(text)].into_iter().chain(servers.iter().flat_map(away)).chain([verify()]).collect();
-            (format!("the state of {} isn't here: is a volume not mounted?", listed(servers)), steps)
-        }
+        Advice::Mount { servers } => mount(servers, place),
         Advice::Elsewhere { servers } => {
             let text = "Change nothing in these directories, and start only the op-conductor that wrote them. Whether they are sound, only that one can tell.";
-            (format!("raft's log of {} is in another store.", listed(servers)), vec![step(text)])
-        }
-        Advice::ReadWarnings { first, rest, removed, strangers, copied, unseen } => {
-            let mut steps = warnings((first, rest), removed, copied, unseen, place);
-            steps.splice(0..0, strangers.iter().flat_map(|id| not_a_member(id, unseen, place)));
-            steps.extend(put_back(report, place));
-            if !report.nodes.is_empty() && report.outlook.sequence == Sequence::NoHead {
-                steps.push(step(
-                    "If the chain runs on another sequencer, move it here with `handover`. If it stands still, `explain 'no unsafe head'` has the calls that start it.",
-                ));
-            }
-            if steps.is_empty() {
-                let urgent = if report.is_urgent() { "Read" } else { "Nothing urgent; read" };
-                steps.push(step(format!("{urgent} the warnings.")));
-            }
-            steps.extend(unseen_steps(unseen, strangers));
-            ("no error.".to_owned(), steps)
+            advice(format!("raft's log of {} is in another store.", listed(servers)), [step(text)])
         }
         Advice::Settle { by_any } => {
             let text = "Run the interrupted command again; or this one, which finishes the replacement first.";
             let command = format!("op-conductor-init compact --in-place --state-dir {}", place.word());
             let again = "Run the interrupted command again, with the same flags: it finishes the replacement first.";
             let first = if *by_any { run(text, command) } else { step(again) };
-            ("finish the interrupted replacement first.".to_owned(), vec![first, verify()])
+            advice("finish the interrupted replacement first.", [first, place.look_again()])
         }
-        Advice::Removed { server } => ("no error.".to_owned(), vec![removed(server, place)]),
         Advice::MoveAway { servers } => {
-            let situation = format!("only {} can't be used, and no member has this id.", listed(servers));
-            (situation, each(servers, "Move the directory of {} away.", &|id| place.move_away(id)))
+            let situation = "only {} can't be used, and no member has this id.";
+            each(servers, situation, "Move the directory of {} away.", &|id| place.move_away(id))
         }
         Advice::Shorten { servers } => {
             let compact = |id: &str| format!("op-conductor-init compact --in-place --state-dir {}", place.of(id));
-            let steps = each(servers, "Stop {}, and make its files as long as their content.", &compact);
-            let situation = format!("the files of {} are too long for the system; their state stays.", listed(servers));
-            (situation, [steps, vec![verify()]].concat())
+            let situation = "the files of {} are too long for the system; their state stays.";
+            each(servers, situation, "Stop {}, and make its files as long as their content.", &compact)
         }
         Advice::Exchange { servers } => {
             let names = "mv raft-log.db x && mv raft-stable.db raft-log.db && mv x raft-stable.db";
-            let exchange = |id: &str| format!("(cd {} && {names})", place.of(id));
-            let steps = each(servers, "Stop {}, and swap the names of its two databases.", &exchange);
-            (format!("the two databases of {} are swapped.", listed(servers)), [steps, vec![verify()]].concat())
+            let text = "Stop {}, and swap the names of its two databases.";
+            each(servers, "the two databases of {} are swapped.", text, &|id| {
+                format!("(cd {} && {names})", place.of(id))
+            })
         }
-        Advice::DropSnapshots { servers } => {
+        Advice::Mend { finding: NESTED, servers } => {
+            let clear = |id: &str| place.clear(id).map(|command| command + " && ").unwrap_or_default();
+            let up = |id: &str| format!("{}mv {1}/{2}/* {1} && rmdir {1}/{2}", clear(id), place.of(id), word(id));
+            each(servers, "the state of {} is one level too deep.", "Stop {}, and move its state up.", &up)
+        }
+        Advice::Mend { finding: OTHER_ID, servers } => {
+            let situation = "op-conductor runs under an id that isn't its state's: {}.";
+            let mut said =
+                each(servers, situation, "Then move the empty directory of {} away.", &|id| place.move_away(id));
+            let hints = report.findings.iter().filter(|it| it.id == OTHER_ID).filter_map(|it| it.hint.clone());
+            said.steps.splice(0..0, hints.map(step));
+            said
+        }
+        Advice::Mend { servers, .. } => {
             let away = |id: &str| format!("mv {0}/snapshots {0}/.snapshots-old", place.of(id));
-            let steps = each(servers, "Stop {}, and move its snapshots away.", &away);
-            (
-                format!("the snapshots of {} are of an earlier cluster.", listed(servers)),
-                [steps, vec![verify()]].concat(),
+            each(
+                servers,
+                "the snapshots of {} are of an earlier cluster.",
+                "Stop {}, and move its snapshots away.",
+                &away,
             )
-        }
-        Advice::StartAs { servers } => {
-            let hints =
-                report.findings.iter().filter(|finding| finding.id == "NODE-031").filter_map(|it| it.hint.clone());
-            let away = each(servers, "Then move the empty directory of {} away.", &|id| place.move_away(id));
-            let situation = format!("op-conductor runs under an id that isn't its state's: {}.", listed(servers));
-            (situation, hints.map(step).chain(away).collect())
-        }
-        Advice::LookAtOthers { absent } => {
-            let text = "For the whole cluster, bring the directories of {} here too, or verify each there.";
-            let situation = "no error was found, but fewer than a quorum were checked.";
-            let plan = run("See what can be recovered from here.", plan_from_here(report, place));
-            let steps = only_if("the others are lost for good", [plan]);
-            (situation.to_owned(), [vec![step(text.replace("{}", &listed(absent)))], steps].concat())
         }
         Advice::Generate { servers, leader, has_head } => {
-            let situation = "a quorum of this state never ran, so nothing can be lost.";
-            let step = run("Generate all servers again, with one call:", generate(servers, leader, *has_head, place));
-            (situation.to_owned(), vec![step])
+            let head = if *has_head { " --execution-rpc URL" } else { "" };
+            let command = generate(&format!("--force {}{head}", members_flags(servers, leader)), place);
+            let step = run("Generate all servers again, with one call:", command);
+            advice("a quorum of this state never ran, so nothing can be lost.", [step])
         }
         Advice::AddAgain { servers, sound, quorum, shared } => {
-            let are = |count| if count == 1 { "is" } else { "are" };
-            let ids: Vec<&str> = servers.iter().map(|server| server.id.as_str()).collect();
-            let (sound_are, quorum_are) = (are(sound.len()), are(*quorum));
-            let situation = format!(
-                "{} {sound_are} intact, and {quorum} {quorum_are} a quorum: add {} again.",
-                listed(sound),
-                listed(&ids)
-            );
-            let add = |server: &Arc<Server>| add_again(server, sound, shared.contains(&server.id), place);
-            (situation, servers.iter().flat_map(add).collect())
-        }
-        Advice::RestoreAll { some, others } => {
-            let (situation, first) = restore_all(some, others, place);
-            (situation, vec![first, verify()])
-        }
-        Advice::BackUpAgain => {
-            let backup = place.dirs.iter().flat_map(|dir| [dir.as_path(), parent(dir)]).find(|dir| is_backup(dir));
-            let command =
-                format!("op-conductor-init backups verify {}", backup.map_or_else(|| "DIR".to_owned(), path_word));
-            let steps = vec![
-                run("See which of its files were changed.", command),
-                step("Make another backup, and don't restore this one while you have a better one."),
-            ];
-            ("this backup is damaged, which says nothing of its servers.".to_owned(), steps)
-        }
-        Advice::NameById { directories, members } => name_by_id(directories, members, verify(), place),
-        Advice::Separate { strangers, others } => separate((strangers, others), &report.outlook.lead, verify(), place),
-        Advice::FinishRecovery { recovered, others } => finish_recovery(recovered, others, place),
-        Advice::ApplyPlan { servers, outside } => apply_plan(servers, outside, again.expected, place),
-        Advice::DropPlan { servers } => {
-            let text = "Don't apply the plan to any server. Look again without it: the answer says what to do about those that have its state.";
-            let look = format!("op-conductor-init verify{}", place.flags());
-            (
-                format!("{} went on after the plan was made, which lacks what was confirmed since.", listed(servers)),
-                vec![run(text, look)],
-            )
+            let (are, quorum_is) = (who(sound, "is", "are"), if *quorum == 1 { "is" } else { "are" });
+            let ids = listed(&servers.iter().map(|server| &server.id).collect::<Vec<_>>());
+            let steps = add_again(&named(servers), sound, shared, place);
+            advice(format!("{are} intact, and {quorum} {quorum_is} a quorum: add {ids} again."), steps)
         }
         Advice::AddAgainElsewhere { servers, absent, damaged } => {
-            add_again_elsewhere(servers, absent, &[], damaged, place)
+            add_again_elsewhere(servers, (absent, &[]), damaged, place)
         }
         Advice::AddAgainWith { servers, absent, sound, damaged } => {
-            add_again_elsewhere(servers, absent, sound, damaged, place)
+            add_again_elsewhere(servers, (absent, sound), damaged, place)
         }
         Advice::AddOrSave { servers, damaged, may_be_new } => add_or_save(servers, damaged, *may_be_new, place),
-        Advice::Recover { .. } => recovery(advice, place),
-        Advice::Alone { server, others, has_warnings } => alone(server, others, *has_warnings, report, place),
-        Advice::GiveAddresses { members, servers, by_leader, absent } => {
-            give_addresses(members, servers, *by_leader, absent, place)
+        Advice::RestoreAll { some, others } => restore_all(some, others, place),
+        Advice::BackUpAgain => {
+            let backup = place.dirs.iter().flat_map(|dir| [dir.as_path(), parent(dir)]).find(|dir| is_backup(dir));
+            let backup = backup.map_or_else(|| "DIR".to_owned(), path_word);
+            let see = run("See which of its files were changed.", format!("op-conductor-init backups verify {backup}"));
+            let again = step("Make another backup, and don't restore this one while you have a better one.");
+            advice("this backup is damaged, which says nothing of its servers.", [see, again])
         }
+        Advice::NameById { directories, members } => name_by_id(directories, members, place),
+        Advice::Separate { strangers, .. } => separate(strangers, place),
+        Advice::FinishRecovery { recovered, others } => finish_recovery(recovered, others, place),
+        Advice::ApplyPlan { servers, outside } => apply_plan(servers, outside, place),
+        Advice::DropPlan { servers } => {
+            let text = "Don't apply the plan to any server. Look again without it: the answer says what to do about those that have its state.";
+            let situation = "{} went on after the plan was made, which lacks what was confirmed since.";
+            advice(situation.replace("{}", &listed(servers)), [run(text, place.verify(""))])
+        }
+        Advice::Recover { readable, broken, absent, newest, may_run_elsewhere, damaged, rolled_back } => {
+            let newest = newest.as_ref().map(|id| newest_log(id, readable, broken, place));
+            let missing = [absent, broken, rolled_back].map(Vec::as_slice).concat();
+            recover(newest, &missing, may_run_elsewhere.then_some(absent), damaged, place)
+        }
+        Advice::GiveAddresses { members, by_leader, absent, .. } => give_addresses(members, *by_leader, absent, place),
         Advice::GiveHead { stored, may_catch_up, absent } => give_head(*stored, *may_catch_up, absent, place),
-        Advice::Prepare | Advice::MakeRoom => {
-            let mut steps = match *advice == Advice::MakeRoom {
-                true if report.findings.iter().any(is_read_only) => vec![step("Mount the volume for writing.")],
-                true => vec![step("Make room on this volume before the start, or make it larger.")],
-                false => own_files(report, again.user, place),
-            };
-            steps.push(verify());
-            ("the state is intact, but op-conductor can't start here.".to_owned(), steps)
-        }
+        Advice::Prepare => cannot_start(own_files(place)),
+        Advice::MakeRoom => cannot_start(match report.findings.iter().any(is_read_only) {
+            true => vec![step("Mount the volume for writing.")],
+            false => vec![step("Make room on this volume before the start, or make it larger.")],
+        }),
         Advice::OtherRelease { readers } => {
             let text = format!("Run op-conductor {readers} on this state. Nothing else needs to change.");
-            ("the state is intact, but this release can't read its heads.".to_owned(), vec![step(text)])
+            advice("the state is intact, but this release can't read its heads.", [step(text)])
         }
         Advice::Compare => {
             let text = "Correct the file that was compared, or change the members on the leader, as the findings say.";
-            ("the state is intact, but differs from what was expected.".to_owned(), vec![step(text)])
+            advice("the state is intact, but differs from what was expected.", [step(text)])
         }
-    };
-    WhatToDo { situation, steps: causes.iter().map(cause).chain(steps).collect() }
+    }
 }
 
-/// Corrects the owner and the mode of the files that op-conductor can't open.
-fn own_files(report: &Report, user: Option<&User>, place: Place<'_>) -> Vec<Step> {
-    let is_closed = |id: &str| {
-        let is_of_it = |it: &&Finding| it.id == "NODE-007" && it.place.node.as_deref() == Some(id);
-        report.findings.iter().filter(is_of_it).any(|it| it.severity == Severity::Error)
-    };
-    let give = |node: &Node| {
-        let owner = user.cloned().or_else(|| owner_of(node))?.owner();
-        let text = format!("Give the files of {} to {owner}, or to whom op-conductor runs as.", one_line(&node.id));
-        let dir = place.of(&node.id);
-        Some(run(text, format!("chown -R {owner} {dir} && chmod -R u+rwX {dir}")))
-    };
-    let steps: Vec<Step> = place.nodes.iter().filter(|node| is_closed(&node.id)).filter_map(give).collect();
-    if steps.is_empty() { vec![step("Do what the findings say.")] } else { steps }
-}
-
-/// Whether the advice takes something from servers that may be sound.
-fn stops_or_replaces(advice: &Advice) -> bool {
-    matches!(
-        advice,
-        Advice::AddAgain { .. }
-            | Advice::AddAgainElsewhere { .. }
-            | Advice::AddAgainWith { .. }
-            | Advice::AddOrSave { .. }
-            | Advice::FinishRecovery { .. }
-            | Advice::MoveAway { .. }
-            | Advice::Recover { .. }
-    )
+/// `newest` says who has the newest log. Better disks of the `missing` may be somewhere, and those `elsewhere` may run.
+fn recover(
+    newest: Option<String>,
+    missing: &[String],
+    elsewhere: Option<&[String]>,
+    damaged: &[String],
+    place: Place<'_>,
+) -> WhatToDo {
+    let look = format!(
+        "Look for newer or undamaged disks of {}, bring them here, and verify again: entries that only they have are lost without them. If there are none, go on.",
+        listed(missing)
+    );
+    let look = Vec::from_iter((!missing.is_empty()).then(|| step(look)));
+    let stop = step("Stop every op-conductor. Change nothing in these directories.");
+    let recovery =
+        || recover_from(damaged, HeadOf::State, place).map(|steps| [vec![stop], look.clone(), steps].concat());
+    let steps = || recovery().unwrap_or_else(|| [look.clone(), begin_anew(place)].concat());
+    let newest = newest.map_or_else(String::new, |newest| format!("; {newest}"));
+    let of_those = if damaged.is_empty() || newest.is_empty() { "" } else { " that can be read" };
+    match elsewhere {
+        Some(others) => {
+            let steps = place.either(others, vec![step("There is nothing to recover.")], steps);
+            advice(format!("fewer than a quorum are here{newest}{of_those}."), steps)
+        }
+        None => advice(format!("no quorum is intact here{newest}{of_those}: recover the cluster."), steps()),
+    }
 }
 
 /// The first step when a copy may be at fault, and not a server.
@@ -269,6 +224,9 @@ fn cause(cause: &Cause) -> Step {
         Cause::WrittenByOthers { .. } => {
             "Entries in the middle of the log of {} differ, and those after them are equal again: another leader can have sent them. Does another cluster have a member at the address of {}? Then remove that one on its leader, or give {} another address, before what follows."
         }
+        Cause::OlderThanSnapshots { .. } => {
+            "The databases of {} are older than their snapshots: an older copy was put over them, or they weren't copied. What came after the snapshots is gone, so first compare the head with an execution client: this call with --execution-rpc URL."
+        }
         Cause::OfOtherChain { .. } => {
             "Are the directories of {} copies from another chain or site? Then bring those of this one, and look again. What follows is for when they are the servers' own."
         }
@@ -279,150 +237,45 @@ fn cause(cause: &Cause) -> Step {
     step(text.replace("{}", &listed(cause.servers())))
 }
 
-/// For a single server on its machine, where nothing is wrong: what to do when the others are lost is no step.
-fn alone(
-    server: &str,
-    others: &[String],
-    has_warnings: bool,
-    report: &Report,
-    place: Place<'_>,
-) -> (String, Vec<Step>) {
-    let read = has_warnings.then(|| step("Read the warnings."));
-    // Its entries are above those of servers that have run, and would take theirs away.
-    let never_ran = report.nodes.iter().find(|node| node.is_planned()).map(|node| {
-        let made = if node.is_recovered() { "the same plan" } else { "the same `generate`" };
-        step(format!("Start it only if all members have state of {made}, or got it from the leader since."))
-    });
-    // Others may have confirmed more.
-    let ask = "Whether its last block is the newest, an execution client knows.";
-    let ask = run(ask, format!("op-conductor-init verify{} --execution-rpc URL", place.flags()));
-    let steps = read.into_iter().chain(put_back(report, place)).chain(never_ran).chain([ask]).collect();
-    // Newer state of it was replaced.
-    let situation = match report.findings.iter().any(|finding| finding.id == "NODE-030") {
-        true => format!("{} is sound, but read the warnings before it starts.", one_line(server)),
-        false if others.is_empty() => format!("nothing: {} is sound.", one_line(server)),
-        false => format!("nothing: {} is sound. If the others are lost for good, see `recover`.", one_line(server)),
-    };
-    (situation, steps)
-}
-
-/// The way back to newer state that was replaced.
-fn put_back(report: &Report, place: Place<'_>) -> Vec<Step> {
-    let is_older = |id: &str| {
-        report.findings.iter().any(|finding| finding.id == "NODE-030" && finding.place.node.as_deref() == Some(id))
-    };
-    let back = |node: &Node| {
-        let (head, path) = replaced_state(node)?;
-        let command = format!("{} && mv {} {}", place.move_away(&node.id), path_word(&path), place.of(&node.id));
-        Some(run(format!("Stop {}, and put its state with block {} back.", one_line(&node.id), head.number), command))
-    };
-    only_if("this was not on purpose", place.nodes.iter().filter(|node| is_older(&node.id)).filter_map(back))
-}
-
-/// The command that shows what can be recovered from the servers that are here.
-fn plan_from_here(report: &Report, place: Place<'_>) -> String {
-    // To try a plan reads all state again, and that of a voter with a head needs no flags. What a plan accepts is asked for when
-    // it is needed.
-    let votes = |node: &Node| node.members().is_some_and(|at| at.configuration.voters().any(|it| it.id == node.id));
-    let flags = if place.nodes.iter().any(|node| node.head.is_some() && votes(node)) {
-        let members = report.members().map(|at| at.configuration).unwrap_or_default();
-        lost(&members.servers, place.nodes).map(|lost| remove(&lost))
-    } else {
-        try_plan(place, HeadOf::State).map(|trial| trial.flags)
-    };
-    let flags = flags.unwrap_or_default();
-    format!("op-conductor-init recover plan {}{}", place.inputs(), flags.split(" --allow ").next().unwrap_or_default())
-}
-
 /// For directories that were copied under other names than their servers' ids.
-fn name_by_id(directories: &[String], members: &[String], verify: Step, place: Place<'_>) -> (String, Vec<Step>) {
-    let member_of =
-        |directory: &str| -> Vec<&String> { members.iter().filter(|id| is_named_after(directory, id)).collect() };
-    let last = |id: &String| place.nodes.iter().find(|node| node.id == *id).map(|node| (node.last().1, node.last().0));
+fn name_by_id(directories: &[String], members: &[String], place: Place<'_>) -> WhatToDo {
+    let member_of = |name: &str| members.iter().filter(|id| is_named_after(name, id)).collect::<Vec<_>>();
+    let last = |id: &String| place.node(id).map(|node| (node.last().1, node.last().0));
     let name = |directory: &String| {
-        let named = member_of(directory);
+        let (named, shown) = (member_of(directory), one_line(directory));
         let is_better = |other: &&String| (last(other), *other) > (last(directory), directory);
         let newer = directories.iter().filter(is_better).find(|other| named.len() == 1 && member_of(other) == named);
-        if let Some(newer) = newer {
-            let (directory, newer) = (one_line(directory), one_line(newer));
-            return vec![step(format!(
-                "{directory} is not a member, and {newer} is the newer copy, or as new: leave {directory}."
-            ))];
+        if let Some(newer) = newer.map(|newer| one_line(newer)) {
+            let text = format!("{shown} is not a member, and {newer} is the newer copy, or as new: leave {shown}.");
+            return vec![step(text)];
         }
-        let (of, id) = match named.as_slice() {
-            [only] => (only.as_str(), only.as_str()),
-            _ => ("a member, and not being added", "ID"),
-        };
-        let condition = format!("{}, which is not a member, is a copy of {of}", one_line(directory));
-        only_if(&condition, [run("Give it the name of that.", place.rename(directory, id))])
+        let (of, id) =
+            if let [only] = named[..] { (&**only, &**only) } else { ("a member, and not being added", "ID") };
+        let rename = run("Give it the name of that.", place.rename(directory, id));
+        only_if(&format!("{shown}, which is not a member, is a copy of {of}"), [rename])
     };
-    let copies = if directories.len() == 1 { "a copy" } else { "copies" };
-    let situation =
-        format!("there is no directory of {}, and {} may be {copies}.", listed(members), listed(directories));
-    (situation, directories.iter().flat_map(name).chain([verify]).collect())
-}
-
-/// The call that makes the state of these servers.
-fn generate(servers: &[Arc<Server>], leader: &str, has_head: bool, place: Place<'_>) -> String {
-    let list = |part: fn(&Server) -> &String, servers: &[&Arc<Server>]| {
-        let parts: Vec<&str> = servers.iter().map(|server| part(server).as_str()).collect();
-        word(&parts.join(","))
-    };
-    let all: Vec<&Arc<Server>> = servers.iter().collect();
-    let nonvoters: Vec<&Arc<Server>> = servers.iter().filter(|server| server.suffrage != Suffrage::Voter).collect();
-    let mut command = format!(
-        "op-conductor-init generate --force --server-ids {} --nodes {} --initial-leader {}",
-        list(|server| &server.id, &all),
-        list(|server| &server.address, &all),
-        word(leader)
-    );
-    if !nonvoters.is_empty() {
-        command += &format!(" --nonvoters {}", list(|server| &server.id, &nonvoters));
-    }
-    if has_head {
-        command += " --execution-rpc URL";
-    }
-    // The servers' directories are made in it: one that was named alone is replaced alone.
-    match (place.dirs, place.nodes) {
-        ([dir], [node]) => {
-            let around = if place.is_one() { path_word(parent(dir)) } else { place.word() };
-            format!("{command} --only {} --output-dir {around}", word(&node.id))
-        }
-        _ => format!("{command} --output-dir {}", place.word()),
-    }
-}
-
-/// The server that must lead first, and isn't among several that were looked at.
-fn named_elsewhere(report: &Report) -> Option<&str> {
-    match &report.outlook.lead {
-        Lead::Elsewhere(ids) if !report.outlook.is_of_one => {
-            report.outlook.one_lost.first.as_deref().or(ids.first().map(String::as_str))
-        }
-        _ => None,
-    }
+    let copies = who(directories, "may be a copy", "may be copies");
+    let steps = directories.iter().flat_map(name).chain([place.look_again()]);
+    advice(format!("there is no directory of {}, and {copies}.", listed(members)), steps)
 }
 
 /// Brings the servers that don't have a plan's state to it, and keeps those away that it doesn't have.
-fn apply_plan(servers: &[String], outside: &[String], plan: Option<&Path>, place: Place<'_>) -> (String, Vec<Step>) {
-    let plan = plan.map_or_else(|| "plan.json".to_owned(), path_word);
+fn apply_plan(servers: &[String], outside: &[String], place: Place<'_>) -> WhatToDo {
+    let (plan, dir) = (place.known.expected.map_or_else(|| "plan.json".to_owned(), path_word), place.word());
     let apply = |id: &String| {
-        let mut command =
-            format!("op-conductor-init recover apply {plan} --state-dir {} --only {}", place.word(), word(id));
-        let has_error = |node: &Node| node.findings.iter().any(|it| it.severity == Severity::Error);
+        let command = format!("op-conductor-init recover apply {plan} --state-dir {dir} --only {}", word(id));
         // The plan was made from another directory than a broken one, or another server's.
-        if place.nodes.iter().any(|node| node.id == *id && (has_error(node) || node.is_recovered())) {
-            command = format!("{} && {command}", place.move_away(id));
-        }
-        run(format!("Stop {id}, and apply the plan to it."), command)
+        let is_other =
+            |node: &Node| node.is_recovered() || node.findings.iter().any(|it| it.severity == Severity::Error);
+        let away = if place.node(id).is_some_and(is_other) { place.move_away(id) + " && " } else { String::new() };
+        run(format!("Stop {id}, and apply the plan to it."), away + &command)
     };
     let leave = |id: &String| run(format!("Don't start {id}. Move its directory away."), place.move_away(id));
     let refused = step("If that is refused because a server ran again, make a new plan for all servers.");
     let steps = servers.iter().map(apply).chain((!servers.is_empty()).then_some(refused));
-    let steps = steps.chain(outside.iter().map(leave)).collect();
     let situation = match servers {
         [] => format!("the plan has no server {}.", listed(outside)),
-        [one] => format!("{one} doesn't have the state of the plan yet."),
-        several => format!("{} don't have the state of the plan yet.", listed(several)),
+        _ => format!("{} have the state of the plan yet.", who(servers, "doesn't", "don't")),
     };
-    (situation, steps)
+    advice(situation, steps.chain(outside.iter().map(leave)))
 }

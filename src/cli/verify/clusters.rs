@@ -3,64 +3,51 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::place::Place;
-use super::recovery::plan;
-use super::rejoin::join;
-use super::steps::{Step, only_if, run, step};
-use super::trial::{HeadOf, try_plan};
+use super::place::{Place, who};
+use super::recovery::{join, recover_from};
+use super::steps::{Step, WhatToDo, advice, only_if, run, step};
+use super::trial::HeadOf;
 use crate::cli::text::{listed, word};
-use crate::cluster::have_common_member;
-use crate::raft::{ConfigurationAt, Server, Suffrage};
+use crate::raft::Server;
 use crate::state::Node;
-use crate::verify::{Lead, latest_head};
+use crate::verify::{latest_head, members_of};
 
-/// For `strangers` beside the `others`, who are most: each may be in use, or only the newest of the clusters is to be kept.
-pub(super) fn separate(
-    (strangers, others): (&[String], &[String]),
-    lead: &Lead,
-    verify: Step,
-    place: Place<'_>,
-) -> (String, Vec<Step>) {
-    let clusters = clusters(strangers, others, place);
-    let mut situation = match clusters.as_slice() {
-        [one, other] => {
-            format!("these are several clusters: {} on one side, {} on the other.", listed(one), listed(other))
+/// For `strangers` beside the other servers, who are most: each cluster may be in use, or only the newest is to be kept.
+pub(super) fn separate(strangers: &[String], place: Place<'_>) -> WhatToDo {
+    let clusters = clusters(strangers, place);
+    let leaders = place.report.outlook.lead.candidates();
+    let block = |nodes: &[&Node]| latest_head(nodes.iter().copied()).map(|head| (head.timestamp, head.number));
+    // Of equal ones the last, which is the usual one.
+    let worth = |nodes: &&Vec<&Node>| (block(nodes), nodes.iter().any(|node| leaders.contains(&node.id)));
+    let kept = clusters.iter().max_by_key(worth).map(Vec::as_slice).unwrap_or_default();
+    let rest: Vec<&Node> = place.nodes.iter().filter(|node| !ids(kept).contains(&node.id)).collect();
+    let (has, names) = (who(&ids(kept), "has", "have"), listed(&ids(kept)));
+    let newest = match (block(kept), block(&rest)) {
+        (Some(own), Some(other)) if own > other => {
+            format!("{has} the newest block, {}: the others end with {}", own.1, other.1)
         }
-        several => {
-            let each: Vec<String> = several.iter().map(|ids| format!("one of {}", listed(ids))).collect();
-            format!("these are several clusters: {}.", listed(&each))
-        }
+        (Some((_, number)), _) => format!("{has} block {number}, and no other has a newer one"),
+        (None, _) => format!("None has a block: keep {names}"),
     };
-    let both = if clusters.len() == 2 { "both" } else { "several" };
-    let mut steps = vec![step(format!(
-        "Are {both} in use, as with two chains on one machine? Then verify each server by itself, and change nothing."
-    ))];
-    if let Some((kept, reason)) = newest(&clusters, &lead.candidates(), place) {
-        if let (Some(address), [id]) = (one_address(place.nodes), kept.as_slice()) {
-            let situation = format!(
-                "these are {} ids of one server at {address}, which began anew under each. {id} {reason}.",
-                clusters.len()
-            );
-            let keep = format!("Start op-conductor with --raft.server.id={}, now and always.", word(id));
-            return (situation, vec![step(keep), step("The other directories are older state, which nothing needs.")]);
-        }
-        situation += &format!(" {} {reason}.", listed(kept));
-        let rest: Vec<&String> = clusters.iter().filter(|ids| *ids != kept).flatten().collect();
-        steps.extend(only_if("they are of one chain", join_newest(kept, &rest, place)));
-        return (situation, steps);
+    if let (Some(address), [node]) = (one_address(place.nodes), kept) {
+        let keep = format!("Start op-conductor with --raft.server.id={}, now and always.", word(&node.id));
+        let steps = [step(keep), step("The other directories are older state, which nothing needs.")];
+        let count = clusters.len();
+        return advice(
+            format!("these are {count} ids of one server at {address}, which began anew under each. {newest}."),
+            steps,
+        );
     }
-    let alone = |node: &Node| node.members().is_some_and(|at| at.configuration.servers.len() == 1);
-    if place.nodes.iter().all(alone) {
-        steps.push(step("Was each server started with --raft.bootstrap=true? Then keep the one that has the chain. Start the others with an empty directory and --raft.bootstrap=false, and add them on its leader."));
-    }
-    let info = |id: &String| {
-        let command = format!("op-conductor-init info --state-dir {}", place.of(id));
-        run(format!("See which cluster {id} belongs to, by the addresses of its members."), command)
-    };
-    steps.extend(clusters.iter().filter_map(|ids| ids.first()).map(info));
-    steps.push(step("Then move the directories of the others away, and change nothing in them."));
-    steps.push(verify);
-    (situation, steps)
+    let each: Vec<String> = clusters.iter().map(|nodes| format!("one of {}", listed(&ids(nodes)))).collect();
+    let shared = place.report.findings.iter().filter(|it| it.id == "CLUSTER-026").filter_map(|it| it.hint.clone());
+    let apart = "Are they all in use, as with two chains on one machine? Then verify each by itself, and move nothing.";
+    let steps =
+        shared.map(step).chain([step(apart)]).chain(only_if("they are of one chain", join_newest(kept, &rest, place)));
+    advice(format!("these are several clusters: {}. {newest}.", each.join("; ")), steps)
+}
+
+fn ids(nodes: &[&Node]) -> Vec<String> {
+    nodes.iter().map(|node| node.id.clone()).collect()
 }
 
 /// The address that all of them have, where each is its only member.
@@ -74,7 +61,7 @@ fn one_address(nodes: &[Node]) -> Option<String> {
 }
 
 /// For servers of which some were restored with new names for the members, and others not.
-pub(super) fn restore_all(some: &[String], others: &[String], place: Place<'_>) -> (String, Step) {
+pub(super) fn restore_all(some: &[String], others: &[String], place: Place<'_>) -> WhatToDo {
     let names = |ids: &[String], name: fn(&Server) -> &String| -> Vec<String> {
         let members = place.nodes.iter().find(|node| ids.contains(&node.id)).and_then(Node::members);
         members.iter().flat_map(|at| &at.configuration.servers).map(|server| name(server).clone()).collect()
@@ -85,71 +72,54 @@ pub(super) fn restore_all(some: &[String], others: &[String], place: Place<'_>) 
         (true, false) => ("ids", "none votes for a server that it knows by another id", "--rename-server"),
         (true, true) => ("names", "these are two sites", "--rename-server and --rename-address"),
     };
+    let (some, others) = (listed(some), listed(others));
     let situation = format!(
-        "{} and {} have other {names} for the same members: a backup was restored with new {names} on some servers only.",
-        listed(some),
-        listed(others)
+        "{some} and {others} have other {names} for the same members: a backup was restored with new {names} on some servers only."
     );
     let text =
         format!("Start none of them: {why}. Restore all servers from that backup, with the same {flag} for each.");
-    (situation, step(text))
+    advice(situation, [step(text), place.look_again()])
 }
 
-/// The servers by cluster: strangers that have no member in common are of several. The usual one comes last.
-fn clusters(strangers: &[String], others: &[String], place: Place<'_>) -> Vec<Vec<String>> {
-    let members = |id: &String| place.nodes.iter().find(|node| node.id == *id).and_then(Node::members);
-    let mut clusters: Vec<(Option<ConfigurationAt>, Vec<String>)> = Vec::new();
-    for id in strangers {
-        let own = members(id);
-        let is_one = |(known, _): &&mut (Option<ConfigurationAt>, Vec<String>)| match (known, &own) {
-            (Some(known), Some(own)) => have_common_member(&known.configuration, &own.configuration),
-            _ => true,
-        };
+/// The servers by cluster: strangers with other members are of several. The usual one comes last.
+fn clusters<'a>(strangers: &[String], place: Place<'a>) -> Vec<Vec<&'a Node>> {
+    let (strangers, others): (Vec<&Node>, _) = place.nodes.iter().partition(|node| strangers.contains(&node.id));
+    let mut clusters: Vec<Vec<&Node>> = Vec::new();
+    for node in strangers {
+        let is_one = |known: &&mut Vec<&Node>| members_of([known[0]]).has_same_members(&members_of([node]));
         match clusters.iter_mut().find(is_one) {
-            Some((_, ids)) => ids.push(id.clone()),
-            None => clusters.push((own, vec![id.clone()])),
+            Some(known) => known.push(node),
+            None => clusters.push(vec![node]),
         }
     }
-    clusters.into_iter().map(|(_, ids)| ids).chain([others.to_vec()]).collect()
+    clusters.into_iter().chain([others]).filter(|nodes| !nodes.is_empty()).collect()
 }
 
-/// The cluster to keep when all are of one chain, and why: some of its servers were recovered, and others came back that were taken for
-/// lost.
-fn newest<'a>(clusters: &'a [Vec<String>], leaders: &[String], place: Place<'_>) -> Option<(&'a Vec<String>, String)> {
-    let worth = |ids: &Vec<String>| {
-        let latest = latest_head(place.nodes.iter().filter(|node| ids.contains(&node.id)))?;
-        Some((latest.timestamp, latest.number, ids.iter().any(|id| leaders.contains(id))))
-    };
-    let mut known = clusters.iter().map(|ids| Some((worth(ids)?, ids))).collect::<Option<Vec<_>>>()?;
-    // Of equal ones the last.
-    known.sort_by_key(|(worth, _)| *worth);
-    let [.., (other, _), (one, kept)] = known.as_slice() else { return None };
-    let has = if kept.len() == 1 { "has" } else { "have" };
-    let reason = match (one.0, one.1) > (other.0, other.1) {
-        true => format!("{has} the newest block, {}: the others end with {}", one.1, other.1),
-        false => "can lead without the others".to_owned(),
-    };
-    (one != other).then_some((kept, reason))
-}
-
-/// How the rest joins the cluster that is kept; one without a quorum is recovered.
-fn join_newest(kept: &[String], rest: &[&String], place: Place<'_>) -> Vec<Step> {
-    let nodes: Vec<Node> = place.nodes.iter().filter(|node| kept.contains(&node.id)).cloned().collect();
-    let quorum = nodes.iter().filter_map(Node::members).map(|at| at.configuration.quorum()).max().unwrap_or_default();
-    if nodes.len() >= quorum {
-        let add = |id: &&String| {
-            let own = place.nodes.iter().find(|node| node.id == **id).and_then(Node::members);
-            let address = own.and_then(|at| Some(at.configuration.server(id)?.address.clone()));
-            let address = address.unwrap_or_else(|| "ADDRESS".to_owned());
-            let away = run(format!("Stop {id}, and move its directory away."), place.move_away(id));
-            let server = Server { id: (*id).clone(), address, suffrage: Suffrage::Voter };
-            [vec![away], join(&server)].concat()
-        };
-        return rest.iter().flat_map(add).collect();
-    }
+/// How the rest joins the cluster that is kept. That is recovered first, unless it is a quorum of sound servers.
+fn join_newest(kept: &[&Node], rest: &[&Node], all: Place<'_>) -> Vec<Step> {
+    let (members, nodes) = (members_of(kept.iter().copied()), kept.iter().copied().cloned().collect::<Vec<_>>());
     let dirs: Vec<PathBuf> = nodes.iter().map(|node| node.path.clone()).collect();
-    let place = Place { dirs: &dirs, nodes: &nodes, ..place };
-    let flags = try_plan(place, HeadOf::State).map_or_else(String::new, |trial| trial.flags);
-    let text = format!("Stop every op-conductor, plan a recovery from {}, and apply it to all servers.", listed(kept));
-    vec![run(text, plan(&place.inputs(), &flags))]
+    let place = Place { dirs: &dirs, nodes: &nodes, members: &members, ..all };
+    let away = |node: &&Node| run(format!("Stop {}, and move its directory away.", node.id), place.move_away(&node.id));
+    let mut steps: Vec<Step> = rest.iter().map(away).collect();
+    let is_sound = |id: &str| {
+        place
+            .node(id)
+            .is_some_and(|node| node.candidacy().will && node.members().is_some_and(|at| at.configuration == members))
+    };
+    if members.voters().filter(|voter| is_sound(&voter.id)).count() >= members.quorum() {
+        steps.push(step(format!("Start {} if not running.", listed(&ids(kept)))).and_start(&ids(kept)));
+        // An empty member could vote twice.
+        let known = rest.iter().filter(|node| members.server(&node.id).is_some());
+        steps.extend(known.map(|node| place.remove(&node.id).after(&format!("{} is a member. ", node.id))));
+    } else {
+        steps.push(step("Stop every op-conductor."));
+        steps.extend(recover_from(&[], HeadOf::State, place).unwrap_or_default());
+    }
+    for node in rest.iter().filter(|node| !steps.iter().any(|step| step.starts(&node.id))).collect::<Vec<_>>() {
+        let own = members_of([*node]);
+        let address = members.server(&node.id).or(own.server(&node.id)).map_or("ADDRESS", |it| &it.address);
+        steps.extend(join(&node.id, address, place));
+    }
+    steps
 }

@@ -1,47 +1,98 @@
-//! The directories that were looked at, as words of a command.
+//! What the advice is about, as words of a command: the directories that were looked at, and where the leader is asked.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use crate::cli::text::path_word;
+use super::steps::{Step, call, only_if, run};
+use crate::cli::text::{listed, path_word};
+use crate::raft::{Configuration, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Server, Suffrage};
 use crate::state::dir::is_backup;
 use crate::state::{Node, StateDir};
+use crate::verify::{Report, User};
 
-/// The directories that were named, and the servers in them.
-#[derive(Clone, Copy)]
-pub(super) struct Place<'a> {
+/// Port of op-conductor's RPC as the docs have it: its --rpc.port isn't in the state.
+const RPC_PORT: u16 = 8547;
+
+/// What a call knows besides the state.
+#[derive(Default)]
+pub(super) struct Known<'a> {
+    /// The directories, as the operator named them.
     pub dirs: &'a [PathBuf],
-    pub nodes: &'a [Node],
-    /// Members that others can't reach by the state's addresses, with other ones.
-    pub new_addresses: &'a [(String, String)],
+    /// The flags that matter to the next look, each with a blank before it.
+    pub flags: String,
+    /// The file that the state was compared with.
+    pub expected: Option<&'a Path>,
+    /// The user that op-conductor runs as.
+    pub user: Option<&'a User>,
+    /// Whether execution clients were compared with the head.
+    pub has_clients: bool,
+    /// The RPC of a leader that answers, and whose state is elsewhere.
+    pub leader: Option<String>,
 }
 
-impl Place<'_> {
+/// The servers of one cluster, and their directories.
+#[derive(Clone, Copy)]
+pub(super) struct Place<'a> {
+    pub report: &'a Report,
+    pub known: &'a Known<'a>,
+    /// What a recovery is made from.
+    pub dirs: &'a [PathBuf],
+    pub nodes: &'a [Node],
+    pub members: &'a Configuration,
+}
+
+/// `a is`, or `a, b are`.
+pub(super) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
+    format!("{} {}", listed(ids), if ids.len() == 1 { one } else { several })
+}
+
+/// A name that is not taken in this directory.
+pub(super) fn free_name(dir: &Path, name: &str, extension: &str) -> String {
+    let numbers = (2..100).map(|number| format!("{name}-{number}{extension}"));
+    let mut names = std::iter::once(format!("{name}{extension}")).chain(numbers);
+    names.find(|name| !dir.join(name).exists()).unwrap_or_else(|| format!("{name}{extension}"))
+}
+
+impl<'a> Place<'a> {
+    pub(super) fn node(self, id: &str) -> Option<&'a Node> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Whether the server has a finding of this kind.
+    pub(super) fn has(self, id: &str, finding: &str) -> bool {
+        self.report.findings.iter().any(|it| it.id == finding && it.place.node.as_deref() == Some(id))
+    }
+
     /// The directory in which state is written; a word for it when several were named, or a backup, which stays as it is.
     pub(super) fn word(self) -> String {
-        match self.dirs {
+        match self.known.dirs {
             [only] if !is_backup(only) && !only.is_file() => path_word(only),
             _ => "DIR".to_owned(),
         }
     }
 
-    /// All of them, as flags.
-    pub(super) fn flags(self) -> String {
-        self.dirs.iter().map(|dir| format!(" --state-dir {}", path_word(dir))).collect()
+    /// This call again, with these flags.
+    pub(super) fn verify(self, flags: &str) -> String {
+        let dirs: String = self.known.dirs.iter().map(|dir| format!(" --state-dir {}", path_word(dir))).collect();
+        format!("op-conductor-init verify{dirs}{flags}")
     }
 
-    /// All of them, as inputs of a recovery.
+    pub(super) fn look_again(self) -> Step {
+        run("Look again:", self.verify(&self.known.flags))
+    }
+
+    /// The directories as inputs of a recovery.
     pub(super) fn inputs(self) -> String {
         self.dirs.iter().map(|dir| path_word(dir)).collect::<Vec<_>>().join(" ")
     }
 
-    /// Whether a single server's own directory was named.
-    pub(super) fn is_one(self) -> bool {
-        matches!((self.dirs, self.nodes), ([dir], [node]) if node.path == *dir)
+    /// The server whose own directory was named, and no other.
+    pub(super) fn only(self) -> Option<&'a Node> {
+        self.nodes.first().filter(|node| self.nodes.len() == 1 && self.known.dirs == [node.path.clone()])
     }
 
     fn path_of(self, id: &str) -> PathBuf {
-        let known = self.nodes.iter().find(|node| node.id == id).map(|node| node.path.clone());
-        known.unwrap_or_else(|| self.dirs.first().map_or_else(|| PathBuf::from(id), |dir| dir.join(id)))
+        let known = self.report.nodes.iter().find(|node| node.id == id).map(|node| node.path.clone());
+        known.unwrap_or_else(|| self.known.dirs.first().map_or_else(|| PathBuf::from(id), |dir| dir.join(id)))
     }
 
     /// The directory of the server `id`.
@@ -58,12 +109,67 @@ impl Place<'_> {
     /// Moves the directory of `id` out of op-conductor's sight, and out of that of `verify`.
     pub(super) fn move_away(self, id: &str) -> String {
         let path = self.path_of(id);
-        let here = StateDir::new(&path);
-        if here.can_be_replaced().is_ok_and(|can| !can) {
-            // A mounted volume can't be renamed, and what is in it can.
-            return format!("(cd {} && mkdir .old && mv raft-log.db raft-stable.db snapshots .old/)", self.of(id));
+        // A mounted volume can't be renamed, and what is in it can.
+        let is_mounted = StateDir::new(&path).can_be_replaced().is_ok_and(|can| !can);
+        let renamed = || self.rename(id, &free_name(path.parent().unwrap_or(&path), &format!(".{id}-old"), ""));
+        self.clear(id).filter(|_| is_mounted).unwrap_or_else(renamed)
+    }
+
+    /// Moves raft's files away within the directory of `id`, if it has any.
+    pub(super) fn clear(self, id: &str) -> Option<String> {
+        let path = self.path_of(id);
+        let names: Vec<&str> =
+            [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter(|it| path.join(it).exists()).collect();
+        let old = free_name(&path, ".old", "");
+        (!names.is_empty()).then(|| format!("(cd {} && mkdir {old} && mv {} {old}/)", self.of(id), names.join(" ")))
+    }
+
+    /// The RPC of the leader; where none has answered, that of each voter but `id`.
+    fn leaders(self, id: &str) -> Vec<String> {
+        let is_reached = |it: &&Server| self.report.outlook.reach.iter().all(|member| member.id != it.id);
+        let others = self.members.voters().filter(is_reached).filter(|it| it.id != id);
+        let mut all: Vec<String> =
+            others.filter_map(|it| Some(format!("{}:{RPC_PORT}", it.address.rsplit_once(':')?.0))).collect();
+        all.dedup();
+        match &self.known.leader {
+            Some(leader) => vec![leader.clone()],
+            None if all.is_empty() => vec![format!("LEADER:{RPC_PORT}")],
+            None => all,
         }
-        let dir = path.parent().unwrap_or(&path);
-        format!("mv {} {}", self.of(id), path_word(&dir.join(format!(".{id}-old"))))
+    }
+
+    /// The call that takes a member out.
+    pub(super) fn remove(self, id: &str) -> Step {
+        let rest =
+            if self.known.leader.is_some() { "" } else { " Others refuse the call; 8547 stands for --rpc.port." };
+        call(format!("On the leader, remove it.{rest}"), self.leaders(id), "conductor_removeServer", &[id])
+    }
+
+    /// The call that makes a server a member, or changes its address.
+    pub(super) fn add(self, text: impl Into<String>, id: &str, address: &str) -> Step {
+        let method = match self.members.server(id).map(|server| server.suffrage) {
+            None | Some(Suffrage::Voter) => "conductor_addServerAsVoter",
+            Some(_) => "conductor_addServerAsNonvoter",
+        };
+        call(text, self.leaders(id), method, &[id, address])
+    }
+
+    /// Steps for when the voters that weren't looked at are lost. There are none where one of them is seen to lead.
+    pub(super) fn if_lost(self, others: &[String], steps: impl FnOnce() -> Vec<Step>) -> Vec<Step> {
+        let condition =
+            if others.is_empty() { "no others are left".to_owned() } else { who(others, "is lost", "are lost") };
+        if self.known.leader.is_some() { Vec::new() } else { only_if(&condition, steps()) }
+    }
+
+    /// The same after the steps for when they are not. Each has its condition before it, unless that is known.
+    pub(super) fn either(self, others: &[String], steps: Vec<Step>, lost: impl FnOnce() -> Vec<Step>) -> Vec<Step> {
+        if self.known.leader.is_some() {
+            return steps;
+        }
+        let there = others.iter().find_map(|id| self.members.server(id)?.address.rsplit_once(':'));
+        let url = |(host, _)| path_word(Path::new(&format!("http://{host}:{RPC_PORT}")));
+        let ask = there.map(|at| run("Does another server lead?", format!("op-conductor-init verify {}", url(at))));
+        let run = if others.is_empty() { "others run".to_owned() } else { who(others, "runs", "run") };
+        [Vec::from_iter(ask), only_if(&format!("{run}, or can be started"), steps), self.if_lost(others, lost)].concat()
     }
 }

@@ -1,35 +1,38 @@
 //! Steps that make a server a member again while the others run.
 
+use std::path::Path;
 use std::sync::Arc;
 
-use super::place::Place;
-use super::recovery::{free_name, recover_from, salvage};
-use super::steps::{Step, add, call, only_if, run, start, step};
-use super::trial::HeadOf;
-use crate::cli::text::{listed, word};
-use crate::raft::{Server, Suffrage};
+use super::place::{Place, free_name, who};
+use super::recovery::{generate, join, plan, recover_from, salvage};
+use super::steps::{Step, WhatToDo, advice, only_if, run, step};
+use super::trial::{HeadOf, described};
+use crate::cli::text::{listed, path_word, word};
+use crate::raft::Server;
 use crate::report::one_line;
+use crate::state::Node;
 use crate::verify::{Unseen, is_named_after};
 
+/// Placeholder for the address of a server that no file here has.
+const ADDRESS: &str = "ADDRESS";
+
 /// For members whose disks may be lost, and of which no directory of the `strangers` may be.
-pub(super) fn unseen_steps(unseen: &Unseen, strangers: &[String]) -> Vec<Step> {
-    let Unseen { servers, others, .. } = unseen;
-    let found: Vec<&str> =
-        strangers.iter().filter_map(|id| may_be_of(id, unseen)).map(|server| server.id.as_str()).collect();
-    let steps = |server: &Arc<Server>| {
-        let text = format!("Start {} if not running.", listed(others));
-        let steps = [vec![start(text, others)], join_again(server)].concat();
-        only_if(&format!("the disk of {}, which was not looked at, is lost", server.id), steps)
+pub(super) fn unseen_steps(unseen: &Unseen, strangers: &[String], place: Place<'_>) -> Vec<Step> {
+    let is_lost = |it: &&Arc<Server>| strangers.iter().all(|id| may_be_of(id, unseen) != Some(it));
+    let steps = |Server { id, address, .. }: &Server| {
+        let start = step(format!("Start {} if not running.", listed(&unseen.others))).and_start(&unseen.others);
+        let steps = [start, place.remove(id)].into_iter().chain(join(id, address, place));
+        only_if(&format!("the disk of {id}, which was not looked at, is lost"), steps)
     };
-    servers.iter().filter(|server| !found.contains(&server.id.as_str())).flat_map(steps).collect()
+    unseen.servers.iter().filter(is_lost).flat_map(|server| steps(server)).collect()
 }
 
 /// For a directory whose name no member has: of a server that is to be added, or of a member without a directory that runs, or was
 /// copied, under another name; raft takes a voter's word for who it is.
 pub(super) fn not_a_member(id: &str, unseen: &Unseen, place: Place<'_>) -> Vec<Step> {
     let shown = one_line(id);
-    if place.nodes.iter().any(|node| node.id == id && node.is_empty()) {
-        let to_be = add("Add it on the leader.", id, "ADDRESS", Suffrage::Voter);
+    if place.node(id).is_some_and(Node::is_empty) {
+        let to_be = place.add("Add it on the leader.", id, ADDRESS);
         let text = format!("{shown} is not a member. If it isn't to be one, move its directory away.");
         return [vec![step(text)], only_if(&format!("{shown} is to be a member"), [to_be])].concat();
     }
@@ -53,102 +56,98 @@ fn may_be_of<'a>(directory: &str, unseen: &'a Unseen) -> Option<&'a Server> {
     }
 }
 
-/// A server that has lost its state, or can't use it. `is_shared`: moving its files away would take them from another server.
-pub(super) fn add_again(server: &Server, sound: &[String], is_shared: bool, place: Place<'_>) -> Vec<Step> {
-    let (id, others) = (&server.id, format!("Start {} if not running.", listed(sound)));
-    let first = match is_shared {
-        true => step(format!("Stop {id}, and give it its own empty directory. {others}")),
-        false => run(format!("Stop {id}, and move its directory away. {others}"), place.move_away(id)),
+/// Steps for servers that have lost their state, or can't use it, while `others` run. All are removed before one comes back: an empty one
+/// could vote twice. Moving the files of the `shared` away would take them from another server.
+pub(super) fn add_again(servers: &[(&str, &str)], others: &[String], shared: &[String], place: Place<'_>) -> Vec<Step> {
+    let start = if others.is_empty() || place.known.leader.is_some() { "" } else { " Start {} if not running." };
+    let start = start.replace("{}", &listed(others));
+    let away = |(id, _): &(&str, &str)| match shared.iter().any(|it| it == id) {
+        true => step(format!("Stop {id}, and give it its own empty directory.{start}")),
+        false => run(format!("Stop {id}, and move its directory away.{start}"), place.move_away(id)),
     };
-    [vec![first.and_start(sound)], join_again(server)].concat()
+    let out = servers.iter().flat_map(|server| [away(server).and_start(others), place.remove(server.0)]);
+    out.chain(servers.iter().flat_map(|(id, address)| join(id, address, place))).collect()
 }
 
-/// Steps that make a server with an empty directory a member again, without a vote that it could give twice.
-fn join_again(server: &Server) -> Vec<Step> {
-    [vec![call("On the leader, remove it.", "conductor_removeServer", &[&server.id])], join(server)].concat()
-}
-
-/// Steps that make a server with an empty directory a member.
-pub(super) fn join(Server { id, address, suffrage }: &Server) -> Vec<Step> {
-    vec![
-        start(format!("Start {id} with an empty directory and --raft.bootstrap=false."), std::slice::from_ref(id)),
-        add("On the leader, add it, and wait until it has caught up.", id, address, *suffrage),
-    ]
+/// Id and address of each.
+pub(super) fn named(servers: &[Arc<Server>]) -> Vec<(&str, &str)> {
+    servers.iter().map(|server| (server.id.as_str(), server.address.as_str())).collect()
 }
 
 /// For servers whose cluster may run: what isn't here is not lost.
 pub(super) fn add_again_elsewhere(
     servers: &[Arc<Server>],
-    absent: &[String],
-    sound: &[String],
+    (absent, sound): (&[String], &[String]),
     damaged: &[String],
     place: Place<'_>,
-) -> (String, Vec<Step>) {
+) -> WhatToDo {
     let ids: Vec<&str> = servers.iter().map(|server| server.id.as_str()).collect();
-    let (they_are, them) = if ids.len() == 1 { ("it is", "it") } else { ("they are", "them") };
-    let (were, are) = if absent.len() == 1 { ("was", "is") } else { ("were", "are") };
-    let (ids, others) = (listed(&ids), listed(absent));
     let with = if sound.is_empty() { String::new() } else { format!(" with {}", listed(sound)) };
-    let situation =
-        format!("{ids} can't go on as {they_are}; {others} {were} not looked at, and can lead{with} without {them}.");
-    let run = [sound, absent].concat();
-    let mut steps: Vec<Step> = servers.iter().flat_map(|server| add_again(server, &run, false, place)).collect();
-    let recovery = recover_from(damaged, HeadOf::State, place);
-    let then = match recovery {
-        Some(_) => "bring here what is left of other servers",
-        None => "restore all servers from one backup",
+    let (unfit, others) = (who(&ids, "can't go on as it is", "can't go on as they are"), who(absent, "was", "were"));
+    let lost = || match recover_from(damaged, HeadOf::State, place) {
+        Some(steps) => {
+            [vec![step("Stop every op-conductor, and bring here what is left of other servers.")], steps].concat()
+        }
+        None => begin_anew(place),
     };
-    let instead = step(format!("Do none of the above. Stop every op-conductor, and {then}."));
-    steps.extend(only_if(&format!("{others} {are} lost"), [instead].into_iter().chain(recovery.into_iter().flatten())));
-    (situation, steps)
+    let steps = place.either(absent, add_again(&named(servers), &[sound, absent].concat(), &[], place), lost);
+    match place.known.leader {
+        Some(_) => advice(format!("{unfit}, and another server leads."), steps),
+        None => advice(format!("{unfit}; {others} not looked at, and can lead{with}."), steps),
+    }
 }
 
-/// For servers whose cluster may run, though nothing here knows its members.
-pub(super) fn add_or_save(
-    servers: &[String],
-    damaged: &[String],
-    may_be_new: bool,
-    place: Place<'_>,
-) -> (String, Vec<Step>) {
-    let ids = listed(servers);
-    let mut steps = Vec::new();
-    let situation = if may_be_new {
-        let (has, it_is, it_has, was_it) = match servers {
-            [_] => ("has", "it is", "it has", "Was it"),
-            _ => ("have", "they are", "they have", "Were they"),
-        };
-        steps.push(step(format!(
-            "{was_it} added a moment ago? Then there is nothing to do: the leader sends all entries."
-        )));
-        format!("{ids} {has} no entries: {it_is} new, or {it_has} lost them.")
-    } else {
-        format!("nothing that can be read of {ids} says who the other members are.")
+/// For servers whose cluster may run, though none of them knows its members.
+pub(super) fn add_or_save(servers: &[String], damaged: &[String], may_be_new: bool, place: Place<'_>) -> WhatToDo {
+    let (ids, file) = (listed(servers), described(place.dirs));
+    let situation = match may_be_new {
+        true => format!(
+            "{} no entries. Of a server that was added a moment ago that is right: the leader sends them.",
+            who(servers, "has", "have")
+        ),
+        false => format!("nothing that can be read of {ids} says who the other members are."),
     };
-    steps.extend(match servers {
-        [id] => {
-            let member = Server { id: id.clone(), address: "ADDRESS".to_owned(), suffrage: Suffrage::Voter };
-            let text = format!("Where a quorum runs without {id}: stop it, and move its directory away.");
-            [vec![run(text, place.move_away(id))], join_again(&member)].concat()
+    let address = |id| file.as_ref().and_then(|(_, members)| members.server(id)).map_or(ADDRESS, |it| &it.address);
+    let again = match servers {
+        [id] => add_again(&[(id, address(id))], &[], &[], place),
+        _ => vec![step(format!("Add {ids} again, one after the other: `explain BOLT-002` says how."))],
+    };
+    let (stop, saved) = (step("Stop every op-conductor."), free_name(Path::new(""), "saved", ""));
+    let lost = || match () {
+        () if !damaged.is_empty() => {
+            let save = damaged.iter().map(|id| salvage(format!("Save what can be read of {id}."), id, &saved, place));
+            let verify = format!("op-conductor-init verify --state-dir {saved}");
+            let look = run("Look at what was saved: the answer says how to go on.", verify);
+            [stop].into_iter().chain(save).chain([look]).collect()
         }
-        _ => vec![step(format!(
-            "Where a quorum runs without {ids}, add them again, one after the other: `explain BOLT-002` says how."
-        ))],
-    });
-    let (stop, saved) = ("Do none of the above. Stop every op-conductor", free_name("saved", ""));
-    let instead = if !damaged.is_empty() {
-        let save = damaged.iter().map(|id| salvage(format!("Save what can be read of {id}."), id, &saved, place));
-        let verify = format!("op-conductor-init verify --state-dir {saved}");
-        let look = run("Look at what was saved: the answer says how to go on.", verify);
-        [step(format!("{stop}."))].into_iter().chain(save).chain([look]).collect()
-    } else if may_be_new {
-        let text = "and restore all servers from one backup. If the cluster has never run, generate them.";
-        vec![step(format!("{stop}, {text}"))]
-    } else {
-        let text = "and plan a recovery with the members that you know: it begins at the newest block of all.";
-        let members = "--server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT";
-        let plan = format!("op-conductor-init recover plan {} {members} --output plan.json", place.inputs());
-        vec![run(format!("{stop}, {text}"), plan)]
+        () if place.nodes.iter().all(|node| node.log.count == 0 && node.snapshots.listed.is_empty()) => {
+            begin_anew(place)
+        }
+        () => {
+            let members = file.as_ref().map(|(file, _)| format!(" --members {}", path_word(file)));
+            let members = members.as_deref().unwrap_or(" --server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT");
+            let text = "Plan a recovery with the members that you know: it begins at the newest block of all.";
+            vec![stop, run(text, plan(&place.inputs(), members))]
+        }
     };
-    steps.extend(only_if("no others are left", instead));
-    (situation, steps)
+    advice(situation, place.either(&[], again, lost))
+}
+
+/// For a directory without any state, which may be that of the server `id`.
+pub(super) fn without_state(id: &str, place: Place<'_>) -> WhatToDo {
+    let steps = [place.remove(id)].into_iter().chain(join(id, ADDRESS, place));
+    let condition = format!("{} is a server whose disk is lost, and the others run", one_line(id));
+    advice("is a volume not mounted? Then mount it before op-conductor starts.", only_if(&condition, steps))
+}
+
+/// Where no server has anything left. The execution clients have the chain.
+pub(super) fn begin_anew(place: Place<'_>) -> Vec<Step> {
+    let away = |node: &Node| run(format!("Move the directory of {} away.", node.id), place.move_away(&node.id));
+    let members = described(place.dirs).map(|(file, _)| format!("--members {}", path_word(&file)));
+    let members = members.unwrap_or_else(|| {
+        "--server-ids ID,ID,ID --nodes HOST:PORT,HOST:PORT,HOST:PORT --initial-leader ID".to_owned()
+    });
+    let text = "Generate all servers on the newest block of an execution client, and start them. No backup is needed.";
+    let last = run(text, generate(&format!("{members} --execution-rpc URL"), place));
+    [step("Stop every op-conductor.")].into_iter().chain(place.nodes.iter().map(away)).chain([last]).collect()
 }

@@ -1,79 +1,135 @@
-//! Steps where the servers are sound: what to know before a start, and the order of it.
+//! Steps where the state is sound: what to know before a start, the order of it, and what keeps op-conductor from it.
 
-use super::place::Place;
+use super::place::{Place, who};
+use super::recovery::plan;
 use super::rejoin::unseen_steps;
-use super::steps::{Step, run, start, step};
-use crate::cli::text::listed;
+use super::steps::{Step, WhatToDo, advice, only_if, run, step};
+use super::trial::{HeadOf, changes, lost, try_plan};
+use crate::cli::text::{bytes, listed, path_word, word};
+use crate::report::{Finding, Severity, one_line};
 use crate::state::Node;
-use crate::verify::{Newest, Unseen};
+use crate::verify::{Lead, Newest, Unseen, owner_of, replaced_state};
 
-/// `is_compared`: the execution clients are at the stored block, or at its parent.
-pub(super) fn nothing(
-    newest: Option<&Newest>,
-    unseen: &Unseen,
-    is_compared: bool,
-    place: Place<'_>,
-) -> (String, Vec<Step>) {
-    let mut steps = Vec::new();
-    let Some(newest) = newest else {
-        return ("nothing. No server has run on this state yet.".to_owned(), steps);
+/// The situation where nothing was found. Disks that were all rolled back together look as sound as others.
+pub(super) fn nothing(newest: Option<&Newest>, unseen: &Unseen, place: Place<'_>) -> WhatToDo {
+    let (outlook, mut steps) = (&place.report.outlook, unseen_steps(unseen, &[], place));
+    let situation = match (newest, &outlook.lead) {
+        (None, Lead::Elsewhere(ids))
+            if let Some(first) = outlook.one_lost.first.as_ref().or(ids.first()).filter(|_| !outlook.is_of_one) =>
+        {
+            let text = format!(
+                "Start {first} too: it leads first, and before that nobody else can. If {first} is lost, generate all servers again with another --initial-leader."
+            );
+            return advice(format!("nothing, if {first} starts too."), [step(text)]);
+        }
+        (None, _) => "nothing. No server has run on this state yet.".to_owned(),
+        (Some(Newest { block: Some(block), .. }), _) if place.known.has_clients => {
+            format!("nothing: block {block} fits the execution client.")
+        }
+        (Some(Newest { index, appended_at, block, .. }), _) => {
+            let time = appended_at.map_or_else(String::new, |time| format!(", stored at {time:.0},"));
+            let last = block.map_or_else(|| format!("entry {index}"), |block| format!("block {block}"));
+            let ask = "With --execution-rpc URL, this call asks an execution client whether it is.";
+            steps.extend(steps.is_empty().then(|| step(ask)));
+            format!("nothing, if {last}{time} is the newest that you know of.")
+        }
     };
-    let time = newest.appended_at.map_or_else(String::new, |time| format!(", stored at {time:.0},"));
-    let last = match newest.block {
-        Some(block) => format!("block {block}{time}"),
-        None => format!("entry {}{time}", newest.index),
-    };
-    if let Some(block) = newest.block.filter(|_| is_compared) {
-        return (format!("nothing: block {block} fits the execution client."), unseen_steps(unseen, &[]));
-    }
-    steps.push(step(match place.nodes {
-        [_] => "With --execution-rpc URL, this call asks an execution client whether it is.",
-        _ => "If all disks were rolled back together, they can't show it. An execution client can: with --execution-rpc URL this call says whether it is at that block.",
-    }));
-    steps.extend(unseen_steps(unseen, &[]));
-    (format!("nothing, if {last} is the newest that you know of."), steps)
+    advice(situation, steps)
 }
 
-pub(super) fn removed(id: &str, place: Place<'_>) -> Step {
-    let text = format!("The cluster has removed {id}. Don't start it on this directory; move it away.");
-    run(text, place.move_away(id))
+/// The order of a start: `first` are the servers to start before the `rest`. `may_lead`: one that wasn't looked at.
+pub(super) fn in_order(first: &[String], rest: &[String], may_lead: bool, place: Place<'_>) -> Vec<Step> {
+    // Logs that end with one entry are one log.
+    let last = |id: &String| place.node(id).map(Node::last);
+    let complete: Vec<&str> = first.iter().filter(|id| last(id) == last(&first[0])).map(String::as_str).collect();
+    let (has, it) =
+        if let [one] = complete[..] { (format!("{one} has"), "it") } else { ("they have".to_owned(), "them") };
+    let (begin, leader) = (if may_lead { "If no server leads, start" } else { "Start" }, complete.join(" or "));
+    let text = format!(
+        "{begin} {} first, and wait until {leader} leads: only {has} all entries, and the others could elect a leader without {it}.",
+        listed(first)
+    );
+    let steps = [(text, first), (format!("Then start {}.", listed(rest)), rest)];
+    steps.into_iter().filter(|(_, ids)| !ids.is_empty()).map(|(text, ids)| step(text).and_start(ids)).collect()
 }
 
-/// `first` are the servers to start before the `rest`.
-pub(super) fn warnings(
-    (first, rest): (&[String], &[String]),
-    were_removed: &[String],
-    copied: &[String],
-    unseen: &Unseen,
-    place: Place<'_>,
-) -> Vec<Step> {
-    let mut steps = Vec::new();
-    steps.extend(were_removed.iter().map(|id| removed(id, place)));
-    for id in copied {
-        let text = format!("If the directory of {id} was made from a copy, add it again with an empty one.");
-        steps.push(step(text));
-    }
-    if let [newest, ..] = first {
-        // Logs that end with one entry are one log.
-        let last = |id: &String| place.nodes.iter().find(|node| node.id == *id).map(Node::last);
-        let complete: Vec<&str> = first.iter().filter(|id| last(id) == last(newest)).map(String::as_str).collect();
-        // One that wasn't looked at may lead.
-        let begin = if unseen.servers.is_empty() { "Start" } else { "If no server leads, start" };
-        let text = match complete.as_slice() {
-            [_] => format!(
-                "{begin} {} first, and wait until {newest} leads: only {newest} has all entries, and the others could elect a leader without it.",
-                listed(first)
-            ),
-            several => format!(
-                "{begin} {} first, and wait until {} leads: only they have all entries, and the others could elect a leader without them.",
-                listed(first),
-                several.join(" or ")
-            ),
-        };
-        steps.push(start(text, first));
-    }
-    if !rest.is_empty() {
-        steps.push(start(format!("Then start {}.", listed(rest)), rest));
-    }
-    steps
+/// For a single server on its machine, where nothing is wrong.
+pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Place<'_>) -> WhatToDo {
+    let read = has_warnings.then(|| step("Read the warnings."));
+    // Its entries are above those of servers that have run, and would take theirs away.
+    let never_ran = place.nodes.iter().find(|node| node.is_planned()).map(|node| {
+        let made = if node.is_recovered() { "the same plan" } else { "the same `generate`" };
+        step(format!("Start it only if all members have state of {made}, or got it from the leader since."))
+    });
+    let lost = if never_ran.is_some() || others.is_empty() { Vec::new() } else { plan_from_here(others, place) };
+    let ask =
+        run("Whether its last block is the newest, an execution client knows.", place.verify(" --execution-rpc URL"));
+    let ask = (has_warnings || lost.is_empty()).then_some(ask);
+    let situation = match place.has(id, "NODE-030") {
+        true => format!("{} is sound, but read the warnings before it starts.", one_line(id)),
+        false => format!("nothing: {} is sound.", one_line(id)),
+    };
+    advice(situation, read.into_iter().chain(of_warnings(place)).chain(never_ran).chain(ask).chain(lost))
+}
+
+/// The plan of a recovery from the servers that are here, for when the `others` are lost.
+pub(super) fn plan_from_here(others: &[String], place: Place<'_>) -> Vec<Step> {
+    // To try a plan reads all state again, and that of a voter with a head needs no flags. What a plan accepts is asked for when
+    // it is needed.
+    let flags = || match place.nodes.iter().any(|node| node.head.is_some() && node.candidacy().will) {
+        true => changes(&lost(&place.members.servers, place), place).1,
+        false => try_plan(place, HeadOf::State).unwrap_or_default().flags,
+    };
+    let command = || plan(&place.inputs(), flags().split(" --allow ").next().unwrap_or_default());
+    place.if_lost(others, || vec![run("Recover the cluster, then add the others again.", command())])
+}
+
+/// The way back to newer state that was replaced, and to room on a volume that is full of free pages.
+pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
+    let back = |node: &Node| {
+        let (head, path) = replaced_state(node).filter(|_| place.has(&node.id, "NODE-030"))?;
+        let command = format!("{} && mv {} {}", place.move_away(&node.id), path_word(&path), place.of(&node.id));
+        Some(run(format!("Stop {}, and put its state with block {} back.", one_line(&node.id), head.number), command))
+    };
+    let is_full = place.report.findings.iter().any(|it| it.id == "NODE-015");
+    let shrink = |node: &Node| {
+        let (store, id, dir) = (&node.log_store, &node.id, place.of(&node.id));
+        let used = store.page_count.saturating_sub(store.free_pages?).saturating_mul(store.page_size as u64);
+        let len = store.file_len.filter(|len| is_full && *len > used.saturating_mul(2).max(1 << 20))?;
+        let (len, used) = (bytes(len), bytes(used));
+        let text = format!(
+            "raft-log.db of {id} has {len}, of which {used} are used. Stop {id}, and make it small on another disk."
+        );
+        let copy = format!("cp OTHER-DISK/{}/raft-log.db {dir}", word(id));
+        Some(run(text, format!("op-conductor-init compact --state-dir {dir} --output-dir OTHER-DISK && {copy}")))
+    };
+    let back = only_if("this was not on purpose", place.nodes.iter().filter_map(back));
+    place.nodes.iter().filter_map(shrink).chain(back).collect()
+}
+
+/// Corrects the owner and the mode of the files that op-conductor can't open.
+pub(super) fn own_files(place: Place<'_>) -> Vec<Step> {
+    let give = |node: &Node| {
+        let is_closed = |it: &Finding| it.id == "NODE-007" && it.severity == Severity::Error;
+        place.report.findings.iter().find(|it| is_closed(it) && it.place.node.as_ref() == Some(&node.id))?;
+        let (owner, dir) = (place.known.user.cloned().or_else(|| owner_of(node))?.owner(), place.of(&node.id));
+        let text = format!("Give the files of {} to {owner}, or to whom op-conductor runs as.", one_line(&node.id));
+        Some(run(text, format!("chown -R {owner} {dir} && chmod -R u+rwX {dir}")))
+    };
+    let steps: Vec<Step> = place.nodes.iter().filter_map(give).collect();
+    if steps.is_empty() { vec![step("Do what the findings say.")] } else { steps }
+}
+
+/// For members whose directories have no state.
+pub(super) fn mount(servers: &[String], place: Place<'_>) -> WhatToDo {
+    let text = format!("Mount what is missing of {}. Don't start op-conductor there before.", listed(servers));
+    let away = |id: &String| match place.node(id) {
+        Some(_) => vec![step(format!("If that of {id} is lost, remove the link to it."))],
+        None => {
+            let remove = run("Remove what is here.", format!("rm -d {}", place.of(id)));
+            only_if(&format!("{id} runs on another machine, or its disk is lost"), [remove])
+        }
+    };
+    let steps = [step(text)].into_iter().chain(servers.iter().flat_map(away)).chain([place.look_again()]);
+    advice(format!("{} no state here: is a volume not mounted?", who(servers, "has", "have")), steps)
 }

@@ -1,9 +1,13 @@
-//! Numbered steps with commands: as text, and for programs.
+//! Steps with commands: as text, and for programs.
 
 use serde::Serialize;
+use serde_json::Value;
 
+use super::shell::{curl, folded};
 use crate::cli::text::{filled, wrapped};
-use crate::raft::Suffrage;
+
+/// What must be true before a sequencer is started: another site, whose blocks don't arrive, can't be seen from here.
+pub(super) const ALONE: &str = "no other sequencer makes blocks for this chain (another site, a handover)";
 
 /// The advice, for people and for programs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -28,7 +32,7 @@ pub(super) struct Step {
 
 /// What a step does.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-pub(super) struct Does {
+struct Does {
     /// The shell's command, when there is one.
     #[serde(skip_serializing_if = "Option::is_none")]
     command: Option<String>,
@@ -51,15 +55,14 @@ struct OnlyIf {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct Rpc {
     method: &'static str,
-    params: Vec<Param>,
+    params: Vec<Value>,
+    /// Where the leader is, or may be: the others refuse the call.
+    #[serde(skip)]
+    at: Vec<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[serde(untagged)]
-enum Param {
-    Text(String),
-    /// Of the configuration: 0 is any.
-    Version(u64),
+pub(super) fn advice(situation: impl Into<String>, steps: impl IntoIterator<Item = Step>) -> WhatToDo {
+    WhatToDo { situation: situation.into(), steps: steps.into_iter().collect() }
 }
 
 pub(super) fn step(text: impl Into<String>) -> Step {
@@ -70,31 +73,15 @@ pub(super) fn run(text: impl Into<String>, command: impl Into<String>) -> Step {
     Step { does: Does { command: Some(command.into()), ..Does::default() }, ..step(text) }
 }
 
-pub(super) fn start(text: impl Into<String>, ids: &[String]) -> Step {
-    step(text).and_start(ids)
-}
-
-pub(super) fn call(text: impl Into<String>, method: &'static str, params: &[&str]) -> Step {
-    let params = params.iter().map(|param| Param::Text((*param).to_owned())).chain([Param::Version(0)]);
-    Step { does: Does { rpc: Some(Rpc { method, params: params.collect() }), ..Does::default() }, ..step(text) }
-}
-
-/// The call that makes a server a member, or changes its address.
-pub(super) fn add(text: impl Into<String>, id: &str, address: &str, suffrage: Suffrage) -> Step {
-    let method = match suffrage {
-        Suffrage::Voter => "conductor_addServerAsVoter",
-        _ => "conductor_addServerAsNonvoter",
-    };
-    call(text, method, &[id, address])
+/// A change of the members. The version 0 after its parameters is any.
+pub(super) fn call(text: impl Into<String>, at: Vec<String>, method: &'static str, params: &[&str]) -> Step {
+    let params = params.iter().map(|param| Value::from(*param)).chain([0.into()]).collect();
+    Step { does: Does { rpc: Some(Rpc { method, params, at }), ..Does::default() }, ..step(text) }
 }
 
 /// Steps that are right only under this condition. Each says so, for those who read one alone.
 pub(super) fn only_if(condition: &str, steps: impl IntoIterator<Item = Step>) -> Vec<Step> {
-    let under = |Step { text, does, .. }| {
-        let only_if = Some(OnlyIf { condition: condition.to_owned(), does });
-        Step { text: prefix(condition) + &text, does: Does::default(), only_if }
-    };
-    steps.into_iter().map(under).collect()
+    steps.into_iter().map(|step| step.under(condition).after(&prefix(condition))).collect()
 }
 
 fn prefix(condition: &str) -> String {
@@ -108,10 +95,26 @@ impl Step {
         self
     }
 
-    /// What a shell runs, under whatever condition.
-    pub(super) fn commands(&self) -> [Option<String>; 2] {
+    /// Whether this server runs after it.
+    pub(super) fn starts(&self, id: &str) -> bool {
+        self.does.start.iter().any(|it| it == id)
+    }
+
+    /// The same under a condition, which its words must have.
+    pub(super) fn under(self, condition: &str) -> Step {
+        Step { only_if: Some(OnlyIf { condition: condition.to_owned(), does: self.does }), ..step(self.text) }
+    }
+
+    /// The same with words before it.
+    pub(super) fn after(self, words: &str) -> Step {
+        Step { text: format!("{words}{}", self.text), ..self }
+    }
+
+    /// The lines that a shell runs, under whatever condition.
+    pub(super) fn command(&self, indent: usize) -> String {
         let does = self.only_if.as_ref().map_or(&self.does, |it| &it.does);
-        [does.command.clone(), does.rpc.as_ref().map(Rpc::command)]
+        let call = does.rpc.as_ref().map(|rpc| curl(&rpc.at, rpc.method, &rpc.params));
+        folded(does.command.as_deref().or(call.as_deref()).unwrap_or_default(), indent)
     }
 
     fn condition(&self) -> Option<&str> {
@@ -120,54 +123,29 @@ impl Step {
 }
 
 impl WhatToDo {
+    /// The same with more steps at its end.
+    pub(super) fn then(self, steps: Vec<Step>) -> WhatToDo {
+        advice(self.situation, self.steps.into_iter().chain(steps))
+    }
+
     /// For people: one line on the situation, then numbered steps. A condition is said once, before its steps.
     pub(super) fn text(&self) -> String {
         let mut text = filled("", 0, &format!("What to do: {}", self.situation));
+        if let [only] = self.steps.as_slice() {
+            return text + &wrapped(&only.text) + &only.command(4);
+        }
         let mut numbers = 1..;
         for steps in self.steps.chunk_by(|a, b| a.condition() == b.condition()) {
             let said = steps[0].condition().map(prefix).unwrap_or_default();
             if !said.is_empty() {
-                text += &wrapped(said.trim_end());
+                text += &filled("", 0, said.trim_end());
             }
             for (step, number) in steps.iter().zip(&mut numbers) {
-                let words = step.text.strip_prefix(&said).unwrap_or(&step.text);
-                text += &match self.steps.len() {
-                    1 => wrapped(words),
-                    _ => wrapped(&format!("{number}. {words}")),
-                };
-                let [command, call] = step.commands();
-                text += &command.map_or_else(String::new, |command| command_text(&command));
-                call.iter().flat_map(|call| call.lines()).for_each(|line| text += &format!("     {line}\n"));
+                text += &filled(&format!("{number:>3}. "), 5, step.text.strip_prefix(&said).unwrap_or(&step.text));
+                text += &step.command(7);
             }
         }
         text
-    }
-}
-
-/// A command; one that is too long for a line is continued, as a shell takes it.
-fn command_text(command: &str) -> String {
-    let mut lines = vec![String::from("    ")];
-    for part in
-        command.split(" --").enumerate().map(|(at, part)| if at == 0 { part.into() } else { format!("--{part}") })
-    {
-        let last = lines.last_mut().expect("it begins with one line");
-        if last.trim().is_empty() || last.len() + part.len() < 78 {
-            *last += &format!(" {part}");
-        } else {
-            lines.push(format!("       {part}"));
-        }
-    }
-    lines.join(" \\\n") + "\n"
-}
-
-impl Rpc {
-    /// As a shell takes it. The port is that of --rpc.port.
-    fn command(&self) -> String {
-        let params = serde_json::to_string(&self.params).unwrap_or_default().replace('\'', "'\\''");
-        format!(
-            "curl http://LEADER:8547 -H content-type:application/json -d '{{\n  \"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"{}\",\n  \"params\":{params}}}'",
-            self.method
-        )
     }
 }
 
@@ -175,25 +153,18 @@ impl Rpc {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_long_command_goes_on_in_the_next_line() {
-        assert_eq!(command_text("tool verb --flag x"), "     tool verb --flag x\n");
-        let long = format!("tool verb --a {} --b {}", "x".repeat(40), "y".repeat(40));
-        let expected = format!("     tool verb --a {} \\\n       --b {}\n", "x".repeat(40), "y".repeat(40));
-        assert_eq!(command_text(&long), expected);
-    }
-
     /// A program that follows the keys alone would harm a sound cluster.
     #[test]
     fn what_depends_on_something_stands_with_its_condition() {
-        let steps = only_if("c is lost", [run("Look.", "tool look"), call("Remove it.", "remove", &["c"])]);
+        let remove = call("Remove it.", vec!["a:8547".to_owned()], "remove", &["c"]);
+        let steps = only_if("c is lost", [run("Look.", "tool look"), remove]);
         let json = serde_json::to_value(&steps).unwrap();
         assert_eq!((json[0].get("command"), json[1].get("rpc")), (None, None), "{json:#}");
         assert_eq!(json[0]["only_if"], serde_json::json!({ "condition": "c is lost", "command": "tool look" }));
         assert_eq!(json[1]["text"], "Only if c is lost: Remove it.");
-        let text = WhatToDo { situation: "fine".to_owned(), steps }.text();
+        let text = advice("fine", steps).text();
         assert!(
-            text.starts_with("What to do: fine\n  Only if c is lost:\n  1. Look.\n     tool look\n  2. "),
+            text.starts_with("What to do: fine\nOnly if c is lost:\n  1. Look.\n       tool look\n  2. "),
             "{text}"
         );
     }

@@ -6,9 +6,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::outlook;
-use super::steps::WhatToDo;
+use super::shell::COLUMNS;
 use crate::cli::failure::Verdict;
 use crate::cli::text::{bytes, count, filled, index_range, known, table, wrapped};
+use crate::durable::parent;
+use crate::here::Writer;
 use crate::payload::Release;
 use crate::raft::{Server, StableState};
 use crate::report::{Finding, Severity, one_line};
@@ -24,16 +26,16 @@ const MOST_PLACES: usize = 5;
 /// Maximum number of servers that are listed; the rest is counted.
 const MOST_ROWS: usize = 100;
 
-pub(super) fn text(
-    path: &Path,
-    report: &Report,
-    volumes: Option<&[VolumeForecast]>,
-    ignored: usize,
-    what_to_do: &WhatToDo,
-    verdict: Verdict,
-) -> String {
+/// The first lines: what was looked at, and who has it open.
+pub(super) fn checked(path: &Path, report: &Report, holder: Option<&Writer>) -> String {
     let servers = count(report.nodes.len() as u64, "server", "servers");
-    let mut text = format!("Checked {servers} in {}\n", path.display());
+    let used = holder.map(|who| format!("{} is in use by {who}.\n", parent(&who.store.path).display()));
+    format!("Checked {servers} in {}\n{}", path.display(), used.unwrap_or_default())
+}
+
+/// The servers, the findings, the outlook and the verdict.
+pub(super) fn text(report: &Report, volumes: Option<&[VolumeForecast]>, ignored: usize, verdict: Verdict) -> String {
+    let mut text = String::new();
     if let Some(at) = report.members() {
         // A snapshot doesn't say in which term its members were appended.
         let is_logged = |node: &Node| {
@@ -65,7 +67,7 @@ pub(super) fn text(
     if ignored > 0 {
         text += &format!("Left out by --ignore: {}.\n", count(ignored as u64, "finding", "findings"));
     }
-    text + &what_to_do.text()
+    text
 }
 
 /// The payloads that a release reads, and whether it was ever tried itself.
@@ -102,9 +104,18 @@ fn servers_text(report: &Report) -> String {
     let is_absent = |server: &&Arc<Server>| !is_of_one && !here.contains(server.id.as_str());
     let absent: Vec<&Arc<Server>> = listed.iter().filter(is_absent).collect();
     let more = (report.nodes.len() + absent.len()).saturating_sub(MOST_ROWS);
-    let rows = looked_at.chain(absent.into_iter().map(|server| absent_row(server)));
-    let header = &["ID", "TERM", "VOTE", "LOG", "LAST TERM", "SNAPSHOT", "SUFFRAGE", "ADDRESS"];
-    let mut text = table(header, rows.take(MOST_ROWS));
+    let rows: Vec<Vec<String>> = looked_at.chain(absent.into_iter().map(|it| absent_row(it))).take(MOST_ROWS).collect();
+    let header = ["ID", "TERM", "VOTE", "LOG", "LAST TERM", "SNAPSHOT", "SUFFRAGE", "ADDRESS"];
+    let mut text = table(&header, rows.clone());
+    // With long names, what has names goes below the numbers.
+    if text.lines().any(|line| line.chars().count() > COLUMNS) {
+        let numbers = [0, 1, 3, 4, 5];
+        text = table(&numbers.map(|at| header[at]), rows.iter().map(|row| numbers.map(|at| row[at].clone()).to_vec()));
+        let said = |words: &str, cell: &str| if cell == "-" { String::new() } else { format!("{words} {cell}") };
+        let below =
+            |row: &Vec<String>| [&row[0], ": ", &row[6], &said(" at", &row[7]), &said(", vote:", &row[2])].concat();
+        text.extend(rows.iter().map(|row| filled("  ", 4, &one_line(&below(row)))));
+    }
     if more > 0 {
         _ = writeln!(text, "  and {more} more");
     }
@@ -216,9 +227,9 @@ pub(super) fn verdict_text(report: &Report, verdict: Verdict) -> String {
         Verdict::Fine => "fine",
         _ => "NOT fine",
     };
-    let worst = report.findings.first().filter(|finding| finding.severity > Severity::Note);
-    let explain = worst.map_or_else(String::new, |worst| format!(" See explain {}.", worst.id));
     let follows = consequences(&report.findings);
+    let worst = report.findings.iter().find(|finding| finding.severity > Severity::Note && !follows(finding));
+    let explain = worst.map_or_else(String::new, |worst| format!(" See explain {}.", worst.id));
     let following = report.findings.iter().filter(|finding| follows(finding)).count();
     let following = match following {
         0 => String::new(),

@@ -4,14 +4,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::place::Place;
+use crate::cli::text::{path_word, word};
 use crate::cluster::{CLUSTER_FILE, MembersFile};
-use crate::durable::read_file;
+use crate::durable::{parent, read_file};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead};
 use crate::report::{decode_text, with_sources};
-use crate::state::Node;
-
-use crate::cli::text::{path_word, word};
+use crate::verify::Unreached;
 
 /// Placeholder for an address that only the operator knows.
 pub(super) const NEW_ADDRESS: &str = "HOST:PORT";
@@ -30,6 +29,7 @@ pub(super) enum HeadOf {
 }
 
 /// The flags that a plan needs, and its result.
+#[derive(Default)]
 pub(super) struct Trial {
     /// Flags of `recover plan`, each with a blank before it.
     pub flags: String,
@@ -37,101 +37,94 @@ pub(super) struct Trial {
     pub leader: Option<String>,
     /// Ids of the servers that it writes.
     pub ids: Vec<String>,
+    /// Ids of the members that it takes out.
+    pub removed: Vec<String>,
     /// Other needs, in words.
     pub needs: Option<String>,
 }
 
+/// An address at which others reach the member, or a word for one.
+pub(super) fn new_address(member: &Unreached) -> String {
+    member.meant.clone().unwrap_or_else(|| NEW_ADDRESS.to_owned())
+}
+
 /// Tries the plan for the servers in this place; none when nothing there can be recovered.
 pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
-    let Place { dirs, nodes, new_addresses } = place;
-    let inputs = match recover::read_inputs(dirs) {
-        Ok(inputs) => inputs,
-        Err(error) => {
-            let needs = Some(with_sources(&error));
-            return Some(Trial { flags: String::new(), leader: None, ids: Vec::new(), needs });
-        }
+    let inputs = match recover::read_inputs(place.dirs) {
+        Ok(inputs) => inputs.list,
+        Err(error) => return Some(Trial { needs: Some(with_sources(&error)), ..Trial::default() }),
     };
-    let tried = |(id, address): &(String, String)| {
-        let address = if address == NEW_ADDRESS { format!("{id}.invalid:50050") } else { address.clone() };
-        (id.clone(), address)
-    };
-    let mut changes = MemberChanges { set: new_addresses.iter().map(tried).collect(), ..MemberChanges::default() };
-    let (mut members, mut head, mut leader) = (Members::Changed(changes.clone()), None, None::<String>);
-    let set = |(id, address): &(String, String)| format!(" --set {}", list(&[format!("{id}={address}")]));
-    let mut flags: String = new_addresses.iter().map(set).collect();
+    // A list of members with its flags, in place of changes to those of the base.
+    let (mut trial, mut given, mut head) = (Trial::default(), None::<(Configuration, String)>, None);
+    let (mut flags, mut leader) = (String::new(), None::<String>);
     // Each error names one flag; then there may be another.
     for _ in 0..MOST_FLAGS {
-        let choice = HeadChoice::Base(head);
+        let (members, choice) = (given.clone().map(|(list, _)| Members::List(list)), HeadChoice::Base(head));
+        let members = members.unwrap_or_else(|| Members::Changed(changes(&trial.removed, place).0));
         let mut options = PlanOptions::new(&members, &choice);
         options.leader = leader.as_deref();
-        match recover::plan(inputs.list.clone(), &options) {
-            Ok(planned)
-                if let Some(lost) = lost(&planned.file.members, nodes).filter(|_| changes.remove.is_empty())
-                    && matches!(members, Members::Changed(_)) =>
-            {
-                // An address that nobody needs any more.
-                let unused = new_addresses.iter().filter(|(id, _)| lost.contains(id));
-                unused.for_each(|it| flags = flags.replacen(&set(it), "", 1));
-                flags += &remove(&lost);
-                changes.set.retain(|(id, _)| !lost.contains(id));
-                changes.remove = lost;
-                members = Members::Changed(changes.clone());
+        let planned = recover::plan(inputs.clone(), &options);
+        let known = match &planned {
+            Ok(planned) => planned.file.members.clone(),
+            Err(Error::NoHead) => newest(&inputs)?.facts.members().unwrap_or_default().servers.clone(),
+            Err(_) => Vec::new(),
+        };
+        if given.is_none() && trial.removed.is_empty() {
+            trial.removed = lost(&known, place);
+            if planned.is_ok() && !trial.removed.is_empty() {
+                continue;
             }
+        }
+        match planned {
             Ok(planned) => {
-                if head_of == HeadOf::Client {
-                    flags += " --execution-rpc URL --allow RECOVER-003";
-                }
-                recover::proposed(&planned.refused_by).iter().for_each(|id| flags += &format!(" --allow {id}"));
-                let (leader, ids) = (Some(planned.file.leader.clone()), planned.file.ids());
-                return Some(Trial { flags, leader, ids, needs: None });
+                flags += if head_of == HeadOf::Client { " --execution-rpc URL --allow RECOVER-003" } else { "" };
+                flags.extend(recover::proposed(&planned.refused_by).iter().map(|id| format!(" --allow {id}")));
+                (trial.leader, trial.ids) = (Some(planned.file.leader.clone()), planned.file.ids());
             }
             Err(Error::UnclearHead { .. }) if head.is_none() => {
                 head = Some(WhichHead::Highest);
-                if head_of == HeadOf::State {
-                    flags += " --head highest";
-                }
+                flags += if head_of == HeadOf::State { " --head highest" } else { "" };
+                continue;
             }
-            Err(Error::NoConfiguration) if described(dirs).is_some() => {
-                let (file, servers) = described(dirs)?;
-                members = Members::List(Configuration { servers });
-                flags += &format!(" --members {}", path_word(&file));
+            Err(Error::NoConfiguration) if let Some((file, members)) = described(place.dirs) => {
+                given = Some((members, format!(" --members {}", path_word(&file))));
+                continue;
             }
             Err(Error::NoLeader { .. }) if leader.is_none() => {
-                let (servers, newest) = survivors(&inputs.list)?;
-                let list = |part: fn(&Server) -> &str| word(&servers.iter().map(part).collect::<Vec<_>>().join(","));
-                let (nodes, ids) = (list(|server| &server.address), list(|server| &server.id));
-                flags = format!(" --nodes {nodes} --server-ids {ids} --initial-leader {}", word(&newest));
-                (members, leader) = (Members::List(servers.into_iter().collect()), Some(newest));
+                let (members, first) = survivors(&inputs)?;
+                let flags = format!(" {}", members_flags(&members.servers, &first));
+                (given, leader) = (Some((members, flags)), Some(first));
+                continue;
             }
-            Err(Error::NoHead) => {
-                let newest = inputs.list.iter().max_by_key(|input| input.facts.rank());
-                let known = newest.and_then(|input| input.facts.members()).unwrap_or_default();
-                let lost = lost(&known.servers, nodes).filter(|_| matches!(members, Members::Changed(_)));
-                flags += &lost.filter(|_| changes.remove.is_empty()).map_or_else(String::new, |lost| remove(&lost));
-                return Some(Trial {
-                    flags: flags + " --execution-rpc URL",
-                    leader: None,
-                    ids: Vec::new(),
-                    needs: None,
-                });
-            }
+            Err(Error::NoHead) => flags += " --execution-rpc URL",
             Err(Error::NoEntries) => return None,
-            Err(error) => {
-                return Some(Trial { flags, leader: None, ids: Vec::new(), needs: Some(with_sources(&error)) });
-            }
+            Err(error) => trial.needs = Some(with_sources(&error)),
         }
+        break;
     }
-    Some(Trial { flags, leader, ids: Vec::new(), needs: None })
+    trial.flags = given.map_or_else(|| changes(&trial.removed, place).1, |(_, flags)| flags) + &flags;
+    Some(trial)
+}
+
+/// New addresses for the members that others can't reach, and the removal of these; and the flags that say so.
+pub(super) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, String) {
+    let (mut changes, mut flags) =
+        (MemberChanges { remove: removed.to_vec(), ..MemberChanges::default() }, String::new());
+    let is_kept = |it: &&Unreached| place.members.server(&it.id).is_some() && !removed.contains(&it.id);
+    for member @ Unreached { id, meant, .. } in place.report.outlook.reach.iter().filter(is_kept) {
+        changes.set.push((id.clone(), meant.clone().unwrap_or_else(|| format!("{id}.invalid:50050"))));
+        flags += &format!(" --set {}", list(&[format!("{id}={}", new_address(member))]));
+    }
+    flags.extend((!removed.is_empty()).then(|| format!(" --remove {}", list(removed))));
+    (changes, flags)
 }
 
 /// The members of which nothing is here, when no quorum is here without them: a plan that kept them would have no leader until their
 /// machines run again.
-pub(super) fn lost(members: &[Arc<Server>], nodes: &[Node]) -> Option<Vec<String>> {
-    let is_here = |server: &&Arc<Server>| nodes.iter().any(|node| node.id == server.id);
-    let (here, lost): (Vec<&Arc<Server>>, Vec<&Arc<Server>>) = members.iter().partition(is_here);
+pub(super) fn lost(members: &[Arc<Server>], place: Place<'_>) -> Vec<String> {
+    let (here, lost): (Vec<&Arc<Server>>, Vec<_>) = members.iter().partition(|it| place.node(&it.id).is_some());
     let voters = |servers: &[&Arc<Server>]| servers.iter().filter(|it| it.suffrage == Suffrage::Voter).count();
-    let (left, gone) = (voters(&here), voters(&lost));
-    (left > 0 && left <= gone).then(|| lost.iter().map(|server| server.id.clone()).collect())
+    lost.iter().filter(|_| (1..=voters(&lost)).contains(&voters(&here))).map(|server| server.id.clone()).collect()
 }
 
 /// A list as one word. Without a comma, blanks would separate its items.
@@ -140,25 +133,33 @@ fn list(items: &[String]) -> String {
     word(&if list.contains(char::is_whitespace) && items.len() == 1 { list + "," } else { list })
 }
 
-/// The flag that plans without these members.
-pub(super) fn remove(lost: &[String]) -> String {
-    format!(" --remove {}", list(lost))
+/// The flags that describe a cluster of these servers.
+pub(super) fn members_flags(servers: &[Arc<Server>], leader: &str) -> String {
+    let all =
+        |part: fn(&Server) -> Option<&String>| servers.iter().filter_map(|it| part(it)).cloned().collect::<Vec<_>>();
+    let (ids, nodes) = (list(&all(|it| Some(&it.id))), list(&all(|it| Some(&it.address))));
+    let nonvoters = all(|it| Some(&it.id).filter(|_| it.suffrage != Suffrage::Voter));
+    let nonvoters = if nonvoters.is_empty() { String::new() } else { format!(" --nonvoters {}", list(&nonvoters)) };
+    format!("--server-ids {ids} --nodes {nodes} --initial-leader {}{nonvoters}", word(leader))
+}
+
+fn newest(inputs: &[Input]) -> Option<&Input> {
+    inputs.iter().max_by_key(|input| input.facts.rank())
 }
 
 /// The members whose state is here, as voters, and which of them has most: all that is left when every voter is lost.
-fn survivors(inputs: &[Input]) -> Option<(Vec<Server>, String)> {
-    let newest = inputs.iter().max_by_key(|input| input.facts.rank())?;
-    let known = newest.facts.configuration.as_ref()?;
+fn survivors(inputs: &[Input]) -> Option<(Configuration, String)> {
+    let newest = &newest(inputs)?.facts;
     let is_here = |server: &&Arc<Server>| inputs.iter().any(|input| input.facts.id == server.id);
     let voter = |server: &Arc<Server>| Server { suffrage: Suffrage::Voter, ..Server::clone(server) };
-    let servers: Vec<Server> = known.servers.iter().filter(is_here).map(voter).collect();
-    (!servers.is_empty()).then(|| (servers, newest.facts.id.clone()))
+    let members: Configuration = newest.configuration.as_ref()?.servers.iter().filter(is_here).map(voter).collect();
+    (!members.servers.is_empty()).then(|| (members, newest.id.clone()))
 }
 
-/// The members that cluster.json has, and where it is.
-fn described(dirs: &[PathBuf]) -> Option<(PathBuf, Vec<Arc<Server>>)> {
-    let file = dirs.iter().map(|dir| dir.join(CLUSTER_FILE)).find(|file| file.exists())?;
-    let bytes = read_file(&file, MAX_LEN).ok()?;
-    let members = MembersFile::parse(&decode_text(&bytes).ok()?).ok()?;
-    Some((file, members.list_of_network(None).ok()?.servers.clone()))
+/// Where cluster.json is, in these directories or beside one, and the members that it has.
+pub(super) fn described(dirs: &[PathBuf]) -> Option<(PathBuf, Configuration)> {
+    let mut files = dirs.iter().flat_map(|dir| [dir, parent(dir)]).map(|dir| dir.join(CLUSTER_FILE));
+    let file = files.find(|file| file.exists())?;
+    let members = MembersFile::parse(&decode_text(&read_file(&file, MAX_LEN).ok()?).ok()?).ok()?;
+    Some((file, Configuration { servers: members.list_of_network(None).ok()?.servers.clone() }))
 }

@@ -121,6 +121,11 @@ impl Answers {
         self.get(method)?.as_bool()
     }
 
+    /// Id of the server that it takes for the leader.
+    pub(crate) fn leader(&self) -> Option<&str> {
+        self.get("conductor_leaderWithID")?.get("id")?.as_str()
+    }
+
     /// Whether op-conductor couldn't pass this on, though it has the method.
     pub(crate) fn lacks(&self, method: &str) -> bool {
         self.errors.get(method).is_some_and(|error| error != REFUSES && !error.contains("does not exist"))

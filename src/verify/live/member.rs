@@ -1,5 +1,7 @@
 //! A server of a cluster, and what it answers now.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value;
 
 use super::ask::{Answers, Place, Silence};
@@ -52,9 +54,18 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    pub(super) fn new(listed: Listed, rpc: Place) -> Member {
-        let (answer, passed, reason, lacks, could_lead) = (None, None, None, None, None);
-        Member { listed, rpc, answer, passed, reason, is_down: false, lacks, could_lead }
+    /// The servers, of which some have a `known` RPC. Each other one is deployed like the first of these: its two ports have the same
+    /// distance. An answer proves that, and silence proves nothing.
+    pub(super) fn all(servers: &[Listed], known: impl Fn(&str) -> Option<Place>) -> Vec<Member> {
+        let distance = servers.iter().find_map(|it| Some(known(&it.id)?.port.wrapping_sub(it.place().1)));
+        let member = |it: &Listed| {
+            let (host, port) = it.place();
+            let rpc =
+                known(&it.id).unwrap_or_else(|| Place::new(host, port.wrapping_add(distance.unwrap_or_default())));
+            let (answer, passed, reason, lacks, could_lead) = (None, None, None, None, None);
+            Member { listed: it.clone(), rpc, answer, passed, reason, is_down: false, lacks, could_lead }
+        };
+        servers.iter().map(member).collect()
     }
 
     pub(crate) fn id(&self) -> &str {
@@ -85,20 +96,12 @@ impl Member {
     ) {
         let is_ours = |answer: &Answers| {
             let theirs = Listed::all(answer.get("conductor_clusterMembership"));
-            let place = |it: &Listed| (it.id.clone(), it.address.clone());
-            let lacks = |one: &[Listed], other: &[Listed]| -> Vec<String> {
-                one.iter()
-                    .filter(|it| !other.iter().any(|same| place(same) == place(it)))
-                    .map(|it| it.id.clone())
-                    .collect()
-            };
-            let mut differing: Vec<String> = [lacks(&theirs, members), lacks(members, &theirs)].concat();
-            differing.sort();
-            differing.dedup();
+            let [one, other] =
+                [&theirs, members].map(|all| BTreeSet::from_iter(all.iter().map(|it| (&it.id, &it.address))));
+            let differing: BTreeSet<&String> = one.symmetric_difference(&other).map(|(id, _)| *id).collect();
             // A leader knows who it is.
-            let leader = answer.get("conductor_leaderWithID").and_then(|it| it.get("id")?.as_str());
             let is_other =
-                answer.is("conductor_leader") == Some(true) && leader.is_some_and(|leader| leader != self.listed.id);
+                answer.is("conductor_leader") == Some(true) && answer.leader().is_some_and(|id| id != self.id());
             !theirs.is_empty() && differing.len() < 2 && !is_other
         };
         let answer = answer.and_then(|it| if is_ours(&it) { Ok(it) } else { Err(Silence::Stranger) });

@@ -23,7 +23,9 @@ use ask::{Questions, ask, is_open};
 pub(crate) use member::{Listed, Member};
 use names::Names;
 
+use super::Report;
 use crate::here::{Conductor, Mute, Stage, tell};
+use crate::report::Severity;
 
 /// The longest time between two blocks of any chain, where nobody says what it is.
 const BLOCK_SECONDS: u64 = 12;
@@ -31,6 +33,8 @@ const BLOCK_SECONDS: u64 = 12;
 const OLD_SECONDS: i64 = 60;
 /// A chain that stood still for longer isn't waiting for an election.
 const RECENT_SECONDS: i64 = 10;
+/// Free blocks of a volume that is worth a closer look.
+const FEW_BLOCKS: u64 = 256;
 /// Time between two looks.
 const PAUSE: Duration = Duration::from_millis(200);
 
@@ -62,6 +66,8 @@ pub(crate) struct Local {
     pub servers: Vec<Listed>,
     /// Whether its files can be read at all: a dead disk answers nothing.
     pub has_volume: bool,
+    /// Whether it runs on a volume that has next to no room.
+    pub is_full: bool,
     /// The newest block of its log, none when that has no block; not known before it is read.
     pub newest: Option<Option<u64>>,
 }
@@ -77,7 +83,7 @@ pub(crate) struct Head {
 }
 
 /// A cluster and its chain, as they answer now.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Live {
     pub here: Vec<Local>,
     pub members: Vec<Member>,
@@ -102,7 +108,7 @@ pub(crate) struct Live {
     is_among_them: bool,
     /// The block that each op-node had when it was first heard.
     first: BTreeMap<String, u64>,
-    since: Instant,
+    since: Option<Instant>,
     watched: Duration,
     is_young: bool,
     rises: bool,
@@ -112,13 +118,18 @@ pub(crate) struct Live {
 impl Local {
     /// Asks an op-conductor of this machine for the members, else its files.
     pub(crate) fn new(it: Conductor, limits: Limits) -> Local {
-        let mut local = Local { it, servers: Vec::new(), has_volume: true, newest: None };
+        let mut local = Local { it, servers: Vec::new(), has_volume: true, is_full: false, newest: None };
         if matches!(local.it.stage, Stage::Runs | Stage::Hidden) {
             let names = Names::of(&local.it.root, limits.each);
             let (host, port) = &local.it.rpc;
             if let Ok(told) = ask(&names, &Place::new(host, *port), Questions::Conductor, limits.patient) {
                 local.servers = Listed::all(told.get("conductor_clusterMembership"));
             }
+        }
+        if let Some(dir) = local.it.dir.as_deref().filter(|_| local.it.stage == Stage::Runs) {
+            let free = tell("stat", &[OsStr::new("-fc%a"), dir.as_os_str()], limits.files);
+            local.has_volume = free != Err(Mute::Hangs);
+            local.is_full = free.is_ok_and(|blocks| blocks.trim().parse().is_ok_and(|blocks: u64| blocks < FEW_BLOCKS));
         }
         if local.servers.is_empty() {
             local.read_files(limits);
@@ -133,7 +144,8 @@ impl Local {
             Err(Mute::Hangs) => self.has_volume = false,
             Err(Mute::Failed) => {}
             Ok(state) => {
-                self.newest = Some(state.pointer("/unsafe_head/number").and_then(Value::as_u64));
+                // The log of one that is down lacks what the others confirmed since.
+                self.newest = self.it.pid.map(|_| state.pointer("/unsafe_head/number").and_then(Value::as_u64));
                 if self.servers.is_empty() {
                     self.servers = Listed::all(state.get("configuration"));
                 }
@@ -156,18 +168,9 @@ impl Live {
         let names = here.first().map(|first| Names::of(&first.it.root, limits.each)).unwrap_or_default();
         let servers =
             here.iter().map(|it| &it.servers).find(|servers| !servers.is_empty()).cloned().unwrap_or_default();
-        // Each server is deployed like this one: its two ports have the same distance. An answer proves that, and silence proves nothing.
-        let own = |id: &str| at(&here, id).map(|local| &local.it.rpc);
-        let distance =
-            servers.iter().find_map(|it| Some(i32::from(own(&it.id)?.1) - i32::from(it.place().1))).unwrap_or_default();
-        let member = |it: Listed| {
-            let (host, port) = it.place();
-            let port = u16::try_from(i32::from(port) + distance).unwrap_or_default();
-            let rpc = own(&it.id).map_or_else(|| Place::new(host, port), |(host, port)| Place::new(host, *port));
-            Member::new(it, rpc)
-        };
-        let members = servers.into_iter().map(member).collect();
-        Live::new(here, members, names, limits, true)
+        let own = |id: &str| at(&here, id).map(|local| Place::new(&local.it.rpc.0, local.it.rpc.1));
+        let members = Member::all(&servers, own);
+        Live { here, members, names, limits, is_among_them: true, ..Live::default() }.seen()
     }
 
     /// Looks from elsewhere at the cluster of the op-conductor at `url`.
@@ -179,8 +182,7 @@ impl Live {
             return Err(Silence::Unasked);
         }
         // No answer says whose it is, except the leader's: who was asked is known by its machine.
-        let leader = told.get("conductor_leaderWithID").filter(|_| told.is("conductor_leader") == Some(true));
-        let leader = leader.and_then(|it| it.get("id")?.as_str());
+        let leader = told.leader().filter(|_| told.is("conductor_leader") == Some(true));
         let machine = names.find(&url.host);
         let there: Vec<&Listed> =
             servers.iter().filter(|it| machine.is_some() && names.find(it.place().0) == machine).collect();
@@ -190,39 +192,13 @@ impl Live {
         };
         // Behind another name, ports may be other ones too.
         let asked = asked.ok_or(Silence::Unknown)?;
-        let distance = i32::from(url.port) - i32::from(asked.place().1);
-        let member = |it: &Listed| {
-            let (host, port) = it.place();
-            let port = u16::try_from(i32::from(port) + distance).unwrap_or_default();
-            Member::new(it.clone(), if it == asked { url.clone() } else { Place::new(host, port) })
-        };
-        let members = servers.iter().map(member).collect();
-        Ok(Live::new(Vec::new(), members, names, limits, false))
+        let members = Member::all(&servers, |id| (id == asked.id).then(|| url.clone()));
+        Ok(Live { members, names, limits, ..Live::default() }.seen())
     }
 
-    fn new(here: Vec<Local>, members: Vec<Member>, names: Names, limits: Limits, is_among_them: bool) -> Live {
-        let mut live = Live {
-            here,
-            members,
-            names,
-            limits,
-            is_among_them,
-            leader: None,
-            sequences: None,
-            head: None,
-            goes_on: None,
-            is_elsewhere: false,
-            is_foreign: false,
-            age: 0,
-            block_seconds: BLOCK_SECONDS,
-            nodes: BTreeMap::new(),
-            first: BTreeMap::new(),
-            since: Instant::now(),
-            watched: Duration::ZERO,
-            is_young: false,
-            rises: false,
-            stands: false,
-        };
+    /// The same with what all answer, watched for as long as is needed.
+    fn seen(self) -> Live {
+        let (limits, mut live) = (self.limits, Live { block_seconds: BLOCK_SECONDS, ..self });
         live.look(limits.each);
         if !live.is_young || live.members.iter().any(|it| it.could_lead != Some(true) && !it.is_down) {
             live.watch();
@@ -254,6 +230,15 @@ impl Live {
         self.voters().count() / 2 + 1
     }
 
+    /// The RPC of the leader, if it answers, and the report has no error against it.
+    pub(crate) fn leader_apart(&self, report: &Report) -> Option<String> {
+        let is_unfit = |id| {
+            report.findings.iter().any(|it| it.severity == Severity::Error && it.place.node.as_deref() == Some(id))
+        };
+        let leader = self.answers().find(|it| self.leader.as_deref() == Some(it.id()) && !is_unfit(it.id()));
+        leader.map(|it| it.rpc.to_string())
+    }
+
     /// Members that answer.
     pub(crate) fn answers(&self) -> impl Iterator<Item = &Member> {
         self.members.iter().filter(|it| it.answer.is_some())
@@ -271,13 +256,12 @@ impl Live {
             for member in &mut self.members {
                 let listed = &listed;
                 scope.spawn(move || {
-                    let (address, rpc) = (member.listed.clone(), member.rpc.clone());
                     let (is_open, answer, passed) = std::thread::scope(|scope| {
-                        let open = scope.spawn(|| is_open(names, address.place(), limit).filter(|_| is_among_them));
-                        let answer = scope.spawn(|| ask(names, &rpc, Questions::Conductor, limit));
-                        let passed = ask(names, &rpc, Questions::PassedOn, limit);
-                        let answer = answer.join().unwrap_or(Err(Silence::Unasked));
-                        (open.join().unwrap_or_default(), answer, passed)
+                        let open =
+                            scope.spawn(|| is_open(names, member.listed.place(), limit).filter(|_| is_among_them));
+                        let answer = scope.spawn(|| ask(names, &member.rpc, Questions::Conductor, limit));
+                        let passed = ask(names, &member.rpc, Questions::PassedOn, limit);
+                        (open.join().unwrap_or_default(), answer.join().unwrap_or(Err(Silence::Unasked)), passed)
                     });
                     member.hear(is_open, answer, passed, listed);
                 });
@@ -296,25 +280,18 @@ impl Live {
     }
 
     fn find_leader(&mut self) {
-        let is_leader =
+        let leads =
             |it: &&Member| it.is("conductor_leader") == Some(true) && it.is("conductor_leaderOverridden") != Some(true);
-        let leading: Vec<&str> = self.answers().filter(is_leader).map(Member::id).collect();
-        let named = |it: &Member| {
-            let id = it.answer.as_ref()?.get("conductor_leaderWithID")?.get("id")?.as_str()?.to_owned();
-            // Followers go on naming a dead leader until they have elected another one.
-            self.members.iter().any(|it| it.id() == id && !it.is_down).then_some(id)
-        };
-        let leader = match leading.as_slice() {
-            [one] => Some((*one).to_owned()),
-            [] => {
-                let names: Vec<String> = self.answers().filter_map(named).collect();
-                let count = |name: &String| names.iter().filter(|other| *other == name).count();
-                names.iter().max_by_key(|name| count(name)).cloned()
-            }
+        // Followers go on naming a dead leader until they have elected another one.
+        let is_alive = |id: &&str| self.members.iter().any(|it| it.id() == *id && !it.is_down);
+        let named: Vec<&str> = self.answers().filter_map(|it| it.answer.as_ref()?.leader()).filter(is_alive).collect();
+        let leader = match self.answers().filter(leads).collect::<Vec<_>>()[..] {
+            [one] => Some(one.id()),
+            [] => named.iter().copied().max_by_key(|id| named.iter().filter(|other| *other == id).count()),
             _ => None,
         };
-        self.sequences = leader.as_ref().and_then(|id| self.nodes.get(id)?.is("admin_sequencerActive"));
-        self.leader = leader;
+        self.leader = leader.map(str::to_owned);
+        self.sequences = self.leader.as_ref().and_then(|id| self.nodes.get(id)?.is("admin_sequencerActive"));
     }
 
     fn find_head(&mut self) {
@@ -338,14 +315,14 @@ impl Live {
         for (id, head) in &heads {
             if !self.first.contains_key(*id) {
                 if self.first.values().all(|first| head.number > *first) {
-                    self.since = Instant::now();
+                    self.since = Some(Instant::now());
                 }
                 self.first.insert((*id).clone(), head.number);
             }
         }
         let first = self.first.values().max();
         self.rises = newest.as_ref().is_some_and(|head| Some(&head.number) > first);
-        self.watched = self.since.elapsed();
+        self.watched = self.since.get_or_insert_with(Instant::now).elapsed();
         // By the clock of the server that makes the blocks: that of this machine may be wrong.
         let made =
             self.leader.as_ref().and_then(|id| heads.get(id)).map(|head| head.clock.saturating_sub(head.timestamp));

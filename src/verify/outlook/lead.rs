@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
-use super::elsewhere::KnownElsewhere;
 use super::reach::Unreached;
 use crate::cluster::canonical_address;
-use crate::raft::{Configuration, ConfigurationAt, Index, Server};
+use crate::raft::{Configuration, ConfigurationAt, Index, Server, Term};
 use crate::state::Node;
-use crate::verify::cluster::{members, rank, recorded_vote, usable};
+use crate::verify::cluster::{elected, members_of, rank, recorded_vote, usable};
+use crate::verify::history::{History, has_entry};
 
 /// Outcome of the next election.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -135,7 +135,7 @@ pub(super) fn next(nodes: &[Node], unreached: &[Unreached], elsewhere: &KnownEls
     let answering = |voter: &Server| {
         by_id.get(voter.id.as_str()).or_else(|| listening.get(&canonical_address(&voter.address))).copied()
     };
-    let members = members(nodes).map(|at| at.configuration).unwrap_or_default();
+    let members = members_of(nodes);
     let is_voter = |id: &str| members.voters().any(|voter| voter.id == id);
     let itself: Vec<String> = unreached.iter().filter(|it| it.is_own).map(|it| it.id.clone()).collect();
     let silent: HashSet<&str> = unreached.iter().map(|it| it.id.as_str()).collect();
@@ -204,6 +204,35 @@ fn judge(able: Vec<Needed>, itself: Vec<String>, others: Vec<String>) -> Lead {
         (true, false) => Lead::Elsewhere(others),
         (true, true) => Lead::Nobody,
     }
+}
+
+/// Term and index of the last entry that voters elsewhere are known to have, by id.
+pub(super) type KnownElsewhere = HashMap<String, (Term, Index)>;
+
+/// The last entries that voters elsewhere must have: a leader all of its term, and others a committed one, when there was no quorum for it
+/// without them.
+pub(super) fn known_elsewhere<'h>(nodes: &[Node], histories: &'h [History]) -> KnownElsewhere {
+    let is_elsewhere = |id: &str| nodes.iter().all(|node| node.id != id);
+    // The later of two terms that one server led comes last.
+    let leaders = elected(nodes).into_iter().filter(|leader| is_elsewhere(&leader.id));
+    let mut known: KnownElsewhere = leaders.map(|leader| (leader.id, rank(leader.newest))).collect();
+    let committed = |(node, history): (&Node, &'h History)| node.known_log().and(history.committed_members());
+    let committed = nodes.iter().zip(histories).filter_map(committed).map(|(committed, _)| committed);
+    let Some(newest) = committed.max_by_key(|at| (at.term, at.index)) else { return known };
+    let (index, term, members) = (newest.index, newest.term, &newest.configuration);
+    let lacks = |id: &str| {
+        let here = nodes.iter().zip(histories).find(|(node, _)| node.id == id);
+        here.is_some_and(|(node, history)| node.known_log().is_some() && !has_entry(node, history, index, term))
+    };
+    let (lacking, others): (Vec<&str>, Vec<&str>) =
+        members.voters().map(|voter| voter.id.as_str()).partition(|id| lacks(id));
+    if lacking.len() + members.quorum() >= members.voters().count() {
+        for id in others.into_iter().filter(|id| is_elsewhere(id)) {
+            let last = known.entry(id.to_owned()).or_default();
+            *last = (term, index).max(*last);
+        }
+    }
+    known
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Forecast for the start of these servers, in the order of events: who starts, whom the others reach, who leads, on
 //! which block, and what the loss of one more server means.
 
-mod elsewhere;
 mod lead;
 mod lost;
 mod reach;
@@ -14,9 +13,9 @@ pub use sequence::{Client, Sequence};
 
 pub(super) use lead::{Rival, rivals};
 pub(super) use reach::check as check_addresses;
-pub(super) use sequence::{WENT_BACK, ahead_of_one, check as check_first_snapshot, check_last, is_on_other_branch};
+pub(super) use sequence::{WENT_BACK, ahead_of_one, check as check_first_snapshot, check_last, is_in_log};
 
-use super::cluster::{members, usable};
+use super::cluster::{members_of, usable};
 use super::history::History;
 use crate::payload::Head;
 use crate::report::{Finding, Severity};
@@ -54,28 +53,19 @@ pub struct Start {
     pub obstacle: Option<String>,
 }
 
-impl Start {
-    fn of(node: &Node) -> Start {
-        Start { id: node.id.clone(), obstacle: node.start_failure().map(obstacle) }
-    }
-}
-
 fn obstacle(finding: &Finding) -> String {
-    match &finding.place.file {
-        Some(file) => format!("{} in {file}", finding.id),
-        None => finding.id.to_owned(),
-    }
+    finding.place.file.as_ref().map_or_else(|| finding.id.to_owned(), |file| format!("{} in {file}", finding.id))
 }
 
 impl Outlook {
     /// The forecast for `kin`, which belong to one cluster. `all` are those that take part in elections, with their `histories`: also
     /// directories of others.
     pub(super) fn of(kin: &[&Node], all: &[Node], histories: &[History], findings: &[Finding]) -> Outlook {
-        let members = members(kin.iter().copied()).map(|at| at.configuration).unwrap_or_default();
+        let members = members_of(kin.iter().copied());
         let reach = reach::unreached(&members, kin);
         let voters = usable(kin.iter().copied(), &members);
         let is_reached = |id: &str| reach.iter().all(|unreached| unreached.id != id);
-        let elsewhere = elsewhere::known_elsewhere(all, histories);
+        let elsewhere = lead::known_elsewhere(all, histories);
         let lead = lead::next(all, &reach, &elsewhere);
         let is_needed = |only: &String| {
             let others: Vec<Node> = all.iter().filter(|node| node.id != *only).cloned().collect();
@@ -105,7 +95,10 @@ impl Outlook {
             .filter(|lowest| matches!(lead, Lead::One(_)) && heads().any(|head| head.number > lowest.number));
         Outlook {
             is_of_one: all.len() == 1,
-            start: all.iter().map(Start::of).collect(),
+            start: all
+                .iter()
+                .map(|it| Start { id: it.id.clone(), obstacle: it.start_failure().map(obstacle) })
+                .collect(),
             one_lost,
             lead,
             sequence: Sequence::of(&leaders),

@@ -7,9 +7,10 @@ use crate::raft::Index;
 use crate::report::{Finding, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::entries::{Entries, head};
+use crate::state::entries::Entries;
 use crate::verify::cluster::ahead;
 use crate::verify::heads::highest;
+use crate::verify::history::blocks;
 
 /// The chain went back from the stored head.
 pub(in crate::verify) const WENT_BACK: &str = "PAY-011";
@@ -96,7 +97,7 @@ impl Sequence {
         };
         let finding = |client: &Client| {
             let Head { number, hash, .. } = client.latest;
-            let may_catch_up = number < head.number && !is_on_other_branch(nodes, &client.latest);
+            let may_catch_up = number < head.number && is_in_log(nodes, &client.latest) != Some(false);
             let relation = match number.cmp(&head.number) {
                 std::cmp::Ordering::Less if !may_catch_up => "on another branch, which waiting doesn't change",
                 std::cmp::Ordering::Less => "behind it",
@@ -110,7 +111,7 @@ impl Sequence {
                 head.number, head.hash
             );
             let hint = match may_catch_up {
-                true => "wait until this client is at raft's head or at its parent",
+                true => "this client must get to raft's head or to its parent: give it the blocks between, or wait",
                 false => "leave this client as it is, and give the state its head: recover plan --execution-rpc URL",
             };
             let finding = Finding::new("PAY-010", severity, message).hint(hint);
@@ -131,18 +132,11 @@ pub(in crate::verify) fn ahead_of_one(head: &Head, client: &Client) -> Finding {
     client.server.iter().fold(finding, |finding, id| finding.in_node(id))
 }
 
-/// Whether the newest log has other blocks of the client's number: then the client never gets to the end of that log.
-pub(in crate::verify) fn is_on_other_branch(nodes: &[Node], client: &Head) -> bool {
-    let mut is_known = false;
-    let Some(Ok(mut entries)) = ahead(nodes).map(|node| Entries::open(&node.path, Index(0))) else { return false };
-    while let Ok(Some(log)) = entries.next_log() {
-        let Some(head) = head(&log).filter(|head| head.number == client.number) else { continue };
-        if head.hash == client.hash {
-            return false;
-        }
-        is_known = true;
-    }
-    is_known
+/// Whether the newest log has the client's block; none where it has no block of that number. With another one, the client never gets to the end
+/// of that log.
+pub(in crate::verify) fn is_in_log(nodes: &[Node], client: &Head) -> Option<bool> {
+    let same = blocks(&ahead(nodes)?.path, Index(0)).filter(|(head, _)| head.number == client.number);
+    same.map(|(head, _)| head.hash == client.hash).max()
 }
 
 /// The clients on which nobody sequences with this head.

@@ -1,7 +1,6 @@
 //! `verify` on what runs: an answer of at most 15 lines for each cluster that has an op-conductor on this machine.
 
 mod json;
-mod shell;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -9,15 +8,14 @@ mod words;
 
 use std::collections::BTreeSet;
 use std::net::UdpSocket;
-use std::path::{Path, PathBuf};
 use std::thread;
 
-use crate::cli::failure::{Failure, Verdict};
+use super::steps::{Step, run};
+use crate::cli::failure::Verdict;
 use crate::cli::text::path_word;
-use crate::here::{Conductor, Processes};
+use crate::here::Conductor;
 use crate::verify::live::{Limits, Live, Local, Place, Silence};
-use shell::{Step, page, wrapped};
-use steps::first_step;
+use words::{page, said};
 
 pub(super) use json::json;
 
@@ -30,30 +28,20 @@ pub(super) struct Answer {
     pub(super) verdict: Verdict,
     step: Option<Step>,
     /// None where nobody was asked.
-    live: Option<Live>,
+    pub(super) live: Option<Live>,
 }
 
-/// The answers for the op-conductors of this machine, the worst first. With directories, of those that run and use one of them.
-pub(super) fn here(processes: &Processes, dirs: Option<&[&Path]>, limits: Limits) -> Vec<Answer> {
-    let conductors = match dirs {
-        Some(dirs) => processes.running().into_iter().filter(|it| dirs.iter().any(|dir| it.uses(dir))).collect(),
-        None => processes.conductors(),
-    };
+/// The answers for these op-conductors of a machine, the worst first. `own` is the network of this process.
+pub(super) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -> Vec<Answer> {
     let networks: BTreeSet<Option<u64>> = conductors.iter().map(|it| it.network).collect();
-    let of_network = |network: &Option<u64>| conductors.iter().filter(|it| it.network == *network).cloned().collect();
-    let asking: Vec<_> = networks
-        .iter()
-        .map(of_network)
-        .map(|conductors: Vec<Conductor>| {
-            let is_own = conductors.iter().all(|it| it.network == processes.network());
-            // Who asks is in its network, and so are the threads that it starts.
-            thread::spawn(move || match is_own || conductors.first().is_some_and(Conductor::enter) {
-                true => of_network_here(conductors, limits),
-                false => conductors.iter().map(out_of_reach).collect(),
-            })
-        })
-        .collect();
-    let mut answers: Vec<Answer> = asking.into_iter().filter_map(|it| it.join().ok()).flatten().collect();
+    let mut answers: Vec<Answer> = at_once(networks, |network| {
+        let conductors: Vec<Conductor> = conductors.iter().filter(|it| it.network == network).cloned().collect();
+        // Who asks is in its network, and so are the threads that it starts.
+        match network == own || conductors.first().is_some_and(Conductor::enter) {
+            true => at_once(clusters(at_once(conductors, |it| [Local::new(it, limits)])), |it| [judge(it, limits)]),
+            false => conductors.iter().map(out_of_reach).collect(),
+        }
+    });
     answers.sort_by_key(|answer| match answer.verdict {
         Verdict::Bad => 0,
         Verdict::Inconclusive => 1,
@@ -67,26 +55,25 @@ pub(super) fn elsewhere(url: &Place, limits: Limits) -> Result<Answer, Silence> 
     Live::of_url(url, limits).map(|live| of_live(url.to_string(), live))
 }
 
-/// All answers, each with its directory where there are several.
-pub(super) fn text(answers: &[Answer]) -> String {
-    let one = |answer: &Answer| match answers.len() {
-        1 => answer.text.clone(),
-        _ => format!("{}:\n{}", answer.name, answer.text),
+/// All answers, each with its directory where there are several. Where files have the steps, what runs has none.
+pub(super) fn text(answers: &[Answer], has_steps: bool) -> String {
+    let one = |answer: &Answer| {
+        let name = if answers.len() > 1 { format!("{}:\n", answer.name) } else { String::new() };
+        let state = answer.live.as_ref().map(|live| page(live, &[]));
+        Some(name + &if has_steps { answer.text.clone() } else { state? })
     };
-    match answers {
-        [] => {
-            "No op-conductor is seen on this machine. Files are judged by:\n  op-conductor-init verify DIR\n".to_owned()
-        }
-        answers => answers.iter().map(one).collect::<Vec<_>>().join("\n"),
-    }
+    answers.iter().filter_map(one).collect::<Vec<_>>().join("\n")
 }
 
-/// An answer for each cluster with op-conductors in this thread's network.
-fn of_network_here(conductors: Vec<Conductor>, limits: Limits) -> Vec<Answer> {
-    let asking: Vec<_> = conductors.into_iter().map(|it| thread::spawn(move || Local::new(it, limits))).collect();
-    let locals: Vec<Local> = asking.into_iter().filter_map(|it| it.join().ok()).collect();
-    let asking = clusters(locals).into_iter().map(|cluster| thread::spawn(move || judge(cluster, limits)));
-    asking.collect::<Vec<_>>().into_iter().filter_map(|it| it.join().ok()).collect()
+/// All that `work` gives for each item, each in a thread of its own.
+fn at_once<T: Send, R: IntoIterator + Send>(
+    items: impl IntoIterator<Item = T>,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R::Item> {
+    thread::scope(|scope| {
+        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| work(item))).collect();
+        threads.into_iter().filter_map(|it| it.join().ok()).flatten().collect()
+    })
 }
 
 /// One cluster has a member in common, by id and address, and the same chain.
@@ -115,8 +102,10 @@ fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
 fn judge(cluster: Vec<Local>, limits: Limits) -> Answer {
     let name = name(&cluster[0].it);
     let runs = cluster.iter().any(|local| local.it.pid.is_some());
-    if let Some(dead) = cluster.iter().find(|local| !runs && !local.has_volume) {
-        return said(name, steps::dead_volume(dead), Verdict::Bad);
+    // Without members there is nobody to ask.
+    let is_alone = |local: &&Local| !runs && (!local.has_volume || local.servers.is_empty());
+    if let Some(step) = cluster.iter().filter(is_alone).find_map(|local| steps::fault(local, None).err()) {
+        return step_alone(name, *step, Verdict::Bad);
     }
     let is_own = |local: &Local| {
         let own = local.servers.iter().find(|it| it.id == local.it.id);
@@ -131,8 +120,8 @@ fn judge(cluster: Vec<Local>, limits: Limits) -> Answer {
     } else {
         "No op-conductor runs here, and that this machine is a member can't be seen: is it a copy?"
     };
-    let step = Step::new(format!("{doubt} Its files:"), [format!("op-conductor-init verify {name}")]);
-    said(name, step, Verdict::Inconclusive)
+    let step = run(format!("{doubt} Its files:"), format!("op-conductor-init verify {name}"));
+    step_alone(name, step, Verdict::Inconclusive)
 }
 
 fn name(it: &Conductor) -> String {
@@ -140,36 +129,21 @@ fn name(it: &Conductor) -> String {
 }
 
 fn out_of_reach(it: &Conductor) -> Answer {
-    let text = format!(
-        "Whether the chain of {} goes on can't be seen from here: it is in another network. Ask as root:",
-        name(it)
-    );
-    said(name(it), Step::new(text, ["sudo op-conductor-init verify".to_owned()]), Verdict::Inconclusive)
+    let text = format!("Whether the chain of {} goes on can't be seen from here: it is in another network.", name(it));
+    step_alone(name(it), run(text + " Ask as root:", "sudo op-conductor-init verify"), Verdict::Inconclusive)
 }
 
-/// An answer that is a step alone.
-fn said(name: String, step: Step, verdict: Verdict) -> Answer {
-    Answer { name, text: step.text(), verdict, step: Some(step), live: None }
+fn step_alone(name: String, step: Step, verdict: Verdict) -> Answer {
+    Answer { name, text: said(&step), verdict, step: Some(step), live: None }
 }
 
 fn of_live(name: String, live: Live) -> Answer {
-    let (step, more) = first_step(&live);
+    let mut steps = steps::all(&live);
     let verdict = match live.goes_on {
-        _ if step.as_ref().is_some_and(|step| step.is_needed) => Verdict::Bad,
-        Some(true) => Verdict::Fine,
-        Some(false) => Verdict::Bad,
-        None => Verdict::Inconclusive,
+        Some(true) if steps.is_empty() => Verdict::Fine,
+        None if steps.is_empty() => Verdict::Inconclusive,
+        _ => Verdict::Bad,
     };
-    let top: Vec<String> =
-        [words::headline(&live), words::reserve(&live)].iter().flat_map(|text| wrapped(text)).collect();
-    let text = page(top, |room| words::rows(&live, room), step.as_ref(), more);
-    Answer { name, text, verdict, step, live: Some(live) }
-}
-
-/// The directories of the op-conductors of this machine.
-pub(super) fn directories(processes: &Processes) -> Result<Vec<PathBuf>, Failure> {
-    let found: Vec<PathBuf> = processes.conductors().into_iter().filter_map(|it| it.dir).collect();
-    let missing =
-        || Failure::unable(anyhow::anyhow!("--state-dir is missing, and no op-conductor is seen on this machine"));
-    if found.is_empty() { Err(missing()) } else { Ok(found) }
+    steps.extend((steps.is_empty() && verdict != Verdict::Fine).then(|| steps::hint(&live)));
+    Answer { name, text: page(&live, &steps), verdict, step: steps.into_iter().next(), live: Some(live) }
 }

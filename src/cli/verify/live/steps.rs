@@ -1,97 +1,98 @@
 //! What to do now, in this order, of which the first is said. Then people look again: so no step depends on what an earlier one did.
 
 use std::ffi::OsStr;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::fs::symlink;
+use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 use std::time::Duration;
 
-use super::shell::{Step, call};
 use super::words::{few, span};
 use crate::cli::text::path_word;
-use crate::durable::temp_dir;
+use crate::cli::values;
+use crate::cli::verify::advice::{read, what_to_do};
+use crate::cli::verify::place::Known;
+use crate::cli::verify::shell::{curl, give_back};
+use crate::cli::verify::steps::{ALONE, Step, run, step};
+use crate::durable::{parent, temp_dir};
 use crate::here::{Stage, tell};
+use crate::report::{Finding, Severity};
 use crate::verify::live::{Limits, Live, Local, Member, Place, Silence, info};
+use crate::verify::{NESTED, verify};
 
 /// For systemd, which may hang.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// The first step, and the number of others that are known.
-pub(super) fn first_step(live: &Live) -> (Option<Step>, usize) {
-    let mut steps = all(live);
-    if steps.is_empty() && live.goes_on != Some(true) {
-        return (Some(hint(live)), 0);
-    }
-    let more = steps.len().saturating_sub(1);
-    steps.truncate(1);
-    (steps.pop(), more)
-}
-
-fn all(live: &Live) -> Vec<Step> {
-    let mut steps: Vec<Step> =
-        live.here.iter().filter(|it| it.it.deleted().next().is_some()).map(|it| rescue(live, it)).collect();
+/// The steps that are known.
+pub(super) fn all(live: &Live) -> Vec<Step> {
+    let mut steps: Vec<Step> = live.here.iter().filter_map(|it| rescue(live, it)).collect();
     let awake: Vec<&Member> = live.answers().filter(|it| it.is("conductor_paused") != Some(true)).collect();
     if live.is_elsewhere && !awake.is_empty() {
-        steps.push(Step::new(
-            "Pause op-conductor, or the chain may fork:",
-            call(&places(&awake), "conductor_pause", &[]),
-        ));
+        steps.push(run("Pause op-conductor, or the chain may fork:", call(&awake, "conductor_pause")));
     } else if live.is_elsewhere {
         let text = "Leave op-conductor paused, or the chain forks. To move the sequencer here:";
-        steps.push(Step::new(text, ["op-conductor-init handover --help".to_owned()]));
+        steps.push(run(text, "op-conductor-init handover --help"));
     } else {
         steps.extend(start(live));
-        let apart = common_block(live, &awake);
-        steps.extend(if apart.is_empty() { lead(live) } else { apart });
+        steps.extend(common_block(live, &awake).map_or_else(|| lead(live), |step| vec![step]));
     }
     steps
 }
 
-fn places<'a>(members: &[&'a Member]) -> Vec<&'a Place> {
-    members.iter().map(|it| &it.rpc).collect()
+fn call(members: &[&Member], method: &str) -> String {
+    curl(&members.iter().map(|it| it.rpc.to_string()).collect::<Vec<_>>(), method, &[])
 }
 
-/// Whatever can start a sequencer has a condition, unless the leader is seen to sequence.
-fn alone(live: &Live, step: Step) -> Step {
-    if live.goes_on == Some(true) && live.sequences == Some(true) { step } else { step.alone() }
+/// Whatever can start a sequencer has a condition, unless the leader is seen to sequence. `why` comes before it.
+fn alone(live: &Live, why: &str, mut step: Step) -> Step {
+    if live.goes_on != Some(true) || live.sequences != Some(true) {
+        step.text.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
+        step = step.under(ALONE).after(&format!("If {ALONE}, "));
+    }
+    step.after(why)
 }
 
-/// The disk of a server answers nothing.
-pub(super) fn dead_volume(local: &Local) -> Step {
-    let dir = local.it.dir.as_deref().map(path_word).unwrap_or_default();
-    Step::new(
-        format!("The volume of {} doesn't answer: {dir}. The kernel may say why:", local.it.id),
-        ["dmesg | tail".to_owned()],
-    )
+/// Whether the files of an op-conductor could be read; an error with what to do if it can't work on them.
+pub(super) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step>> {
+    let (id, Some(own)) = (&local.it.id, local.it.dir.as_deref()) else { return Ok(false) };
+    if !local.has_volume {
+        let text = format!("The volume of {id} doesn't answer: {}. The kernel may say why:", path_word(own));
+        return Err(run(text, "dmesg | tail").into());
+    }
+    // The state of one that knows no members may be beside its directory.
+    let dirs = [if local.servers.is_empty() { parent(own) } else { own }.to_owned()];
+    let Ok(mut report) = verify(&dirs[0], None, &()) else { return Ok(false) };
+    let user = local.it.user.as_deref().and_then(|user| values::user(user).ok());
+    report.check_start(user.clone(), |_| true);
+    let is_fault = |it: &Finding| it.severity == Severity::Error || it.id == NESTED;
+    if !report.findings.iter().any(|it| is_fault(it) && it.place.node.as_ref().is_none_or(|of| of == id)) {
+        return Ok(true);
+    }
+    let leader = live.and_then(|live| live.leader_apart(&report));
+    let advice =
+        what_to_do(&report, &read(&report), &Known { dirs: &dirs, user: user.as_ref(), leader, ..Known::default() });
+    let why = format!("The files of {id}: {} ", advice.situation);
+    Err(Box::new(match advice.steps.as_slice() {
+        [only, last] if last.text.starts_with("Look again") => only.clone().after(&why),
+        _ => run(why + "The steps:", format!("op-conductor-init verify {}", path_word(&dirs[0]))),
+    }))
 }
 
 /// Puts deleted databases back. A frozen server confirms nothing more, so the copies are whole.
-fn rescue(live: &Live, local: &Local) -> Step {
+fn rescue(live: &Live, local: &Local) -> Option<Step> {
     let it = &local.it;
-    let (Some(dir), Some(pid)) = (&it.dir, it.pid) else { return Step::new("", []) };
+    let (dir, pid, first) = (it.dir.as_ref()?, it.pid?, it.deleted().next()?);
     let text = format!("The databases of {} were deleted, and op-conductor still has them. Don't stop it", it.id);
     if let Some(lost) = cannot_go_on(local) {
-        return Step::new(format!("{text}: {lost}."), []);
+        return Some(step(format!("{text}: {lost}.")));
     }
     let file = |fd: u32| format!("/proc/{pid}/fd/{fd}");
-    let owner = it.deleted().next().and_then(|store| Path::new(&file(store.fd)).metadata().ok());
-    let make = owner
-        .filter(|_| !dir.is_dir())
-        .map(|owner| format!("install -d -o {} -g {} {}", owner.uid(), owner.gid(), path_word(dir)));
-    let copies = it.deleted().map(|store| format!("cp -p {} {}", file(store.fd), path_word(&store.path)));
+    let mut lines = vec![format!("kill -STOP {pid}")];
+    let owner = Path::new(&file(first.fd)).metadata().ok().filter(|_| !dir.is_dir());
+    lines.extend(owner.map(|owner| format!("install -d -o {} -g {} {}", owner.uid(), owner.gid(), path_word(dir))));
+    lines.extend(it.deleted().map(|store| format!("cp -p {} {}", file(store.fd), path_word(&store.path))));
     let (then, start) = restart(pid);
-    let steps = [format!("kill -STOP {pid}")]
-        .into_iter()
-        .chain(make)
-        .chain(copies)
-        .chain([format!("kill -KILL {pid}")])
-        .chain(start);
+    lines.extend([format!("kill -KILL {pid}")].into_iter().chain(start));
     // One chain: if a copy fails, the process still has the only files, and must not be killed.
-    let steps: Vec<String> = steps.collect();
-    let last = steps.len() - 1;
-    let lines = steps.into_iter().enumerate().map(|(at, step)| if at < last { step + " &&" } else { step });
-    let put_back = alone(live, Step::new(format!("This puts them back{then}:"), lines));
-    put_back.after(&format!("{text}. "))
+    Some(alone(live, &format!("{text}. "), run(format!("This puts them back{then}:"), lines.join(" &&\n"))))
 }
 
 /// Why no copy of its deleted databases could go on: their log must begin at entry 1, or its snapshot must still be there.
@@ -116,21 +117,21 @@ fn cannot_go_on(local: &Local) -> Option<&'static str> {
 
 /// What starts an op-conductor again after its process has ended, in words or as a command. A service or a container is named only if this is
 /// its main process: else more runs in it.
-fn restart(pid: u32) -> (String, Option<String>) {
+fn restart(pid: u32) -> (&'static str, Option<String>) {
     let read = |name: &str| std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
     let group = read("cgroup");
     let parts = || group.split(['/', '\n']);
     let hexadecimal = |text: &&str| text.len() == 64 && text.chars().all(|letter| letter.is_ascii_hexdigit());
     if group.contains("kubepods") {
         // A pod is never deleted: its votes may be in an emptyDir.
-        return (", and Kubernetes starts it again".to_owned(), None);
+        return (", and Kubernetes starts it again", None);
     }
     let container =
         parts().find_map(|part| Some(part.strip_prefix("docker-")?.trim_end_matches(".scope")).filter(hexadecimal));
     let container = container.or_else(|| group.contains("/docker/").then(|| parts().find(hexadecimal)).flatten());
     let is_first = read("status").lines().any(|line| line.starts_with("NSpid:") && line.ends_with("\t1"));
     if let Some(container) = container.filter(|_| is_first) {
-        return (String::new(), Some(format!("docker start {}", &container[..12])));
+        return ("", Some(format!("docker start {}", &container[..12])));
     }
     let unit = parts().filter_map(|part| part.strip_suffix(".service")).next_back();
     let is_main = |unit: &&str| {
@@ -138,8 +139,8 @@ fn restart(pid: u32) -> (String, Option<String>) {
         shown.is_ok_and(|shown| shown.trim_end() == format!("MainPID={pid}"))
     };
     match unit.filter(is_main) {
-        Some(unit) => (String::new(), Some(format!("systemctl start {unit}"))),
-        None => ("; then start op-conductor as you do".to_owned(), None),
+        Some(unit) => ("", Some(format!("systemctl start {unit}"))),
+        None => ("; then start op-conductor as you do", None),
     }
 }
 
@@ -147,97 +148,81 @@ fn restart(pid: u32) -> (String, Option<String>) {
 fn start(live: &Live) -> Vec<Step> {
     let runs = |id: &str| live.here.iter().any(|local| local.it.id == id && local.it.pid.is_some());
     let of_here = |local: &Local| {
-        let (it, id) = (&local.it, &local.it.id);
-        match (it.stage, it.pid) {
-            _ if !local.has_volume => Some(dead_volume(local)),
-            (Stage::Waits(Some(holder)), Some(pid)) => Some(Step::new(
-                format!("Op-conductor {pid} waits: process {holder} has the databases of {id}."),
-                [format!("ps -fp {holder}")],
+        let (it, id, pid) = (&local.it, &local.it.id, local.it.pid.unwrap_or_default());
+        let waits = |who: &str| format!("Op-conductor {pid} waits: {who} has the databases of {id}.");
+        match it.stage {
+            Stage::Waits(Some(other)) => Some(run(waits(&format!("process {other}")), format!("ps -fp {other}"))),
+            Stage::Waits(None) => Some(step(waits("another process"))),
+            Stage::Starts if local.has_volume => Some(step(format!("{id} is starting: it waits for its op-node."))),
+            Stage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
+                |step| *step,
+                |is_sound| {
+                    let service = it.service.as_ref().map(|name| run("Start it:", format!("systemctl start {name}")));
+                    let why =
+                        format!("{id} doesn't run here{}. ", if is_sound { ", and its state is sound" } else { "" });
+                    alone(live, &why, service.unwrap_or_else(|| step("Start op-conductor as you do.")))
+                },
             )),
-            (Stage::Waits(None), Some(pid)) => {
-                Some(Step::new(format!("Op-conductor {pid} waits: another process has the databases of {id}."), []))
-            }
-            (Stage::Starts, _) => Some(Step::new(format!("{id} is starting: it waits for its op-node."), [])),
-            (Stage::Stopped, _) if !runs(id) => {
-                let text = format!("{id} doesn't run here. ");
-                Some(match &it.service {
-                    Some(service) => alone(live, Step::new("Start it:", [format!("systemctl start {service}")])),
-                    None => alone(live, Step::new("Start op-conductor as you do.", [])),
-                })
-                .map(|step| step.after(&text))
+            _ if local.is_full || !local.has_volume || local.servers.is_empty() => {
+                fault(local, Some(live)).err().map(|step| *step)
             }
             _ => None,
         }
     };
     let mut steps: Vec<Step> = live.here.iter().filter_map(of_here).collect();
-    let down = live.voters().filter(|it| it.is_down).count();
-    let gone: Vec<String> = live
-        .voters()
-        .filter(|it| it.is_down && live.at(it.id()).is_none())
-        .map(|it| format!("{} ({})", it.id(), it.host()))
-        .collect();
+    let gone = live.voters().filter(|it| it.is_down && live.at(it.id()).is_none());
+    let gone: Vec<String> = gone.map(|it| format!("{} ({})", it.id(), it.host())).collect();
     if !gone.is_empty() {
-        let step = alone(live, Step::new(format!("Start op-conductor on {}.", few(&gone)), []));
+        let start = alone(live, "", step(format!("Start op-conductor on {}.", few(&gone))));
         let dir = live.here.iter().find_map(|local| local.it.dir.as_deref());
-        steps.push(match dir.filter(|_| live.voters().count() - down < live.quorum()) {
-            Some(dir) => step.if_lost(&format!("op-conductor-init recover plan {}", path_word(dir))),
-            None => step,
+        steps.push(match dir.filter(|_| live.voters().filter(|it| !it.is_down).count() < live.quorum()) {
+            Some(dir) => {
+                let plan = format!("op-conductor-init recover plan {}", path_word(dir));
+                run(start.text + " Are their disks lost? Then:", plan).under("their disks are lost")
+            }
+            None => start,
         });
     }
     steps
 }
 
 /// Raft's newest block and the clients' are apart: a leader that is told to go on from another block doesn't sequence.
-fn common_block(live: &Live, awake: &[&Member]) -> Vec<Step> {
+fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
     // The leader itself, if it is here.
     let leader = live.leader.as_deref().and_then(|leader| live.at(leader));
-    let local = leader.into_iter().chain(&live.here).find_map(|local| Some((local, local.newest?)));
-    let (Some((local, newest)), Some(head)) = (local, &live.head) else { return Vec::new() };
-    if live.goes_on != Some(false) || live.answers().count() < live.quorum() {
-        return Vec::new();
-    }
-    let it = &local.it;
-    let node = it.settings.get("node.rpc").and_then(Place::of_url);
-    if let Some(newest) = newest.filter(|newest| *newest > head.number.saturating_add(1)) {
-        let dir = it.dir.as_deref().map(path_word).unwrap_or_default();
-        // Its path may be a key.
-        let node = node.and_then(|node| node.shown()).unwrap_or_else(|| "OP-NODE".to_owned());
-        let lines = [
-            format!("op-conductor-init log --state-dir {dir} \\"),
-            format!("  --block {}.. --payload --format json |", head.number.saturating_add(1)),
-            r#"jq -c '{jsonrpc:"2.0",id:1,"#.to_owned(),
-            r#"  method:"admin_postUnsafePayload",params:[.payload]}' |"#.to_owned(),
-            r#"while read -r b; do curl -H content-type:application/json -d "$b" \"#.to_owned(),
-            format!("  {node}; done"),
-        ];
-        let step = alone(live, Step::new("This gives them back; do it on each machine:", lines));
-        return vec![step.after(&format!("Raft has blocks up to {newest}, and the clients lost them. "))];
-    }
-    if newest.is_some_and(|newest| newest >= head.number) {
-        return Vec::new();
-    }
+    let (it, newest) = leader.into_iter().chain(&live.here).find_map(|local| Some((&local.it, local.newest?)))?;
+    let head = live.head.as_ref().filter(|_| live.goes_on == Some(false) && live.answers().count() >= live.quorum())?;
+    // Its path may be a key.
+    let node = it.settings.get("node.rpc").and_then(Place::of_url).and_then(|node| node.shown());
+    let (node, next) = (node.unwrap_or_else(|| "OP-NODE".to_owned()), head.number.saturating_add(1));
     let why = match newest {
+        Some(newest) if newest > next => {
+            let step = run(
+                "This gives them back; do it on each machine:",
+                give_back(&path_word(it.dir.as_ref()?), next, &node),
+            );
+            return Some(alone(live, &format!("Raft has blocks up to {newest}, and the clients lost them. "), step));
+        }
+        Some(newest) if newest >= head.number => return None,
         Some(newest) => format!("Raft ends at block {newest}, and the chain went on without it. "),
         None => "Raft has no block yet, so nobody begins. ".to_owned(),
     };
-    let member = |id: &str| live.answers().find(|it| it.id() == id);
-    let (leader, own) = (live.leader.as_deref().and_then(member), member(&it.id));
     // An unhealthy leader gives the lead away each second. It stays where it is once all are paused.
-    let step = match (leader, own, node) {
-        _ if !awake.is_empty() => Step::new("First pause all:", call(&places(awake), "conductor_pause", &[])),
-        (Some(leader), Some(own), Some(node)) if leader.id() == own.id() => {
-            alone(live, Step::new("Start it here:", call(&[&node], "admin_startSequencer", &[&head.hash])))
-        }
-        (Some(leader), Some(own), _) if leader.id() != own.id() => {
-            let params = [own.id(), &own.listed.address];
-            Step::new(
-                "Move the lead to this machine:",
-                call(&[&leader.rpc], "conductor_transferLeaderToServer", &params),
-            )
-        }
-        _ => return Vec::new(),
-    };
-    vec![step.after(&why)]
+    if !awake.is_empty() {
+        return Some(run(why + "First pause all:", call(awake, "conductor_pause")));
+    }
+    let member = |id: &str| live.answers().find(|it| it.id() == id);
+    let (leader, own) = (member(live.leader.as_deref()?)?, member(&it.id)?);
+    if leader.id() == own.id() {
+        return Some(alone(
+            live,
+            &why,
+            run("Start it here:", curl(&[node], "admin_startSequencer", &[head.hash.as_str().into()])),
+        ));
+    }
+    let params = [own.id(), &own.listed.address].map(Into::into);
+    let command = curl(&[leader.rpc.to_string()], "conductor_transferLeaderToServer", &params);
+    Some(run(why + "Move the lead to this machine:", command))
 }
 
 /// Who runs, and couldn't lead.
@@ -251,16 +236,15 @@ fn lead(live: &Live) -> Vec<Step> {
             all if all == live.members.len() => ("All are".to_owned(), "Wake them:"),
             _ => (format!("{} are", few(&names)), "Wake them:"),
         };
-        let step = alone(live, Step::new(wake, call(&places(&paused), "conductor_resume", &[])));
-        steps.push(step.after(&format!("{who} paused. ")));
+        steps.push(alone(live, &format!("{who} paused. "), run(wake, call(&paused, "conductor_resume"))));
     }
     for it in live.answers().filter(|_| live.goes_on.is_some()) {
         if let Some(lacks) = it.lacks {
-            steps.push(Step::new(format!("Op-conductor of {} can't reach its {lacks}. Does that run?", it.id()), []));
+            steps.push(step(format!("Op-conductor of {} can't reach its {lacks}. Does that run?", it.id())));
         } else if it.is("conductor_sequencerHealthy") == Some(false) {
             let is_leader = live.leader.as_deref() == Some(it.id());
             let then = if is_leader { "may lose the lead" } else { "could not take over" };
-            steps.push(Step::new(format!("{} is unhealthy, and {then}: {}", it.id(), why(live, it)), []));
+            steps.push(step(format!("{} is unhealthy, and {then}: {}", it.id(), why(live, it))));
         }
     }
     steps
@@ -285,17 +269,17 @@ fn why(live: &Live, it: &Member) -> String {
 }
 
 /// Where more is known. Silence is no reason to restart anything, and never who leads.
-fn hint(live: &Live) -> Step {
+pub(super) fn hint(live: &Live) -> Step {
     let hidden = live.here.iter().find(|local| local.it.stage == Stage::Hidden).and_then(|local| local.it.pid);
     if let Some(pid) = hidden {
         let text = format!("Op-conductor {pid} is another user's. More is known to root:");
-        return Step::new(text, ["sudo op-conductor-init verify".to_owned()]).hint();
+        return run(text, "sudo op-conductor-init verify");
     }
     if let Some(silent) = live.members.iter().find(|it| it.is_silent() && live.at(it.id()).is_none()) {
         let reason = silent.reason.unwrap_or(Silence::Unasked);
         let text = format!("{}: {reason}. More is known there ({}):", silent.id(), silent.host());
-        return Step::new(text, ["op-conductor-init verify".to_owned()]).hint();
+        return run(text, "op-conductor-init verify");
     }
     let on = live.leader.as_ref().map(|leader| format!(" on {leader}")).unwrap_or_default();
-    Step::new(format!("The logs of op-conductor and op-node{on} may say why."), []).hint()
+    step(format!("The logs of op-conductor and op-node{on} may say why."))
 }

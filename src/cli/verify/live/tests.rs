@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
+use crate::here::Processes;
 use crate::verify::live::METHODS;
 
 /// Nobody who answers is late on a busy machine.
@@ -30,9 +31,12 @@ struct State {
     leader: Option<usize>,
     is_paused: bool,
     sequences: bool,
-    /// Whether each second has a block.
+    /// Whether blocks are made.
     rises: bool,
+    block_seconds: i64,
     hangs: bool,
+    /// Time that the leader takes for an answer.
+    delay: Duration,
     /// Seconds that all clocks there are wrong by.
     clock: i64,
 }
@@ -40,7 +44,7 @@ struct State {
 impl State {
     fn answer(&self, server: usize, network: &str, method: &str) -> Value {
         let now = jiff::Timestamp::now().as_second() + self.clock;
-        let made = if self.rises { now } else { 1_000_000 };
+        let made = if self.rises { now - now % self.block_seconds } else { 1_000_000 };
         let is_leader = self.leader == Some(server);
         let address = |at: usize| format!("{network}.{}:50050", at + 1);
         let servers = self.ids.iter().enumerate().map(|(at, id)| json!({"id": id, "addr": address(at), "suffrage": 0}));
@@ -58,7 +62,7 @@ impl State {
             }
             "admin_sequencerActive" => json!(self.sequences),
             "optimism_syncStatus" => json!({"unsafe_l2": {"number": made, "hash": "0xab", "timestamp": made}}),
-            "optimism_rollupConfig" => json!({"block_time": 1, "genesis": {"l2": {"hash": "0x1"}}}),
+            "optimism_rollupConfig" => json!({"block_time": self.block_seconds, "genesis": {"l2": {"hash": "0x1"}}}),
             _ => json!({}),
         };
         json!({"result": result})
@@ -78,7 +82,9 @@ impl World {
             is_paused: false,
             sequences: true,
             rises: true,
+            block_seconds: 1,
             hangs: false,
+            delay: Duration::ZERO,
             clock: 0,
         };
         change(&mut state);
@@ -114,8 +120,8 @@ impl World {
     }
 
     fn answer_within(&self, limits: Limits) -> Answer {
-        let state = self.proc.path().join("state");
-        let mut answers = here(&Processes::at(self.proc.path()), Some(&[&state]), limits);
+        let processes = Processes::at(self.proc.path());
+        let mut answers = here(&processes.running(), processes.network(), limits);
         let calls = &self.state.lock().unwrap().calls;
         assert!(!calls.is_empty() && calls.iter().all(|call| METHODS.concat().contains(&call.as_str())), "{calls:?}");
         assert_eq!(answers.len(), 1);
@@ -149,8 +155,9 @@ fn reply(mut stream: TcpStream, state: &Mutex<State>, server: usize, network: &s
         answers.push(answer);
     }
     let now = jiff::Timestamp::now() + jiff::SignedDuration::from_secs(state.clock);
-    let is_silent = state.hangs;
+    let (is_silent, delay) = (state.hangs, if state.leader == Some(server) { state.delay } else { Duration::ZERO });
     drop(state);
+    std::thread::sleep(delay);
     if is_silent {
         // Until who asked has given up.
         _ = stream.read(&mut buffer);
@@ -167,12 +174,9 @@ fn reply(mut stream: TcpStream, state: &Mutex<State>, server: usize, network: &s
 fn assert_fits(answer: &Answer) {
     let text = &answer.text;
     assert!(text.lines().count() <= 15 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
-    let step = serde_json::to_value(&answer.step).unwrap();
-    for command in [&step["command"], &step["only_if"]["command"]] {
-        let Some(command) = command.as_str() else { continue };
-        let output = Command::new("sh").args(["-nc", command]).output().unwrap();
-        assert!(output.status.success() && text.contains(command), "{text}{}", String::from_utf8_lossy(&output.stderr));
-    }
+    let command = answer.step.as_ref().map(|step| step.command(2)).unwrap_or_default();
+    let output = Command::new("sh").args(["-nc", &command]).output().unwrap();
+    assert!(output.status.success() && text.contains(&command), "{text}{}", String::from_utf8_lossy(&output.stderr));
 }
 
 #[test]
@@ -191,6 +195,15 @@ fn clocks_that_are_wrong_give_no_alarm() {
         let answer = world.answer();
         assert_eq!(answer.verdict, Verdict::Fine, "{}", answer.text);
     }
+}
+
+#[test]
+fn slow_blocks_and_a_slow_leader_give_no_alarm() {
+    let slow = World::new(&["n1", "n2", "n3"], |state| state.block_seconds = 6).answer();
+    // It misses the first look.
+    let late = World::new(&["n1", "n2", "n3"], |state| state.delay = Duration::from_millis(600));
+    let late = late.answer_within(Limits { each: Duration::from_millis(500), takeover: LONG, ..LIMITS });
+    assert_eq!([slow.verdict, late.verdict], [Verdict::Fine; 2], "{}{}", slow.text, late.text);
 }
 
 #[test]
@@ -245,17 +258,4 @@ fn many_servers_with_long_names_have_room() {
     World::new(&ids, |_| {}).answer();
     World::new(&ids, paused).answer();
     World::new(&ids[..3], paused).answer();
-}
-
-#[test]
-fn a_call_with_names_in_it_is_taken_by_a_shell() {
-    let id = "x'y".repeat(20);
-    let place = Place::new("n1", 8547);
-    let lines = shell::call(&[&place], "conductor_transferLeaderToServer", &[&id, "10.0.0.1:50050"]);
-    let step = Step::new("Do:", lines);
-    let command = serde_json::to_value(&step).unwrap()["command"].as_str().unwrap().replace("curl", "printf '%s\\n'");
-    let output = Command::new("sh").args(["-c", &command]).output().unwrap();
-    let printed = String::from_utf8(output.stdout).unwrap();
-    let body: Value = serde_json::from_str(printed.split_once("-d\n").unwrap().1).unwrap();
-    assert_eq!(body["params"], json!([id, "10.0.0.1:50050"]));
 }

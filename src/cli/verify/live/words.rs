@@ -1,10 +1,12 @@
 //! What is said of a cluster that runs. Silence is never called more than that.
 
-use std::fmt::Write;
-
+use crate::cli::text::filled;
+use crate::cli::verify::shell::COLUMNS;
+use crate::cli::verify::steps::Step;
 use crate::report::one_line;
 use crate::verify::live::{Live, Member, Silence};
 
+const LINES: usize = 15;
 /// A newest block that is older than this many seconds, and has a successor, is of an op-node that catches up.
 const LATE: i64 = 10;
 /// Fewer blocks than that are on their way.
@@ -12,8 +14,33 @@ const BEHIND: u64 = 2;
 /// Letters of an id in a row.
 const ID: usize = 40;
 
+/// An answer with the first of the steps. The servers get the lines that are left.
+pub(super) fn page(live: &Live, steps: &[Step]) -> String {
+    let top: String =
+        [headline(live), reserve(live)].iter().filter(|it| !it.is_empty()).map(|it| wrapped(it)).collect();
+    let mut end = steps.first().map(said).unwrap_or_default();
+    // There is a blank line before each part.
+    let left =
+        |end: &str| LINES.saturating_sub(top.lines().count() + end.lines().count() + 1 + usize::from(!end.is_empty()));
+    if steps.len() > 1 && left(&end) > 0 {
+        end += &format!("Then look again: {} more to do.\n", steps.len() - 1);
+    }
+    let rows = rows(live, left(&end));
+    [top, rows, end].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
+}
+
+/// A step with its command.
+pub(super) fn said(step: &Step) -> String {
+    wrapped(&step.text) + &step.command(2)
+}
+
+/// Sentences in lines; the names in them are one line each, whatever they hold.
+fn wrapped(text: &str) -> String {
+    filled("", 0, &one_line(text))
+}
+
 /// Whether the chain goes on, who leads, and on which block.
-pub(super) fn headline(live: &Live) -> String {
+fn headline(live: &Live) -> String {
     let at = live.head.as_ref().map_or_else(|| "no known block".to_owned(), |head| format!("block {}", head.number));
     let (old, leader) = (span(live.age), live.leader.as_deref());
     match (live.goes_on, leader) {
@@ -40,7 +67,7 @@ pub(super) fn headline(live: &Live) -> String {
 }
 
 /// Whether one more loss is survived. Only who answers counts as running: a proxy accepts connections for the dead.
-pub(super) fn reserve(live: &Live) -> String {
+fn reserve(live: &Live) -> String {
     if live.goes_on != Some(true) || live.leader.is_none() || live.is_elsewhere {
         return String::new();
     }
@@ -61,14 +88,14 @@ pub(super) fn reserve(live: &Live) -> String {
 }
 
 /// A row for each server; where there is no room, only for those of which there is something to say.
-pub(super) fn rows(live: &Live, room: usize) -> Vec<String> {
+fn rows(live: &Live, room: usize) -> String {
     let id = |it: &Member| one_line(it.id()).chars().take(ID).collect::<String>();
     let width = live.members.iter().map(|it| id(it).chars().count()).max().unwrap_or_default();
     let row = |it: &Member| {
         let here = if live.at(it.id()).is_some() { '*' } else { ' ' };
         let text = words(live, it).join(", ");
         let line = format!("{here} {:<width$}  {text}", id(it)).trim_end().to_owned();
-        (["follows", "leads"].contains(&text.as_str()), line.chars().take(80).collect::<String>())
+        (["follows", "leads"].contains(&text.as_str()), line.chars().take(COLUMNS).collect::<String>() + "\n")
     };
     let mut rows: Vec<(bool, String)> = live.members.iter().map(row).collect();
     if rows.len() > room {
@@ -77,9 +104,9 @@ pub(super) fn rows(live: &Live, room: usize) -> Vec<String> {
     let mut lines: Vec<String> = rows.into_iter().map(|(_, line)| line).collect();
     if lines.len() > room {
         let more = lines.split_off(room.saturating_sub(1)).len();
-        lines.push(format!("  and {more} more"));
+        lines.extend((room > 0).then(|| format!("  and {more} more\n")));
     }
-    lines
+    lines.concat()
 }
 
 fn words(live: &Live, it: &Member) -> Vec<String> {
@@ -131,14 +158,7 @@ pub(super) fn span(seconds: i64) -> String {
 
 /// Several names in a sentence, as many as a line has room for.
 pub(super) fn few(names: &[String]) -> String {
-    let mut text = String::new();
-    for (at, name) in names.iter().enumerate() {
-        if at > 0 && text.len() + name.len() > 140 {
-            _ = write!(text, " and {} more", names.len() - at);
-            break;
-        }
-        text += if at > 0 { ", " } else { "" };
-        text += name;
-    }
-    text
+    let count = (2..=names.len()).take_while(|count| names[..*count].join(", ").len() <= 140).count() + 1;
+    let (shown, more) = names.split_at(count.min(names.len()));
+    if more.is_empty() { shown.join(", ") } else { format!("{} and {} more", shown.join(", "), more.len()) }
 }

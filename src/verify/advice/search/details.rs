@@ -11,13 +11,13 @@ use crate::report::Severity;
 use crate::state::Node;
 use crate::verify::Report;
 use crate::verify::advice::{Advice, Newest, Unseen};
-use crate::verify::bootstrapped::ALONE;
-use crate::verify::cluster::{behind, members, rank, recorded_vote, went_on_after};
+use crate::verify::cluster::{members, rank, recorded_vote, went_on_after};
+use crate::verify::forked::{known, renamed};
 use crate::verify::heads;
+use crate::verify::identity::ALONE;
 use crate::verify::membership::OTHER_CLUSTER;
 use crate::verify::outlook::{Lead, Unreached};
 use crate::verify::quorum::END_OF_LOG;
-use crate::verify::renamed::{self, known};
 
 impl Cluster<'_> {
     /// Advice for directories that have no member's name, and never had, while members have none: they are copies with other names.
@@ -47,7 +47,7 @@ impl Cluster<'_> {
             return Some(Advice::ApplyPlan { servers: self.unfit.clone(), outside: Vec::new() });
         }
         let strangers = named(self.report, OTHER_CLUSTER);
-        let renamed = if strangers.is_empty() { Vec::new() } else { renamed::find(nodes) };
+        let renamed = if strangers.is_empty() { Vec::new() } else { renamed(nodes) };
         let (others, some): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| renamed.contains(&node.id));
         // Where one side has run on since, the other one lacks what was confirmed there.
         let newest = |side: &[&Node]| side.iter().map(|node| rank(node)).max();
@@ -118,7 +118,9 @@ impl Cluster<'_> {
         let unseen = Unseen { servers: absent, others: self.sound.clone() };
         let is_too_few = findings.iter().any(|it| it.id == "CLUSTER-013");
         if is_too_few && let Some(server) = self.removed_alone() {
-            return Advice::Removed { server };
+            let ([first, rest, strangers, copied], unseen) =
+                (Default::default(), Unseen { servers: Vec::new(), ..unseen });
+            return Advice::ReadWarnings { first, rest, removed: vec![server], strangers, copied, unseen };
         }
         if is_too_few && outlook.is_of_one {
             let server = ids(nodes).into_iter().next().unwrap_or_default();
@@ -217,10 +219,9 @@ impl Cluster<'_> {
 
     pub(super) fn recover(&self) -> Advice {
         let (nodes, kin) = (&self.report.nodes, self.report.kin());
-        let is_set_back = self.report.findings.iter().any(|it| it.id == "CLUSTER-014");
-        let set_back =
-            behind(kin.iter().copied()).filter(|_| is_set_back).chain(nodes.iter().filter(|node| node.is_empty()));
-        let rolled_back: BTreeSet<String> = ids(set_back).into_iter().filter(|id| !self.unfit.contains(id)).collect();
+        let empty = nodes.iter().filter(|node| node.is_empty()).map(|node| node.id.as_str());
+        let mut rolled_back: BTreeSet<String> = self.report.set_back().chain(empty).map(str::to_owned).collect();
+        rolled_back.retain(|id| !self.unfit.contains(id));
         let remembers = |node: &&Node| node.known_log().is_some() && !(self.may_have_run && node.is_untouched());
         let newest = kin.into_iter().filter(remembers).max_by_key(|node| (rank(node), !self.unfit.contains(&node.id)));
         let may_lead_elsewhere = matches!(self.report.outlook.lead, Lead::Votes(_) | Lead::Elsewhere(_));
