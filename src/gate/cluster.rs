@@ -209,20 +209,25 @@ impl Cluster {
         self.node(id)?.exit_code().await
     }
 
-    /// The first node that ended though nobody stopped it, and its exit code.
+    /// The first node that ended though nobody stopped it, and its exit code. One whose port was taken is started once more.
     ///
     /// # Errors
     /// [`Error::NoRoom`] too: then it says nothing about what the node runs.
     pub(super) async fn ended(&self) -> Result<Option<(String, i64)>, Error> {
         let moments = locked(&self.moments).clone();
-        let is_stopped = |id: &str| {
-            let mut last = moments.iter().rev().filter(|moment| moment.server == id).map(|moment| &moment.what);
-            last.find(|what| matches!(what, Happened::Started { .. } | Happened::Stopped)) == Some(&Happened::Stopped)
-        };
-        for (id, node) in self.nodes.iter().filter(|(id, _)| !is_stopped(id)) {
-            let Some(code) = node.exit_code().await? else { continue };
+        for (id, node) in &self.nodes {
+            let last = moments.iter().rev().filter(|moment| moment.server == *id).map(|moment| &moment.what);
+            let starts =
+                last.take_while(|it| **it != Happened::Stopped).filter(|it| matches!(it, Happened::Started { .. }));
+            let (starts @ 1.., Some(code)) = (starts.count(), node.exit_code().await?) else { continue };
             let said = self.last_words(id).await?;
-            if node.state().await?.oom_killed == Some(true) || said.contains("no space left on device") {
+            // 50050 is among the ports that the kernel hands out, to Docker's name server and to the node's own calls.
+            let is_taken = said.contains("address already in use");
+            if is_taken && starts == 1 {
+                self.restart(id).await?;
+                continue;
+            }
+            if is_taken || node.state().await?.oom_killed == Some(true) || said.contains("no space left on device") {
                 return Err(Error::NoRoom { node: id.clone(), said });
             }
             return Ok(Some((id.clone(), code)));

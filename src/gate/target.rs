@@ -28,7 +28,7 @@ pub enum ParseTargetError {
     #[error("expected raft:<version> with one of {}, found {found:?}", RAFT_VERSIONS.join(", "))]
     Raft { found: String },
     /// Not a release that is known.
-    #[error("{0}; raft:<version> boots raft alone, and an image can be of any release")]
+    #[error("{0}; raft:<version> boots raft alone, an image can be of any release, and FROM..TO is for --upgrade")]
     Release(#[from] UnknownRelease),
 }
 

@@ -250,6 +250,18 @@ fn a_server_that_ends_on_its_own_is_not_accepted() {
     assert!(output.status.code() == Some(1) && shown.contains("ended with exit code 137"), "{last}: {shown}");
 }
 
+/// Here it is taken for good, by op-conductor's own RPC.
+#[test]
+fn a_port_that_is_taken_costs_a_second_start_and_is_no_refusal() {
+    let directory = tempfile::tempdir().unwrap();
+    generate(directory.path(), "b:8545", &[]);
+    let output = Run::start(&["--state-dir", directory.path().to_str().unwrap(), "--format", "json"]).end();
+    let target = &json(&output)["targets"][0];
+    let starts = target["timeline"].as_array().unwrap().iter().filter(|moment| moment["event"] == "started").count();
+    assert_eq!((output.status.code(), starts), (Some(2), 2), "{target:#}");
+    assert!(target["reason"].as_str().unwrap().contains("address already in use"), "{target:#}");
+}
+
 #[test]
 fn what_is_kept_is_named() {
     let run = Run::start(&["--target", "raft:1.7.3", "--keep", "--format", "json"]);
