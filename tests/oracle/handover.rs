@@ -4,7 +4,7 @@
 use std::fs;
 use std::process::Command;
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
 use op_conductor_init::handover::{Cause, Done, Error, Limits, Nodes, Step, Watcher, hand_over, look};
@@ -75,11 +75,11 @@ impl Site {
         outcome
     }
 
-    /// The chain goes on for all that run; the longest time without a block since then.
+    /// The chain goes on for all that run; the longest time without a block since then, on the server that only follows.
     fn goes_on(&self, since: Instant, what: &str) {
         let newest = *self.arrivals[2].lock().unwrap().last_key_value().unwrap().0;
         wait_for(what, || self.arrivals[2].lock().unwrap().contains_key(&(newest + 3)).then_some(()));
-        println!("{what}: {:.2} s without a block", longest(&self.arrivals, since).as_secs_f32());
+        println!("{what}: {:.2} s without a block", longest(&self.arrivals[2..], since).as_secs_f32());
     }
 
     /// Moves the lead to this server, and waits until a handover can begin.
@@ -92,6 +92,13 @@ impl Site {
             if ask(&self.conductor(leader), "conductor_leader", &json!([])) == Some(json!(false)) {
                 ask(&self.conductor(conductors[1]), "conductor_transferLeaderToServer", &named);
             }
+            // An op-node that has yet to catch up is healthy for some seconds more.
+            let is_recent = |server| {
+                let status = ask(&self.node(server), "optimism_syncStatus", &json!([])).unwrap_or_default();
+                let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+                status["unsafe_l2"]["timestamp"].as_u64().is_some_and(|time| time + 3 > now)
+            };
+            (0..3).all(is_recent).then_some(())?;
             look(&self.nodes(from, to, conductors)).map_err(|error| println!("{error}")).ok()
         });
     }
@@ -142,8 +149,8 @@ fn faults() {
     let right = flags.iter().find_map(|flag| flag.strip_prefix("--p2p.sequencer.key=")).unwrap().to_owned();
     let wrong = format!("{:064x}", 7);
     site.restart(1, |flag| key(flag, &right, &wrong));
-    let start = Instant::now();
     site.ready(0, 1, &[1, 2]);
+    let start = Instant::now();
     let error = site.moved(0, 1, &[1, 2], None).unwrap_err();
     assert!(error.hint().unwrap().contains("--p2p.sequencer.key"), "{error}");
     assert_eq!(site.active(), [0]);
@@ -182,9 +189,10 @@ fn faults() {
     assert!(matches!(error, Error::Returned { .. }), "{error}\n{}", site.reader.devnet.logs());
     assert_eq!(site.active(), [1]);
     site.goes_on(start, "the way back fails");
-    site.restart(0, |flag| flag);
-    let alone = site.reader.devnet.flags(&site.reader.devnet.server(0), "op-node");
-    between_clusters(&mut site);
+    // As the page wants it: without this flag it would start as a second sequencer.
+    let mut alone = site.reader.devnet.flags(&site.reader.devnet.server(0), "op-node");
+    alone.push("--sequencer.stopped".to_owned());
+    between_clusters(&mut site, &alone);
     for (server, arrivals) in site.arrivals.iter().enumerate().skip(2) {
         nothing_is_lost(arrivals, &format!("http://{}:8545", site.reader.devnet.server(server)));
     }
@@ -202,14 +210,14 @@ fn faults() {
 }
 
 /// The first server becomes a cluster of its own, which gets the sequencer from the other two, and gives it back.
-fn between_clusters(site: &mut Site) {
+fn between_clusters(site: &mut Site, alone: &[String]) {
     let [host, other] = [0, 1].map(|server| site.reader.devnet.server(server));
     ask(&site.conductor(1), "conductor_removeServer", &json!(["sequencer-1", 0])).unwrap();
     let home = site.reader.devnet.home(&host);
     let mut generate = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
     generate.args(["generate", "--server-ids", "site-2", "--initial-leader", "site-2", "--output-dir", "site-2"]);
     assert!(generate.args(["--nodes", &format!("{host}:50051")]).current_dir(home).status().unwrap().success());
-    let mut flags = site.reader.devnet.flags(&host, "op-node");
+    let mut flags = alone.to_vec();
     flags.extend(["--conductor.enabled".to_owned(), format!("--conductor.rpc={}", site.conductor(0))]);
     site.reader.devnet.run(&host, "op-node", &flags);
     // op-conductor ends where op-node doesn't answer yet.

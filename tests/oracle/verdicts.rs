@@ -40,10 +40,13 @@ const TABLE: [(&str, [Word; 3], &str); 7] = [
 ];
 const RELEASES: [&str; 3] = ["v0.9.4", "v0.1.0-rc.1", "v0.9.6"];
 
-fn generate(directory: &Path, head: bool, more: &[&str]) {
+const THREE: [&str; 2] = ["--server-ids=a,b,c", "--nodes=a:50050,b:50050,c:50050"];
+/// Where a third server would only cost time: `never-run` has the failover of the real stack.
+const TWO: [&str; 2] = ["--server-ids=a,b", "--nodes=a:50050,b:50050"];
+
+fn generate(directory: &Path, head: bool, flags: &[&str]) {
     let mut command = Command::new(PROGRAM);
-    let members = ["--server-ids", "a,b,c", "--initial-leader", "b", "--nodes", "a:50050,b:50050,c:50050"];
-    command.arg("generate").args(members).args(more).arg("--output-dir").arg(directory);
+    command.args(["generate", "--initial-leader=b"]).args(flags).arg("--output-dir").arg(directory);
     if head {
         command.args(["--unsafe-head", concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v4.ssz")]);
     }
@@ -77,7 +80,11 @@ fn states() -> (TempDir, File) {
     let dir = crate::common::temp_dir();
     let path = |name: &str| dir.path().join(name);
     for (name, _, _) in TABLE {
-        generate(&path(name), name != "without-head", &[]);
+        generate(
+            &path(name),
+            name != "without-head",
+            if ["sound", "without-head"].contains(&name) { &TWO } else { &THREE },
+        );
     }
     // What real op-conductors left.
     let output = gate(dir.path(), &["--state-dir", "sound", "--keep", "--format", "json"]);
@@ -179,7 +186,7 @@ fn damage_is_refused_unless_op_conductor_runs_on_it() {
     let put = |state: &str, files: &[Vec<u8>]| {
         let state = dir.path().join(state);
         // The term of the store that is damaged.
-        generate(&state, true, &["--election", "open", "--initial-term", "4"]);
+        generate(&state, true, &[THREE, ["--election=open", "--initial-term=4"]].concat());
         for (id, file) in ["a", "b", "c"].iter().zip(files) {
             fs::write(state.join(id).join("raft-stable.db"), file).unwrap();
         }
@@ -210,7 +217,7 @@ fn damage_is_refused_unless_op_conductor_runs_on_it() {
 #[test]
 fn a_missing_server_is_not_called_by_its_name() {
     let dir = crate::common::temp_dir();
-    generate(&dir.path().join("state"), true, &[]);
+    generate(&dir.path().join("state"), true, &THREE);
     fs::remove_dir_all(dir.path().join("state/c")).unwrap();
     let mut command = Command::new(PROGRAM);
     command.args(["gate", "--keep", "--target", "raft:1.7.3", "--state-dir"]).arg(dir.path().join("state"));

@@ -105,10 +105,14 @@ fn breakages(to: Who, ready: fn(Who) -> World) -> Vec<Broken> {
     let world = ready(to);
     patiently(&world, to).unwrap();
     let calls: BTreeSet<Call> = world.state.lock().unwrap().calls.iter().cloned().collect();
-    let mut found = Vec::new();
+    let (mut found, has_two_clusters) = (Vec::new(), calls.iter().any(|call| call.1 == Who::Old));
     for call in calls {
         let changes = ["admin_stopSequencer", "admin_startSequencer", "conductor_pause", "conductor_resume"]
             .contains(&call.2.as_str());
+        // Questions to the others fail in the same way without a second cluster.
+        if has_two_clusters && !changes && call.1 != Who::Old {
+            continue;
+        }
         for fault in [Fault::Refused, Fault::Gateway, Fault::Cut, Fault::Hang] {
             let broken = |is_done, for_good| Broken { call: call.clone(), fault, is_done, for_good };
             match (changes, fault) {
