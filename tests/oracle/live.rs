@@ -3,38 +3,49 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::PathBuf;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::common::SLOTS;
 use crate::devnet::{Devnet, PATIENCE, ask, wait_for};
 
 /// A chain that stands still needs no more steps than that.
-const MOST_STEPS: usize = 12;
+const MOST_STEPS: usize = 20;
 /// Shows the service that a file beside it describes, and notes what it should start.
 const SYSTEMCTL: &str = "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>started;; esac\n";
 
-/// It sees all op-conductors of a machine: so it runs where there are only its own.
+/// `verify` sees all op-conductors of a machine: so the test starts itself again as the first process of a namespace, where there are only its own.
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "in its process namespace `verify` finds no op-conductor: to be mended"]
 async fn the_answers_are_true_and_their_commands_help() {
+    if std::process::id() == 1 {
+        return tokio::task::block_in_place(situations);
+    }
     // Time counts here.
     let _slots = SLOTS.acquire_many(4).await.unwrap();
     let mut command = Command::new("unshare");
-    command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]).arg(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "--nocapture", "live::in_a_process_namespace"]);
-    let status = tokio::task::spawn_blocking(move || command.status()).await.unwrap().unwrap();
-    assert!(status.success(), "it needs root, or what it prints is wrong");
+    command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
+    // Execution clients listen on all addresses: with a network of its own, no other run has their ports.
+    if Command::new("ip").arg("-V").output().is_ok() {
+        command.args(["--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
+    }
+    command.arg(std::env::current_exe().unwrap());
+    command.args(["--exact", "--nocapture", "live::the_answers_are_true_and_their_commands_help"]);
+    let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    println!("{text}");
+    assert!(output.status.success() && text.contains("1 passed"), "it needs root, or what it prints is wrong");
 }
 
 struct Cluster {
     devnet: Devnet,
     /// Arguments of each op-conductor, by its address.
     conductors: BTreeMap<String, Vec<String>>,
+    began: Instant,
 }
 
 impl Cluster {
@@ -42,7 +53,7 @@ impl Cluster {
         let devnet = Devnet::start();
         let hosts: Vec<String> = (0..3).map(|server| devnet.server(server)).collect();
         let nodes: Vec<String> = hosts.iter().map(|host| format!("{host}:50050")).collect();
-        let mut it = Cluster { devnet, conductors: BTreeMap::new() };
+        let mut it = Cluster { devnet, conductors: BTreeMap::new(), began: Instant::now() };
         let made =
             it.run(&["generate", "--server-ids", "s0,s1,s2", "--nodes", &nodes.join(","), "--initial-leader", "s1"]);
         assert_eq!(made.0, 0, "{}", made.1);
@@ -53,34 +64,40 @@ impl Cluster {
         fs::set_permissions(bin.join("systemctl"), fs::Permissions::from_mode(0o755)).unwrap();
         std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_op-conductor-init"), bin.join("op-conductor-init")).unwrap();
         let state = it.devnet.path().join("raft-state").display().to_string();
+        let rollup = it.devnet.path().join("rollup.json").display().to_string();
         for (server, host) in hosts.iter().enumerate() {
-            let mut node = it.devnet.node_flags(host);
-            node.extend(["--sequencer.stopped", "--conductor.enabled"].map(str::to_owned));
-            node.push(format!("--conductor.rpc=http://{host}:8547"));
-            it.devnet.run(host, "op-node", &node);
+            it.start_node(host);
+            // op-conductor crashes at a snapshot without a block, and the first one is there only after some elections.
             let words = format!(
                 "--raft.server.id=s{server} --raft.storage.dir={state} --raft.bootstrap=false --consensus.addr={host} \
                  --consensus.port=50050 --consensus.advertised={host}:50050 --rpc.addr={host} --rpc.port=8547 \
-                 --node.rpc=http://{host}:9545 --execution.rpc=http://{host}:8545 --rollup.config=rollup.json \
-                 --healthcheck.interval=1 --healthcheck.unsafe-interval=10 --healthcheck.min-peer-count=1"
+                 --node.rpc=http://{host}:9545 --execution.rpc=http://{host}:8545 --rollup.config={rollup} \
+                 --healthcheck.interval=1 --healthcheck.unsafe-interval=30 --healthcheck.min-peer-count=1 \
+                 --raft.snapshot-threshold=8192"
             );
             it.conductors.insert(host.clone(), words.split_whitespace().map(str::to_owned).collect());
         }
-        for host in &hosts {
-            // op-conductor ends where op-node doesn't answer yet.
-            wait_for("op-node", || ask(&format!("http://{host}:9545"), "admin_sequencerActive", &json!([])));
-            it.start_conductor(host);
-        }
+        hosts.iter().for_each(|host| it.start_conductor(host));
         it
     }
 
+    fn start_node(&mut self, host: &str) {
+        let mut node = self.devnet.node_flags(host);
+        node.extend(["--sequencer.stopped", "--conductor.enabled"].map(str::to_owned));
+        node.push(format!("--conductor.rpc=http://{host}:8547"));
+        self.devnet.run(host, "op-node", &node);
+    }
+
     fn start_conductor(&mut self, host: &str) {
+        // op-conductor ends where op-node doesn't answer yet.
+        wait_for("op-node", || node(host, "admin_sequencerActive", &json!([])));
         self.devnet.run(host, "op-conductor", &self.conductors[host]);
-        wait_for("op-conductor", || ask(&format!("http://{host}:8547"), "conductor_paused", &json!([])));
+        wait_for("op-conductor", || conductor(host, "conductor_paused"));
     }
 
     fn shell(&self, program: &str) -> Command {
         let mut command = Command::new(program);
+        command.env_clear();
         let path = format!("{}/bin:{}", self.devnet.path().display(), std::env::var("PATH").unwrap());
         command.current_dir(self.devnet.path()).env("PATH", path);
         command
@@ -92,15 +109,24 @@ impl Cluster {
         (output.status.code().unwrap(), String::from_utf8(text).unwrap())
     }
 
-    /// The answer for people, and its step.
+    /// The worst answer for people, and its step.
     fn look(&self) -> (i32, String, Value) {
         let (code, text) = self.run(&["verify", "--format", "json"]);
-        let mut answer: Value = serde_json::from_str(&text).unwrap();
-        let live = answer["live"][0].take();
-        let text = live["text"].as_str().unwrap_or_default();
-        println!("---- exit status {code}\n{text}");
+        let live = &serde_json::from_str::<Value>(&text).unwrap()["live"][0];
+        let text = live["text"].as_str().unwrap_or_else(|| panic!("no op-conductor is seen\n{}", self.devnet.logs()));
+        println!("---- {} s, exit status {code}\n{text}", self.began.elapsed().as_secs());
         assert!(text.lines().count() <= 15 && text.lines().all(|line| line.chars().count() <= 80));
         (code, text.to_owned(), live["step"].clone())
+    }
+
+    /// Looks until the answer has this exit status and all these words. On a busy machine somebody may be late, which it then says.
+    fn says(&self, status: i32, words: &[&str]) -> Value {
+        wait_for(&format!("{words:?}"), || {
+            let (code, text, step) = self.look();
+            let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            sleep(Duration::from_millis(200));
+            (code == status && words.iter().all(|word| text.contains(word))).then_some(step)
+        })
     }
 
     /// Runs the printed commands until all is well.
@@ -109,114 +135,264 @@ impl Cluster {
         let (mut steps, end) = (0, Instant::now() + 3 * PATIENCE);
         loop {
             let (code, text, step) = self.look();
-            if code == 0 {
+            if code == 0 && text.contains("One more server may fail.") {
                 assert!(text.starts_with("The chain goes on: "), "{text}");
                 return;
             }
-            let command = step["command"].as_str().or_else(|| {
-                // No disk is lost here.
-                let only_if = &step["only_if"];
-                only_if["command"].as_str().filter(|_| only_if["condition"] != "their disks are lost")
-            });
-            if let Some(command) = command {
+            // No disk is lost here.
+            let is_for_us = step["only_if"]["condition"] != "their disks are lost";
+            let command = text.rsplit("\n\n").next().unwrap().lines().skip_while(|line| !line.starts_with("  "));
+            let command: Vec<&str> = command.take_while(|line| !line.starts_with("Then look again")).collect();
+            if is_for_us && (step["command"].is_string() || step["only_if"]["command"].is_string()) {
                 steps += 1;
-                let output = self.shell("sh").args(["-euc", command]).output().unwrap();
-                println!("$ {command}\n{}", String::from_utf8_lossy(&output.stdout));
-                assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+                self.paste(&command.join("\n"));
             }
-            self.obey(&text);
-            let goes_round = steps > MOST_STEPS || Instant::now() > end;
-            assert!(!goes_round, "it goes round in circles\n{}", self.devnet.logs());
-            sleep(Duration::from_millis(200));
+            self.obey(step["text"].as_str().unwrap_or_default());
+            assert!(steps <= MOST_STEPS && Instant::now() < end, "it goes round in circles\n{}", self.devnet.logs());
+            sleep(Duration::from_millis(300));
         }
+    }
+
+    fn paste(&self, command: &str) {
+        let output = self.shell("sh").args(["-uc", command]).output().unwrap();
+        let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        println!("$ {command}\n{said}");
+        // Where more is known, `verify` is the command.
+        assert!(output.status.success() || command.contains("-init verify"), "{said}");
     }
 
     /// Starts the op-conductors that the words or the commands name.
     fn obey(&mut self, text: &str) {
-        let started = self.devnet.path().join("bin/started");
-        let by_service = fs::remove_file(started).is_ok();
+        let by_service = fs::remove_file(self.devnet.path().join("bin/started")).is_ok();
         for host in self.conductors.keys().cloned().collect::<Vec<_>>() {
-            let is_down = ask(&format!("http://{host}:8547"), "conductor_paused", &json!([])).is_none();
+            let is_down = std::net::TcpStream::connect((host.as_str(), 8547)).is_err();
             if is_down && (by_service || text.contains("tart op-conductor")) {
                 self.start_conductor(&host);
             }
         }
     }
 
-    fn call_all(&self, method: &str) {
-        self.conductors.keys().for_each(|host| _ = ask(&format!("http://{host}:8547"), method, &json!([])));
+    fn pause_all(&self) {
+        self.conductors.keys().for_each(|host| pause(host));
+    }
+
+    /// Pauses all, and stops the sequencer; the hash of its last block.
+    fn stand_still(&self) -> Value {
+        self.pause_all();
+        let stop = |host: &String| node(host, "admin_stopSequencer", &json!([]));
+        let last = self.conductors.keys().filter_map(stop).last();
+        last.unwrap_or_else(|| self.head(&self.leader())["hash"].take())
+    }
+
+    fn head(&self, host: &str) -> Value {
+        wait_for("op-node", || node(host, "optimism_syncStatus", &json!([])))["unsafe_l2"].take()
     }
 
     /// Address of the server that leads.
     fn leader(&self) -> String {
-        let leads =
-            |host: &&String| ask(&format!("http://{host}:8547"), "conductor_leader", &json!([])) == Some(true.into());
+        let leads = |host: &&String| conductor(host, "conductor_leader") == Some(true.into());
         wait_for("a leader", || self.conductors.keys().find(leads).cloned())
     }
 
-    fn followers(&self) -> Vec<String> {
+    fn followers(&self) -> [String; 2] {
         let leader = self.leader();
-        self.conductors.keys().filter(|host| **host != leader).cloned().collect()
+        self.conductors.keys().filter(|host| **host != leader).cloned().collect::<Vec<_>>().try_into().unwrap()
+    }
+
+    fn dir(&self, host: &str) -> PathBuf {
+        self.devnet.path().join("raft-state").join(self.conductors[host][0].rsplit('=').next().unwrap())
+    }
+
+    fn delete_databases(&self, host: &str) {
+        ["raft-log.db", "raft-stable.db"].iter().for_each(|name| fs::remove_file(self.dir(host).join(name)).unwrap());
+    }
+
+    /// Stops an op-conductor of which systemd knows.
+    fn stop_service(&mut self, host: &str) {
+        self.devnet.stop(host, "op-conductor");
+        let words = self.conductors[host].join(" ");
+        let unit =
+            format!("Id=op-conductor.service\nLoadState=loaded\nExecStart={{ path=x ; argv[]=x {words} ; x }}\n");
+        fs::write(self.devnet.path().join("bin/unit"), unit).unwrap();
     }
 }
 
-#[test]
-#[ignore = "the_answers_are_true_and_their_commands_help runs it"]
-fn in_a_process_namespace() {
-    let mut it = Cluster::start();
-    // Raft has no block, and nobody begins.
-    it.heal();
-
-    // All are paused, and nobody sequences.
-    it.call_all("conductor_pause");
-    ask(&format!("http://{}:9545", it.leader()), "admin_stopSequencer", &json!([])).unwrap();
-    let (code, text, _) = it.look();
-    assert!(code == 1 && text.starts_with("THE CHAIN STANDS STILL") && text.contains("All are paused"), "{text}");
-    it.heal();
-
-    // One is down here, and systemd knows it.
-    let down = it.followers().remove(0);
-    it.devnet.stop(&down, "op-conductor");
-    let unit = format!(
-        "Id=op-conductor.service\nLoadState=loaded\nExecStart={{ path=x ; argv[]=x {} ; x }}\n",
-        it.conductors[&down].join(" ")
-    );
-    fs::write(it.devnet.path().join("bin/unit"), unit).unwrap();
-    let (code, text, step) = it.look();
-    assert!(code == 1 && text.starts_with("The chain goes on: ") && text.contains("doesn't run here"), "{text}");
-    assert_eq!(step["command"].as_str().unwrap().trim(), "systemctl start op-conductor");
-    it.heal();
-    fs::write(it.devnet.path().join("bin/unit"), "").unwrap();
-
-    // The databases of one are deleted while it runs.
-    let server = it.followers().remove(0);
-    let id = it.conductors[&server][0].rsplit('=').next().unwrap().to_owned();
-    let databases =
-        ["raft-log.db", "raft-stable.db"].map(|name| it.devnet.path().join("raft-state").join(&id).join(name));
-    databases.iter().for_each(|path| fs::remove_file(path).unwrap());
-    let (_, text, _) = it.look();
-    assert!(text.contains("were deleted, and op-conductor still has them. Don't stop it"), "{text}");
-    refuses_to_replace(&it, &databases[0]);
-    it.heal();
-    assert!(databases.iter().all(|path| path.exists()));
-
-    // Two of three are gone.
-    it.followers().iter().for_each(|host| it.devnet.stop(host, "op-conductor"));
-    let (code, text, _) = it.look();
-    assert!(code == 1 && text.starts_with("THE CHAIN STANDS STILL") && text.contains("Nobody leads"), "{text}");
-    it.heal();
-
-    // The leader dies: it waits until the next one leads.
-    let leader = it.leader();
-    ["op-conductor", "op-node"].iter().for_each(|name| it.devnet.stop(&leader, name));
-    let (_, text, _) = it.look();
-    assert!(text.starts_with("The chain goes on: "), "{text}");
+fn conductor(host: &str, method: &str) -> Option<Value> {
+    ask(&format!("http://{host}:8547"), method, &json!([]))
 }
 
-/// Nothing is written beside a server that runs on deleted files.
-fn refuses_to_replace(it: &Cluster, database: &Path) {
-    let server = database.parent().unwrap();
-    let nodes = ["generate", "--server-ids", "s0,s1,s2", "--nodes", "a:1,b:1,c:1", "--initial-leader", "s0", "--force"];
-    let (code, text) = it.run(&nodes);
-    assert!(code == 1 && text.contains("goes on writing to it") && !server.join("raft-log.db").exists(), "{text}");
+fn node(host: &str, method: &str, params: &Value) -> Option<Value> {
+    ask(&format!("http://{host}:9545"), method, params)
+}
+
+fn pause(host: &str) {
+    wait_for("a pause", || {
+        conductor(host, "conductor_pause").and(conductor(host, "conductor_paused")).filter(|it| it == true)
+    });
+}
+
+const GOES_ON: &str = "The chain goes on: ";
+const STANDS: &str = "THE CHAIN STANDS STILL";
+const ALONE: &str = "If no other sequencer makes blocks for this chain";
+
+/// Each is brought about on a chain that goes on, whose followers are named. Then the printed commands make all well again.
+type Situation = fn(&mut Cluster, &str, &str);
+
+const SITUATIONS: [(&str, Situation); 19] = [
+    ("all is well, also from elsewhere and beside the files", |it, a, _| {
+        let said = |args: &[&str], words: &str| {
+            wait_for(words, || Some(it.run(args)).filter(|(code, text)| *code == 0 && text.contains(words)))
+        };
+        said(&["status"], GOES_ON);
+        said(&["verify", &format!("http://{a}:8547")], GOES_ON);
+        let (_, text) = said(&["verify", it.dir(a).to_str().unwrap()], &format!("What runs:\n{GOES_ON}"));
+        assert!(text.contains(" is in use by process ") && !text.contains("are lost"), "{text}");
+    }),
+    ("one is paused", |it, a, _| {
+        pause(a);
+        assert!(it.says(1, &[GOES_ON, "PAUSED", "Wake it:"])["command"].is_string());
+    }),
+    ("all are paused", |it, _, _| {
+        it.pause_all();
+        it.says(1, &[GOES_ON, "no other server could take over", "All are paused."]);
+    }),
+    ("all are paused, and nobody sequences", |it, _, _| {
+        it.stand_still();
+        assert!(it.says(1, &[STANDS, "and doesn't sequence", "All are paused.", ALONE])["command"].is_null());
+    }),
+    ("one doesn't run on another machine", |it, a, _| {
+        it.devnet.stop(a, "op-conductor");
+        it.says(1, &[GOES_ON, "2 of 3 servers run", "Start op-conductor on s"]);
+    }),
+    ("one doesn't run here", |it, a, _| {
+        it.stop_service(a);
+        let step = it.says(1, &[GOES_ON, "doesn't run here, and its state is sound"]);
+        assert_eq!(step["command"], "systemctl start op-conductor");
+    }),
+    ("one doesn't run here, and its files are damaged", |it, a, _| {
+        it.stop_service(a);
+        fs::write(it.dir(a).join("raft-stable.db"), "").unwrap();
+        it.says(1, &[GOES_ON, "can't go on as it is, and another server leads", "op-conductor-init verify /"]);
+        // The leader is known, and so nothing is asked of the reader.
+        let answer =
+            || Some(it.run(&["verify", it.dir(a).to_str().unwrap()]).1).filter(|text| !text.contains("Only if"));
+        let text = wait_for("steps without a condition", answer);
+        let (_, steps) = text.split_once("What to do:").unwrap();
+        let mut command = Vec::new();
+        for line in steps.lines().take_while(|line| !line.is_empty()).chain([""]) {
+            if line.starts_with("       ") {
+                command.push(line);
+                continue;
+            }
+            if !command.is_empty() {
+                it.paste(&std::mem::take(&mut command).join("\n"));
+            }
+            if line.contains("with an empty directory") {
+                it.start_conductor(a);
+            }
+        }
+    }),
+    ("the databases of one are deleted", |it, a, _| {
+        it.delete_databases(a);
+        let step = it.says(1, &["were deleted, and op-conductor still has them. Don't stop it. This puts them back"]);
+        // It is not the main process of whatever this test runs in.
+        assert!(!step.to_string().contains("systemctl") && !step.to_string().contains("docker"), "{step}");
+        let flags =
+            ["generate", "--server-ids", "s0,s1,s2", "--nodes", "a:1,b:1,c:1", "--initial-leader", "s0", "--force"];
+        let (code, text) = it.run(&flags);
+        assert!(code == 1 && !it.dir(a).join("raft-log.db").exists(), "{text}");
+    }),
+    ("a second one waits for the same databases", |it, a, _| {
+        it.devnet.run("second", "op-conductor", &it.conductors[a]);
+        it.says(1, &[GOES_ON, "waits: process ", "ps -fp "]);
+        it.devnet.signal("second", "op-conductor", Signal::KILL);
+        it.devnet.stop("second", "op-conductor");
+    }),
+    ("an op-node is down", |it, a, _| {
+        it.devnet.stop(a, "op-node");
+        it.says(1, &[GOES_ON, "its op-node DOESN'T ANSWER"]);
+        it.start_node(a);
+    }),
+    ("an op-conductor is frozen", |it, a, _| {
+        it.devnet.signal(a, "op-conductor", Signal::STOP);
+        assert!(it.says(0, &[GOES_ON, "no answer in time", "isn't known"]).is_null());
+        it.devnet.signal(a, "op-conductor", Signal::CONT);
+    }),
+    ("two don't run", |it, a, b| {
+        [a, b].iter().for_each(|host| it.devnet.stop(host, "op-conductor"));
+        it.says(1, &[STANDS, "Nobody leads", ALONE, "Are their disks lost?"]);
+    }),
+    ("the leader's op-conductor dies", |it, _, _| {
+        let leader = it.leader();
+        ["op-conductor", "op-node"].iter().for_each(|name| it.devnet.stop(&leader, name));
+        it.says(1, &[GOES_ON, "doesn't run"]);
+        it.start_node(&leader);
+    }),
+    ("one is paused, and another doesn't run", |it, a, b| {
+        pause(a);
+        it.devnet.stop(b, "op-conductor");
+        it.says(1, &[GOES_ON, "PAUSED", "doesn't run", "1 more to do"]);
+    }),
+    ("one is paused, and the databases of another are deleted", |it, a, b| {
+        pause(a);
+        it.delete_databases(b);
+        it.says(1, &["Don't stop it. This puts them back"]);
+    }),
+    ("one is paused, and the op-node of another is down", |it, a, b| {
+        pause(a);
+        it.devnet.stop(b, "op-node");
+        it.says(1, &[GOES_ON, "PAUSED", "DOESN'T ANSWER", "no other server could take over"]);
+        it.start_node(b);
+    }),
+    ("nobody sequences, and one doesn't run here", |it, a, _| {
+        it.stand_still();
+        it.stop_service(a);
+        it.says(1, &[STANDS, "doesn't run here", ALONE]);
+    }),
+    ("the clients lost their newest blocks", |it, _, _| {
+        it.devnet.rest();
+        let from = it.head(&it.leader())["number"].as_u64().unwrap() + 3;
+        wait_for("empty blocks", || (it.head(&it.leader())["number"].as_u64().unwrap() > from + 2).then_some(()));
+        it.stand_still();
+        let (leader, hosts) = (it.leader(), it.conductors.keys().cloned().collect::<Vec<_>>());
+        let back = it.head(&leader)["number"].as_u64().unwrap() - 3;
+        for host in &hosts {
+            it.devnet.stop(host, "op-node");
+            ask(&format!("http://{host}:8545"), "debug_setHead", &json!([format!("{back:#x}")])).unwrap();
+        }
+        hosts.iter().for_each(|host| it.start_node(host));
+        hosts
+            .iter()
+            .for_each(|host| _ = wait_for("op-node", || Some(it.head(host)).filter(|head| head["number"] != 0)));
+        let step = it.says(1, &[STANDS, "and the clients lost them", ALONE, "on each machine"]);
+        let command = step["only_if"]["command"].as_str().unwrap();
+        let named = hosts.iter().find(|host| command.contains(&format!("{host}:9545"))).unwrap();
+        hosts.iter().for_each(|host| it.paste(&command.replace(&format!("{named}:9545"), &format!("{host}:9545"))));
+    }),
+    ("another sequencer makes the blocks, and then ends: the chain went on without raft", |it, a, _| {
+        let hash = it.stand_still();
+        wait_for("an override", || node(a, "admin_overrideLeader", &json!([])));
+        let starts = || {
+            node(a, "admin_startSequencer", &json!([hash]))
+                .or(node(a, "admin_sequencerActive", &json!([])).filter(|it| it == true))
+        };
+        wait_for("another sequencer", starts);
+        it.says(1, &["but not by this cluster", "Leave op-conductor paused"]);
+        node(a, "admin_stopSequencer", &json!([]));
+        it.start_node(a);
+        it.says(1, &[STANDS, "the chain went on without it"]);
+    }),
+];
+
+fn situations() {
+    let mut it = Cluster::start();
+    it.says(1, &[STANDS, "Raft has no block yet"]);
+    it.heal();
+    for (what, situation) in SITUATIONS {
+        println!("==== {what}");
+        let [a, b] = it.followers();
+        situation(&mut it, &a, &b);
+        it.heal();
+        fs::write(it.devnet.path().join("bin/unit"), "").unwrap();
+    }
 }
