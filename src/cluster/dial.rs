@@ -2,124 +2,82 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
+use super::NameError;
 use crate::report::unfilled;
 
-/// Reasons why a text can't be an address that other servers can dial.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
-pub enum AddressError {
-    #[error("is empty")]
-    Empty,
-    #[error("contains a space")]
-    Blank,
-    #[error("has a scheme: expected host:port, without ://")]
-    Scheme,
-    #[error("has no port: expected host:port")]
-    NoPort,
-    #[error("expected a port from 1 to 65535, found {found:?}")]
-    Port { found: String },
-    #[error("has no host: expected host:port")]
-    NoHost,
-    #[error("expected an IPv6 address in brackets: [2001:db8::1]:50050")]
-    Unbracketed,
-    #[error("expected an IPv6 address between the brackets")]
-    Ipv6,
-    #[error("has {found:?} in its host name")]
-    HostCharacter { found: char },
-    #[error("expected an IPv4 address of four numbers from 0 to 255 without leading zeros, found {found:?}")]
-    Ipv4 { found: String },
-    #[error("has an empty part in its host name: two dots, or one at the beginning")]
-    EmptyLabel,
-    #[error("has a host name of which a part begins or ends with a hyphen")]
-    Hyphen,
-    #[error("has a host name that is too long: expected at most 63 characters between dots and 253 in all")]
-    LongHost,
-    #[error("contains {found}, which was never replaced by a value")]
-    Unfilled { found: String },
-    #[error("has the prefix length {found:?} of a network: expected host:port")]
-    Network { found: String },
-}
-
 /// Checks that `address` is `host:port` as Go's net.SplitHostPort has it, and that it can be dialled.
-pub fn check_address(address: &str) -> Result<(), AddressError> {
+pub fn check_address(address: &str) -> Result<(), NameError> {
     if address.is_empty() {
-        return Err(AddressError::Empty);
+        return Err(NameError::Empty);
     }
     if let Some(found) = unfilled(address) {
-        return Err(AddressError::Unfilled { found: found.to_owned() });
+        return Err(NameError::Unfilled { found: found.to_owned() });
     }
     if address.chars().any(|c| c.is_whitespace() || c.is_control()) {
-        return Err(AddressError::Blank);
+        return Err(NameError::Blank);
     }
     if address.contains("://") {
-        return Err(AddressError::Scheme);
+        return Err(NameError::Scheme);
     }
-    let port = match address.strip_prefix('[') {
-        Some(rest) => {
-            let (host, rest) = rest.split_once(']').ok_or(AddressError::Ipv6)?;
-            check_ipv6(host)?;
-            rest.strip_prefix(':').ok_or(AddressError::NoPort)?
-        }
-        None => {
-            let (host, port) = address.rsplit_once(':').ok_or(AddressError::NoPort)?;
-            check_host(host)?;
-            port
-        }
-    };
+    let (host, port) = split(address)?;
+    if address.starts_with('[') { ipv6(host).map(drop).ok_or(NameError::Ipv6) } else { check_host(host) }?;
     // parse alone would take "+1" and "01", which Go prints as other texts.
     let canonical = port.parse::<u16>().is_ok_and(|number| number > 0 && number.to_string() == port);
-    if canonical { Ok(()) } else { Err(AddressError::Port { found: port.to_owned() }) }
+    if canonical { Ok(()) } else { Err(NameError::Port { found: port.to_owned() }) }
 }
 
 /// One spelling for all that mean the same host and port: host names without case and without the dot at their end, IPv6
 /// addresses as RFC 5952 writes them.
 pub(crate) fn canonical_address(address: &str) -> String {
-    let Some((host, port)) = address.rsplit_once(':') else { return address.to_lowercase() };
-    let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    match bare.map(|bare| bare.split_once('%').unwrap_or((bare, ""))) {
-        Some((ip, zone)) => match ip.parse::<Ipv6Addr>() {
-            Ok(ip) => format!("[{ip}%{zone}]:{port}"),
-            Err(_) => address.to_lowercase(),
-        },
+    let Ok((host, port)) = split(address) else { return address.to_lowercase() };
+    match ipv6(host) {
+        Some((ip, zone)) => format!("[{ip}%{zone}]:{port}"),
         None => format!("{}:{port}", host.strip_suffix('.').unwrap_or(host).to_lowercase()),
     }
 }
 
-fn check_ipv6(host: &str) -> Result<(), AddressError> {
-    let address = host.split_once('%').map_or(host, |(address, _zone)| address);
-    address.parse::<Ipv6Addr>().map(drop).map_err(|_| AddressError::Ipv6)
+/// Host and port, for what people type and for what Go dials. (Go net/ipsock.go SplitHostPort)
+pub(super) fn split(address: &str) -> Result<(&str, &str), NameError> {
+    if let Some(rest) = address.strip_prefix('[') {
+        let (host, rest) = rest.split_once(']').filter(|(host, _)| !host.contains('[')).ok_or(NameError::Ipv6)?;
+        return Ok((host, rest.strip_prefix(':').ok_or(NameError::NoPort)?));
+    }
+    let (host, port) = address.rsplit_once(':').ok_or(NameError::NoPort)?;
+    if host.contains(':') { Err(NameError::Unbracketed) } else { Ok((host, port)) }
+}
+
+/// A host that is an IPv6 address, and its zone, which may be empty.
+pub(super) fn ipv6(host: &str) -> Option<(Ipv6Addr, &str)> {
+    let (ip, zone) = host.split_once('%').unwrap_or((host, ""));
+    Some((ip.parse().ok()?, zone))
 }
 
 /// The names that Go looks up. (net/dnsclient.go isDomainName)
-pub(super) fn check_host(host: &str) -> Result<(), AddressError> {
+pub(super) fn check_host(host: &str) -> Result<(), NameError> {
     if host.is_empty() {
-        return Err(AddressError::NoHost);
-    }
-    if host.contains(':') {
-        return Err(AddressError::Unbracketed);
+        return Err(NameError::NoHost);
     }
     if let Some((ip, len)) = host.split_once('/')
         && ip.parse::<Ipv4Addr>().is_ok()
     {
-        return Err(AddressError::Network { found: format!("/{len}") });
+        return Err(NameError::Network { found: format!("/{len}") });
     }
     if let Some(found) = host.chars().find(|c| !c.is_ascii_alphanumeric() && !matches!(c, '.' | '-' | '_')) {
-        return Err(AddressError::HostCharacter { found });
+        return Err(NameError::HostCharacter { found });
     }
     if host.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.') {
-        return host.parse::<Ipv4Addr>().map(drop).map_err(|_| AddressError::Ipv4 { found: host.to_owned() });
+        return host.parse::<Ipv4Addr>().map(drop).map_err(|_| NameError::Ipv4 { found: host.to_owned() });
     }
     let name = host.strip_suffix('.').unwrap_or(host);
     let mut labels = name.split('.');
     if labels.clone().any(str::is_empty) {
-        return Err(AddressError::EmptyLabel);
+        return Err(NameError::EmptyLabel);
     }
     if labels.clone().any(|label| label.starts_with('-') || label.ends_with('-')) {
-        return Err(AddressError::Hyphen);
+        return Err(NameError::Hyphen);
     }
     if name.len() > 253 || labels.any(|label| label.len() > 63) {
-        return Err(AddressError::LongHost);
+        return Err(NameError::LongHost);
     }
     Ok(())
 }
@@ -135,15 +93,15 @@ mod tests {
             assert_eq!(error(good), None, "{good}");
         }
         for found in ["10.0.0.256", "010.0.0.1", "10.0.1", "1", "10.0.0.1."] {
-            assert_eq!(error(found), Some(AddressError::Ipv4 { found: found.to_owned() }));
+            assert_eq!(error(found), Some(NameError::Ipv4 { found: found.to_owned() }));
         }
         for bad in ["a..x", ".a", "a.x.."] {
-            assert_eq!(error(bad), Some(AddressError::EmptyLabel), "{bad}");
+            assert_eq!(error(bad), Some(NameError::EmptyLabel), "{bad}");
         }
-        assert_eq!(error("a-.x"), Some(AddressError::Hyphen));
-        assert_eq!(error(&"a".repeat(64)), Some(AddressError::LongHost));
+        assert_eq!(error("a-.x"), Some(NameError::Hyphen));
+        assert_eq!(error(&"a".repeat(64)), Some(NameError::LongHost));
         assert_eq!(error(&"a.".repeat(127)), None);
-        assert_eq!(error(&"a.".repeat(128)), Some(AddressError::LongHost));
-        assert_eq!(error("10.0.0.1/24"), Some(AddressError::Network { found: "/24".to_owned() }));
+        assert_eq!(error(&"a.".repeat(128)), Some(NameError::LongHost));
+        assert_eq!(error("10.0.0.1/24"), Some(NameError::Network { found: "/24".to_owned() }));
     }
 }

@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::de::Error;
 use serde_json::{Map, Value};
 
@@ -14,6 +15,7 @@ use crate::report::{Json, Keys};
 impl MembersFile {
     /// Parses a file's text, whichever of the formats it has.
     pub fn parse(text: &str) -> Result<MembersFile, MembersError> {
+        let text = answer_in(text);
         // jq writes the objects of a list one after the other.
         let values = serde_json::Deserializer::from_str(text).into_iter::<Json<Distinct>>();
         let values: Result<Vec<Value>, _> = values.map(|value| value.map(|json| json.0)).collect();
@@ -32,6 +34,13 @@ impl MembersFile {
     fn of_json(json: &Value) -> Result<MembersFile, MembersError> {
         match json {
             Value::Array(list) if list.is_empty() => Err(MembersError::Empty),
+            // `jq -s` puts a list around it.
+            Value::Array(list)
+                if let [only] = list.as_slice()
+                    && (only.is_array() || only.get("servers").is_some()) =>
+            {
+                MembersFile::of_json(only)
+            }
             Value::Array(list) if list.iter().all(Value::is_string) => Err(MembersError::OldPeers),
             Value::Array(list) if list.iter().all(|it| it.get("jsonrpc").is_some()) => match list.as_slice() {
                 [only] => MembersFile::of_json(only),
@@ -100,6 +109,24 @@ impl MembersFile {
     }
 }
 
+/// An answer without what `kubectl exec` and `kubectl run --rm` print before and after it.
+pub(crate) fn answer_in(mut text: &str) -> &str {
+    const BEFORE: [&str; 5] = [
+        "Defaulted container ",
+        "If you don't see a command",
+        "All commands and output",
+        "Unable to use a TTY",
+        "Warning: ",
+    ];
+    while BEFORE.iter().any(|start| text.starts_with(start)) {
+        text = text.split_once('\n').map_or("", |(_, rest)| rest);
+    }
+    let last = text
+        .rsplit_once("pod \"")
+        .filter(|(_, rest)| rest.trim_end().lines().count() == 1 && rest.contains("\" deleted"));
+    last.map_or(text, |(answer, _)| answer)
+}
+
 /// The reason why a text is neither JSON nor TOML: the error of the format that it looks like, or the format that it has.
 fn why_neither(text: &str, json: serde_json::Error, toml: toml::de::Error) -> MembersError {
     let quoted = |line: &str| line.chars().find(|letter| matches!(letter, '\u{201c}'..='\u{201f}'));
@@ -117,6 +144,11 @@ fn why_neither(text: &str, json: serde_json::Error, toml: toml::de::Error) -> Me
         _ if text.starts_with('<') => MembersError::Form { found: "a page of HTML" },
         _ if first.starts_with("---") || first.ends_with(':') || first.contains(": ") => {
             MembersError::Form { found: "YAML: make JSON of it, as by yq -o json" }
+        }
+        _ if BASE64_STANDARD.decode(text.split_whitespace().collect::<String>()).is_ok()
+            && !text.trim_end().contains(' ') =>
+        {
+            MembersError::Form { found: "base64, as in a Secret: decode it first, with base64 -d" }
         }
         _ if is_table => MembersError::Form { found: "a table (CSV)" },
         _ => MembersError::Toml(toml),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::described::{Described, Fields};
-use super::{AddressError, check_address};
+use super::{NameError, check_address};
 use crate::raft::Server;
 
 /// The members that a file names; of several networks, those of each.
@@ -138,7 +138,7 @@ pub enum MembersError {
     #[error("{id}: expected the suffrage voter, nonvoter or staging, or 0, 1 or 2, found {found}")]
     Suffrage { id: String, found: String },
     #[error("{id}: the address {address:?} {reason}")]
-    Address { id: String, address: String, reason: AddressError },
+    Address { id: String, address: String, reason: NameError },
     #[error("{id} is listed twice")]
     Duplicate { id: String },
     #[error("it names no server")]

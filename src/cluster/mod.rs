@@ -8,6 +8,7 @@ mod file;
 mod formats;
 mod member;
 mod members;
+mod name_error;
 mod names;
 mod problem;
 mod reach;
@@ -23,14 +24,14 @@ use serde::{Deserialize, Serialize};
 use crate::raft::{Configuration, LAST_NUMBER, Server, Suffrage, Term};
 use crate::report::{items, plain, remember};
 pub(crate) use described::Described;
-pub use dial::AddressError;
 pub(crate) use dial::canonical_address;
 #[doc(hidden)]
 pub use dial::check_address;
 pub use file::{CLUSTER_FILE, ClusterFile};
-pub use members::MembersError;
-pub use members::{MemberList, MembersFile};
-pub use names::IdError;
+pub(crate) use formats::answer_in;
+pub use members::{MemberList, MembersError, MembersFile};
+pub use name_error::NameError;
+// Its names up to 0.3.0.
 #[doc(hidden)]
 pub use names::check_id;
 use names::{check_known_id, check_typed_id};
@@ -41,6 +42,8 @@ pub use problem::{SpecError, SpecErrors, SpecField, SpecWarning};
 pub(crate) use reach::{
     Unreachable, is_own_machine, is_same_place, ports_of_others, probably_meant, several_zones, unreachable,
 };
+#[doc(hidden)]
+pub use {NameError as AddressError, NameError as IdError};
 
 /// Servers that may win the first election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -114,11 +117,10 @@ impl ClusterSpec {
         let lists = Lists {
             ids: items(text.server_ids),
             addresses: items(text.nodes),
-            nonvoters: nonvoters(text.nonvoters),
+            nonvoters: if plain(text.nonvoters).is_empty() { Vec::new() } else { items(text.nonvoters) },
             leader: plain(text.initial_leader),
         };
-        let checked = lists.check_typed(text.initial_term, text.election)?;
-        Ok(ClusterSpec::new(checked, Term(text.initial_term), text.election).with_network(text.network))
+        Ok(lists.check_typed(Term(text.initial_term), text.election)?.with_network(text.network))
     }
 
     /// Makes a cluster of known members, in their order, with a named leader. Who is not a voter is a nonvoter.
@@ -126,22 +128,16 @@ impl ClusterSpec {
     /// # Errors
     /// Everything that is wrong with them, not only the first.
     pub fn from_members(members: &Configuration, leader: &str, initial_term: Term) -> Result<ClusterSpec, SpecErrors> {
-        let checked = Lists::of(members, leader).check(check_known_id, initial_term.0, Election::Named)?;
-        Ok(ClusterSpec::new(checked, initial_term, Election::Named))
+        Lists::of(members, leader).check(check_known_id, initial_term, Election::Named)
     }
 
     /// Like [`ClusterSpec::from_members`], for members that somebody wrote.
     pub(crate) fn from_typed_members(
         members: &Configuration,
         leader: &str,
-        initial_term: Term,
+        term: Term,
     ) -> Result<ClusterSpec, SpecErrors> {
-        let checked = Lists::of(members, leader).check_typed(initial_term.0, Election::Named)?;
-        Ok(ClusterSpec::new(checked, initial_term, Election::Named))
-    }
-
-    fn new((configuration, leader): (Configuration, usize), initial_term: Term, election: Election) -> ClusterSpec {
-        ClusterSpec { network: None, configuration, leader, initial_term, election }
+        Lists::of(members, leader).check_typed(term, Election::Named)
     }
 
     /// This cluster with another rule for its first election.
@@ -213,7 +209,7 @@ impl ClusterSpec {
 const MOST_SERVERS: usize = 2000;
 
 /// Check of a server's id.
-type CheckId = fn(&str) -> Result<(), IdError>;
+type CheckId = fn(&str) -> Result<(), NameError>;
 
 /// The servers by their ids and addresses, not checked yet.
 struct Lists<'a> {
@@ -236,18 +232,11 @@ impl<'a> Lists<'a> {
     }
 
     /// Like [`Lists::check`], for what somebody typed. What only new servers can't have is told beside other errors: it may be their cause.
-    fn check_typed(&self, initial_term: u64, election: Election) -> Result<(Configuration, usize), SpecErrors> {
-        let checked = self.check(check_typed_id, initial_term, election);
-        checked.or_else(|_| self.check(check_new_id, initial_term, election))
+    fn check_typed(&self, initial_term: Term, election: Election) -> Result<ClusterSpec, SpecErrors> {
+        self.check(check_typed_id, initial_term, election).or_else(|_| self.check(check_new_id, initial_term, election))
     }
 
-    /// The members, and which of them is the leader.
-    fn check(
-        &self,
-        check_id: CheckId,
-        initial_term: u64,
-        election: Election,
-    ) -> Result<(Configuration, usize), SpecErrors> {
+    fn check(&self, check_id: CheckId, initial_term: Term, election: Election) -> Result<ClusterSpec, SpecErrors> {
         let mut errors = Vec::new();
         let Lists { ids, addresses, nonvoters, leader } = self;
         if ids.len() > MOST_SERVERS {
@@ -274,14 +263,18 @@ impl<'a> Lists<'a> {
         if voter_count == 0 {
             errors.push(SpecError::NoVoter);
         }
-        errors.extend(check_term(initial_term, election, voter_count).err());
+        // The plan's last term and the terms of later elections must fit too, with room for a cluster's whole life.
+        let max = LAST_NUMBER - if election == Election::Named { voter_count as u64 } else { 0 } - 1;
+        errors.extend((initial_term.0 == 0).then_some(SpecError::ZeroTerm));
+        errors.extend((initial_term.0 > max).then_some(SpecError::TermTooHigh { term: initial_term.0, max }));
         let Some(leader) = leader.filter(|_| errors.is_empty()) else { return Err(SpecErrors(errors)) };
-        Ok((configuration(ids, addresses, &never_vote), leader))
+        let server = |(id, address): (&&str, &&str)| {
+            let suffrage = if never_vote.contains(id) { Suffrage::Nonvoter } else { Suffrage::Voter };
+            Server { suffrage, id: (*id).to_owned(), address: (*address).to_owned() }
+        };
+        let configuration = ids.iter().zip(addresses).map(server).collect();
+        Ok(ClusterSpec { network: None, configuration, leader, initial_term, election })
     }
-}
-
-fn nonvoters(list: &str) -> Vec<&str> {
-    if plain(list).is_empty() { Vec::new() } else { items(list) }
 }
 
 /// Adds what is wrong with each item, and sound items that are there twice. Positions count from 1.
@@ -309,34 +302,9 @@ fn check_items<'a>(
 }
 
 fn find_leader(leader: &str, ids: &[&str], nonvoters: &[&str]) -> Result<usize, SpecError> {
-    let Some(position) = ids.iter().position(|id| *id == leader) else {
-        return Err(SpecError::UnknownLeader { leader: leader.to_owned() });
-    };
-    if nonvoters.contains(&leader) {
-        return Err(SpecError::NonvotingLeader { leader: leader.to_owned() });
+    match ids.iter().position(|id| *id == leader) {
+        None => Err(SpecError::UnknownLeader { leader: leader.to_owned() }),
+        Some(_) if nonvoters.contains(&leader) => Err(SpecError::NonvotingLeader { leader: leader.to_owned() }),
+        Some(position) => Ok(position),
     }
-    Ok(position)
-}
-
-/// The plan's last term and the terms of later elections must fit too, with room for a cluster's whole life.
-fn check_term(initial_term: u64, election: Election, voter_count: usize) -> Result<(), SpecError> {
-    let plan_terms = match election {
-        Election::Named => voter_count as u64,
-        Election::Open => 0,
-    };
-    let max = LAST_NUMBER - plan_terms - 1;
-    match initial_term {
-        0 => Err(SpecError::ZeroTerm),
-        term if term > max => Err(SpecError::TermTooHigh { term, max }),
-        _ => Ok(()),
-    }
-}
-
-fn configuration(ids: &[&str], addresses: &[&str], nonvoters: &HashSet<&str>) -> Configuration {
-    let server = |(id, address): (&&str, &&str)| Server {
-        suffrage: if nonvoters.contains(*id) { Suffrage::Nonvoter } else { Suffrage::Voter },
-        id: (*id).to_owned(),
-        address: (*address).to_owned(),
-    };
-    ids.iter().zip(addresses).map(server).collect()
 }

@@ -4,82 +4,47 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use super::dial::canonical_address;
+use super::name_error::{NAME_MAX_LEN, NameError};
 use crate::raft::{Configuration, Server};
 use crate::report::{look_alike, plain, unfilled};
 
-/// Longest name of a directory in bytes. (Linux NAME_MAX)
-const NAME_MAX_LEN: usize = 255;
 /// Names of other entries beside the servers' directories, and of those in one: a directory that has one of these is taken for
 /// a server's own.
 const RESERVED: [&str; 5] = ["cluster.json", "lost+found", "raft-log.db", "raft-stable.db", "snapshots"];
 
-/// Reasons why a text can't be an id. An id is also the name of the server's directory.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
-pub enum IdError {
-    #[error("is empty")]
-    Empty,
-    #[error("contains a space")]
-    Blank,
-    #[error("has the control character {found:?}")]
-    Control { found: char },
-    #[error("contains {found:?}, which can't be in a directory's name")]
-    Separator { found: char },
-    #[error("starts with a dot, which would hide its directory")]
-    LeadingDot,
-    #[error("expected at most {NAME_MAX_LEN} bytes, found {len}")]
-    TooLong { len: usize },
-    #[error("is reserved")]
-    Reserved,
-    #[error("contains {found:?}, which is not a character of an id")]
-    Character { found: char },
-    #[error("contains {found:?} (U+{:04X}), {}", u32::from(*found), instead(*like))]
-    Alike { found: char, like: Option<char> },
-    #[error("contains {found}, which was never replaced by a value")]
-    Unfilled { found: String },
-}
-
-fn instead(like: Option<char>) -> String {
-    like.map_or_else(
-        || "an invisible or special character: type it anew".to_owned(),
-        |like| format!("which only looks like the ASCII character {like:?}"),
-    )
-}
-
 /// Checks that `id` is safe as the name of a directory.
-pub fn check_id(id: &str) -> Result<(), IdError> {
+pub fn check_id(id: &str) -> Result<(), NameError> {
     if id.is_empty() {
-        return Err(IdError::Empty);
+        return Err(NameError::Empty);
     }
     for found in id.chars() {
         match found {
-            '/' | '\\' => return Err(IdError::Separator { found }),
-            _ if found.is_control() => return Err(IdError::Control { found }),
-            _ if found.is_whitespace() => return Err(IdError::Blank),
+            '/' | '\\' => return Err(NameError::Separator { found }),
+            _ if found.is_control() => return Err(NameError::Control { found }),
+            _ if found.is_whitespace() => return Err(NameError::Blank),
             _ => {}
         }
     }
     if id.starts_with('.') {
-        return Err(IdError::LeadingDot);
+        return Err(NameError::LeadingDot);
     }
     if id.len() > NAME_MAX_LEN {
-        return Err(IdError::TooLong { len: id.len() });
+        return Err(NameError::TooLong { len: id.len() });
     }
     if RESERVED.iter().any(|name| name.eq_ignore_ascii_case(id)) {
-        return Err(IdError::Reserved);
+        return Err(NameError::Reserved);
     }
     Ok(())
 }
 
 /// Checks the id of a member that is there: op-conductor runs on any that is one name of a directory.
-pub(super) fn check_known_id(id: &str) -> Result<(), IdError> {
+pub(super) fn check_known_id(id: &str) -> Result<(), NameError> {
     match check_id(id) {
         _ if let Some(found) = id.chars().find(|letter| ['/', '\0'].contains(letter)) => {
-            Err(IdError::Separator { found })
+            Err(NameError::Separator { found })
         }
-        Err(IdError::Blank | IdError::Control { .. } | IdError::Separator { .. }) => Ok(()),
-        Err(IdError::LeadingDot) if ![".", ".."].contains(&id) => Ok(()),
+        Err(NameError::Blank | NameError::Control { .. } | NameError::Separator { .. }) => Ok(()),
+        Err(NameError::LeadingDot) if ![".", ".."].contains(&id) => Ok(()),
         checked => checked,
     }
 }
@@ -94,15 +59,15 @@ pub(crate) fn member_meant<'a>(word: &str, ids: impl Iterator<Item = &'a str>) -
 }
 
 /// Checks an id that somebody typed, of a server that may be there already.
-pub(super) fn check_typed_id(id: &str) -> Result<(), IdError> {
+pub(super) fn check_typed_id(id: &str) -> Result<(), NameError> {
     match unfilled(id) {
-        Some(found) => Err(IdError::Unfilled { found: found.to_owned() }),
+        Some(found) => Err(NameError::Unfilled { found: found.to_owned() }),
         None => check_id(id),
     }
 }
 
 /// Checks the id of a new server. Those that a cluster has already can be others: op-conductor takes any.
-pub(crate) fn check_new_id(id: &str) -> Result<(), IdError> {
+pub(crate) fn check_new_id(id: &str) -> Result<(), NameError> {
     check_typed_id(id)?;
     let is_foreign = |letter: char| !letter.is_ascii() && letter.is_alphanumeric() && look_alike(letter).is_none();
     // A word of another alphabet means its letters.
@@ -110,10 +75,10 @@ pub(crate) fn check_new_id(id: &str) -> Result<(), IdError> {
     for found in id.chars() {
         let like = look_alike(found);
         if !found.is_ascii() && !found.is_alphanumeric() || like.is_some() && means_ascii {
-            return Err(IdError::Alike { found, like });
+            return Err(NameError::Alike { found, like });
         }
         if "\"'`$<>()[]{}=;,|&*?!".contains(found) {
-            return Err(IdError::Character { found });
+            return Err(NameError::Character { found });
         }
     }
     Ok(())

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use super::dial::AddressError;
-use super::names::{IdError, check_new_id};
+use super::NameError;
+use super::names::check_new_id;
 use super::reach::{Unreachable, is_unspecified, ports_of_others, unreachable};
 use crate::raft::Configuration;
 
@@ -45,9 +45,9 @@ pub enum SpecError {
     #[error("expected at most {most} servers, found {ids}")]
     TooMany { ids: usize, most: usize },
     #[error("item {position} {item:?} {error}")]
-    Id { position: usize, item: String, error: IdError },
+    Id { position: usize, item: String, error: NameError },
     #[error("item {position} {item:?} {error}")]
-    Address { position: usize, item: String, error: AddressError },
+    Address { position: usize, item: String, error: NameError },
     #[error("item {position} {item:?} can't be used: {reason}")]
     Unreached { position: usize, item: String, reason: String },
     #[error("item {position} {item:?} is the same as item {first} {other:?}{}", except_for_case(.item, .other))]
@@ -102,14 +102,9 @@ pub struct SpecErrors(pub Vec<SpecError>);
 
 impl fmt::Display for SpecErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (i, error) in self.0.iter().take(MOST_TOLD).enumerate() {
-            let line_feed = if i == 0 { "" } else { "\n" };
-            write!(f, "{line_feed}{error}")?;
-        }
-        match self.0.len().saturating_sub(MOST_TOLD) {
-            0 => Ok(()),
-            more => write!(f, "\nand {more} more"),
-        }
+        let more = (self.0.len() > MOST_TOLD).then(|| format!("and {} more", self.0.len() - MOST_TOLD));
+        let lines: Vec<String> = self.0.iter().take(MOST_TOLD).map(ToString::to_string).chain(more).collect();
+        f.write_str(&lines.join("\n"))
     }
 }
 
@@ -120,7 +115,7 @@ impl std::error::Error for SpecErrors {}
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum SpecWarning {
-    #[error("{voters} voters survive no more failures than {}: prefer an odd number", .voters - 1)]
+    #[error("{voters} voters survive the loss of {}, and so would {}: prefer an odd number", .voters.saturating_sub(1) / 2, .voters.saturating_sub(1))]
     EvenVoters { voters: usize },
     #[error("{address:?} of {id:?} is not the address of one host: other servers can't dial it")]
     Unspecified { id: String, address: String },

@@ -2,12 +2,11 @@
 //! is. (hashicorp/raft tcp_transport.go Dial)
 
 use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
-use super::dial::{check_address, check_host};
+use super::dial::{check_address, check_host, ipv6, split};
 use crate::raft::{Configuration, Server};
 
 /// Names that lead each machine, or each container, to the machine that it runs on.
@@ -44,12 +43,12 @@ struct Dialled {
 /// # Errors
 /// The reason, when it refuses the text, or can't connect to what that says whatever runs there.
 fn dial(address: &str) -> Result<Dialled, String> {
-    let refused = || match check_address(address) {
-        Err(error) => error.to_string(),
-        Ok(()) => "has a host that is neither a name nor the IP address of one machine".to_owned(),
-    };
-    let (host, port) = split(address).ok_or_else(refused)?;
-    let port = port_number(port).ok_or_else(refused)?;
+    let other = "has a host that is neither a name nor the IP address of one machine";
+    let refused = || check_address(address).err().map_or_else(|| other.to_owned(), |error| error.to_string());
+    let (host, port) = split(address).map_err(|_| refused())?;
+    // Go takes a plus and leading zeros, too. Names of services depend on the machine's /etc/services, and port 0 is nobody's.
+    // (Go net/port.go parsePort)
+    let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(refused)?;
     let (host, is_own) = resolve(host).ok_or_else(refused)?;
     Ok(Dialled { host, is_own, port })
 }
@@ -93,19 +92,16 @@ impl fmt::Display for Unreachable<'_> {
 /// The members that the others can't reach, by their addresses alone. A cluster of one server dials nobody.
 pub(crate) fn unreachable(members: &Configuration) -> impl Iterator<Item = (&Server, Unreachable<'_>)> {
     let servers = if members.servers.len() < 2 { &[][..] } else { &members.servers[..] };
-    let all_own = servers.iter().all(|server| dial(&server.address).is_ok_and(|dialled| dialled.is_own));
-    let mut known: HashMap<Dialled, &str> = HashMap::new();
+    let all_own = servers.iter().all(|server| is_own_machine(&server.address));
+    let mut known: HashMap<Dialled, &Arc<Server>> = HashMap::new();
     servers.iter().filter_map(move |server| {
         let why = match dial(&server.address) {
             Err(error) => Unreachable::Refused(error),
             Ok(dialled) if dialled.is_own && !all_own => Unreachable::Own,
-            Ok(dialled) => match known.entry(dialled) {
-                Entry::Occupied(other) => Unreachable::Shared(other.get()),
-                Entry::Vacant(free) => {
-                    free.insert(&server.id);
-                    return None;
-                }
-            },
+            Ok(dialled) => {
+                let first = *known.entry(dialled).or_insert(server);
+                (!std::ptr::eq(first, server)).then_some(Unreachable::Shared(&first.id))?
+            }
         };
         Some((&**server, why))
     })
@@ -127,9 +123,8 @@ pub(crate) fn ports_of_others(members: &Configuration) -> Option<String> {
 pub(crate) fn several_zones(members: &Configuration) -> Option<String> {
     let mut known: Vec<(&str, &str)> = Vec::new();
     for server in &members.servers {
-        let host = split(&server.address).and_then(|(host, _)| host.split_once('%'));
-        let is_local = |ip: &str| ip.parse::<Ipv6Addr>().is_ok_and(|ip| ip.is_unicast_link_local());
-        let Some((_, zone)) = host.filter(|(ip, zone)| is_local(ip) && !zone.is_empty()) else { continue };
+        let ip = split(&server.address).ok().and_then(|(host, _)| ipv6(host));
+        let Some((_, zone)) = ip.filter(|(ip, zone)| ip.is_unicast_link_local() && !zone.is_empty()) else { continue };
         if known.iter().all(|(_, it)| *it != zone) {
             known.push((&server.id, zone));
         }
@@ -141,7 +136,7 @@ pub(crate) fn several_zones(members: &Configuration) -> Option<String> {
 
 /// Whether it is `0.0.0.0` or `::`, where a server listens on all addresses, and which none of them is.
 pub(super) fn is_unspecified(address: &str) -> bool {
-    split(address).and_then(|(host, _)| host.parse::<IpAddr>().ok()).is_some_and(|ip| ip.is_unspecified())
+    split(address).is_ok_and(|(host, _)| host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified()))
 }
 
 /// An address that can be dialled and was probably meant by one that can't.
@@ -154,31 +149,10 @@ pub(crate) fn probably_meant(address: &str) -> Option<String> {
     (text != address && dial(&text).is_ok()).then_some(text)
 }
 
-/// Host and port. (Go net/ipsock.go SplitHostPort)
-fn split(address: &str) -> Option<(&str, &str)> {
-    let (host, port) = address.rsplit_once(':')?;
-    let has_bracket = |text: &str| text.contains(['[', ']']);
-    match host.strip_prefix('[') {
-        Some(host) => host.strip_suffix(']').filter(|host| !has_bracket(host) && !has_bracket(port)),
-        None => Some(host).filter(|host| !host.contains(':') && !has_bracket(address)),
-    }
-    .map(|host| (host, port))
-}
-
-/// Go takes a sign and leading zeros, too. Names of services depend on the machine's /etc/services, and port 0 is nobody's.
-/// (Go net/port.go parsePort)
-fn port_number(port: &str) -> Option<u16> {
-    let digits = port.strip_prefix('+').unwrap_or(port);
-    let is_number = !digits.is_empty() && digits.bytes().all(|digit| digit.is_ascii_digit());
-    digits.parse().ok().filter(|port| is_number && *port != 0)
-}
-
 /// One spelling of the host, and whether it is the machine of whoever dials it. Without a host, or with an unspecified address,
 /// Go dials that machine. (Go net/dial.go Dial)
 fn resolve(host: &str) -> Option<(String, bool)> {
-    if host.is_empty() {
-        return Some((Ipv4Addr::LOCALHOST.to_string(), true));
-    }
+    let own = || Some((Ipv4Addr::LOCALHOST.to_string(), true));
     let (bare, zone) = host.split_once('%').map_or((host, None), |(bare, zone)| (bare, Some(zone)));
     let ip = match (bare.parse::<IpAddr>(), zone) {
         (Ok(ip), None) => Some(ip.to_canonical()),
@@ -187,13 +161,12 @@ fn resolve(host: &str) -> Option<(String, bool)> {
     };
     let Some(ip) = ip else {
         let name = host.strip_suffix('.').unwrap_or(host).to_lowercase();
-        let is_own = OWN_NAMES.contains(&name.as_str()) || name.ends_with(".localhost");
-        return check_host(host)
-            .is_ok()
-            .then(|| if is_own { (Ipv4Addr::LOCALHOST.to_string(), true) } else { (name, false) });
+        let is_own = host.is_empty() || OWN_NAMES.contains(&name.as_str()) || name.ends_with(".localhost");
+        return if is_own { own() } else { Some((name, false)) }
+            .filter(|_| host.is_empty() || check_host(host).is_ok());
     };
     if ip.is_unspecified() || ip == IpAddr::V6(Ipv6Addr::LOCALHOST) {
-        return Some((Ipv4Addr::LOCALHOST.to_string(), true));
+        return own();
     }
     // Servers can listen on several of them: a machine with a whole cluster gives each server its own.
     if ip.is_loopback() {

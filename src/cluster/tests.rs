@@ -14,11 +14,11 @@ fn errors(text: &SpecText<'_>) -> Vec<SpecError> {
     ClusterSpec::parse(text).expect_err("a bad cluster was taken").0
 }
 
-fn id_error(id: &str) -> IdError {
+fn id_error(id: &str) -> NameError {
     check_id(id).expect_err("a bad id was taken")
 }
 
-fn address_error(address: &str) -> AddressError {
+fn address_error(address: &str) -> NameError {
     check_address(address).expect_err("a bad address was taken")
 }
 
@@ -40,17 +40,17 @@ fn what_is_parsed_satisfies_raft() {
 
 #[test]
 fn an_id_must_be_a_safe_name_of_a_directory() {
-    assert_eq!(id_error("a b"), IdError::Blank);
-    assert_eq!(id_error("a\0"), IdError::Control { found: '\0' });
-    assert_eq!(id_error("a\nb"), IdError::Control { found: '\n' });
-    assert_eq!(id_error("a/b"), IdError::Separator { found: '/' });
-    assert_eq!(id_error("a\\b"), IdError::Separator { found: '\\' });
-    assert_eq!(id_error(".."), IdError::LeadingDot);
-    assert_eq!(id_error(".replaced"), IdError::LeadingDot);
-    assert_eq!(id_error(&"x".repeat(256)), IdError::TooLong { len: 256 });
-    assert_eq!(id_error("cluster.json"), IdError::Reserved);
-    assert_eq!(id_error("Lost+Found"), IdError::Reserved);
-    assert_eq!(id_error(""), IdError::Empty);
+    assert_eq!(id_error("a b"), NameError::Blank);
+    assert_eq!(id_error("a\0"), NameError::Control { found: '\0' });
+    assert_eq!(id_error("a\nb"), NameError::Control { found: '\n' });
+    assert_eq!(id_error("a/b"), NameError::Separator { found: '/' });
+    assert_eq!(id_error("a\\b"), NameError::Separator { found: '\\' });
+    assert_eq!(id_error(".."), NameError::LeadingDot);
+    assert_eq!(id_error(".replaced"), NameError::LeadingDot);
+    assert_eq!(id_error(&"x".repeat(256)), NameError::TooLong { len: 256 });
+    assert_eq!(id_error("cluster.json"), NameError::Reserved);
+    assert_eq!(id_error("Lost+Found"), NameError::Reserved);
+    assert_eq!(id_error(""), NameError::Empty);
 }
 
 #[test]
@@ -61,20 +61,20 @@ fn the_longest_id_is_taken() {
 
 #[test]
 fn an_address_must_be_host_and_port() {
-    let port = |found: &str| AddressError::Port { found: found.to_owned() };
-    assert_eq!(address_error(""), AddressError::Empty);
-    assert_eq!(address_error("a b:1"), AddressError::Blank);
-    assert_eq!(address_error("http://a:1"), AddressError::Scheme);
-    assert_eq!(address_error("a"), AddressError::NoPort);
-    assert_eq!(address_error("[::1]"), AddressError::NoPort);
+    let port = |found: &str| NameError::Port { found: found.to_owned() };
+    assert_eq!(address_error(""), NameError::Empty);
+    assert_eq!(address_error("a b:1"), NameError::Blank);
+    assert_eq!(address_error("http://a:1"), NameError::Scheme);
+    assert_eq!(address_error("a"), NameError::NoPort);
+    assert_eq!(address_error("[::1]"), NameError::NoPort);
     for bad in ["", "0", "65536", "+1", "01", "http", "-1"] {
         assert_eq!(address_error(&format!("a:{bad}")), port(bad));
     }
-    assert_eq!(address_error(":50050"), AddressError::NoHost);
-    assert_eq!(address_error("2001:db8::1:50050"), AddressError::Unbracketed);
-    assert_eq!(address_error("[a.example]:50050"), AddressError::Ipv6);
-    assert_eq!(address_error("[::1:50050"), AddressError::Ipv6);
-    assert_eq!(address_error("a/b:1"), AddressError::HostCharacter { found: '/' });
+    assert_eq!(address_error(":50050"), NameError::NoHost);
+    assert_eq!(address_error("2001:db8::1:50050"), NameError::Unbracketed);
+    assert_eq!(address_error("[a.example]:50050"), NameError::Ipv6);
+    assert_eq!(address_error("[::1:50050"), NameError::Ipv6);
+    assert_eq!(address_error("a/b:1"), NameError::HostCharacter { found: '/' });
 }
 
 #[test]
@@ -175,7 +175,7 @@ fn an_even_number_of_voters_is_a_warning() {
     assert_eq!(ClusterSpec::parse(&GOOD).unwrap().warnings(), []);
     let even = ClusterSpec::parse(&SpecText { nonvoters: "b", ..GOOD }).unwrap();
     assert_eq!(even.warnings(), [SpecWarning::EvenVoters { voters: 2 }]);
-    assert_eq!(even.warnings()[0].to_string(), "2 voters survive no more failures than 1: prefer an odd number");
+    assert_eq!(even.warnings()[0].to_string(), "2 voters survive the loss of 0, and so would 1: prefer an odd number");
 }
 
 #[test]

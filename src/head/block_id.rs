@@ -56,16 +56,14 @@ impl FromStr for BlockId {
     type Err = BlockIdError;
 
     fn from_str(text: &str) -> Result<BlockId, BlockIdError> {
-        match text {
+        let text = &text.to_ascii_lowercase();
+        match text.as_str() {
             "latest" => return Ok(BlockId::Latest),
-            "safe" | "finalized" | "earliest" => return Err(BlockIdError::Behind { tag: text.to_owned() }),
+            "safe" | "finalized" | "earliest" => return Err(BlockIdError::Behind { tag: text.clone() }),
             "pending" => return Err(BlockIdError::Pending),
             _ => {}
         }
-        let (digits, radix) = match text.strip_prefix("0x") {
-            Some(digits) => (digits, 16),
-            None => (text, 10),
-        };
+        let (digits, radix) = text.strip_prefix("0x").map_or((text.as_str(), 10), |digits| (digits, 16));
         if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
             return Err(BlockIdError::Unknown);
         }

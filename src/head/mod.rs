@@ -11,8 +11,10 @@ mod trust;
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use json::first_words;
 
+use crate::cluster::answer_in;
 use crate::durable::{ReadError, read_given};
 use crate::payload::{Envelope, EnvelopeError, Head, RightHash};
 use crate::report::{TextError, decode_text, plain};
@@ -77,22 +79,25 @@ pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
     Ok(UnsafeHead { bytes, head, hash })
 }
 
-/// SSZ, SSZ as hexadecimal text, or JSON.
+/// SSZ, SSZ as hexadecimal text, JSON, or one of these in base64.
 fn decode(bytes: &[u8]) -> Result<Envelope, Error> {
     let text = match decode_text(bytes) {
         // A block's first bytes can be anything.
         Err(TextError::Encoding { .. }) => Cow::default(),
         text => text?,
     };
-    match plain(&text) {
+    match plain(answer_in(&text)) {
         text if text.starts_with(['{', '[']) => json::envelope(text.as_bytes()),
-        text if text.starts_with("0x") || is_hex(text) => {
-            // xxd breaks its lines.
-            let digits: String = text.split_whitespace().collect();
-            let bytes = const_hex::decode(digits).map_err(JsonError::Hex)?;
-            Ok(Envelope::decode(&bytes)?)
+        text if text.starts_with("0x") || text.starts_with("0X") || is_hex(text) => {
+            Ok(Envelope::decode(&const_hex::decode(joined(text).to_ascii_lowercase()).map_err(JsonError::Hex)?)?)
         }
         "" => Ok(Envelope::decode(bytes)?),
+        // As a Secret has it, and as Go writes bytes in JSON.
+        text if let Some(envelope) =
+            BASE64_STANDARD.decode(joined(text)).ok().and_then(|bytes| decode(&bytes).ok()) =>
+        {
+            Ok(envelope)
+        }
         text => Envelope::decode(bytes).map_err(|error| {
             match text.contains(|letter: char| letter.is_control() && !letter.is_whitespace()) {
                 true => error.into(),
@@ -100,6 +105,11 @@ fn decode(bytes: &[u8]) -> Result<Envelope, Error> {
             }
         }),
     }
+}
+
+/// xxd and base64 break their lines.
+fn joined(text: &str) -> String {
+    text.split_whitespace().collect()
 }
 
 fn is_hex(text: &str) -> bool {

@@ -61,6 +61,7 @@ pub struct Endpoint {
 /// Reasons why the client could not be asked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum RpcError {
     /// Not a URL, or not one of HTTP. It isn't repeated.
     #[error("not a URL that can be asked: expected http://host:port or https://host")]
@@ -70,94 +71,44 @@ pub enum RpcError {
     EncodedPassword,
     /// Not a header. It isn't repeated.
     #[error("header {number}: expected 'Name: value'")]
-    Header {
-        /// Number of the header, from 1.
-        number: usize,
-    },
+    Header { number: usize },
     /// No connection, no answer in time, no TLS, or too long an answer.
     #[error("asking {url}: {cause}{}", through(proxy.as_deref()))]
-    Exchange {
-        /// Whom.
-        url: String,
-        /// The cause.
-        cause: ExchangeError,
-        /// The proxy that was used.
-        proxy: Option<String>,
-    },
+    Exchange { url: String, cause: ExchangeError, proxy: Option<String> },
     /// The environment has a proxy for it that can't be used. It isn't repeated.
     #[error("asking {url}: the environment's proxy is not a URL that can be used: expected http://host:port")]
-    Proxy {
-        /// Whom.
-        url: String,
-    },
+    Proxy { url: String },
     /// The port is not valid.
     #[error("expected a port from 1 to 65535 in the URL, found {port:?}")]
-    Port {
-        /// The text after the colon.
-        port: String,
-    },
+    Port { port: String },
     /// The server redirects to another one. That would get the headers too, so it isn't followed.
     #[error("asking {url}: the server redirects to {to}: give that URL")]
-    Redirect {
-        /// Whom.
-        url: String,
-        /// The other server.
-        to: String,
-    },
+    Redirect { url: String, to: String },
     /// Not the answer of a JSON-RPC server.
     #[error("asking {url}: HTTP status {status}: {body}")]
-    Status {
-        /// Whom.
-        url: String,
-        /// HTTP's number.
-        status: u16,
-        /// First line of the answer.
-        body: String,
-    },
+    Status { url: String, status: u16, body: String },
     /// An answer that is not a block.
     #[error("asking {url}: {error}")]
-    Answer {
-        /// Whom.
-        url: String,
-        /// The cause.
-        error: JsonError,
-    },
+    Answer { url: String, error: JsonError },
     /// A different block.
     #[error("asking {url}: expected block {asked}, found block {number} {hash}")]
-    OtherBlock {
-        /// Whom.
-        url: String,
-        /// The block that it was asked for.
-        asked: BlockId,
-        /// Number of what it answered.
-        number: u64,
-        /// Hash of what it answered.
-        hash: Hash,
-    },
+    OtherBlock { url: String, asked: BlockId, number: u64, hash: Hash },
 }
 
 /// Reasons why there is no complete answer.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum ExchangeError {
     /// It took too long.
     #[error("no complete answer within {} s", limit.as_secs_f32())]
-    Timeout {
-        /// The longest time.
-        limit: Duration,
-    },
+    Timeout { limit: Duration },
     /// The server accepted no connection in time, so it was asked nothing.
     #[error("no connection within {} s", limit.as_secs_f32())]
-    NoConnection {
-        /// The longest time.
-        limit: Duration,
-    },
+    NoConnection { limit: Duration },
     /// It was too long.
     #[error("an answer of more than {limit} bytes: no block is that large")]
-    TooLong {
-        /// The most bytes that are read.
-        limit: u64,
-    },
+    TooLong { limit: u64 },
     /// No connection, or no TLS.
     #[error(transparent)]
     Http(#[from] ureq::Error),
@@ -221,14 +172,8 @@ impl Endpoint {
         let headers =
             headers.into_iter().zip(1..).map(|(text, number)| header(text).ok_or(RpcError::Header { number }));
         let headers = headers.collect::<Result<_, _>>()?;
-        Ok(Endpoint {
-            uri,
-            headers,
-            timeout: TIMEOUT,
-            max_len: MAX_LEN,
-            proxies: Proxies::of_process(),
-            connection: Connection::default(),
-        })
+        let (proxies, connection) = (Proxies::of_process(), Connection::default());
+        Ok(Endpoint { uri, headers, timeout: TIMEOUT, max_len: MAX_LEN, proxies, connection })
     }
 
     /// The same server, with another time for the whole exchange.
@@ -253,13 +198,12 @@ impl Endpoint {
 
     /// Calls a method without parameters; the answer as it came, which may be JSON-RPC's error.
     pub(crate) fn call(&self, method: &str) -> Result<Vec<u8>, RpcError> {
-        self.ask(&json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": []}).to_string())
+        self.ask(method, &json!([]))
     }
 
     /// Calls a method, and decodes its result.
     pub(crate) fn result<T: DeserializeOwned>(&self, method: &str, params: &Value) -> Result<T, RpcError> {
-        let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-        json::result(&self.ask(&question)?).map_err(|error| self.answer(error))
+        json::result(&self.ask(method, params)?).map_err(|error| self.answer(error))
     }
 
     /// Asks for a block with its transactions.
@@ -269,8 +213,7 @@ impl Endpoint {
             BlockId::Number(number) => ("eth_getBlockByNumber", format!("{number:#x}")),
             BlockId::Hash(_) => ("eth_getBlockByHash", block.to_string()),
         };
-        let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": [id, true]}).to_string();
-        let envelope = json::envelope(&self.ask(&question)?).map_err(|error| match error {
+        let envelope = json::envelope(&self.ask(method, &json!([id, true]))?).map_err(|error| match error {
             Error::Json(error) => self.answer(error).into(),
             other => other,
         })?;
@@ -282,7 +225,8 @@ impl Endpoint {
         Ok(envelope)
     }
 
-    fn ask(&self, question: &str) -> Result<Vec<u8>, RpcError> {
+    fn ask(&self, method: &str, params: &Value) -> Result<Vec<u8>, RpcError> {
+        let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
         let proxy = self.proxies.of(&self.uri).map_err(|_| RpcError::Proxy { url: self.to_string() })?;
         let transport = |error| self.exchange_error(error, proxy.as_ref());
         let mut request = self.request(proxy.as_ref()).map_err(transport)?.header("Content-Type", "application/json");

@@ -7,9 +7,9 @@
 
 use std::fmt;
 
-use serde::de::value::MapAccessDeserializer;
-use serde::de::{Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
 
 use crate::payload::rlp::{Encode, encode_list};
 use crate::payload::{Hash, Hex, MAX_TRANSACTIONS, Number};
@@ -20,7 +20,7 @@ type U64 = Number<8>;
 type U256 = Number<32>;
 
 /// The transactions of a block or of a payload, encoded as the block has them. (EIP-2718)
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Transactions {
     pub(super) encoded: Vec<Vec<u8>>,
     /// They came as text and not as objects: in a payload they are so encoded, in a block these are only hashes.
@@ -51,8 +51,7 @@ struct Transaction {
     source_hash: Option<Hash>,
     from: Option<Address>,
     mint: Option<U256>,
-    #[serde(default)]
-    is_system_tx: Flag,
+    is_system_tx: Option<Box<RawValue>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -73,100 +72,55 @@ struct Authorization {
     s: U256,
 }
 
-/// A boolean, or a number that is not zero.
-#[derive(Debug, Default)]
-struct Flag(bool);
-
-/// Reasons why a transaction can't be encoded.
-#[derive(Debug, thiserror::Error)]
-enum TransactionError {
-    #[error("missing field `{0}`")]
-    Missing(&'static str),
-    #[error(
-        "type {0:#x} is not known here: pass the block as an SSZ envelope or as the answer of engine_getPayload, which have the transactions encoded"
-    )]
-    UnknownType(u64),
-}
-
 impl Transaction {
     /// (op-geth core/types: tx_legacy.go and its siblings, deposit_tx.go, post_exec_tx.go)
-    fn encode(&self) -> Result<Vec<u8>, TransactionError> {
+    fn encode(&self) -> Result<Vec<u8>, String> {
+        let (zero, no_list) = (U256::ZERO, Vec::new());
         // A transaction that creates a contract has an empty string there.
         let to = self.to.as_ref().map_or(&[][..], |to| &to.0);
-        let input = self.input.as_ref().ok_or(TransactionError::Missing("input"))?;
-        let zero = U256::ZERO;
-        let no_list = Vec::new();
+        let is_system = match self.is_system_tx.as_deref().map_or("false", RawValue::get) {
+            "false" | "\"0x0\"" => false,
+            "true" | "\"0x1\"" => true,
+            _ => return Err("isSystemTx: expected true or false".to_owned()),
+        };
+        let data = self.input.as_ref().ok_or("missing field `input`")?;
+        let [value, mint] = [&self.value, &self.mint].map(|number| number.as_ref().unwrap_or(&zero));
         let access_list = self.access_list.as_ref().unwrap_or(&no_list);
-        let value = self.value.as_ref().unwrap_or(&zero);
-        let kind = u64::from(self.r#type.unwrap_or(U64::ZERO));
-        match kind {
-            0 => {
-                let price = need(&self.gas_price, "gasPrice")?;
-                let (nonce, gas) = (need(&self.nonce, "nonce")?, need(&self.gas, "gas")?);
-                let v = need(&self.v, "v")?;
-                Ok(encode(None, &[nonce, price, gas, &to, value, input, v, self.r()?, self.s()?]))
+        let given: [&dyn Encode; 6] = [&to, data, &is_system, value, mint, access_list];
+        let [to, input, is_system, value, mint, access_list] = given.map(Ok);
+        let (chain, nonce, gas) = (need(&self.chain_id, "chainId"), need(&self.nonce, "nonce"), need(&self.gas, "gas"));
+        let (price, most) = (need(&self.gas_price, "gasPrice"), need(&self.max_fee_per_gas, "maxFeePerGas"));
+        let tip = need(&self.max_priority_fee_per_gas, "maxPriorityFeePerGas");
+        let (v, r, s) = (need(&self.v, "v"), need(&self.r, "r"), need(&self.s, "s"));
+        let parity = need(&self.y_parity, "yParity").or_else(|name| v.or(Err(name)));
+        let authorizations = need(&self.authorization_list, "authorizationList");
+        let (source, from) = (need(&self.source_hash, "sourceHash"), need(&self.from, "from"));
+        let (kind, fields) = match u64::from(self.r#type.unwrap_or(U64::ZERO)) {
+            0 => (None, vec![nonce, price, gas, to, value, input, v, r, s]),
+            1 => (Some(1), vec![chain, nonce, price, gas, to, value, input, access_list, parity, r, s]),
+            2 => (Some(2), vec![chain, nonce, tip, most, gas, to, value, input, access_list, parity, r, s]),
+            4 => (
+                Some(4),
+                vec![chain, nonce, tip, most, gas, to, value, input, access_list, authorizations, parity, r, s],
+            ),
+            0x7e => (Some(0x7e), vec![source, from, to, mint, value, gas, is_system, input]),
+            0x7d => return Ok([&[0x7d], &data.0[..]].concat()),
+            other => {
+                let way = "pass the block as an SSZ envelope or as the answer of engine_getPayload, which have the transactions encoded";
+                return Err(format!("type {other:#x} is not known here: {way}"));
             }
-            1 => {
-                let price = need(&self.gas_price, "gasPrice")?;
-                let (chain, nonce, gas) = self.chain_nonce_gas()?;
-                let parity = self.parity()?;
-                let fields: [&dyn Encode; 11] =
-                    [chain, nonce, price, gas, &to, value, input, access_list, parity, self.r()?, self.s()?];
-                Ok(encode(Some(1), &fields))
-            }
-            2 | 4 => {
-                let (tip, most) = (
-                    need(&self.max_priority_fee_per_gas, "maxPriorityFeePerGas")?,
-                    need(&self.max_fee_per_gas, "maxFeePerGas")?,
-                );
-                let (chain, nonce, gas) = self.chain_nonce_gas()?;
-                let mut fields: Vec<&dyn Encode> = vec![chain, nonce, tip, most, gas, &to, value, input, access_list];
-                if kind == 4 {
-                    fields.push(need(&self.authorization_list, "authorizationList")?);
-                }
-                fields.extend([self.parity()?, self.r()?, self.s()?] as [&dyn Encode; 3]);
-                Ok(encode(self.type_byte(), &fields))
-            }
-            0x7e => {
-                let (source, from) = (need(&self.source_hash, "sourceHash")?, need(&self.from, "from")?);
-                let mint = self.mint.as_ref().unwrap_or(&zero);
-                let gas = need(&self.gas, "gas")?;
-                Ok(encode(self.type_byte(), &[source, from, &to, mint, value, gas, &self.is_system_tx.0, input]))
-            }
-            0x7d => Ok([&[0x7d], &input.0[..]].concat()),
-            other => Err(TransactionError::UnknownType(other)),
-        }
-    }
-
-    fn type_byte(&self) -> Option<u8> {
-        self.r#type.map(|kind| kind.0[7])
-    }
-
-    fn chain_nonce_gas(&self) -> Result<(&U256, &U64, &U64), TransactionError> {
-        Ok((need(&self.chain_id, "chainId")?, need(&self.nonce, "nonce")?, need(&self.gas, "gas")?))
-    }
-
-    fn parity(&self) -> Result<&U256, TransactionError> {
-        need(if self.y_parity.is_some() { &self.y_parity } else { &self.v }, "yParity")
-    }
-
-    fn r(&self) -> Result<&U256, TransactionError> {
-        need(&self.r, "r")
-    }
-
-    fn s(&self) -> Result<&U256, TransactionError> {
-        need(&self.s, "s")
+        };
+        let fields: Result<Vec<_>, _> = fields.into_iter().collect();
+        let mut bytes = Vec::from_iter(kind);
+        encode_list(&fields.map_err(|name| format!("missing field `{name}`"))?, &mut bytes);
+        Ok(bytes)
     }
 }
 
-fn need<'a, T>(field: &'a Option<T>, name: &'static str) -> Result<&'a T, TransactionError> {
-    field.as_ref().ok_or(TransactionError::Missing(name))
-}
-
-fn encode(type_byte: Option<u8>, fields: &[&dyn Encode]) -> Vec<u8> {
-    let mut bytes = Vec::from_iter(type_byte);
-    encode_list(fields, &mut bytes);
-    bytes
+/// A field, or the name of the one that is missing.
+#[expect(clippy::ref_option, reason = "it takes fields")]
+fn need<'a>(field: &'a Option<impl Encode>, name: &'static str) -> Result<&'a dyn Encode, &'static str> {
+    field.as_ref().map(|field| field as _).ok_or(name)
 }
 
 impl Encode for Access {
@@ -183,100 +137,38 @@ impl Encode for Authorization {
     }
 }
 
-impl<'de> Deserialize<'de> for Flag {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Flag, D::Error> {
-        struct FlagVisitor;
-
-        impl Visitor<'_> for FlagVisitor {
-            type Value = Flag;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("true or false")
-            }
-
-            fn visit_bool<E: Error>(self, flag: bool) -> Result<Flag, E> {
-                Ok(Flag(flag))
-            }
-
-            fn visit_unit<E: Error>(self) -> Result<Flag, E> {
-                Ok(Flag(false))
-            }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Flag, E> {
-                match text {
-                    "0x0" => Ok(Flag(false)),
-                    "0x1" => Ok(Flag(true)),
-                    _ => Err(E::invalid_value(serde::de::Unexpected::Str(text), &self)),
-                }
-            }
-        }
-
-        deserializer.deserialize_any(FlagVisitor)
-    }
-}
-
 /// Each is encoded as soon as it is read: the JSON of a block is many times as long as the block.
 impl<'de> Deserialize<'de> for Transactions {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Transactions, D::Error> {
-        struct TransactionsVisitor;
-
-        impl<'de> Visitor<'de> for TransactionsVisitor {
-            type Value = Transactions;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a list of transactions")
-            }
-
-            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Transactions, A::Error> {
-                let mut transactions = Transactions { encoded: Vec::new(), are_text: false };
-                loop {
-                    let number = transactions.encoded.len();
-                    let next = list.next_element::<Element>();
-                    let next = next.map_err(|error| A::Error::custom(format_args!("transaction {number}: {error}")))?;
-                    let Some(Element { encoded, is_text }) = next else { return Ok(transactions) };
-                    if number == MAX_TRANSACTIONS {
-                        return Err(A::Error::custom(format_args!("expected at most {MAX_TRANSACTIONS} transactions")));
-                    }
-                    transactions.encoded.push(encoded);
-                    transactions.are_text |= is_text;
-                }
-            }
-        }
-
-        deserializer.deserialize_seq(TransactionsVisitor)
+        deserializer.deserialize_seq(Transactions::default())
     }
 }
 
-struct Element {
-    encoded: Vec<u8>,
-    is_text: bool,
-}
+impl<'de> Visitor<'de> for Transactions {
+    type Value = Transactions;
 
-impl<'de> Deserialize<'de> for Element {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Element, D::Error> {
-        struct ElementVisitor;
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list of transactions")
+    }
 
-        impl<'de> Visitor<'de> for ElementVisitor {
-            type Value = Element;
-
-            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a transaction")
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Transactions, A::Error> {
+        while let Some(json) = list.next_element::<&RawValue>()?.map(RawValue::get) {
+            let number = self.encoded.len();
+            if number == MAX_TRANSACTIONS {
+                return Err(A::Error::custom(format_args!("expected at most {MAX_TRANSACTIONS} transactions")));
             }
-
-            fn visit_str<E: Error>(self, text: &str) -> Result<Element, E> {
-                let encoded =
-                    const_hex::decode(text).map_err(|error| E::custom(format_args!("not hexadecimal: {error}")))?;
-                Ok(Element { encoded, is_text: true })
-            }
-
-            fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Element, A::Error> {
-                let transaction = Transaction::deserialize(MapAccessDeserializer::new(map))?;
-                let encoded = transaction.encode().map_err(A::Error::custom)?;
-                Ok(Element { encoded, is_text: false })
-            }
+            let encoded = match json.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
+                Some(text) => const_hex::decode(text).map_err(|error| format!("not hexadecimal: {error}")),
+                None if !json.starts_with('{') => Err("expected a transaction".to_owned()),
+                None => {
+                    serde_json::from_str::<Transaction>(json).map_err(|it| it.to_string()).and_then(|it| it.encode())
+                }
+            };
+            self.encoded
+                .push(encoded.map_err(|error| A::Error::custom(format_args!("transaction {number}: {error}")))?);
+            self.are_text |= json.starts_with('"');
         }
-
-        deserializer.deserialize_any(ElementVisitor)
+        Ok(self)
     }
 }
 
@@ -368,7 +260,7 @@ mod tests {
             {"type": "0x3", "input": "0x"}]),
         );
         assert!(blob.starts_with("transaction 1: type 0x3 is not known here"), "{blob}");
-        assert!(error(json!([{"input": "0x"}])).starts_with("transaction 0: missing field `gasPrice`"));
+        assert!(error(json!([{"input": "0x"}])).starts_with("transaction 0: missing field `nonce`"));
         assert!(error(json!([{"isSystemTx": "0x2"}])).contains("expected true or false"));
         assert!(error(json!([7])).contains("expected a transaction"));
     }

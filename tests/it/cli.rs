@@ -215,7 +215,7 @@ fn an_unknown_server_in_only_is_wrong_usage() {
 fn an_even_number_of_voters_is_a_warning() {
     let output = generate(temp().path(), &["--nonvoters", "sequencer-3"]);
     assert_eq!(output.status.code(), Some(0));
-    assert_eq!(stderr(&output), "warning: 2 voters survive no more failures than 1: prefer an odd number\n");
+    assert_eq!(stderr(&output), "warning: 2 voters survive the loss of 0, and so would 1: prefer an odd number\n");
 }
 
 #[test]
