@@ -26,10 +26,7 @@ const MAX_LEN: u64 = 1 << 20;
 /// The paths of a list, with colons between them. One that exists is meant, whatever it is called.
 pub(super) fn paths(list: &OsStr) -> Vec<PathBuf> {
     let meant = |path: &OsStr| -> OsString {
-        match path.to_str().filter(|_| !Path::new(path).exists()) {
-            Some(text) => plain(text).into(),
-            None => path.to_owned(),
-        }
+        path.to_str().filter(|_| !Path::new(path).exists()).map_or(path, |text| plain(text).as_ref()).to_owned()
     };
     std::env::split_paths(&meant(list)).map(|path| meant(path.as_os_str()).into()).collect()
 }

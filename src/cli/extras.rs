@@ -3,12 +3,14 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use clap::{Args, Command};
+use clap::{Arg, Args, Command};
 use clap_complete::Shell;
 
 use super::failure::{Failure, Verdict};
 use super::output::print;
 use super::output_file::write_file;
+use crate::payload::RELEASES;
+use crate::report::explain;
 
 const NAME: &str = "op-conductor-init";
 
@@ -41,17 +43,42 @@ pub(super) struct ManOptions {
 }
 
 impl CompletionsOptions {
-    pub(super) fn run(&self, mut command: Command) -> Result<Verdict, Failure> {
-        let mut text = Vec::new();
+    pub(super) fn run(&self, command: Command) -> Result<Verdict, Failure> {
+        let (mut command, mut text) = (with_names(command), Vec::new());
         clap_complete::generate(self.shell, &mut command, NAME, &mut text);
         let mut text = String::from_utf8_lossy(&text).into_owned();
         if self.shell == Shell::Bash {
             // clap_complete 4.6 mixes two ways to write the dashes of the name, and finds no verb below the first level.
             text = text.replace("op__subcmd__conductor__subcmd__init", "op__conductor__init");
         }
+        if self.shell == Shell::Fish {
+            // Here it has the values of flags alone.
+            text += &format!(
+                "complete -c {NAME} -n '__fish_seen_subcommand_from explain' -fa '{}'\n",
+                findings().join(" ")
+            );
+        }
         print(&text)?;
         Ok(Verdict::Fine)
     }
+}
+
+fn findings() -> Vec<&'static str> {
+    explain::all().iter().map(|it| it.id).collect()
+}
+
+/// The command with the ids of findings and the releases as values, for the shell to offer.
+fn with_names(command: Command) -> Command {
+    let with_values = |arg: Arg| {
+        let names: Vec<&str> = match arg.get_value_names().and_then(<[_]>::first).map(clap::builder::Str::as_str) {
+            Some("ID|WORDS") => findings(),
+            _ if arg.get_long() == Some("ignore") => findings(),
+            Some("RELEASE" | "TARGET") => RELEASES.iter().map(|release| release.name).collect(),
+            _ => return arg,
+        };
+        arg.value_parser(names)
+    };
+    command.mut_args(with_values).mut_subcommands(with_names)
 }
 
 impl ManOptions {

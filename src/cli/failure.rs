@@ -2,9 +2,10 @@
 
 use std::fmt;
 
-use crate::durable;
-use crate::state::dir;
 use serde::Serialize;
+
+use crate::state::dir;
+use crate::{backup, durable, generate, recover, restore};
 
 /// Exit code of a refusal.
 pub(crate) const REFUSED: u8 = 1;
@@ -54,9 +55,22 @@ pub(crate) struct ErrorAnswer {
     pub(crate) exit_status: u8,
 }
 
+/// Errors of the library know whether they are refusals, and what to do next.
+macro_rules! from_errors {
+    ($($error:ty),*) => {$(
+        impl From<$error> for Failure {
+            fn from(error: $error) -> Failure {
+                let hint = error.hint().map(str::to_owned);
+                Failure::refused_if(error.is_refusal(), error).with_hint(hint)
+            }
+        }
+    )*};
+}
+from_errors!(durable::Error, dir::Error, backup::Error, generate::Error, recover::Error, restore::Error);
+
 impl Failure {
     pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Failure {
-        Failure { exit_code: REFUSED, error: error.into(), hint: None, is_answered: false }
+        Failure { exit_code: REFUSED, ..Failure::unable(error) }
     }
 
     pub(crate) fn unable(error: impl Into<anyhow::Error>) -> Failure {
@@ -70,40 +84,44 @@ impl Failure {
 
     /// The directory that is written to can't be used.
     pub(crate) fn of_directory(error: durable::Error) -> Failure {
-        let hint = directory_hint(&error);
-        Failure::refused_if(error.is_refusal(), error).with_hint(hint)
+        error.into()
     }
 
     /// A server's directory can't be used.
     pub(crate) fn of_server(error: dir::Error) -> Failure {
-        let hint = server_hint(&error);
-        Failure::refused_if(error.is_refusal(), error).with_hint(hint)
+        error.into()
     }
 
-    /// Ended by a signal, as shells count it: 128 and its number.
+    /// Ended by a signal while containers ran.
     #[cfg(feature = "gate")]
     pub(crate) fn interrupted(by: &str, signal: i32) -> Failure {
-        let exit_code = u8::try_from(signal).map_or(UNABLE, |signal| signal.saturating_add(128));
-        let error = anyhow::anyhow!("interrupted by {by}; what was started is removed");
-        Failure { exit_code, error, hint: None, is_answered: false }
+        Failure::unable(anyhow::anyhow!("interrupted by {by}; what was started is removed")).by_signal(signal)
     }
 
-    /// The same, ended by a signal.
+    /// The same, ended by a signal, as shells count it: 128 and its number.
     pub(crate) fn by_signal(self, signal: i32) -> Failure {
         let exit_code = u8::try_from(signal).map_or(UNABLE, |signal| signal.saturating_add(128));
         Failure { exit_code, ..self }
     }
 
-    /// Ended by a signal before anything was changed.
-    pub(crate) fn cancelled(signal: i32) -> Failure {
-        let exit_code = u8::try_from(signal).map_or(UNABLE, |signal| signal.saturating_add(128));
-        let error = anyhow::anyhow!("interrupted by a signal: nothing was changed");
-        Failure { exit_code, error, hint: None, is_answered: false }
+    /// The same about a flag, or a file.
+    pub(crate) fn at(self, place: impl Into<String>) -> Failure {
+        Failure { error: self.error.context(place.into()), ..self }
+    }
+
+    /// Adds --lock-timeout to the advice to wait for a lock, for a verb that `has_flag`.
+    pub(crate) fn waiting_longer(self, has_flag: bool) -> Failure {
+        match self.hint.as_deref() {
+            Some(wait @ "wait until it has ended") if has_flag => {
+                Failure { hint: Some(format!("{wait}, or give a longer --lock-timeout")), ..self }
+            }
+            _ => self,
+        }
     }
 
     /// Says what was done although the answer could not be written.
     pub(crate) fn after(self, done: &str) -> Failure {
-        Failure { error: self.error.context(format!("{done}, but the answer could not be written")), ..self }
+        self.at(format!("{done}, but the answer could not be written"))
     }
 
     pub(crate) fn with_hint(self, hint: Option<impl Into<String>>) -> Failure {
@@ -153,21 +171,5 @@ impl fmt::Display for Failure {
             Some(hint) => write!(f, "\nhint: {hint}"),
             None => Ok(()),
         }
-    }
-}
-
-/// What can be done about an error of a directory, by a verb that has --lock-timeout.
-pub(crate) fn directory_hint(error: &durable::Error) -> Option<&'static str> {
-    match error {
-        durable::Error::Locked { .. } => Some("wait until it has ended, or give a longer --lock-timeout"),
-        error => error.hint(),
-    }
-}
-
-/// The same for an error of a server's directory.
-pub(crate) fn server_hint(error: &dir::Error) -> Option<&'static str> {
-    match error {
-        dir::Error::Durable(error) => directory_hint(error),
-        error => error.hint(),
     }
 }

@@ -14,6 +14,7 @@ use super::secret;
 use crate::head::{BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, load};
 use crate::payload::{EnvelopeError, Head, RightHash};
 
+const CLIENT: &str = "--execution-rpc";
 /// A chain whose newest block is older than this stands still.
 const STILL_SECONDS: i64 = 60;
 /// Time between two blocks of most chains, and the longest of any.
@@ -63,11 +64,7 @@ pub(super) struct ClientOptions {
 impl ClientOptions {
     /// The latest block of the client, when there is one to ask.
     pub(super) fn latest(&self) -> Result<Option<Head>, Failure> {
-        let Some(endpoint) = endpoint(self.execution_rpc.as_ref(), &self.rpc_header)? else { return Ok(None) };
-        // It is only compared, so a block of a fork that isn't known here is fine.
-        let latest = load(&Source::Rpc(endpoint, BlockId::Latest), false);
-        let fail = |error| Failure::unable(anyhow::Error::new(error).context("--execution-rpc"));
-        latest.map(|latest| Some(latest.head)).map_err(fail)
+        self.execution_rpc.as_ref().map(|url| latest(url, &self.rpc_header)).transpose()
     }
 }
 
@@ -95,17 +92,16 @@ impl ClientsOptions {
             // A URL can have an equals sign too, after its scheme.
             let named = given.0.split_once('=').filter(|(id, _)| !id.contains(':'));
             let (id, url) = named.map_or((None, given.0.as_str()), |(id, url)| (Some(id.to_owned()), url));
-            let one =
-                ClientOptions { execution_rpc: Some(Secret(url.to_owned())), rpc_header: self.rpc_header.clone() };
-            Ok(one.latest()?.map(|latest| (id, latest)))
+            Ok((id, latest(&Secret(url.to_owned()), &self.rpc_header)?))
         };
-        self.execution_rpc.iter().filter_map(|given| ask(given).transpose()).collect()
+        self.execution_rpc.iter().map(ask).collect()
     }
 }
 
-/// The execution client of a URL and headers.
-fn endpoint(url: Option<&Secret>, headers: &[Secret]) -> Result<Option<Endpoint>, Failure> {
-    url.map(|url| endpoint_of("--execution-rpc", url, headers)).transpose()
+/// The latest block of a client. It is only compared, so a block of a fork that isn't known here is fine.
+fn latest(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
+    let source = Source::Rpc(endpoint_of(CLIENT, url, headers)?, BlockId::Latest);
+    Ok(load(&source, false).map_err(|error| Failure::unable(error).at(CLIENT))?.head)
 }
 
 /// The server at the URL that this flag gave, and headers; no message repeats them.
@@ -116,7 +112,7 @@ pub(super) fn endpoint_of(flag: &'static str, url: &Secret, headers: &[Secret]) 
         let flag = if matches!(error, RpcError::Header { .. }) { "--rpc-header" } else { flag };
         let hint = matches!(error, RpcError::EncodedPassword)
             .then_some("give --rpc-header 'Authorization: Basic <base64 of name:password>' instead");
-        Failure::unable(anyhow::Error::new(error).context(flag)).with_hint(hint)
+        Failure::unable(error).at(flag).with_hint(hint)
     })
 }
 
@@ -161,8 +157,7 @@ impl HeadOptions {
 
     /// The latest block of the execution client, when there is one to ask.
     pub(super) fn latest(&self) -> Result<Option<UnsafeHead>, Failure> {
-        let Some(endpoint) = self.endpoint()? else { return Ok(None) };
-        self.load_from(&Source::Rpc(endpoint, BlockId::Latest)).map(Some)
+        self.endpoint()?.map(|endpoint| self.load_from(&Source::Rpc(endpoint, BlockId::Latest))).transpose()
     }
 
     /// Whether the head is the latest block of the execution client.
@@ -187,41 +182,33 @@ impl HeadOptions {
         if newest.hash == head.head.hash {
             return Ok(());
         }
+        let (newest, number) = (newest.number, head.head.number);
         let error = anyhow!(
-            "{}: the chain goes on: block {} came after block {}, and no server would sequence on a head that is not the last one",
-            self.place(),
-            newest.number,
-            head.head.number
+            "{CLIENT}: the chain goes on: block {newest} came after block {number}, and no server would sequence on a head that is not the last one"
         );
-        Err(Failure::refused(error).with_hint(Some(
-            "leave --execution-rpc out, and move the chain to the new cluster with `handover` (docs/ONE-TO-THREE.md); or stop the sequencer first (admin_stopSequencer), which halts the chain",
-        )))
+        let hint = "leave --execution-rpc out, and move the chain to the new cluster with `handover` (docs/ONE-TO-THREE.md); or stop the sequencer first (admin_stopSequencer), which halts the chain";
+        Err(Failure::refused(error).with_hint(Some(hint)))
     }
 
     /// Where the block comes from, in words that hold no secret.
     pub(super) fn place(&self) -> String {
-        match &self.unsafe_head {
-            Some(path) => format!("--unsafe-head {}", path.display()),
-            None => "--execution-rpc".to_owned(),
-        }
+        self.unsafe_head.as_ref().map_or_else(|| CLIENT.to_owned(), |path| format!("--unsafe-head {}", path.display()))
     }
 
     fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
-        let without_client = match (&self.execution_rpc, &self.block, self.rpc_header.as_slice()) {
-            (None, Some(_), _) => Some("--block"),
-            (None, None, [_, ..]) => Some("--rpc-header"),
-            _ => None,
+        let flag = match (&self.execution_rpc, &self.block, self.rpc_header.as_slice()) {
+            (Some(url), _, headers) => return endpoint_of(CLIENT, url, headers).map(Some),
+            (None, None, []) => return Ok(None),
+            (None, Some(_), _) => "--block",
+            (None, None, _) => "--rpc-header",
         };
-        if let Some(flag) = without_client {
-            return Err(Failure::unable(anyhow!("{flag} is for --execution-rpc, which was not given")));
-        }
-        endpoint(self.execution_rpc.as_ref(), &self.rpc_header)
+        Err(Failure::unable(anyhow!("{flag} is for {CLIENT}, which was not given")))
     }
 
     fn load_from(&self, source: &Source) -> Result<UnsafeHead, Failure> {
         let head = load(source, !self.no_hash_check).map_err(|error| {
             let hint = hint(&error);
-            Failure::unable(anyhow::Error::new(error).context(self.place())).with_hint(hint)
+            Failure::unable(error).at(self.place()).with_hint(hint)
         })?;
         if head.hash == Some(RightHash::OnlyAsIsthmus) {
             notice(

@@ -1,7 +1,9 @@
-//! The words of the command line, each with what it is to the command that is called.
+//! The words of the command line, each with what it is to the command that is called. They are split once, here: directories get
+//! their flags, variables add values, and `words` cleans them, all on the same parts.
 
 use std::any::TypeId;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use clap::{Arg, ArgAction, Command};
@@ -10,60 +12,76 @@ use super::failure::Failure;
 
 /// Flags whose directories can be typed without them.
 const DIRECTORIES: [&str; 2] = ["state_dir", "backup_dir"];
+/// Words that ask for help or the version.
+const HELP: [&str; 4] = ["-h", "--help", "-V", "--version"];
+/// Flags of the Go tool of this name that mean nothing here. The first two take the next word. As they aren't declared, they are never in
+/// help, in completions, or suggested.
+const OF_GO_TOOL: [&str; 4] = ["--log.level", "--log.format", "--log.color", "--log.pid"];
 
 /// A command line.
 pub(super) struct Line<'a> {
     /// The command that is called, after those that hold it.
-    verbs: Vec<&'a Command>,
+    pub(super) verbs: Vec<&'a Command>,
     pub(super) parts: Vec<Part<'a>>,
+    pub(super) is_help: bool,
 }
 
-/// One or two words.
-pub(super) enum Part<'a> {
-    /// The program, a verb, a flag without a value, and words that aren't UTF-8 or that nobody declared.
-    Other(&'a OsString),
-    /// `--flag=value`, or both words; its name is as it was typed.
-    Flag { name: &'a str, arg: &'a Arg, value: &'a str, is_one_word: bool },
-    /// A value without a flag; none when the command takes no such argument.
-    Argument(Option<&'a Arg>, &'a str),
+/// A flag with its value, or one word.
+#[derive(Default)]
+pub(super) struct Part<'a> {
+    /// None for the program, a verb, and what nobody declared.
+    pub(super) arg: Option<&'a Arg>,
+    /// The value, or the word; none for a flag without a value.
+    pub(super) text: Option<OsString>,
+    /// Whether it is a value without a flag.
+    pub(super) is_argument: bool,
+    /// The variable or the file that the value comes from.
+    pub(super) from: Option<String>,
 }
 
 impl<'a> Line<'a> {
     /// `words` begin with the program's name.
-    pub(super) fn new(command: &'a Command, words: &'a [OsString]) -> Line<'a> {
-        let mut line = Line { verbs: vec![command], parts: Vec::with_capacity(words.len()) };
-        let (mut position, mut is_flag_possible) = (0, true);
-        let mut words = words.iter().enumerate().peekable();
-        while let Some((number, word)) = words.next() {
-            let Some(text) = word.to_str().filter(|_| number > 0) else {
-                line.parts.push(Part::Other(word));
-                continue;
-            };
-            let part = if is_flag_possible && text.len() > 1 && text.starts_with('-') {
-                is_flag_possible = text != "--";
-                let (name, value) = text.split_once('=').map_or((text, None), |(name, value)| (name, Some(value)));
-                let long = name.strip_prefix("--");
-                let arg = long.and_then(|long| line.arguments().find(|arg| arg.get_long() == Some(long)));
-                let takes_next = |arg: &&Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
-                match (arg, value) {
-                    (Some(arg), Some(value)) => Part::Flag { name, arg, value, is_one_word: true },
-                    (Some(arg), None) if takes_next(&arg) => {
-                        match words.next_if(|(_, next)| next.to_str().is_some()).and_then(|(_, next)| next.to_str()) {
-                            Some(value) => Part::Flag { name, arg, value, is_one_word: false },
-                            None => Part::Other(word),
-                        }
-                    }
-                    _ => Part::Other(word),
+    pub(super) fn new(command: &'a Command, words: &[OsString]) -> Line<'a> {
+        let mut words = words.iter().cloned().peekable();
+        let parts = vec![Part { text: words.next(), ..Part::default() }];
+        let mut line = Line { verbs: vec![command], parts, is_help: false };
+        let (mut position, mut has_flags) = (0, true);
+        while let Some(word) = words.next() {
+            let mut part = Part { text: Some(word.clone()), ..Part::default() };
+            if has_flags && word.len() > 1 && word.as_bytes().starts_with(b"-") {
+                has_flags = word != "--";
+                let mut halves = word.as_bytes().splitn(2, |byte| *byte == b'=').map(OsStr::from_bytes);
+                let (name, value) = (halves.next().unwrap_or_default(), halves.next().map(OsStr::to_owned));
+                if let Some(number) = OF_GO_TOOL.iter().position(|flag| name == *flag) {
+                    words.next_if(|_| number < 2 && value.is_none());
+                    continue;
                 }
-            } else if let Some(below) = line.verb().find_subcommand(text).filter(|_| position == 0) {
+                line.is_help |= HELP.iter().any(|help| word == *help);
+                if let Some(arg) = line.flag(name) {
+                    let takes_next = arg.get_action().takes_values() && !arg.is_require_equals_set();
+                    let text = value.or_else(|| words.next_if(|next| takes_next && !line.is_flag(next)));
+                    part = Part { arg: Some(arg), text, ..part };
+                } else if name == "--state-dir" && line.verb().get_name() == "plan" {
+                    // It takes its directories as arguments, and others take them by this flag.
+                    part = Part {
+                        arg: line.verb().get_positionals().next(),
+                        text: value.or_else(|| words.next()),
+                        ..part
+                    };
+                }
+            } else if line.parts.len() == 1 && word == "raft" {
+                // The Go tool has all verbs below this one.
+                continue;
+            } else if let Some(below) = line.verb().find_subcommand(&word).filter(|_| has_flags) {
                 line.verbs.push(below);
-                Part::Other(word)
+                position = 0;
             } else {
+                line.is_help |= word == "help" && line.verb().has_subcommands();
+                let last = line.verb().get_positionals().last().filter(|arg| is_repeatable(arg));
+                let arg = line.verb().get_positionals().nth(position).or(last);
+                part = Part { arg, is_argument: !line.is_help, ..part };
                 position += 1;
-                let arg = line.verb().get_positionals().nth(position - 1);
-                let last = || line.verb().get_positionals().last().filter(|arg| is_repeatable(arg));
-                Part::Argument(arg.or_else(last), text)
-            };
+            }
             line.parts.push(part);
         }
         line
@@ -74,101 +92,108 @@ impl<'a> Line<'a> {
     }
 
     /// The flags and arguments that can be given, those of the command itself first.
-    fn arguments(&self) -> impl Iterator<Item = &'a Arg> {
-        self.verbs.iter().rev().flat_map(|verb| verb.get_arguments())
+    pub(super) fn arguments(&self) -> impl Iterator<Item = &'a Arg> {
+        let above = self.verbs.iter().rev().skip(1).flat_map(|verb| verb.get_arguments());
+        self.verb().get_arguments().chain(above.filter(|arg| arg.is_global_set()))
     }
 
-    /// Whether a word begins with a hyphen without being a flag.
-    pub(super) fn is_no_flag(&self, word: &str) -> bool {
-        let mut letters = word.chars();
-        let is_short = letters.next() == Some('-') && letters.next().is_some_and(|letter| letter != '-');
-        let is_known = |arg: &Arg| arg.get_short().is_some_and(|short| word.chars().skip(1).eq([short]));
-        is_short && !self.arguments().any(is_known) && !["-h", "-V"].contains(&word)
+    /// The flag that is typed so, as `--quiet` or `-q`.
+    pub(super) fn flag(&self, name: impl AsRef<OsStr>) -> Option<&'a Arg> {
+        let name = name.as_ref().to_str()?.strip_prefix('-')?;
+        self.arguments().find(|arg| match name.strip_prefix('-') {
+            Some(long) => arg.get_long() == Some(long),
+            None => arg.get_short().is_some_and(|short| name.chars().eq([short])),
+        })
     }
-}
 
-/// Gives directories their flags, as in `info DIR` and `restore BACKUP DIR`: those that aren't given, in the order of the help.
-/// `is_set` says whether a variable has a flag's value.
-///
-/// # Errors
-/// When one of two directories is missing: which one can't be known.
-pub(super) fn with_directories(
-    command: &Command,
-    words: Vec<OsString>,
-    is_set: impl Fn(&[&Command], &Arg) -> bool,
-) -> Result<Vec<OsString>, Failure> {
-    let line = Line::new(command, &words);
-    let is_given = |arg: &Arg| {
-        line.parts.iter().any(|part| matches!(part, Part::Flag { arg: given, .. } if given.get_id() == arg.get_id()))
-    };
-    let of_verb = line.verb().get_arguments().chain(line.arguments().filter(|arg| arg.is_global_set()));
-    let mut flags: Vec<&Arg> = of_verb.filter(|arg| DIRECTORIES.contains(&arg.get_id().as_str())).collect();
-    flags.dedup_by_key(|arg| arg.get_id());
-    let all = flags.clone();
-    flags.retain(|arg| arg.get_long().is_some() && !is_given(arg));
-    let is_directory = |part: &Part<'_>| match part {
-        Part::Argument(None, _) => true,
-        // A range of `log`, or an id.
-        Part::Argument(Some(arg), text) => !is_path(arg) && names_directory(text),
-        _ => false,
-    };
-    let count = line.parts.iter().filter(|part| is_directory(part)).count();
-    if count == 0 || flags.is_empty() {
-        return Ok(words);
+    /// An id such as -n1 is a value, though it begins as a flag does.
+    fn is_flag(&self, word: &OsStr) -> bool {
+        word.as_bytes().starts_with(b"--") || self.flag(word).is_some() || HELP.iter().any(|help| word == *help)
     }
-    if flags.len() > count {
-        let open: Vec<&Arg> = flags.iter().copied().filter(|arg| !is_set(&line.verbs, arg)).collect();
-        if open.len() > count {
-            let name = |arg: &&Arg| format!("<{}>", arg.get_value_names().unwrap_or_default().join(" "));
-            let (verb, long) = (line.verb().get_name(), |arg: &&Arg| {
-                format!("--{} {}", arg.get_long().unwrap_or_default(), name(arg))
+
+    pub(super) fn has(&self, arg: &Arg) -> bool {
+        self.parts.iter().any(|part| part.arg.is_some_and(|given| given.get_id() == arg.get_id()))
+    }
+
+    /// Adds a value, before the words that can't be flags.
+    pub(super) fn add(&mut self, arg: &'a Arg, text: impl Into<OsString>, from: Option<String>) {
+        let end =
+            self.parts.iter().position(|part| part.arg.is_none() && part.text.as_ref().is_some_and(|it| it == "--"));
+        let part = Part { arg: Some(arg), text: Some(text.into()), is_argument: arg.is_positional(), from };
+        self.parts.insert(end.unwrap_or(self.parts.len()), part);
+    }
+
+    /// The line for clap. A flag and its value are one word.
+    pub(super) fn words(&self) -> Vec<OsString> {
+        let word = |part: &Part<'_>| {
+            let mut word = OsString::from(match (part.arg.and_then(Arg::get_long), &part.text) {
+                (Some(long), text) => format!("--{long}{}", if text.is_some() { "=" } else { "" }),
+                // A variable's path is not taken for a flag.
+                (None, Some(text)) if part.from.is_some() && text.as_bytes().starts_with(b"-") => "./".to_owned(),
+                _ => String::new(),
             });
-            let [short, long] = [all.iter().map(name).collect::<Vec<_>>(), all.iter().map(long).collect()];
-            let error = anyhow::anyhow!("{verb} needs two directories, and one was given");
-            let hint = format!("op-conductor-init {verb} {}, or {}", short.join(" "), long.join(" "));
-            return Err(Failure::unable(error).with_hint(Some(hint)));
-        }
-        flags = if open.is_empty() { flags } else { open };
+            word.extend(part.text.as_deref());
+            word
+        };
+        self.parts.iter().map(word).collect()
     }
-    let mut flags = flags.into_iter().peekable();
-    let mut placed = Vec::with_capacity(words.len());
-    for part in &line.parts {
-        match part {
-            Part::Other(word) => placed.push((*word).clone()),
-            Part::Flag { name, value, is_one_word: true, .. } => placed.push(format!("{name}={value}").into()),
-            Part::Flag { name, value, .. } => placed.extend([name, value].map(OsString::from)),
-            Part::Argument(_, text) => match flags.peek().filter(|_| is_directory(part)).copied() {
-                Some(arg) => {
-                    placed.push(format!("--{}={text}", arg.get_long().unwrap_or_default()).into());
-                    // Several directories are values of one flag.
-                    flags.next_if(|arg| !is_repeatable(arg));
-                }
-                None => placed.push(text.into()),
-            },
+
+    /// Gives directories their flags, as in `info DIR` and `restore BACKUP DIR`: those that aren't given, in the order of the help.
+    /// `is_set` says whether a variable has a flag's value.
+    ///
+    /// # Errors
+    /// When one of two directories is missing: which one can't be known.
+    pub(super) fn place_directories(&mut self, is_set: impl Fn(&Arg) -> bool) -> Result<(), Failure> {
+        let is_flag = |arg: &&Arg| DIRECTORIES.contains(&arg.get_id().as_str()) && !arg.is_positional();
+        let mut flags: Vec<&Arg> = self.arguments().filter(is_flag).filter(|arg| !self.has(arg)).collect();
+        flags.dedup_by_key(|arg| arg.get_id());
+        let count = self.parts.iter().filter(|part| part.is_directory()).count();
+        if count == 0 || flags.is_empty() {
+            return Ok(());
         }
+        if flags.len() > count && flags.iter().any(|arg| !is_set(arg)) {
+            let names = flags.iter().map(|arg| format!("<{}>", arg.get_value_names().unwrap_or_default().join(" ")));
+            let long = |(arg, name): (&&Arg, String)| format!("--{} {name}", arg.get_long().unwrap_or_default());
+            let [short, long] = [names.clone().collect::<Vec<_>>(), flags.iter().zip(names).map(long).collect()];
+            flags.retain(|arg| !is_set(arg));
+            if flags.len() > count {
+                let verb = self.verb().get_name();
+                let hint = format!("op-conductor-init {verb} {}, or {}", short.join(" "), long.join(" "));
+                let error = anyhow::anyhow!("{verb} needs two directories, and one was given");
+                return Err(Failure::unable(error).with_hint(Some(hint)));
+            }
+        }
+        let spare = count.saturating_sub(flags.len());
+        for arg in flags {
+            // Several directories are values of one flag.
+            for _ in 0..=if is_repeatable(arg) { spare } else { 0 } {
+                self.take_directory(|_| true).into_iter().for_each(|text| self.add(arg, text, None));
+            }
+        }
+        Ok(())
     }
-    Ok(placed)
+
+    /// Takes the first directory that was typed without a flag, if it is one that is `wanted`.
+    pub(super) fn take_directory(&mut self, wanted: impl Fn(&Path) -> bool) -> Option<OsString> {
+        let at = self.parts.iter().position(Part::is_directory)?;
+        wanted(self.parts[at].text.as_ref()?.as_ref()).then(|| self.parts.remove(at).text)?
+    }
 }
 
-/// The commands with directories in their usage as they can be typed. `path` has the names of those above.
-pub(super) fn with_usage(command: Command, path: &str) -> Command {
-    let path = format!("{path} {}", command.get_name()).trim_start().to_owned();
-    let usage = command.clone().bin_name(&path).render_usage().to_string();
-    let typed = usage.replace(" --state-dir <DIR>", " <DIR>").replace("--backup-dir <", "<");
-    let command = if typed == usage { command } else { command.override_usage(typed.replacen("Usage: ", "", 1)) };
-    command.mut_subcommands(|below| with_usage(below, &path))
-}
-
-/// `./15` is a directory, and 15 an entry.
-fn names_directory(text: &str) -> bool {
-    text.contains('/') || (text.starts_with(char::is_alphabetic) && Path::new(text).is_dir())
+impl Part<'_> {
+    /// `./15` is a directory, and 15 an entry of `log`.
+    fn is_directory(&self) -> bool {
+        let text = self.text.as_deref().unwrap_or_default().to_string_lossy();
+        let names_one = || text.contains('/') || (text.starts_with(char::is_alphabetic) && Path::new(&*text).is_dir());
+        self.is_argument && self.arg.is_none_or(|arg| !is_path(arg) && names_one())
+    }
 }
 
 pub(super) fn is_path(arg: &Arg) -> bool {
     arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
 }
 
-fn is_repeatable(arg: &Arg) -> bool {
+pub(super) fn is_repeatable(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append)
 }
 
@@ -178,24 +203,28 @@ mod tests {
 
     /// The words after the program's name; `variable` is the flag that has a variable.
     fn placed(line: &str, variable: &str) -> Result<String, String> {
-        let words = ["x"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
-        let is_set = |_: &[&Command], arg: &Arg| arg.get_id() == variable;
-        let placed = with_directories(&super::super::command(), words, is_set).map_err(|error| error.to_string())?;
-        Ok(placed[1..].iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" "))
+        let words: Vec<OsString> = ["x"].into_iter().chain(line.split(' ')).map(OsString::from).collect();
+        let command = super::super::command();
+        let mut line = Line::new(&command, &words);
+        line.place_directories(|arg| arg.get_id() == variable).map_err(|error| error.to_string())?;
+        Ok(line.words()[1..].iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" "))
     }
 
     #[test]
     fn a_directory_needs_no_flag() {
         for (typed, meant) in [
             ("info DIR", "info --state-dir=DIR"),
-            ("info --format json DIR", "info --format json --state-dir=DIR"),
+            ("info --format json DIR", "info --format=json --state-dir=DIR"),
             ("log ./15", "log --state-dir=./15"),
-            ("log -q a/b ~3", "log -q --state-dir=a/b ~3"),
-            ("log search a/b --block 7", "log search --state-dir=a/b --block 7"),
+            ("log -q a/b ~3", "log --quiet ~3 --state-dir=a/b"),
+            ("log search a/b --block 7", "log search --block=7 --state-dir=a/b"),
             ("backup DIR TO", "backup --state-dir=DIR --backup-dir=TO"),
-            ("backup TO --state-dir=DIR", "backup --backup-dir=TO --state-dir=DIR"),
-            ("restore BACKUP DIR --force", "restore --backup-dir=BACKUP --state-dir=DIR --force"),
-            ("compact DIR --in-place", "compact --state-dir=DIR --in-place"),
+            ("backup TO --state-dir=DIR", "backup --state-dir=DIR --backup-dir=TO"),
+            ("restore BACKUP DIR --force", "restore --force --backup-dir=BACKUP --state-dir=DIR"),
+            ("compact DIR --in-place", "compact --in-place --state-dir=DIR"),
+            ("backup A B TO", "backup --state-dir=A --state-dir=B --backup-dir=TO"),
+            ("info -- -a", "info --state-dir=-a --"),
+            ("recover plan --state-dir A --state-dir=B", "recover plan A B"),
             ("snapshot DIR", "snapshot --state-dir=DIR"),
         ] {
             assert_eq!(placed(typed, ""), Ok(meant.to_owned()), "{typed}");
@@ -206,15 +235,25 @@ mod tests {
     fn words_with_another_meaning_stay() {
         for line in [
             "log 15",
-            "log --state-dir DIR 5..7",
+            "log --state-dir=DIR 5..7",
             "log diff a b",
-            "info --state-dir DIR b",
-            "recover apply a/plan.json --state-dir DIR",
-            "snapshot show 1-2-3 --state-dir a",
+            "info --state-dir=DIR b",
+            "recover apply a/plan.json --state-dir=DIR",
+            "snapshot show 1-2-3 --state-dir=a",
             "explain a/b",
             "backups list a/b",
         ] {
             assert_eq!(placed(line, "state_dir"), Ok(line.to_owned()));
+        }
+    }
+
+    #[test]
+    fn words_of_the_go_tool_are_left_out() {
+        for line in ["raft info", "--log.level debug info --log.color --log.pid=true", "--log.format=json raft info"] {
+            assert_eq!(placed(line, ""), Ok("info".to_owned()));
+        }
+        for line in ["explain raft --log.levels", "explain -- --log.level"] {
+            assert_eq!(placed(line, ""), Ok(line.to_owned()));
         }
     }
 

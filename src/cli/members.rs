@@ -1,11 +1,13 @@
 //! The members of a cluster by a file that somebody keeps, for every flag that takes one.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::cluster::{MembersError, MembersFile};
 use crate::durable::read_given;
+use crate::raft::{Server, Suffrage};
 use crate::report::decode_text;
-use anyhow::{Context, Error};
+use anyhow::{Context, Error, anyhow};
 
 use super::failure::Failure;
 
@@ -28,6 +30,19 @@ pub(super) fn read(flag: &str, file: &Path) -> Result<MembersFile, Failure> {
 pub(super) fn failure(flag: &str, file: &Path, error: MembersError) -> Failure {
     let hint = matches!(error, MembersError::SeveralNetworks { .. } | MembersError::UnknownNetwork { .. });
     Failure::unable(Error::new(error).context(place(flag, file))).with_hint(hint.then_some("--network NAME picks one"))
+}
+
+/// Takes the votes of those that --nonvoters names.
+pub(super) fn make_nonvoters<'a>(
+    servers: &mut [Arc<Server>],
+    ids: impl Iterator<Item = &'a str>,
+) -> Result<(), Failure> {
+    for id in ids {
+        let unknown = || Failure::unable(anyhow!("--nonvoters: {id:?} is not one of the members"));
+        Arc::make_mut(servers.iter_mut().find(|server| server.id == id).ok_or_else(unknown)?).suffrage =
+            Suffrage::Nonvoter;
+    }
+    Ok(())
 }
 
 fn place(flag: &str, file: &Path) -> String {

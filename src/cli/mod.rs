@@ -11,16 +11,19 @@ mod expected;
 mod explain;
 mod extras;
 mod failure;
+mod findings;
 #[cfg(feature = "gate")]
 mod gate;
 mod generate;
 mod github;
-mod go_tool;
+mod guess;
 mod handover;
 mod head;
+mod help;
 mod html;
 mod info;
 mod junit;
+mod leads;
 mod line;
 mod log;
 mod members;
@@ -33,7 +36,6 @@ mod prompt;
 mod recover;
 mod replaced;
 mod restore;
-mod restored_head;
 mod salvage;
 mod secret;
 mod snapshot;
@@ -49,14 +51,14 @@ mod words;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextKind, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::here::Processes;
-use crate::report::remember;
 use failure::{Failure, Verdict};
+use line::Line;
 use output::notice;
-use variables::{CommandLine, Environment};
+use variables::Environment;
 
 const EXIT_STATUS: &str = "\
 Exit status:
@@ -69,62 +71,6 @@ const NO_GATE: &str = "\
 This build has no gate. To get it, build with --features gate:
   cargo install --path . --features gate
 or use the image that docker/build.sh makes. It needs Docker to run.";
-
-/// The first page of the help: the commands that people need.
-const COMMANDS: &str = "\
-Start:
-  generate     Write the state of a new cluster
-  handover     Move sequencing to another op-node while the chain goes on
-
-Trouble:
-  verify       Say what is wrong with a cluster, and what to do
-  explain      Explain a finding, or a line of a log
-  recover      Recover a cluster that lost its quorum, its addresses or its head
-
-Backups:
-  backup       Copy the state of a server, or of all, and verify the copy
-  backups      List, verify or prune backups
-  restore      Replace the state of a server, or of all, with a backup
-
-Look:
-  info         Show what a server has: term, vote, log, members
-  log          Show, search and compare logs, entry by entry";
-const GATE: &str = "
-
-Releases:
-  gate         Boot a cluster's state on real op-conductor, in containers";
-const OTHERS: &str = "
-
-Others:
-  salvage      Save what can be read of a server's broken databases
-  compact      Rewrite databases without their free pages
-  snapshot     Show and check the snapshots of a server
-  pages        Show the pages of a bolt file
-  completions  Print the completions for a shell
-  man          Write the man pages";
-const PAGE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}Options:\n{options}{after-help}";
-
-/// Flags that few need: they are in `--help`, and not in `-h`.
-const RARE: [&str; 18] = [
-    "discard_replaced",
-    "election",
-    "fail_on",
-    "html",
-    "ignore",
-    "initial_term",
-    "junit",
-    "lock_timeout",
-    "network",
-    "no_hash_check",
-    "nonvoters",
-    "owner",
-    "page_size",
-    "peer_rpc",
-    "peer_state",
-    "rpc_header",
-    "timeout",
-    "user",
-];
 
 /// Make, show, verify, back up and restore the raft state of op-conductor clusters, offline
 ///
@@ -176,7 +122,7 @@ enum Verb {
 pub fn main() -> ExitCode {
     raise_file_limit();
     outlive_size_limit();
-    run(std::env::args_os())
+    run(&std::env::args_os().collect::<Vec<_>>())
 }
 
 /// Asks for as many open files as are allowed, as Go does for its programs: the locks of a large cluster are two a node.
@@ -196,60 +142,84 @@ fn outlive_size_limit() {
 }
 
 /// Runs the command and says how it ended.
-fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args: Vec<OsString> = args.into_iter().collect();
-    if let Some(failure) = op_cdtr::answer(&args) {
-        return unanswered::end(&failure, &args);
+fn run(args: &[OsString]) -> ExitCode {
+    if let Some(failure) = op_cdtr::answer(args) {
+        return unanswered::end(&failure, args);
     }
     let declared = command();
-    let mut environment = Environment::of_process();
-    let files = environment.read_files(&declared);
-    let words = go_tool::without_its_words(args);
-    let words = match line::with_directories(&declared, words.clone(), |verbs, arg| environment.has(verbs, arg)) {
-        Ok(words) => words,
+    let (mut line, mut warnings) = (Line::new(&declared, args), op_cdtr::warnings(std::env::vars_os()));
+    let guess = match line.is_help {
+        // Help is there whatever variables and files say.
+        true => line.place_directories(|_| true).and_then(|()| words::clean(&mut line)).map(|()| None),
+        false => complete(&mut line, &mut warnings),
+    };
+    let words = line.words();
+    let guess = match guess {
+        Ok(guess) => guess,
         Err(failure) => return unanswered::end(&failure, &words),
     };
-    let CommandLine { words, set, notes } = environment.apply(&declared, words);
-    // Help is there whatever a file says.
-    let is_help = |word: &OsString| ["-h", "--help", "-V", "--version", "help"].iter().any(|help| word == help);
-    if let Err(failure) = &files
-        && !words.iter().any(is_help)
-    {
-        return unanswered::end(failure, &words);
-    }
-    let mut warnings = op_cdtr::warnings(std::env::vars_os());
-    warnings.extend(environment.warnings(&declared));
-    warnings.extend(notes);
-    let words = match words::meant(&declared, &words) {
-        Ok(words) => words,
-        Err(bad) => return unanswered::end(&bad_word(&bad, &set), &words),
-    };
-    // Messages repeat them.
-    words.iter().filter_map(|word| word.to_str()).for_each(|word| {
-        remember(word.split_once('=').filter(|_| word.starts_with("--")).map_or(word, |(_, value)| value));
-    });
-    let cli = match declared.try_get_matches_from(&words).and_then(|matches| Cli::from_arg_matches(&matches)) {
+    let parse = |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
+    // What is said of a quiet call that fails is for people.
+    let as_text = |word: &OsString| if word == "--format=json" { "--format=text".into() } else { word.clone() };
+    let cli = match parse(&words) {
+        Ok(cli) if cli.quiet => parse(&words.iter().map(as_text).collect::<Vec<_>>()).unwrap_or(cli),
         Ok(cli) => cli,
-        Err(error) => {
-            let error = with_variables(error, &words);
-            if error.use_stderr() {
-                warnings.iter().for_each(notice);
-                unanswered::report(&failure::of_usage(&error), &words);
-            }
-            output::print_usage(&error);
-            if let Some(from) = source_of(&error, &set) {
-                notice(format_args!("\nnote: the value comes from {from}"));
-            }
-            return ExitCode::from(if error.use_stderr() { failure::UNABLE } else { 0 });
-        }
+        Err(error) => return not_understood(&error, &line, &warnings),
     };
     output::set_quiet(cli.quiet);
-    warnings.iter().for_each(notice);
-    let replaces = matches!(cli.verb, Verb::Generate(_) | Verb::Restore(_) | Verb::Recover(_));
+    guess.iter().map(|guess| &guess.line).chain(&warnings).for_each(notice);
+    match answer(cli.verb).and_then(|verdict| guess.map_or(Ok(verdict), |guess| guess.limit(verdict))) {
+        Ok(verdict) => {
+            output::end_quietly(verdict != Verdict::Fine, true);
+            ExitCode::from(verdict.exit_code())
+        }
+        Err(failure) => {
+            output::end_quietly(true, false);
+            unanswered::end(&failure.waiting_longer(line.flag("--lock-timeout").is_some()), &words)
+        }
+    }
+}
+
+/// Makes a line what is meant: with the flags of its directories, the values of variables and files, and a directory that is guessed.
+fn complete(line: &mut Line<'_>, warnings: &mut Vec<String>) -> Result<Option<guess::Guess>, Failure> {
+    let (mut environment, verbs) = (Environment::new(std::env::vars_os()), line.verbs.clone());
+    let files = environment.read_files(verbs[0]);
+    let is_set = |arg: &clap::Arg| environment.has(&verbs, arg);
+    let placed = restore::place_backup(line, is_set).and_then(|()| line.place_directories(is_set));
+    warnings.extend(environment.warnings(verbs[0]));
+    // Also before a failure: a variable may ask for it as JSON.
+    warnings.extend(environment.apply(line));
+    files.and(placed).and_then(|()| words::clean(line))?;
+    guess::directory(line, &Processes::here(), "./raft-state".as_ref())
+}
+
+/// Prints help, or why a line can't be understood.
+fn not_understood(error: &clap::Error, line: &Line<'_>, warnings: &[String]) -> ExitCode {
+    let status = ExitCode::from(if error.use_stderr() { failure::UNABLE } else { 0 });
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
+        help::print(command(), line, error.use_stderr());
+        return status;
+    }
+    if error.use_stderr() {
+        warnings.iter().for_each(notice);
+        unanswered::report(&failure::of_usage(error), &line.words());
+    }
+    output::print_usage(error);
+    // As `--flag <VALUE>`, or `--flag[=<BOOL>]`.
+    let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
+    let wrong = shown.split([' ', '[', '=']).next().and_then(|flag| line.flag(flag));
+    if let Some(from) = line.parts.iter().find(|part| part.arg == wrong).and_then(|part| part.from.as_ref()) {
+        notice(format_args!("\nnote: the value comes from {from}"));
+    }
+    status
+}
+
+fn answer(verb: Verb) -> Result<Verdict, Failure> {
+    let replaces = matches!(verb, Verb::Generate(_) | Verb::Restore(_) | Verb::Recover(_));
     if let Some(unseen) = replaces.then(|| Processes::here().unseen()).flatten() {
         notice(format_args!("note: {unseen}: if it uses these servers' directories, stop it first"));
     }
-    let result = match cli.verb {
+    match verb {
         Verb::Generate(generate) => generate.run().map(|()| Verdict::Fine),
         Verb::Info(info) => info.run(),
         Verb::Verify(verify) => verify.run(),
@@ -264,24 +234,14 @@ fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Verb::Restore(restore) => restore.run(),
         Verb::Recover(recover) => recover.run(),
         Verb::Handover(handover) => handover.run(),
-        Verb::Completions(completions) => completions.run(variables::documented(command())),
-        Verb::Man(man) => man.run(variables::documented(command())),
+        Verb::Completions(completions) => completions.run(variables::documented(command(), &[])),
+        Verb::Man(man) => man.run(variables::documented(command(), &[])),
         #[cfg(feature = "gate")]
         Verb::Gate(gate) => gate.run(),
         #[cfg(not(feature = "gate"))]
         Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!("this build has no gate"))
             .with_hint(Some("build it with --features gate, or use the image that docker/build.sh makes"))),
-    };
-    match result {
-        Ok(verdict) => ExitCode::from(verdict.exit_code()),
-        Err(failure) => unanswered::end(&failure, &words),
     }
-}
-
-/// The error of a value, with its source.
-fn bad_word(bad: &words::BadWord, set: &[(String, String)]) -> Failure {
-    let from = set.iter().find(|(flag, _)| *flag == bad.flag).map(|(_, from)| format!("the value comes from {from}"));
-    Failure::unable(anyhow::anyhow!("{}: {}", bad.flag, bad.reason)).with_hint(from)
 }
 
 /// The command line as it is declared.
@@ -290,44 +250,7 @@ fn command() -> clap::Command {
     // Flags that two verbs share.
     #[cfg(feature = "gate")]
     let command = command.mut_subcommand("gate", |gate| gate.mut_args(gate::adapt));
-    let gate = if cfg!(feature = "gate") { GATE } else { "" };
-    let command = command.help_template(PAGE).before_help(format!("{COMMANDS}{gate}\n\nMore commands are in --help."));
-    let others = if cfg!(feature = "gate") {
-        OTHERS.to_owned()
-    } else {
-        format!("{OTHERS}{}", GATE.trim_start_matches("\n\nReleases:"))
-    };
-    brief(variables::with_values(command.before_long_help(format!("{COMMANDS}{gate}{others}"))))
-}
-
-/// The short help has the flags that most need, and the first example.
-fn brief(command: clap::Command) -> clap::Command {
-    let command = command.mut_args(|arg| match RARE.contains(&arg.get_id().as_str()) {
-        true => arg.hide_short_help(true),
-        false => arg,
-    });
-    let text = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    let first = text.split("\n\n").next().unwrap_or_default().to_owned();
-    let command = if text.is_empty() { command } else { command.after_help(first).after_long_help(text) };
-    command.mut_subcommands(brief)
-}
-
-/// Help that names the variables. They are added only when somebody reads it: that takes as long as all the rest of the start.
-fn with_variables(error: clap::Error, words: &[OsString]) -> clap::Error {
-    match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            line::with_usage(variables::documented(command()), "").try_get_matches_from(words).err().unwrap_or(error)
-        }
-        _ => error,
-    }
-}
-
-/// Where the value of the flag comes from which is wrong, when it isn't given.
-fn source_of<'a>(error: &clap::Error, set: &'a [(String, String)]) -> Option<&'a str> {
-    let Some(ContextValue::String(shown)) = error.get(ContextKind::InvalidArg) else { return None };
-    // As `--flag <VALUE>`, or `--flag[=<BOOL>]`.
-    let flag = shown.split([' ', '[', '=']).next()?;
-    set.iter().find(|(set, _)| set == flag).map(|(_, from)| from.as_str())
+    help::with_commands(variables::with_values(command))
 }
 
 #[cfg(test)]

@@ -1,8 +1,9 @@
 //! What people and programs see: the answer on stdout, all else on stderr.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{self, BufWriter, Write};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anyhow::Context;
 use serde::Serialize;
@@ -10,8 +11,10 @@ use serde::Serialize;
 use super::failure::Failure;
 use crate::report::printable;
 
-/// Whether only errors are written.
-static QUIET: AtomicBool = AtomicBool::new(false);
+/// With --quiet, the answer that is held back.
+static HELD_BACK: Mutex<Option<String>> = Mutex::new(None);
+/// Beginnings of the lines that are bold on a terminal.
+const BOLD: [&str; 3] = ["Verdict:", "What to do", "THE CHAIN"];
 
 /// Version of the answers of all verbs. Keys are only ever added while it is 1.
 const FORMAT_VERSION: u32 = 1;
@@ -32,21 +35,48 @@ impl<T> Versioned<'_, T> {
 
 /// From now on only errors are written, and what a question is about.
 pub(super) fn set_quiet(quiet: bool) {
-    QUIET.store(quiet, Ordering::Relaxed);
+    *held_back() = quiet.then(String::new);
+}
+
+fn held_back() -> MutexGuard<'static, Option<String>> {
+    HELD_BACK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn is_quiet() -> bool {
-    QUIET.load(Ordering::Relaxed)
+    held_back().is_some()
+}
+
+/// After a quiet call that `failed`, writes the worst findings and the verdict of its answer to stderr. Where it `is_all` that is said,
+/// an answer without findings is written whole.
+pub(super) fn end_quietly(failed: bool, is_all: bool) {
+    let Some(text) = held_back().clone().filter(|_| failed) else { return };
+    let starts = |start: &str| text.split("\n\n").filter(|part| part.starts_with(start)).collect::<Vec<_>>();
+    match ["error  ", "warning  "].map(starts).into_iter().find(|findings| !findings.is_empty()) {
+        Some(findings) => {
+            let verdict = text.find("\nVerdict:").and_then(|at| text[at + 1..].split("\n\n").next());
+            findings.into_iter().chain(verdict).for_each(|part| error(part.trim_end()));
+        }
+        None if is_all && text.is_empty() => error("Verdict: NOT fine. The same without --quiet says why."),
+        None if is_all => error(text.trim_end()),
+        None => {}
+    }
 }
 
 /// Writes an answer for people to stdout.
 pub(super) fn print(text: &str) -> Result<(), Failure> {
-    if is_quiet() { Ok(()) } else { print_before_question(text) }
+    let held = held_back().as_mut().map(|held| held.push_str(text));
+    held.map_or_else(|| print_before_question(text), Ok)
 }
 
 /// Writes to stdout what the next question is about.
 pub(super) fn print_before_question(text: &str) -> Result<(), Failure> {
-    write_stdout(plain_text(text).as_bytes())
+    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty() && value != "dumb");
+    let has_bold = io::stdout().is_terminal() && is_set("TERM") && !is_set("NO_COLOR");
+    let line = |line: &str| match has_bold && BOLD.iter().any(|start| line.starts_with(start)) {
+        true => format!("\x1b[1m{line}\x1b[0m"),
+        false => line.to_owned(),
+    };
+    write_stdout(plain_text(text).split('\n').map(line).collect::<Vec<_>>().join("\n").as_bytes())
 }
 
 /// Writes commands for GitHub to stdout, which `github` has made.
@@ -59,32 +89,21 @@ pub(super) fn print_json(answer: &impl Serialize) -> Result<(), Failure> {
     if is_quiet() {
         return Ok(());
     }
-    let mut text = serde_json::to_vec_pretty(&Versioned::new(answer)).context("writing the answer as JSON");
-    if let Ok(text) = &mut text {
-        text.push(b'\n');
-    }
+    let text = serde_json::to_string_pretty(&Versioned::new(answer)).context("writing the answer as JSON");
     // Control characters are escaped already.
-    write_stdout(&text.map_err(Failure::unable)?)
+    write_stdout((text.map_err(Failure::unable)? + "\n").as_bytes())
 }
 
 /// Writes why a call failed to stdout, for programs: one line, after what was written before.
 pub(super) fn print_error(error: &impl Serialize) {
-    #[derive(Serialize)]
-    struct Failed<'a, T> {
-        error: &'a T,
-    }
-    if let Ok(line) = serde_json::to_vec(&Versioned::new(&Failed { error })) {
+    if let Ok(line) = serde_json::to_string(&Versioned::new(&BTreeMap::from([("error", error)]))) {
         // The exit status says it too.
-        let _ = write_stdout(&[&line, &b"\n"[..]].concat());
+        let _ = write_stdout((line + "\n").as_bytes());
     }
 }
 
 fn write_stdout(bytes: &[u8]) -> Result<(), Failure> {
-    match io::stdout().lock().write_all(bytes) {
-        // `| head` has had enough.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-        other => other.context("writing to stdout").map_err(Failure::unable),
-    }
+    reader(io::stdout().lock().write_all(bytes)).map(drop)
 }
 
 /// Writes a note or a warning to stderr.
@@ -121,15 +140,12 @@ pub(super) fn print_usage(text: &clap::Error) {
 /// Text for people, of which no name becomes a command of GitHub's: it reads them from any line that a job writes, behind
 /// blanks too, and the older ones from the middle of a line. (actions/runner ActionCommand.cs)
 fn plain_text(text: &str) -> String {
-    let mut text = without_old_commands(text);
-    if text.contains("::") {
-        let line = |line: &str| match line.trim_start().strip_prefix("::") {
-            Some(rest) => format!("{}\\u{{3a}}:{rest}", &line[..line.len() - line.trim_start().len()]),
-            None => line.to_owned(),
-        };
-        text = text.split('\n').map(line).collect::<Vec<_>>().join("\n");
-    }
-    text
+    let line = |line: &str| match line.trim_start().starts_with("::") {
+        true => line.replacen("::", "\\u{3a}:", 1),
+        false => line.to_owned(),
+    };
+    let text = without_old_commands(text);
+    if text.contains("::") { text.split('\n').map(line).collect::<Vec<_>>().join("\n") } else { text }
 }
 
 /// Text without the commands that GitHub reads from the middle of a line.
@@ -181,6 +197,7 @@ impl Lines {
 fn reader(written: io::Result<()>) -> Result<Reader, Failure> {
     match written {
         Ok(()) => Ok(Reader::Present),
+        // `| head` has had enough.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
         Err(error) => Err(Failure::unable(anyhow::Error::new(error).context("writing to stdout"))),
     }

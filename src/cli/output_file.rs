@@ -26,14 +26,11 @@ pub(super) fn write_report(flag: &'static str, path: &Path, text: &str) -> Resul
 
 /// The same, with any error as it is.
 pub(super) fn try_report(flag: &'static str, path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = match is_stream(path) {
-        true => {
-            let written = open_stream(path).and_then(|mut stream| stream.write_all(text.as_bytes()));
-            written.with_context(|| path.display().to_string())
-        }
-        false => write_file(path, text.as_bytes()),
+    let written = match open_stream(path) {
+        Some(stream) => stream.and_then(|mut stream| stream.write_all(text.as_bytes())).map_err(anyhow::Error::from),
+        None => write(path, text.as_bytes()),
     };
-    written.context(flag)
+    written.with_context(|| path.display().to_string()).context(flag)
 }
 
 /// The result of writing what is less than the verdict: after a disk that was full, a warning is printed, also with --quiet.
@@ -74,13 +71,13 @@ fn is_stream(path: &Path) -> bool {
     standard(path).is_some() || path.metadata().is_ok_and(|metadata| is_stream(metadata.file_type()))
 }
 
-/// Opens it. A pipe waits for its reader.
-fn open_stream(path: &Path) -> io::Result<Box<dyn Write>> {
-    match standard(path) {
-        Some(1) => Ok(Box::new(io::stdout())),
-        Some(_) => Ok(Box::new(io::stderr())),
-        None => Ok(Box::new(File::options().write(true).open(path)?)),
-    }
+/// Opens it, if it is one. A pipe waits for its reader.
+fn open_stream(path: &Path) -> Option<io::Result<Box<dyn Write>>> {
+    is_stream(path).then(|| match standard(path) {
+        Some(1) => Ok(Box::new(io::stdout()) as Box<dyn Write>),
+        Some(_) => Ok(Box::new(io::stderr()) as _),
+        None => Ok(Box::new(File::options().write(true).open(path)?) as _),
+    })
 }
 
 /// The number of the standard stream that a link such as /dev/stdout leads to.
@@ -97,29 +94,18 @@ fn is_want_of_room(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge)
 }
 
-fn write(path: &Path, text: &[u8]) -> anyhow::Result<()> {
-    check_place(path)?;
-    let mut file = NamedTempFile::new_in(parent(path))?;
-    file.write_all(text)?;
-    publish(file, path)
-}
-
 /// Refuses to take the place of a server's state, of a device, or of anything else that is no regular file.
-fn check_place(path: &Path) -> anyhow::Result<()> {
+fn write(path: &Path, text: &[u8]) -> anyhow::Result<()> {
     let name = path.file_name().context("expected the name of a file")?;
-    if [LOG_FILE, STABLE_FILE, CLUSTER_FILE].iter().any(|taken| name == *taken) || name == "-" {
+    if [LOG_FILE, STABLE_FILE, CLUSTER_FILE, "-"].iter().any(|taken| name == *taken) {
         bail!("expected the name of a file that is not a server's state");
     }
     if path.symlink_metadata().is_ok_and(|there| !there.is_file() && !there.is_symlink()) {
         bail!("expected a regular file, or none");
     }
-    Ok(())
-}
-
-/// Puts a complete file in its place.
-fn publish(file: NamedTempFile, path: &Path) -> anyhow::Result<()> {
+    let mut file = NamedTempFile::new_in(parent(path))?;
+    file.write_all(text)?;
     // A temporary file is its owner's alone; a report is for all who may read there.
     fs::set_permissions(file.path(), Permissions::from_mode(0o644))?;
-    file.persist(path)?;
-    Ok(())
+    Ok(file.persist(path).map(drop)?)
 }

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::thread::Builder;
 
+use anyhow::anyhow;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 use signal_hook::low_level::emulate_default_handler;
@@ -30,13 +31,12 @@ pub(super) fn confirmed(question: &str) -> Result<bool, Failure> {
     write!(stderr, "{question} [y/N] ").and_then(|()| stderr.flush()).map_err(fail)?;
     let read = move || drop(send.send(Event::Line(read_line())));
     // Without a thread to spare a signal ends the process at once, and the next command cleans up.
-    let line = match Builder::new().spawn(read) {
-        Ok(_) => match events.recv() {
-            Ok(Event::Signal(signal)) => return Err(Failure::cancelled(signal)),
-            Ok(Event::Line(line)) => line,
-            Err(_) => read_line(),
-        },
-        Err(_) => read_line(),
+    let line = match Builder::new().spawn(read).ok().and_then(|_| events.recv().ok()) {
+        Some(Event::Line(line)) => line,
+        Some(Event::Signal(signal)) => {
+            return Err(Failure::unable(anyhow!("interrupted by a signal: nothing was changed")).by_signal(signal));
+        }
+        None => read_line(),
     };
     is_answered.store(true, Ordering::SeqCst);
     let line = line.map_err(fail)?;

@@ -6,7 +6,12 @@ use crate::durable::Recovery;
 use crate::state::{not_rafts, others_in};
 
 use super::output::notice;
-use super::text::listed;
+use super::text::{listed, path_word};
+
+/// Says where the old state is, and how it comes back.
+pub(super) fn kept_text(replaced: &Path) -> String {
+    format!("The old state is kept. To undo this:\n  op-conductor-init restore {}\n", path_word(replaced))
+}
 
 pub(super) fn report_recovery(recovery: &Recovery) {
     let entries = recovery.entries.join(", ");

@@ -28,10 +28,7 @@ impl Source {
     /// The backup can't be restored, the newest of several too: an older one would hide that.
     #[cfg(feature = "gate")]
     pub(super) fn open(path: &Path) -> Result<Source, Failure> {
-        match backup_at(path) {
-            Some(backup) => Source::unpacked(backup),
-            None => Ok(Source::in_place(path.to_owned())),
-        }
+        backup_at(path).map_or_else(|| Source::open_to_read(path), Source::unpacked)
     }
 
     /// Unpacks an archive; a backup that is none is read where it is.
@@ -41,17 +38,12 @@ impl Source {
     pub(super) fn open_to_read(path: &Path) -> Result<Source, Failure> {
         match backup_at(path) {
             Some(backup) if !backup.is_dir() => Source::unpacked(backup),
-            found => Ok(Source::in_place(found.unwrap_or_else(|| path.to_owned()))),
+            found => Ok(Source { name: found.unwrap_or_else(|| path.to_owned()), unpacked: None }),
         }
     }
 
     fn unpacked(backup: PathBuf) -> Result<Source, Failure> {
-        let unpacked = unpack(&backup)?;
-        Ok(Source { name: backup, unpacked: Some(unpacked) })
-    }
-
-    fn in_place(name: PathBuf) -> Source {
-        Source { name, unpacked: None }
+        Ok(Source { unpacked: Some(unpack(&backup)?), name: backup })
     }
 
     /// The directory to look at.
@@ -95,10 +87,7 @@ fn backup_at(path: &Path) -> Option<PathBuf> {
 
 fn unpack(backup: &Path) -> Result<TempDir, Failure> {
     let directory = temp_dir("backup").map_err(Failure::unable)?;
-    let fail = |error: restore::Error| {
-        let (refused, hint) = (error.is_refusal(), error.hint());
-        Failure::refused_if(refused, anyhow::Error::new(error).context("--state-dir")).with_hint(hint)
-    };
+    let fail = |error: restore::Error| Failure::from(error).at("--state-dir");
     // Nothing is started on this copy, and who looks at it reports what its state lacks.
     let allow = ["GUARD-005", "GUARD-006", "GUARD-008"].map(str::to_owned);
     let options = RestoreOptions { allow: &allow, ..RestoreOptions::new(backup, directory.path()) };
@@ -112,9 +101,6 @@ fn unpack(backup: &Path) -> Result<TempDir, Failure> {
     let reasons: Vec<String> = refusing.map(|finding| format!("{}: {}", finding.id, finding.message)).collect();
     let reasons = reasons.join("; ");
     let hint = format!("`backups verify {}` says more", path_word(backup));
-    Err(Failure::refused(anyhow::anyhow!(
-        "--state-dir: {}: this backup can't be restored: {reasons}",
-        backup.display()
-    ))
-    .with_hint(Some(hint)))
+    let error = anyhow::anyhow!("--state-dir: {}: this backup can't be restored: {reasons}", backup.display());
+    Err(Failure::refused(error).with_hint(Some(hint)))
 }

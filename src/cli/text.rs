@@ -22,6 +22,29 @@ pub(super) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>
     lines.concat()
 }
 
+/// A table of at most 80 columns: the cells of columns that make it wider are in lines of their own, below their rows.
+pub(super) fn narrow_table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let (mut header, mut rows) = (header.to_vec(), rows.into_iter().collect::<Vec<_>>());
+    let mut below = vec![String::new(); rows.len() + 1];
+    loop {
+        let text = table(&header, rows.clone());
+        let width = |column: &usize| rows.iter().filter_map(|row| Some(row.get(*column)?.len())).max();
+        let is_wide = text.lines().any(|line| line.chars().count() > 80);
+        let Some(widest) = (1..header.len()).max_by_key(width).filter(|_| is_wide) else {
+            return text.lines().zip(below).map(|(line, below)| format!("{line}\n{below}")).collect();
+        };
+        let name = header.remove(widest).to_lowercase();
+        for (row, below) in rows.iter_mut().zip(&mut below[1..]).filter(|(row, _)| widest < row.len()) {
+            *below += &filled("    ", 6, &format!("{name}: {}", one_line(&row.remove(widest))));
+        }
+    }
+}
+
+/// A value, or a dash where there is none.
+pub(super) fn or_dash(value: Option<impl std::fmt::Display>) -> String {
+    value.map_or_else(|| "-".to_owned(), |value| value.to_string())
+}
+
 /// Names and values, one below the other.
 pub(super) fn fields(fields: &[(&str, String)]) -> String {
     let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
@@ -65,10 +88,7 @@ pub(super) fn lines<T>(many: &[T], line: impl Fn(&T) -> String) -> Vec<String> {
 
 /// First and last index of a log.
 pub(super) fn index_range(log: &LogSummary) -> String {
-    match (log.first, log.last) {
-        (Some((first, _)), Some((last, _))) => format!("{first}..{last}"),
-        _ => "-".to_owned(),
-    }
+    or_dash(log.first.zip(log.last).map(|((first, _), (last, _))| format!("{first}..{last}")))
 }
 
 /// `1 entry`, `2 entries`.
@@ -91,18 +111,18 @@ pub(super) fn known(value: Option<impl std::fmt::Display>) -> String {
     value.map_or_else(|| "unreadable".to_owned(), |value| value.to_string())
 }
 
+/// A path as a word of a command, which is never taken for a flag.
+pub(super) fn path_word(path: &Path) -> String {
+    if path.as_os_str().as_bytes().starts_with(b"-") && path != "-" {
+        word(&Path::new(".").join(path))
+    } else {
+        word(path)
+    }
+}
+
 /// A word of a command, in quotes where a shell needs them. It is one line, and a shell makes the same word of it.
 pub(super) fn word(text: &(impl AsRef<OsStr> + ?Sized)) -> String {
-    bytes_word(text.as_ref().as_bytes())
-}
-
-/// The same of a path, which is never taken for a flag.
-pub(super) fn path_word(path: &Path) -> String {
-    let bytes = path.as_os_str().as_bytes();
-    if bytes.starts_with(b"-") && bytes != b"-" { bytes_word(&[b"./", bytes].concat()) } else { bytes_word(bytes) }
-}
-
-fn bytes_word(bytes: &[u8]) -> String {
+    let bytes = text.as_ref().as_bytes();
     let text = str::from_utf8(bytes).ok();
     let is_plain = |letter: char| letter.is_alphanumeric() || "-_./:=@%+,".contains(letter);
     match text {

@@ -32,11 +32,10 @@ pub(super) fn report(failure: &Failure, words: &[OsString]) {
         print_error(&answer);
     }
     let verb = words.iter().skip(1).find(|word| !word.as_bytes().starts_with(b"-"));
-    let verb = REPORTING.into_iter().find(|name| verb.is_some_and(|verb| verb == name));
-    if verb == Some("gate") && wants("github") {
+    let Some(verb) = REPORTING.into_iter().find(|name| verb.is_some_and(|verb| verb == name)) else { return };
+    if verb == "gate" && wants("github") {
         _ = github::add_output(&[("verdict", answer.message), ("failed", asked_for(words))]);
     }
-    let Some(verb) = verb else { return };
     // That one can't be written is less than why there is nothing to write.
     let junit: Vec<&Path> = values(words, "--junit").map(Path::new).collect();
     junit.iter().for_each(|file| _ = junit::write(file, junit::failed(verb, failure)));

@@ -3,67 +3,52 @@
 //! Values come from flags and, by `variables`, from the environment: typed, pasted, or made by templates. Each is freed of what
 //! is around it by accident. What nothing filled in is refused here, whatever flag has it.
 
-use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
-use clap::{Arg, Command};
+use anyhow::anyhow;
+use clap::Arg;
 
-use super::line::{Line, Part, is_path};
+use super::failure::Failure;
+use super::line::{Line, is_path};
 use crate::report::{is_invisible, items, plain, remember, unfilled};
 
 /// Values that are taken whatever they hold, by the names that help gives them: those that can have a secret, which no message
 /// repeats, and lines of somebody's log.
 const ANY_TEXT: [&str; 3] = ["URL", "HEADER", "ID|WORDS"];
 
-/// A value that can't be meant.
-#[derive(Debug, PartialEq, Eq)]
-pub(super) struct BadWord {
-    /// As `--flag`, or the name of an argument.
-    pub(super) flag: String,
-    /// The error of its value.
-    pub(super) reason: String,
-}
-
-/// The values of `words`, which begin with the program's name, as they are meant.
-pub(super) fn meant(command: &Command, words: &[OsString]) -> Result<Vec<OsString>, BadWord> {
-    let line = Line::new(command, words);
+/// Makes the values of a line what is meant by them.
+pub(super) fn clean(line: &mut Line<'_>) -> Result<(), Failure> {
     // These name members that are there, whose ids can be anything.
     let has_members = ["plan", "apply", "restore"].contains(&line.verb().get_name());
-    let value = |arg: &Arg, text: &str| value(arg, text, has_members);
-    let mut meant = Vec::with_capacity(words.len());
-    for part in &line.parts {
-        match part {
-            Part::Other(word) => meant.push((*word).clone()),
-            Part::Argument(arg, text) => {
-                meant.push(arg.map_or_else(|| Ok((*text).to_owned()), |arg| value(arg, text))?.into());
-            }
-            // clap takes an id such as -n1 for a flag, unless it is one word with its own.
-            Part::Flag { name, arg, value: text, is_one_word } if *is_one_word || line.is_no_flag(text) => {
-                meant.push(format!("{name}={}", value(arg, text)?).into());
-            }
-            Part::Flag { name, arg, value: text, .. } => meant.extend([name.into(), value(arg, text)?.into()]),
-        }
+    for part in &mut line.parts {
+        let (Some(arg), Some(text)) = (part.arg, part.text.as_ref().and_then(|text| text.to_str())) else { continue };
+        let meant = value(arg, text, has_members).map_err(|reason| {
+            let name = arg.get_long().map_or_else(|| arg.get_id().as_str().to_uppercase(), |long| format!("--{long}"));
+            let from = part.from.as_ref().map(|from| format!("the value comes from {from}"));
+            Failure::unable(anyhow!("{name}: {reason}")).with_hint(from)
+        })?;
+        // Messages repeat it.
+        remember(&meant);
+        part.text = Some(meant.into());
     }
-    Ok(meant)
+    Ok(())
 }
 
 /// One value of `arg`, or several with commas between them.
-fn value(arg: &Arg, text: &str, has_members: bool) -> Result<String, BadWord> {
-    let fail = |reason| BadWord { flag: name(arg), reason };
+fn value(arg: &Arg, text: &str, has_members: bool) -> Result<String, String> {
     let words = match arg.get_value_delimiter() {
         Some(_) => several(arg, text),
-        None if is_path(arg) => return path(text).map(str::to_owned).map_err(fail),
+        None if is_path(arg) => return path(text).map(str::to_owned),
         None => vec![plain(text)],
     };
     if is_any_text(arg) {
         return Ok(words.join(","));
     }
     if is_path(arg) {
-        let paths: Result<Vec<&str>, String> = words.into_iter().map(one_path).collect();
-        return paths.map(|paths| paths.join(",")).map_err(fail);
+        return Ok(words.into_iter().map(one_path).collect::<Result<Vec<_>, _>>()?.join(","));
     }
     if let Some(found) = words.iter().find_map(|word| unfilled(word)).filter(|_| !has_members) {
-        return Err(fail(never_replaced(found)));
+        return Err(never_replaced(found));
     }
     let choices = arg.get_possible_values();
     let choice = |word: &str| {
@@ -115,6 +100,8 @@ fn path(text: &str) -> Result<&str, String> {
         return Ok(text);
     }
     let path = plain(text);
+    // As a browser or a file manager copies it.
+    let path = path.strip_prefix("file://").filter(|path| path.starts_with('/')).unwrap_or(path);
     if let Some(found) = unfilled(path) {
         return Err(never_replaced(found));
     }
@@ -134,19 +121,16 @@ fn never_replaced(found: &str) -> String {
     format!("{found:?} was never replaced by a value: no shell or template has expanded this variable or placeholder")
 }
 
-fn name(arg: &Arg) -> String {
-    let of_argument = || OsStr::new(arg.get_id().as_str()).to_string_lossy().to_uppercase();
-    arg.get_long().map_or_else(of_argument, |long| format!("--{long}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn shown(words: &[&str]) -> Result<Vec<String>, String> {
-        let words: Vec<OsString> = ["op-conductor-init"].iter().chain(words).map(OsString::from).collect();
-        let meant = meant(&super::super::command(), &words).map_err(|bad| format!("{}: {}", bad.flag, bad.reason))?;
-        Ok(meant.into_iter().skip(1).map(|word| word.into_string().unwrap()).collect())
+        let words: Vec<std::ffi::OsString> = ["op-conductor-init"].iter().chain(words).map(Into::into).collect();
+        let command = super::super::command();
+        let mut line = Line::new(&command, &words);
+        clean(&mut line).map_err(|failure| failure.to_string().replacen("error: ", "", 1))?;
+        Ok(line.words().into_iter().skip(1).map(|word| word.into_string().unwrap()).collect())
     }
 
     #[test]
@@ -154,15 +138,15 @@ mod tests {
         assert_eq!(
             shown(&["verify", "--state-dir", "\"raft\"", "--ignore= PAY-002, CLUSTER-013", "--fail-on", "Warning"])
                 .unwrap(),
-            ["verify", "--state-dir", "raft", "--ignore=PAY-002,CLUSTER-013", "--fail-on", "warning"]
+            ["verify", "--state-dir=raft", "--ignore=PAY-002,CLUSTER-013", "--fail-on=warning"]
         );
         assert_eq!(
-            shown(&["log", "--state-dir", "raft\r", "--type", "Command", " ~3"]).unwrap()[2..],
-            ["raft", "--type", "command", "~3"]
+            shown(&["log", "--state-dir", "raft\r", "--type", "Command", " ~3"]).unwrap()[1..],
+            ["--state-dir=raft", "--type=command", "~3"]
         );
         assert_eq!(
             shown(&["recover", "plan", "'left'", "--quiet", "--set", "['a=b:1']"]).unwrap()[2..],
-            ["left", "--quiet", "--set", "a=b:1"]
+            ["left", "--quiet", "--set=a=b:1"]
         );
     }
 
@@ -173,7 +157,8 @@ mod tests {
             std::fs::create_dir(dir.path().join(name)).unwrap();
         }
         let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
-        let meant = |list: &str| shown(&["generate", "--peer-state", list]).map(|words| words[2].clone());
+        let meant =
+            |list: &str| shown(&["generate", "--peer-state", list]).map(|words| words[1].replace("--peer-state=", ""));
         let [a, b, spaced, new] = ["a", "b", "c d", "e f"].map(path);
         for list in [format!("{a};{b}"), format!("{a} {b}"), format!("[\"{a}\", \"{b}\"]"), format!("{a},\n{b}\n")] {
             assert_eq!(meant(&list).unwrap(), format!("{a},{b}"), "{list}");
@@ -181,7 +166,7 @@ mod tests {
         assert_eq!([meant(&spaced).unwrap(), meant(&new).unwrap()], [spaced, new], "blanks are of the name");
         assert!(meant(&path("*")).unwrap_err().contains("a shell replaces *"));
 
-        let urls = |list: &str| shown(&["generate", "--peer-rpc", list]).unwrap()[2].clone();
+        let urls = |list: &str| shown(&["generate", "--peer-rpc", list]).unwrap()[1].replace("--peer-rpc=", "");
         assert_eq!(urls("http://a; http://b"), "http://a,http://b");
         assert_eq!(urls("http://me:pa;ss@a"), "http://me:pa;ss@a");
     }
@@ -190,7 +175,7 @@ mod tests {
     fn an_id_may_begin_as_a_flag_does() {
         assert_eq!(
             shown(&["generate", "--only", "-n1", "--initial-leader", "-q"]).unwrap()[1..],
-            ["--only=-n1", "--initial-leader", "-q"]
+            ["--only=-n1", "--initial-leader", "--quiet"]
         );
     }
 
@@ -219,7 +204,7 @@ mod tests {
     #[test]
     fn no_message_repeats_a_secret() {
         let words = ["generate", "--rpc-header", " A: $x", "--execution-rpc=\"http://a:$(b)@c\""];
-        assert_eq!(shown(&words).unwrap()[2..], ["A: $x", "--execution-rpc=http://a:$(b)@c"]);
+        assert_eq!(shown(&words).unwrap()[1..], ["--rpc-header=A: $x", "--execution-rpc=http://a:$(b)@c"]);
         assert_eq!(shown(&["explain", "err=<nil>"]).unwrap()[1..], ["err=<nil>"]);
     }
 }

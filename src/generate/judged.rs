@@ -112,22 +112,14 @@ fn check_replaceable(root: &Root, id: &str) -> Result<(), Error> {
 
 /// The state in `directory`, if it has run; state that can't be read may have.
 fn has_run(id: &str, directory: &Path) -> Option<HasRun> {
-    let id = id.to_owned();
-    let unreadable = HasRun { id: id.clone(), term: None, last_index: None, block: None };
     if has_state(directory).is_ok_and(|has_state| !has_state) {
         return None;
     }
-    match Node::look(&StateDir::new(directory), Depth::Content) {
-        Ok(node) if !node.is_readable() => Some(unreadable),
-        Ok(node) if node.has_run() => Some(HasRun {
-            id,
-            term: Some(node.stable.term().0),
-            last_index: Some(node.last().0.0),
-            block: node.head.map(|stored| stored.head.number),
-        }),
-        Ok(_) => None,
-        Err(_) => Some(unreadable),
-    }
+    let node = Node::look(&StateDir::new(directory), Depth::Content).ok().filter(Node::is_readable);
+    let (node, id) = (node.as_ref(), id.to_owned());
+    let (term, last_index) = node.map(|node| (node.stable.term().0, node.last().0.0)).unzip();
+    let block = node.and_then(|node| Some(node.head?.head.number));
+    node.is_none_or(Node::has_run).then_some(HasRun { id, term, last_index, block })
 }
 
 /// Present content of `directory`, the place of a node whose files `planned` makes.
@@ -173,26 +165,20 @@ fn find_cluster_file(planned: &[ClusterFile], path: &Path) -> Result<Found, Erro
         Ok(None) => Ok(Found::Nothing),
         Ok(Some(found)) if planned.iter().any(|planned| found.is_same_state(planned)) => Ok(Found::Same),
         Err(ClusterFileError::Read(ReadError::Io(error))) if error.source.kind() != io::ErrorKind::InvalidInput => {
-            Err(reading(path, error.source))
+            Err(dir::Error::Io(error).into())
         }
         _ => Ok(Found::Other(vec![path.to_owned()])),
     }
 }
 
 /// Whether the file at `path` has exactly these bytes. A store of a cluster that has run may be large: it isn't read.
-fn holds(path: &Path, bytes: &[u8]) -> Result<bool, Error> {
-    let metadata = fs::symlink_metadata(path).map_err(|source| reading(path, source))?;
-    if !metadata.is_file() || metadata.len() != bytes.len() as u64 {
-        return Ok(false);
-    }
-    Ok(fs::read(path).map_err(|source| reading(path, source))? == bytes)
+fn holds(path: &Path, bytes: &[u8]) -> Result<bool, dir::Error> {
+    let fail = IoError::when("reading", path);
+    let metadata = fs::symlink_metadata(path).map_err(&fail)?;
+    Ok(metadata.is_file() && metadata.len() == bytes.len() as u64 && fs::read(path).map_err(&fail)? == bytes)
 }
 
 /// The servers that have run of those in `root` whose directories the call leaves alone.
 fn run_beside(left: impl Iterator<Item = String>, root: &Root) -> Vec<HasRun> {
     left.filter_map(|id| has_run(&id, &root.path_after(&id))).collect()
-}
-
-fn reading(path: &Path, source: io::Error) -> Error {
-    Error::State(dir::Error::Io(IoError { doing: "reading", path: path.to_owned(), source }))
 }

@@ -113,12 +113,12 @@ pub(super) fn apply_where(
             // The files of one server, half old and half new, can't be judged before.
             replacement.settle()?;
         }
-        let ids = &place.places.names;
-        let now: Vec<StateDir> = ids.iter().map(|id| replacement.now(id)).collect();
-        for (id, now) in ids.iter().zip(&now) {
-            servers.push((id.clone(), place.judge(file, id, now)?));
+        for id in &place.places.names {
+            let now = replacement.now(id);
+            let is_empty = !now.path().exists() || !has_state(now.path())?;
+            servers.push((id.clone(), if is_empty { Change::Written } else { place.judge(file, id, &now)? }));
+            empty = empty.or(is_empty.then(|| id.clone()));
         }
-        empty = empty.or(place.empty(&now)?);
         replacements.push(replacement);
     }
     let has_gone_on = servers.iter().find(|(_, change)| *change == Change::GoneOn);
@@ -174,10 +174,8 @@ impl Destinations {
             Some((_, Some(id))) => vec![id.to_owned()],
             None => known,
         };
-        let (path, is_new) = match target {
-            Destination::New(path) => (path, true),
-            Destination::InPlace(path) => (path, false),
-        };
+        let (Destination::New(path) | Destination::InPlace(path)) = target;
+        let is_new = matches!(target, Destination::New(_));
         let has_name_of = |id: &str| path.file_name().is_some_and(|name| name == id) && !path.join(id).exists();
         let is_own = matches!(ids.as_slice(), [only] if !is_new && has_name_of(only));
         let is_server = is_own || path.exists() && is_server(path)?;
@@ -237,41 +235,25 @@ impl Destinations {
         self.places.owner().or_else(around)
     }
 
-    /// The first server without any state.
-    fn empty(&self, now: &[StateDir]) -> Result<Option<String>, Error> {
-        for (id, dir) in self.places.names.iter().zip(now) {
-            if !dir.path().exists() || !has_state(dir.path())? {
-                return Ok(Some(id.clone()));
-            }
-        }
-        Ok(None)
-    }
-
-    /// The change that a server's directory needs, which is at `now`.
+    /// The change that a server's directory needs, which is at `now` and has state.
     fn judge(&self, file: &PlanFile, id: &str, now: &StateDir) -> Result<Change, Error> {
         let dir = self.places.dir(id);
-        if !now.path().exists() || !has_state(now.path())? {
-            return Ok(Change::Written);
-        }
-        let mut input = Input::read(now)?;
-        input.facts.id = id.to_owned();
-        let mut node = Node::look(now, Depth::Content)?;
-        node.id = id.to_owned();
+        let sha256 = Input::read(now)?.facts.sha256;
+        let node = Node { id: id.to_owned(), ..Node::look(now, Depth::Content)? };
         match applied_state(file, &node)? {
             AppliedState::Planned => return Ok(Change::Unchanged),
             AppliedState::GoneOn => return Ok(Change::GoneOn),
             AppliedState::Other(_) if self.is_new => return Err(Error::Existing { path: dir.path().to_owned() }),
             AppliedState::Other(_) => {}
         }
-        let mut seen = file.inputs.iter().filter(|seen| seen.facts.id == id).peekable();
+        let is_seen =
+            file.inputs.iter().filter(|seen| seen.facts.id == id).map(|seen| seen.facts.sha256 == sha256).max();
         let (id, path) = (id.to_owned(), dir.path().to_owned());
-        if seen.peek().is_none() {
-            return Err(Error::Unseen { id, path });
+        match is_seen {
+            Some(true) => Ok(Change::Written),
+            Some(false) => Err(Error::RanAgain { id, path }),
+            None => Err(Error::Unseen { id, path }),
         }
-        if seen.any(|seen| seen.facts.sha256 == input.facts.sha256) {
-            return Ok(Change::Written);
-        }
-        Err(Error::RanAgain { id, path })
     }
 }
 
@@ -288,8 +270,8 @@ fn stage(
     for node in plan.nodes().filter(|node| is_here(&node.server.id)) {
         stage_server(&mut new, place, plan, &node)?;
         let id = node.server.id.as_str();
-        let mut staged = Node::look(&StateDir::new(new.files.staged(new.path(id, ""))), Depth::Pages)?;
-        staged.id = id.to_owned();
+        let staged = Node::look(&StateDir::new(new.files.staged(new.path(id, ""))), Depth::Pages)?;
+        let staged = Node { id: id.to_owned(), ..staged };
         if let AppliedState::Other(difference) = applied_state(file, &staged)? {
             return Err(Error::Staged { id: id.to_owned(), difference });
         }

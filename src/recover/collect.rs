@@ -66,16 +66,13 @@ impl CollectedFile {
     /// # Errors
     /// Fails if it is something else, or a later release wrote it.
     pub fn decode(bytes: &[u8]) -> Result<CollectedFile, FormatError> {
-        let text = decode_text(bytes)?;
+        let (text, other) = (decode_text(bytes)?, FormatError::Format { expected: CollectedFile::FORMAT });
         if !text.contains(CollectedFile::FORMAT) {
-            return Err(FormatError::Format { expected: CollectedFile::FORMAT });
+            return Err(other);
         }
         check_version(text.as_bytes(), CollectedFile::VERSION)?;
         let file: CollectedFile = serde_json::from_str(&text).map_err(FormatError::of_json)?;
-        match file.format == CollectedFile::FORMAT {
-            true => Ok(file),
-            false => Err(FormatError::Format { expected: CollectedFile::FORMAT }),
-        }
+        Some(file).filter(|file| file.format == CollectedFile::FORMAT).ok_or(other)
     }
 
     /// Encodes it, for people to read too.

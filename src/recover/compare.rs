@@ -91,10 +91,7 @@ pub fn applied_state(plan: &PlanFile, node: &Node) -> Result<AppliedState, Error
         let (expected, found) = (made.final_term(), node.stable.term());
         return Ok(AppliedState::Other(Difference::Term { expected, found }));
     }
-    Ok(match other_log(&made, &planned, node)? {
-        Some(difference) => AppliedState::Other(difference),
-        None => AppliedState::GoneOn,
-    })
+    Ok(other_log(&made, &planned, node)?.map_or(AppliedState::GoneOn, AppliedState::Other))
 }
 
 /// The difference if the newest snapshot is neither the planned one nor a later one.
@@ -129,36 +126,13 @@ fn other_log(plan: &Plan<'_>, planned: &NodePlan<'_>, node: &Node) -> Result<Opt
     let Some(first) = planned.entries.first() else { return Ok(None) };
     let base = first.index.0.saturating_sub(1);
     let is_cut = node.snapshots.listed.first().is_some_and(|newest| newest.index.0 > base);
-    let at_first = entry_at(node, first.index)?;
-    let is_first = at_first.as_ref().is_some_and(|found| is_same_entry(found, first));
-    if is_first || (at_first.is_none() && is_cut) {
-        return Ok(None);
-    }
+    // Without AppendedAt: raft doesn't compare it either.
+    let is_first = |log: Log<'_>| (log.term, log.kind, &log.data) == (first.term, first.kind, &first.data);
+    let found = match node.log.count {
+        0 => None,
+        _ => Entries::open(&node.path, first.index)?.next_log()?.filter(|log| log.index == first.index).map(is_first),
+    };
     // A member that was empty, or behind, has the snapshot from its leader, and perhaps nothing after it yet.
-    if at_first.is_none() && node.log.last.is_none_or(|(last, _)| last.0 <= base) {
-        return Ok(None);
-    }
-    Ok(Some(Difference::Log { index: first.index, term: plan.spec().initial_term() }))
-}
-
-fn entry_at(node: &Node, index: Index) -> Result<Option<Log<'static>>, Error> {
-    if node.log.count == 0 {
-        return Ok(None);
-    }
-    let mut entries = Entries::open(&node.path, index)?;
-    let Some(log) = entries.next_log()?.filter(|log| log.index == index) else { return Ok(None) };
-    let owned = |bytes: Option<std::borrow::Cow<'_, [u8]>>| bytes.map(|bytes| bytes.into_owned().into());
-    Ok(Some(Log {
-        index: log.index,
-        term: log.term,
-        kind: log.kind,
-        data: owned(log.data),
-        extensions: owned(log.extensions),
-        appended_at: log.appended_at,
-    }))
-}
-
-/// Without AppendedAt: raft compares neither.
-fn is_same_entry(found: &Log<'_>, expected: &Log<'_>) -> bool {
-    (found.term, found.kind, &found.data) == (expected.term, expected.kind, &expected.data)
+    let went_on = found.unwrap_or(is_cut || node.log.last.is_none_or(|(last, _)| last.0 <= base));
+    Ok((!went_on).then(|| Difference::Log { index: first.index, term: plan.spec().initial_term() }))
 }

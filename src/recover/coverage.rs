@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::base::Base;
 use super::facts::History;
 use super::input::{Input, Origin};
-use crate::raft::{Configuration, Index};
+use crate::raft::Index;
 use crate::verify::{Proof, Votes};
 
 /// Reason why a voter without an input doesn't count.
@@ -57,15 +57,8 @@ impl Coverage {
         let voter_count = members.voters().count();
         let covered = voter_count > 0 && counted.len() >= members.quorum();
         let configuration = base.configuration().map_or(Index(0), |at| at.index);
-        let mut coverage = Coverage {
-            covered,
-            configuration,
-            voter_count,
-            quorum: quorum(&members),
-            counted,
-            uncounted,
-            sentence: String::new(),
-        };
+        let (quorum, sentence) = (if voter_count > 0 { members.quorum() } else { 0 }, String::new());
+        let mut coverage = Coverage { covered, configuration, voter_count, quorum, counted, uncounted, sentence };
         coverage.sentence = coverage.words(base);
         coverage
     }
@@ -75,12 +68,10 @@ impl Coverage {
         let ids: Vec<&str> = uncounted.iter().map(|voter| voter.id.as_str()).collect();
         let ids = ids.join(", ");
         if self.covered {
-            let (be, they) = if counted.len() == 1 { ("is", "It") } else { ("are", "They") };
-            let this_log = if counted.len() == 1 { "itself" } else { "themselves" };
+            let (count, counted) = (counted.len(), counted.join(", "));
+            let (be, they, alone) = if count == 1 { ("is", "It", "itself") } else { ("are", "They", "themselves") };
             return format!(
-                "No committed entry can be lost: {} {be} {} of the {voter_count} voters of configuration {configuration}, the base's latest. {they} could have elected this log {this_log}.",
-                counted.join(", "),
-                counted.len(),
+                "No committed entry can be lost: {counted} {be} {count} of the {voter_count} voters of configuration {configuration}, the base's latest. {they} could have elected this log {alone}."
             );
         }
         let lost = format!("Entries after {} may be lost: ", base.index);
@@ -101,10 +92,6 @@ impl Coverage {
         };
         format!("{lost}{here}. {ids} may have committed more{elect}.")
     }
-}
-
-fn quorum(members: &Configuration) -> usize {
-    if members.voters().next().is_some() { members.quorum() } else { 0 }
 }
 
 /// Reason why a voter doesn't count; none when one of its inputs does.
@@ -145,10 +132,8 @@ pub(super) fn doubt(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Option<
             return forgotten_by(format!("recovered, and {} has run: it may have forgotten what it had", of_base.id));
         }
         (History::Ran, History::Recovered) => {
-            return unsure(&format!(
-                "it has other state than what was recovered for {}, and may have run since",
-                of_base.id
-            ));
+            let id = &of_base.id;
+            return unsure(&format!("it has other state than what was recovered for {id}, and may have run since"));
         }
         _ => {}
     }

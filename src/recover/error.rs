@@ -82,7 +82,7 @@ pub enum Error {
     Head { from: String, source: EnvelopeError },
     /// A plan that doesn't agree with itself.
     #[error("the plan contradicts itself: {0}")]
-    Inconsistent(#[from] Inconsistency),
+    Inconsistent(#[from] FormatError),
     /// The plan has no such server.
     #[error("{id:?} is not in the plan: its servers are {}", known.join(", "))]
     UnknownServer { id: String, known: Vec<String> },
@@ -111,7 +111,8 @@ pub enum Error {
     Bolt { id: String, source: bolt::Error },
 }
 
-/// Reasons why a file that this tool should have written can't be used.
+/// Reasons why a file that this tool should have written can't be used. A plan that contradicts itself was changed by hand, or
+/// another version wrote it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
@@ -134,19 +135,6 @@ pub enum FormatError {
     /// A block that isn't written in digits.
     #[error("a block: {0}")]
     Block(FromHexError),
-}
-
-impl FormatError {
-    pub(super) fn of_json(error: serde_json::Error) -> FormatError {
-        if error.is_eof() { FormatError::CutOff } else { FormatError::Json(error) }
-    }
-}
-
-/// Contradictions within a plan: it was changed by hand, or another version wrote it.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what the fields are")]
-pub enum Inconsistency {
     /// The head isn't written in digits.
     #[error("head: {0}")]
     Digits(#[from] FromHexError),
@@ -155,7 +143,7 @@ pub enum Inconsistency {
     Head(#[from] EnvelopeError),
     /// The head's bytes are another block than the plan says.
     #[error("head: expected block {number} {hash}, found {found}")]
-    OtherHead { number: u64, hash: String, found: Head },
+    OtherHead { number: u64, hash: String, found: Box<Head> },
     /// The plan's decisions lead to other files than it lists.
     #[error("other files would be made for {id:?}")]
     Files { id: String },
@@ -165,6 +153,12 @@ pub enum Inconsistency {
     /// Stores with other pages.
     #[error("expected pages of {expected} bytes, found {found}")]
     PageSize { expected: usize, found: usize },
+}
+
+impl FormatError {
+    pub(super) fn of_json(error: serde_json::Error) -> FormatError {
+        if error.is_eof() { FormatError::CutOff } else { FormatError::Json(error) }
+    }
 }
 
 /// Differences of a server's state from the planned one, and from any that went on from it.
@@ -190,9 +184,39 @@ pub enum Difference {
 }
 
 impl Error {
-    /// Whether a path leads to a file that has nothing to do with a recovery.
-    pub(super) fn is_of_another_file(&self) -> bool {
-        matches!(self, Error::Unknown { .. })
+    /// The user's next step, if one is known.
+    pub fn hint(&self) -> Option<&'static str> {
+        Some(match self {
+            Error::NoHead => "give the head of an execution client with --execution-rpc, or a file with --unsafe-head",
+            Error::NoEntries => {
+                "the execution clients have the chain: move the directories away, and `generate` with --execution-rpc"
+            }
+            Error::UnclearHead { .. } => {
+                "pass --head highest, which op-conductor uses, or --head last, which it uses with reorg recovery; or take the execution client's head with --execution-rpc"
+            }
+            Error::NoLeader { .. } => {
+                "--initial-leader ID names a voter that will start; without one, make this server the only member: --server-ids ID --nodes HOST:PORT"
+            }
+            Error::NoConfiguration => "name all members with --members, or with --server-ids and --nodes",
+            Error::TwoClusters { .. } => {
+                "plan with what is left of one cluster only: name its directories, as in `recover plan DIR/a DIR/b`"
+            }
+            Error::Forgotten { .. } => {
+                "add it again with an empty directory while the others run; only if it never ran since the plan, write it alone with --only ID"
+            }
+            Error::RanAgain { .. } => {
+                "plan again with this directory as it is now, and apply that plan to all servers; or move it away if it must not count"
+            }
+            Error::Unseen { .. } => {
+                "it may have more than the plan knows: plan again with this directory, or move it away if it must not count"
+            }
+            Error::Existing { .. } => "name a new directory, or --state-dir to replace what the plan was made from",
+            Error::OneDirectory { .. } => "--only ID says which of them it is",
+            Error::Read(state::Error::Bolt { .. }) => "run `verify` to see what is wrong with the file, and what to do",
+            Error::State(error) => return error.hint(),
+            Error::Durable(error) => return error.hint(),
+            _ => return None,
+        })
     }
 
     /// Whether the call was refused, rather than impossible.

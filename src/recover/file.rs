@@ -7,7 +7,7 @@ use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::Coverage;
-use super::error::{Error, FormatError, Inconsistency};
+use super::error::{Error, FormatError};
 use super::facts::Facts;
 use super::input::Origin;
 use crate::cluster::ClusterSpec;
@@ -138,11 +138,13 @@ impl PlannedHead {
 
     /// The envelope's bytes.
     pub fn bytes(&self) -> Result<Vec<u8>, Error> {
-        let bytes = hex::decode(&self.ssz).map_err(Inconsistency::from)?;
-        Envelope::decode(&bytes).map_err(Inconsistency::from)?;
-        let found = Head::peek(&bytes).map_err(|error| Inconsistency::Head(error.into()))?;
+        let bytes = hex::decode(&self.ssz).map_err(FormatError::from)?;
+        Envelope::decode(&bytes).map_err(FormatError::from)?;
+        let found = Head::peek(&bytes).map_err(|error| FormatError::Head(error.into()))?;
         if (found.number, found.hash.to_string()) != (self.number, self.hash.clone()) {
-            return Err(Inconsistency::OtherHead { number: self.number, hash: self.hash.clone(), found }.into());
+            return Err(
+                FormatError::OtherHead { number: self.number, hash: self.hash.clone(), found: found.into() }.into()
+            );
         }
         Ok(bytes)
     }
@@ -202,16 +204,13 @@ impl PlanFile {
     /// Checks that a plan which is made again has the same files.
     pub(super) fn check(&self, plan: &Plan<'_>) -> Result<(), Error> {
         let made = planned_servers(plan)?;
-        let differs = self.servers.iter().zip(&made).find(|(written, made)| written != made);
-        Err(match differs {
-            Some((written, _)) => Inconsistency::Files { id: written.id.clone() },
-            None if self.servers.len() != made.len() => Inconsistency::Servers,
-            None if self.page_size != PlanFile::PAGE_SIZE => {
-                Inconsistency::PageSize { expected: PlanFile::PAGE_SIZE, found: self.page_size }
-            }
+        let (expected, found) = (PlanFile::PAGE_SIZE, self.page_size);
+        Err(Error::Inconsistent(match self.servers.iter().zip(&made).find(|(written, made)| written != made) {
+            Some((written, _)) => FormatError::Files { id: written.id.clone() },
+            None if self.servers.len() != made.len() => FormatError::Servers,
+            None if found != expected => FormatError::PageSize { expected, found },
             None => return Ok(()),
-        }
-        .into())
+        }))
     }
 }
 
@@ -227,13 +226,9 @@ fn planned_server(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<PlannedServer,
         Role::Nonvoter => "nonvoter",
     };
     let entry = |log: &Log<'_>| format!("{}/{} {}", log.index, log.term, log.kind);
-    let files = server_files(plan, node)?;
-    Ok(PlannedServer {
-        id: node.server.id.clone(),
-        role: role.to_owned(),
-        entries: node.entries.iter().map(entry).collect(),
-        files: files.into_iter().map(|(path, bytes)| (path, sha256(bytes))).collect(),
-    })
+    let files = server_files(plan, node)?.into_iter().map(|(path, bytes)| (path, sha256(bytes))).collect();
+    let (id, entries) = (node.server.id.clone(), node.entries.iter().map(entry).collect());
+    Ok(PlannedServer { id, role: role.to_owned(), entries, files })
 }
 
 /// The files of a server, by their path in its directory.

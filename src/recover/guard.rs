@@ -26,6 +26,9 @@ pub const GUARDS: [&str; 9] = [
 /// A server runs. There is no proposed way over this one.
 const RUNS: &str = "RECOVER-008";
 
+/// How the hint begins where nothing has to be lost.
+pub(crate) const CATCH_UP: &str = "the clients can get there";
+
 /// Those of the ids that refuse a plan which an answer may propose to allow.
 pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
     refused_by.iter().copied().filter(|id| *id != RUNS).collect()
@@ -52,20 +55,14 @@ pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], 
     let before = base.input.facts.members().unwrap_or_default();
     let is_lost = |id: &str| !inputs.iter().any(|input| input.facts.id == id && input.origin != Origin::Backup);
     let lost: Vec<&str> = before.servers.iter().map(|server| server.id.as_str()).filter(|id| is_lost(id)).collect();
-    let kept = spec
-        .configuration()
-        .servers
-        .iter()
-        .filter(|server| before.servers.iter().any(|it| it.address == server.address));
-    let kept: Vec<&str> = kept.map(|server| server.address.as_str()).collect();
+    let kept = spec.configuration().servers.iter().map(|server| server.address.as_str());
+    let kept: Vec<&str> = kept.filter(|address| before.servers.iter().any(|it| it.address == *address)).collect();
     if lost.is_empty() || kept.is_empty() {
         return None;
     }
+    let (are, lost, kept) = (if kept.len() == 1 { "is" } else { "are" }, lost.join(", "), kept.join(", "));
     let message = format!(
-        "{} may still run with old state, and {} {} known to them: raft doesn't check who sends entries, so they can overwrite what the recovered cluster has acknowledged, or lead beside it",
-        lost.join(", "),
-        kept.join(", "),
-        if kept.len() == 1 { "is" } else { "are" },
+        "{lost} may still run with old state, and {kept} {are} known to them: raft doesn't check who sends entries, so they can overwrite what the recovered cluster has acknowledged, or lead beside it"
     );
     let hint = "destroy the lost servers' state, or give every member a new address that they can't reach";
     Some(guard("RECOVER-002", message, hint))
@@ -96,25 +93,27 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
 
 /// The clients would have to be rolled back.
 pub(super) fn lower_head(base: &Base<'_>, head: &Head) -> Option<Finding> {
-    let stored = base.input.facts.head.as_ref()?;
+    let (stored, number) = (base.input.facts.head.as_ref()?, head.number);
     let hint = "every execution client must be rolled back to this block or its parent first; to keep the base's head, plan without another one";
-    if let Some(next) = base.input.entry_after(head).filter(|_| head.number < stored.number) {
-        let message = format!(
-            "the head would go back from block {} to {}, and the log has the blocks between, from entry {next} on",
-            stored.number, head.number
-        );
+    if number >= stored.number {
+        let is_other = number == stored.number && head.hash.to_string() != stored.hash;
+        let message = || format!("block {number} would be {}, and the base has {}", head.hash, stored.hash);
+        return is_other.then(|| Finding::new("RECOVER-003", Severity::Warning, message()).hint(hint));
+    }
+    let back = format!("the head would go back from block {} to {number}", stored.number);
+    Some(if let Some((next, _)) = base.input.block(|block| block.parent_hash == head.hash) {
         let hint = format!(
-            "the clients can get there: hand the next block to the execution clients, by `log {next} --payload` and admin_postUnsafePayload on each op-node, and so on; op-conductor posts the last one itself"
+            "{CATCH_UP}: hand the next block to the execution clients, by `log {next} --payload` and admin_postUnsafePayload on each op-node, and so on; op-conductor posts the last one itself"
         );
-        return Some(guard("RECOVER-003", message, hint));
-    }
-    if head.number < stored.number {
-        let message = format!("the head would go back from block {} to {}", stored.number, head.number);
-        return Some(guard("RECOVER-003", message, hint));
-    }
-    let is_other = head.number == stored.number && head.hash.to_string() != stored.hash;
-    let message = || format!("block {} would be {}, and the base has {}", head.number, head.hash, stored.hash);
-    is_other.then(|| Finding::new("RECOVER-003", Severity::Warning, message()).hint(hint))
+        guard("RECOVER-003", format!("{back}, and the log has the blocks between, from entry {next} on"), hint)
+    } else if let Some((index, other)) = base.input.block(|block| block.number == number && block.hash != head.hash) {
+        let message =
+            format!("{back}, on another branch: entry {index} has {} as block {number}, not {}", other.hash, head.hash);
+        let hint = "clients on that branch never get to raft's head. If it is the chain, as after a reorg or a new beginning, raft's blocks are void: allow this";
+        guard("RECOVER-003", message, hint)
+    } else {
+        guard("RECOVER-003", back, hint)
+    })
 }
 
 /// Another input has a higher block, and whether that was committed isn't known.
@@ -122,12 +121,8 @@ pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -
     let number = |input: &&Input| input.facts.head.as_ref().map(|head| head.number);
     let others = inputs.iter().filter(|input| !std::ptr::eq(*input, base.input));
     let highest = others.max_by_key(number).filter(|input| number(input) > Some(head.number))?;
-    let message = format!(
-        "the head would be block {}, and {} has block {}, which may have been committed",
-        head.number,
-        highest.facts.id,
-        number(&highest)?
-    );
+    let (own, id, other) = (head.number, &highest.facts.id, number(&highest)?);
+    let message = format!("the head would be block {own}, and {id} has block {other}, which may have been committed");
     let hint =
         "compare with the execution clients: plan with --execution-rpc URL, so that the head is one that they have";
     Some(guard("RECOVER-003", message, hint))
@@ -162,16 +157,17 @@ pub(super) fn forgetful(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
 pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
     let finding = |input: &Input| {
         let first = input.facts.damage.first()?;
-        let is_base = std::ptr::eq(input, base.input);
-        let (severity, what) = match is_base {
-            true => (Severity::Error, "the base is damaged, and may have had more, or another head"),
-            false => (Severity::Warning, "damaged: it may have had a higher index, term or entry than was read"),
-        };
-        let hint = match is_base {
-            true => {
-                "plan without it, if the other servers here are a majority of the voters or there is another backup; or use the execution client's head"
-            }
-            false => "this does no harm if the other servers here are a majority of the voters without it",
+        let (severity, what, hint) = match std::ptr::eq(input, base.input) {
+            true => (
+                Severity::Error,
+                "the base is damaged, and may have had more, or another head",
+                "plan without it, if the other servers here are a majority of the voters or there is another backup; or use the execution client's head",
+            ),
+            false => (
+                Severity::Warning,
+                "damaged: it may have had a higher index, term or entry than was read",
+                "this does no harm if the other servers here are a majority of the voters without it",
+            ),
         };
         let message = format!("{what}: {} ({})", first.message, first.id);
         Some(Finding::new("RECOVER-005", severity, message).in_node(&input.facts.id).hint(hint))
@@ -187,34 +183,30 @@ pub(super) fn wrong_hash(base: &Base<'_>, error: &EnvelopeError) -> Finding {
 
 /// op-conductor would stop at its start.
 pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Finding> {
-    let hint = format!("releases that read {}: {}", head.version, Release::that_read(head.version));
+    let form = head.version;
     let message = match release {
-        Some(release) if !release.can_read(head.version) => {
-            format!(
-                "op-conductor {} can't decode a block of form {}, and stops at its start",
-                release.name, head.version
-            )
+        Some(it) if !it.can_read(form) => {
+            format!("op-conductor {} can't decode a block of form {form}, and stops at its start", it.name)
         }
-        None if Release::first_that_reads(head.version).is_none() => {
-            format!("no known release decodes a block of form {}", head.version)
-        }
+        None if Release::first_that_reads(form).is_none() => format!("no known release decodes a block of form {form}"),
         _ => return None,
     };
-    Some(guard("RECOVER-006", message, hint))
+    Some(guard("RECOVER-006", message, format!("releases that read {form}: {}", Release::that_read(form))))
 }
 
 /// op-conductor would lead and never sequence.
 pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
-    let latest = client.head;
-    if head.sequences_on(&latest) {
-        return None;
-    }
-    let message = format!(
-        "the execution client is at block {} ({}), which is neither the head, block {} ({}), nor its parent ({}): op-conductor would lead and never sequence",
-        latest.number, latest.hash, head.number, head.hash, head.parent_hash
-    );
     let hint = "stop sequencing, and plan with the client's head: --execution-rpc alone";
-    Some(guard("RECOVER-007", message, hint))
+    Some(guard("RECOVER-007", never_sequences(head, &client.head, "the head")?, hint))
+}
+
+/// The reason why nobody would sequence on a head, which is `called` so, with a client at the block `latest`.
+pub(crate) fn never_sequences(head: &Head, latest: &Head, called: &str) -> Option<String> {
+    let Head { number, hash, parent_hash, .. } = head;
+    let is_at = format!("the execution client is at block {} ({})", latest.number, latest.hash);
+    (!head.sequences_on(latest)).then(|| {
+        format!("{is_at}, which is neither {called}, block {number} ({hash}), nor its parent ({parent_hash}): op-conductor would lead and never sequence")
+    })
 }
 
 /// Servers that are running.

@@ -5,10 +5,9 @@ use std::path::Path;
 use super::Error;
 use crate::durable::read_file;
 use crate::payload::{Envelope, Head, StoredHead};
-use crate::raft::{Index, LogType, STATE_FILE, Term};
-use crate::state::dir::{LOG_FILE, StateDir};
-use crate::state::entries::{self, Entries};
-use crate::state::snapshots;
+use crate::raft::{Index, STATE_FILE, Term};
+use crate::state::entries::Entries;
+use crate::state::{StateDir, snapshots};
 
 /// Bytes of the longest state.bin that is read: the largest blocks have a few MiB.
 const MAX_HEAD_LEN: u64 = 256 << 20;
@@ -57,10 +56,8 @@ impl Replay {
     }
 
     pub(super) fn add(&mut self, index: Index, term: Term, data: &[u8]) {
-        let Ok(head) = Head::peek(data) else { return };
-        if index <= self.snapshot {
-            return;
-        }
+        // op-conductor skips what it can't decode.
+        let (true, Ok(head), Ok(_)) = (index > self.snapshot, Head::peek(data), Envelope::decode(data)) else { return };
         let stored = StoredHead { head, index: index.0, term: term.0, in_snapshot: false };
         if self.highest.is_none_or(|highest| head.number > highest.head.number) {
             self.highest = Some(stored);
@@ -75,50 +72,13 @@ impl Replay {
     }
 }
 
-/// The bytes of a head in the stores of `directory`. Blocks that can't be decoded are skipped, as op-conductor does, and so are
-/// damaged entries. Behind a damaged page only what is `known` to be the head is looked for.
-pub(super) fn read_head(directory: &Path, which: WhichHead, known: Option<Index>) -> Result<Option<Vec<u8>>, Error> {
-    let dir = StateDir::new(directory);
-    let snapshots_path = dir.snapshots_path();
-    let listed = snapshots::list(&snapshots_path)?;
-    let mut best: Option<(u64, Vec<u8>)> = None;
-    let mut base = Index(0);
-    if let Some(meta) = listed.listed.first() {
-        let state = read_file(&snapshots_path.join(&meta.directory).join(STATE_FILE), MAX_HEAD_LEN)?;
-        best = Head::peek(&state).ok().map(|head| (head.number, state));
-        base = meta.index;
+/// The bytes of the head that the stores of `directory` have at `index`: in the newest snapshot, or in an entry after it.
+pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>>, Error> {
+    let store = StateDir::new(directory).snapshots_path();
+    if let Some(meta) = snapshots::list(&store)?.listed.first().filter(|meta| meta.index >= index) {
+        return Ok(Some(read_file(&store.join(&meta.directory).join(STATE_FILE), MAX_HEAD_LEN)?));
     }
-    if !directory.join(LOG_FILE).exists() {
-        return Ok(best.map(|(_, bytes)| bytes));
-    }
-    let mut entries = Entries::open(directory, Index(base.0.saturating_add(1)))?;
-    loop {
-        let log = match entries.next_log() {
-            Ok(Some(log)) => log,
-            Ok(None) => break,
-            Err(entries::Error::Entry { .. }) => continue,
-            Err(error @ entries::Error::Bolt { .. }) => {
-                let known = match known {
-                    Some(known) if known > base => known,
-                    // The snapshot has it.
-                    Some(_) if best.is_some() => break,
-                    _ => return Err(error.into()),
-                };
-                return Ok(Entries::open(directory, known)?.one().next_log()?.and_then(|log| log.data).map(Into::into));
-            }
-            Err(error) => return Err(error.into()),
-        };
-        let data = log.data.as_deref().unwrap_or_default();
-        let Some(head) = Head::peek(data).ok().filter(|_| log.kind == LogType::Command) else { continue };
-        let takes = match which {
-            WhichHead::Highest => best.as_ref().is_none_or(|(number, _)| head.number > *number),
-            WhichHead::Last => true,
-        };
-        if takes && Envelope::decode(data).is_ok() {
-            best = Some((head.number, data.to_vec()));
-        }
-    }
-    Ok(best.map(|(_, bytes)| bytes))
+    Ok(Entries::open(directory, index)?.one().next_log()?.and_then(|log| log.data).map(Into::into))
 }
 
 #[cfg(test)]

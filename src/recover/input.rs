@@ -13,8 +13,7 @@ use crate::payload::Head;
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::Severity;
 use crate::state::entries::{Entries, head};
-use crate::state::{Depth, Node, SalvageMark, Servers, snapshots};
-use crate::state::{StateDir, lock_shared};
+use crate::state::{Depth, Node, SalvageMark, Servers, StateDir, lock_shared, snapshots};
 
 /// Origin of an input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,14 +75,8 @@ impl Input {
         Ok(input)
     }
 
-    /// Reads the server of a backup, which is unpacked at `dir`; `path` is the backup.
-    pub(super) fn read_backup(dir: &StateDir, id: &str, path: &Path) -> Result<Input, Error> {
-        let mut input = Input::read_as(dir, Origin::Backup, path)?;
-        input.facts.id = id.to_owned();
-        Ok(input)
-    }
-
-    fn read_as(dir: &StateDir, origin: Origin, path: &Path) -> Result<Input, Error> {
+    /// Reads the stores in `dir`; `path` is what was asked for, such as the backup that is unpacked there.
+    pub(super) fn read_as(dir: &StateDir, origin: Origin, path: &Path) -> Result<Input, Error> {
         let listed = snapshots::list(&dir.snapshots_path())?;
         let snapshot = listed.listed.first().map_or(Index(0), |meta| meta.index);
         let mut seen = Seen::new(snapshot);
@@ -99,33 +92,26 @@ impl Input {
 
     /// The bytes of one of its heads; none when it has none.
     pub(super) fn head(&self, which: WhichHead) -> Result<Option<Vec<u8>>, Error> {
+        let is_last = which == WhichHead::Last;
         match &self.heads {
             Heads::Stored { directory } => {
-                let known = match which {
-                    WhichHead::Highest => self.facts.head.as_ref(),
-                    WhichHead::Last => self.facts.last_head.as_ref().or(self.facts.head.as_ref()),
-                };
-                read_head(directory, which, known.map(|head| head.index))
+                let known = self.facts.last_head.as_ref().filter(|_| is_last).or(self.facts.head.as_ref());
+                known.map_or(Ok(None), |head| read_head(directory, head.index))
             }
-            Heads::Collected { highest, last } => Ok(match which {
-                WhichHead::Highest => highest.clone(),
-                WhichHead::Last => last.clone().or_else(|| highest.clone()),
-            }),
+            Heads::Collected { highest, last } => Ok(last.as_ref().filter(|_| is_last).or(highest.as_ref()).cloned()),
         }
     }
-}
 
-impl Input {
-    /// The entry that has the block after this one.
-    pub(super) fn entry_after(&self, parent: &Head) -> Option<Index> {
+    /// The first block of its log that is `wanted`, and its entry.
+    pub(super) fn block(&self, wanted: impl Fn(&Head) -> bool) -> Option<(Index, Head)> {
         let Heads::Stored { directory } = &self.heads else { return None };
         let mut entries = Entries::open(directory, Index(0)).ok()?;
-        while let Some(log) = entries.next_log().ok()? {
-            if head(&log).is_some_and(|head| head.parent_hash == parent.hash) {
-                return Some(log.index);
+        loop {
+            let log = entries.next_log().ok()??;
+            if let Some(head) = head(&log).filter(&wanted) {
+                return Some((log.index, head));
             }
         }
-        None
     }
 }
 
@@ -193,11 +179,7 @@ impl Seen {
 /// The last entry as raft has it: a snapshot counts when it is above the log. (hashicorp/raft state.go getLastEntry)
 fn last_entry(node: &Node) -> Option<(Index, Term)> {
     let snapshot = node.snapshots.listed.first().map(|meta| (meta.index, meta.term));
-    match (node.log.last, snapshot) {
-        (Some(log), Some(snapshot)) if log.0 >= snapshot.0 => Some(log),
-        (log, None) => log,
-        (_, snapshot) => snapshot,
-    }
+    snapshot.into_iter().chain(node.log.last).max_by_key(|(index, _)| *index)
 }
 
 /// Whether a replacement of the directory was interrupted: then it may be the old one or the new one.
@@ -234,10 +216,8 @@ fn has_entry(dir: &StateDir, now: &Input, (index, term): (Index, Term)) -> bool 
     if now.facts.snapshot.is_some_and(|snapshot| snapshot.index >= index && snapshot.term >= term) {
         return true;
     }
-    let entries = Entries::open(dir.path(), index).map(Entries::one);
-    entries.is_ok_and(|mut entries| {
-        entries.next_log().is_ok_and(|log| log.is_some_and(|log| (log.index, log.term) == (index, term)))
-    })
+    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else { return false };
+    entries.next_log().ok().flatten().is_some_and(|log| (log.index, log.term) == (index, term))
 }
 
 /// Whether the state was replaced together with that of all other voters, and the server has run since: then the cluster began anew on

@@ -54,15 +54,13 @@ impl MemberChanges {
         if let Some(id) = changed.find(|id| !seen.insert(*id)) {
             return Err(Error::ChangedTwice { id: id.clone() });
         }
-        for (id, address) in &set {
-            match members.servers.iter_mut().find(|server| server.id == *id) {
-                Some(server) => Arc::make_mut(server).address.clone_from(address),
-                None => return Err(unknown(id, &members)),
-            }
+        if let Some(id) = set.iter().map(|(id, _)| id).chain(&remove).find(|id| !ids.contains(id)) {
+            return Err(unknown(id, &members));
         }
-        for id in &remove {
-            let at = members.servers.iter().position(|server| server.id == *id).ok_or_else(|| unknown(id, &members))?;
-            members.servers.remove(at);
+        members.servers.retain(|server| !remove.contains(&server.id));
+        for server in &mut members.servers {
+            let new = set.iter().find(|(id, _)| *id == server.id);
+            new.into_iter().for_each(|(_, address)| Arc::make_mut(server).address.clone_from(address));
         }
         for (id, address) in &self.add {
             let (id, address) = (id.clone(), address.clone());

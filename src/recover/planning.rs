@@ -1,7 +1,5 @@
 //! One decision for all servers, made of what is left of them.
 
-use std::sync::Arc;
-
 use super::Error;
 use super::base::{Base, above_everything, ranked};
 use super::coverage::{Coverage, doubt};
@@ -11,10 +9,10 @@ use super::guard;
 use super::head::{Client, HeadChoice, WhichHead};
 use super::input::Input;
 use super::members::{Members, cluster};
-use crate::cluster::{ClusterSpec, have_common_member};
+use crate::cluster::have_common_member;
 use crate::payload::{Envelope, EnvelopeError, Head, Release};
 use crate::plan::Plan;
-use crate::raft::{Index, Server};
+use crate::raft::Index;
 use crate::report::{Finding, Severity, judge};
 
 /// Options for the recovered cluster.
@@ -69,10 +67,47 @@ pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Planned, Er
     let (index, term) = above_everything(&inputs, &base)?;
     let spec = cluster(&options.members.after(&base)?, options.leader, &base, &inputs, term)?;
     let chosen = choose_head(&base, &inputs, options.head)?;
-    let mut findings = against(&inputs, &base, &coverage, &spec, &chosen, options);
+    let head = &chosen.head;
+    let is_unsure = !coverage.covered && matches!(options.head, HeadChoice::Base(_));
+    let single = [
+        guard::coverage(&coverage, &base),
+        guard::reachable(&coverage, &base, &inputs, &spec),
+        guard::absent_leader(&inputs, &spec),
+        guard::lower_head(&base, head),
+        guard::higher_elsewhere(&base, head, &inputs).filter(|_| is_unsure),
+        guard::unreadable(head, options.release),
+        options.client.and_then(|client| guard::client(head, client)),
+    ];
+    let several = [
+        guard::unreached(&spec),
+        guard::forgetful(&base, &inputs),
+        guard::damage(&base, &inputs),
+        guard::running(&inputs),
+    ];
+    let mut findings: Vec<Finding> = single.into_iter().flatten().chain(several.concat()).collect();
+    findings.extend(chosen.wrong_hash.as_ref().map(|error| guard::wrong_hash(&base, error)));
     findings.extend(strangers.into_iter().map(|input| guard::stranger(&base, input)));
     let refused_by = judge(&mut findings, options.allow, |finding| finding.severity == Severity::Error);
-    let file = file(&inputs, &base, coverage, &spec, index, &chosen, &findings, options)?;
+    let allowed = findings.iter().filter(|finding| options.allow.iter().any(|id| id.eq_ignore_ascii_case(finding.id)));
+    let (id, path) = (base.input.facts.id.clone(), base.input.path.display().to_string());
+    let file = PlanFile {
+        format: PlanFile::FORMAT.to_owned(),
+        format_version: PlanFile::VERSION,
+        tool_version: env!("CARGO_PKG_VERSION").to_owned(),
+        inputs: inputs.iter().map(|input| planned_input(input, &base, &inputs)).collect(),
+        base: PlannedBase { id, path, term: base.term, index: base.index },
+        coverage,
+        members_before: base.input.facts.members().unwrap_or_default().servers,
+        members: spec.configuration().servers.clone(),
+        leader: spec.leader().id.clone(),
+        head: PlannedHead::new(head, &chosen.bytes, chosen.source.clone()),
+        index,
+        term,
+        page_size: PlanFile::PAGE_SIZE,
+        release: options.release.map(|release| release.name.to_owned()),
+        overrides: allowed.map(|it| Override { id: it.id.to_owned(), message: it.message.clone() }).collect(),
+        servers: planned_servers(&Plan::recovered(&spec, index, &chosen.bytes)?)?,
+    };
     Ok(Planned { file, findings, refused_by })
 }
 
@@ -126,10 +161,7 @@ fn choose_head(base: &Base<'_>, inputs: &[Input], choice: &HeadChoice) -> Result
         }
         HeadChoice::Base(which) => {
             let which = which.map_or_else(|| clear_head(&base.input.facts), Ok)?;
-            let from = match which {
-                WhichHead::Highest => format!("the highest block of {id}"),
-                WhichHead::Last => format!("the last block of {id}"),
-            };
+            let from = format!("the {} block of {id}", if which == WhichHead::Last { "last" } else { "highest" });
             (base.input.head(which)?.ok_or(Error::NoHead)?, from, false)
         }
     };
@@ -166,77 +198,7 @@ fn clear_head(facts: &Facts) -> Result<WhichHead, Error> {
     }
 }
 
-fn against(
-    inputs: &[Input],
-    base: &Base<'_>,
-    coverage: &Coverage,
-    spec: &ClusterSpec,
-    chosen: &Chosen,
-    options: &PlanOptions<'_>,
-) -> Vec<Finding> {
-    let mut found = Vec::new();
-    found.extend(guard::coverage(coverage, base));
-    found.extend(guard::reachable(coverage, base, inputs, spec));
-    found.extend(guard::absent_leader(inputs, spec));
-    found.extend(guard::unreached(spec));
-    found.extend(guard::lower_head(base, &chosen.head));
-    if !coverage.covered && matches!(options.head, HeadChoice::Base(_)) {
-        found.extend(guard::higher_elsewhere(base, &chosen.head, inputs));
-    }
-    found.extend(guard::forgetful(base, inputs));
-    found.extend(guard::damage(base, inputs));
-    found.extend(chosen.wrong_hash.as_ref().map(|error| guard::wrong_hash(base, error)));
-    found.extend(guard::unreadable(&chosen.head, options.release));
-    found.extend(options.client.and_then(|client| guard::client(&chosen.head, client)));
-    found.extend(guard::running(inputs));
-    found
-}
-
-#[expect(clippy::too_many_arguments, reason = "everything that was decided, once")]
-fn file(
-    inputs: &[Input],
-    base: &Base<'_>,
-    coverage: Coverage,
-    spec: &ClusterSpec,
-    index: Index,
-    chosen: &Chosen,
-    findings: &[Finding],
-    options: &PlanOptions<'_>,
-) -> Result<PlanFile, Error> {
-    let plan = Plan::recovered(spec, index, &chosen.bytes)?;
-    let allowed = |finding: &&Finding| options.allow.iter().any(|id| id.eq_ignore_ascii_case(finding.id));
-    let overrides = findings.iter().filter(allowed);
-    let before: Vec<Arc<Server>> = base.input.facts.members().unwrap_or_default().servers;
-    Ok(PlanFile {
-        format: PlanFile::FORMAT.to_owned(),
-        format_version: PlanFile::VERSION,
-        tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-        inputs: inputs.iter().map(|input| planned_input(input, base, inputs)).collect(),
-        base: PlannedBase {
-            id: base.input.facts.id.clone(),
-            path: base.input.path.display().to_string(),
-            term: base.term,
-            index: base.index,
-        },
-        coverage,
-        members_before: before,
-        members: spec.configuration().servers.clone(),
-        leader: spec.leader().id.clone(),
-        head: PlannedHead::new(&chosen.head, &chosen.bytes, chosen.source.clone()),
-        index,
-        term: spec.initial_term(),
-        page_size: PlanFile::PAGE_SIZE,
-        release: options.release.map(|release| release.name.to_owned()),
-        overrides: overrides.map(|it| Override { id: it.id.to_owned(), message: it.message.clone() }).collect(),
-        servers: planned_servers(&plan)?,
-    })
-}
-
 fn planned_input(input: &Input, base: &Base<'_>, inputs: &[Input]) -> PlannedInput {
-    PlannedInput {
-        origin: input.origin,
-        path: input.path.display().to_string(),
-        uncounted: doubt(input, base, inputs).map(|doubt| doubt.reason),
-        facts: input.facts.clone(),
-    }
+    let (path, uncounted) = (input.path.display().to_string(), doubt(input, base, inputs).map(|doubt| doubt.reason));
+    PlannedInput { origin: input.origin, path, uncounted, facts: input.facts.clone() }
 }

@@ -447,7 +447,7 @@ fn of_two_blocks_of_one_number_the_first_is_the_highest() {
     let other = other_block_100();
     let left = Left::new();
     left.server("a", vec![configuration(1, 1, &["a"]), block(2, 2, BLOCK_100), block(3, 2, &other)], 2, None);
-    let read = |which| head::read_head(&left.path().join("a"), which, None).unwrap().unwrap();
+    let read = |which| left.inputs(&["a"])[0].head(which).unwrap().unwrap();
     assert!(read(WhichHead::Highest) == BLOCK_100 && read(WhichHead::Last) == other);
     let input = &left.inputs(&["a"])[0];
     assert_eq!(input.facts.head.as_ref().unwrap().index, Index(2));
@@ -504,6 +504,19 @@ fn each_refusal_can_be_allowed_and_is_a_warning_then() {
         ..PlanOptions::new(&members, &higher)
     };
     assert_eq!(refused(&child), [""; 0], "the head's parent is fine");
+}
+
+#[test]
+fn the_log_shows_whether_a_lower_head_is_behind_or_on_another_branch() {
+    let (left, members, other) = (Left::new(), as_they_are(), other_block_100());
+    left.server("a", vec![configuration(1, 1, &["a"]), block(2, 2, BLOCK_100), block(3, 2, BLOCK_101)], 2, None);
+    for (bytes, said) in
+        [(BLOCK_100, "the blocks between, from entry 3 on"), (&other, "on another branch: entry 2 has")]
+    {
+        let head = HeadChoice::Given { bytes: bytes.to_vec(), source: "a file".to_owned() };
+        let found = plan(left.inputs(&["a"]), &PlanOptions::new(&members, &head)).unwrap().findings.remove(0);
+        assert!(found.message.contains(said) && !found.hint.as_ref().unwrap().contains("rolled back"), "{found:?}");
+    }
 }
 
 /// Clients that have the base's head would leave their chain.
@@ -803,13 +816,12 @@ fn facts_of_servers_that_lack_the_end_of_a_snapshot_prove_nothing() {
 /// Nothing can be read of the log, and the snapshot has the head.
 #[test]
 fn the_head_of_a_snapshot_needs_no_log() {
-    let (left, file) = recovered();
-    let snapshot = Some(Index(file.index.0));
+    let (left, _) = recovered();
     fs::write(left.path().join("a").join(LOG_FILE), "").unwrap();
-    let read = |known| head::read_head(&left.path().join("a"), WhichHead::Highest, known).unwrap();
-    assert_eq!(read(snapshot).as_deref(), Some(BLOCK_100));
+    let read = || left.inputs(&["a"])[0].head(WhichHead::Highest).unwrap();
+    assert_eq!(read().as_deref(), Some(BLOCK_100));
     fs::remove_file(left.path().join("a").join(LOG_FILE)).unwrap();
-    assert_eq!(read(None).as_deref(), Some(BLOCK_100));
+    assert_eq!(read().as_deref(), Some(BLOCK_100));
 }
 
 /// The named leader never came: whoever is left is planned from again, for all.
@@ -1196,18 +1208,15 @@ fn a_head_behind_a_damaged_page_is_read_by_its_index() {
     left.server("a", log.collect(), 1, None);
     let path = left.path().join("a").join(LOG_FILE);
     let sound = fs::read(&path).unwrap();
-    let read = |known: Option<u64>| {
-        let head = head::read_head(&left.path().join("a"), WhichHead::Highest, known.map(Index));
-        head.is_ok_and(|head| head.as_deref() == Some(BLOCK_101))
-    };
-    let mut found = [0, 0];
-    for page in (2..sound.len() / 4096).map(|page| page * 4096) {
+    let is_read = |page: &usize| {
         let mut damaged = sound.clone();
-        damaged[page] ^= 0x80;
+        damaged[page * 4096] ^= 0x80;
         fs::write(&path, damaged).unwrap();
-        found = [found[0] + usize::from(read(None)), found[1] + usize::from(read(Some(40)))];
-    }
-    assert!(found[0] + 5 < found[1], "{found:?} of {} pages", sound.len() / 4096 - 2);
+        head::read_head(&left.path().join("a"), Index(40)).is_ok_and(|head| head.as_deref() == Some(BLOCK_101))
+    };
+    let pages = 2..sound.len() / 4096;
+    // All but those on the way to it.
+    assert!(pages.len() > 10 && pages.clone().filter(is_read).count() + 5 >= pages.len(), "{pages:?}");
 }
 
 const LOCK: std::time::Duration = std::time::Duration::ZERO;

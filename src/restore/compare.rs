@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::place::Destinations;
 use super::stage::Staged;
 use super::{Error, FileChange, NodeChange, Rename, RestoreOptions, RestorePlan, guard};
-use crate::backup::{Backup, NodeInfo};
+use crate::backup::{Backup, FileEntry, NodeInfo};
 use crate::durable::{self, IoError};
 use crate::raft::{Configuration, ConfigurationAt, Index, META_FILE, STATE_FILE, Server};
 use crate::report::{Finding, with_sources};
@@ -135,12 +135,8 @@ impl Comparison<'_> {
     fn names_of(&self, now: &Configuration) -> Option<Rename> {
         let old = super::newest_members(self.backup).filter(|_| self.options.rename.is_empty())?;
         let pairs = |name: fn(&Server) -> &String| -> Vec<(String, String)> {
-            let pairs = old
-                .configuration
-                .servers
-                .iter()
-                .zip(&now.servers)
-                .map(|(old, new)| (name(old).clone(), name(new).clone()));
+            let pairs = old.configuration.servers.iter().zip(&now.servers);
+            let pairs = pairs.map(|(old, new)| (name(old).clone(), name(new).clone()));
             pairs.filter(|(old, new)| old != new).collect()
         };
         let names = Rename { servers: pairs(|server| &server.id), addresses: pairs(|server| &server.address) };
@@ -188,12 +184,10 @@ impl Comparison<'_> {
         let size = |path: &Path| {
             place.places.root.join(path).metadata().ok().filter(std::fs::Metadata::is_file).map(|it| it.len())
         };
-        let mut changes = Vec::new();
-        for file in &self.backup.manifest().files {
-            if let Some(path) = place.file_target(&file.path) {
-                changes.push(FileChange { now: size(&path), after: Some(file.size), path });
-            }
-        }
+        let new = |file: &FileEntry| {
+            place.file_target(&file.path).map(|path| FileChange { now: size(&path), after: Some(file.size), path })
+        };
+        let mut changes: Vec<FileChange> = self.backup.manifest().files.iter().filter_map(new).collect();
         for dir in place.places.dirs() {
             let mut there = vec![dir.log_path(), dir.stable_path()];
             for snapshot in std::fs::read_dir(dir.path().join(SNAPSHOTS_DIR)).into_iter().flatten().flatten() {

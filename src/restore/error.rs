@@ -1,8 +1,9 @@
 //! Reasons why nothing was restored.
 
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
-use crate::cluster::{AddressError, IdError};
+use crate::cluster::NameError;
 use crate::durable::IoError;
 use crate::raft::ConfigurationError;
 use crate::state::{self, dir, rename};
@@ -54,10 +55,10 @@ pub enum Error {
     RenamedTwice { name: String, first: String, second: String },
     /// A new id that can't be one.
     #[error("the id {id:?} {reason}")]
-    BadId { id: String, reason: IdError },
+    BadId { id: String, reason: NameError },
     /// A new address that can't be dialled.
     #[error("the address {address:?} {reason}")]
-    BadAddress { address: String, reason: AddressError },
+    BadAddress { address: String, reason: NameError },
     /// A new name that is another member's in another spelling.
     #[error("{name:?} is the same as {other:?} in another spelling")]
     SameName { name: String, other: String },
@@ -87,6 +88,13 @@ impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Error::Backup(error) => error.hint(),
+            Error::Durable(durable::Error::MountPoint { .. }) => Some(
+                "with all servers stopped, fill each volume from within: name it as the directory, with --node ID --allow GUARD-005. With new names, restore to a new directory, and copy what is in each server's to its volume",
+            ),
+            Error::Durable(durable::Error::Io(error)) if error.source.kind() == ErrorKind::ReadOnlyFilesystem => Some(
+                "the backup is copied there first, to be verified beside the state, also with --dry-run: mount the volume for writing, or name a copy of it",
+            ),
+            Error::OneDirectory { .. } => Some("--node restores one of them"),
             Error::Durable(error) => error.hint(),
             Error::State(error) => error.hint(),
             Error::Inside { .. } => Some("move the backup elsewhere first"),

@@ -12,7 +12,7 @@ use crate::state::{Node, dir};
 use super::rename::Rename;
 
 /// Ids of all guards: those that can be overridden.
-pub const GUARDS: [&str; 12] = [
+pub const GUARDS: [&str; 13] = [
     "GUARD-001",
     "GUARD-002",
     "GUARD-003",
@@ -25,6 +25,7 @@ pub const GUARDS: [&str; 12] = [
     "GUARD-010",
     "GUARD-011",
     "GUARD-012",
+    "GUARD-013",
 ];
 
 /// The term would go back.
@@ -39,25 +40,33 @@ const TWICE: &str =
 const LOST: &str = "what was confirmed since is lost as soon as servers without it elect a leader";
 const GONE_ON: &str = "the chain has gone on, so nobody would sequence";
 
+/// Guards that say nothing against state that comes back in the place of what replaced it, and has not run.
+pub(super) const OF_BACKUPS: [&str; 6] = [TERM, VOTE, LOG, "GUARD-005", "GUARD-007", "GUARD-011"];
+
+fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) -> Finding {
+    Finding::new(id, Severity::Error, message).hint(hint)
+}
+
 /// A node runs.
 pub(super) fn locked(path: &std::path::Path) -> Finding {
-    let message = format!(
-        "{} is locked: op-conductor is running, and would go on writing to the files that are moved away",
-        path.display()
-    );
-    Finding::new("GUARD-001", Severity::Error, message).hint("stop the node first")
+    let why = "op-conductor is running, and would go on writing to the files that are moved away";
+    guard("GUARD-001", format!("{} is locked: {why}", path.display()), "stop the node first")
 }
 
 /// Another process has its databases, whether they are still there or not.
 pub(super) fn in_use(error: &dir::Error) -> Finding {
-    Finding::new("GUARD-001", Severity::Error, error.to_string()).hint(error.hint().unwrap_or_default())
+    guard("GUARD-001", error.to_string(), error.hint().unwrap_or_default())
 }
 
 /// It would not fit.
 pub(super) fn space(path: &std::path::Path, needed: u64, free: u64) -> Finding {
     let message = format!("{}: the restore needs {needed} bytes of free space, and there are {free}", path.display());
-    Finding::new("GUARD-009", Severity::Error, message)
-        .hint("free some space, or remove what an earlier restore kept in .replaced-<time>")
+    guard("GUARD-009", message, "free some space, or remove what an earlier restore kept in .replaced-<time>")
+}
+
+/// The state that took the place of what would come back has run.
+pub(super) fn ran_since(servers: &[&str]) -> Finding {
+    Finding::new(LOG, Severity::Error, format!("{} ran since this state was replaced: {LOST}", servers.join(", ")))
 }
 
 /// Most members get new addresses and others, which nobody named, keep theirs. When most keep theirs, a machine has moved.
@@ -74,7 +83,7 @@ pub(super) fn kept_addresses(members: &Configuration, rename: &Rename) -> Option
         "--rename-address {0}=NEW; only if the server there belongs to the restored cluster: --rename-address {0}={0}, or --allow GUARD-012",
         first.address
     );
-    Some(Finding::new("GUARD-012", Severity::Error, message).hint(hint))
+    Some(guard("GUARD-012", message, hint))
 }
 
 /// Finding for present state that can't be read.
@@ -82,9 +91,8 @@ pub(super) fn unreadable(name: &str, reason: &str) -> Finding {
     let message = format!(
         "what is there can't be read ({reason}): its term, its vote or its last entries are unknown, and may be newer than the backup's"
     );
-    Finding::new("GUARD-010", Severity::Error, message)
-        .in_node(name)
-        .hint("keep a copy of the directory; if the other nodes are intact, remove this one from the cluster and add it again with an empty directory")
+    let hint = "keep a copy of the directory; if the other nodes are intact, remove this one from the cluster and add it again with an empty directory";
+    guard("GUARD-010", message, hint).in_node(name)
 }
 
 /// One way in which a server would go back: from what it had, or another one of its cluster has, to what it would have.
@@ -108,7 +116,7 @@ struct End {
 impl End {
     fn of(info: &NodeInfo, term: u64) -> End {
         let block = info.unsafe_head.as_ref().map(|head| head.number);
-        End { block, last_term: info.last_term, index: last(info), term }
+        End { block, last_term: info.last_term, index: info.last().unwrap_or(0), term }
     }
 }
 
@@ -174,7 +182,7 @@ pub(super) fn other_cluster(server: &str, known: &str, now: &Configuration, rest
         "{known} has other members now than the backup{such_as}: that is of another cluster, or from before the members changed"
     );
     let hint = "take a backup of this cluster; or give the restored servers the names that are here, with --rename-server and --rename-address";
-    Finding::new("GUARD-011", Severity::Error, message).in_node(server).hint(hint)
+    guard("GUARD-011", message, hint).in_node(server)
 }
 
 /// Some nodes of a cluster that has run would be what they were once, and the others not.
@@ -185,7 +193,7 @@ pub(super) fn alone(missing: &[String], names: &[&str]) -> Finding {
         missing.join(", ")
     );
     let hint = "where others run, remove this one from the cluster and add it again with an empty directory; where all disks are lost, `recover plan` takes the backups of all servers together";
-    Finding::new("GUARD-005", Severity::Error, message).hint(hint)
+    guard("GUARD-005", message, hint)
 }
 
 /// op-conductor looks for the directory by the server's id.
@@ -201,7 +209,7 @@ pub(super) fn names(name: &str, id: &str, node: Option<&Node>) -> Option<Finding
     let message =
         message + ": op-conductor uses the directory named by --raft.server.id, and is not a member under another id";
     let hint = "pass a directory that ends in the server's id, or its parent";
-    Some(Finding::new("GUARD-006", Severity::Error, message).in_node(name).hint(hint))
+    Some(guard("GUARD-006", message, hint).in_node(name))
 }
 
 /// Finding for a backup that fails verification.
@@ -213,21 +221,14 @@ pub(super) fn verification(findings: &[Finding]) -> Option<Finding> {
         2 => format!("the backup fails verification: {} and one more error", first.id),
         count => format!("the backup fails verification: {} and {} more errors", first.id, count - 1),
     };
-    Some(
-        Finding::new("GUARD-007", Severity::Error, message)
-            .hint("use another backup, or run `explain ID` for each finding"),
-    )
+    Some(guard("GUARD-007", message, "use another backup, or run `explain ID` for each finding"))
 }
 
 /// A log whose beginning is nowhere.
 pub(super) fn gap(findings: &[Finding]) -> Vec<Finding> {
+    let hint = "take a backup that has the snapshot too: the Go tool made backups without it";
     let found = findings.iter().filter(|finding| finding.id == "RAFT-015");
-    let guard = |finding: &Finding| {
-        let hint = "take a backup that has the snapshot too: the Go tool made backups without it";
-        let guard = Finding::new("GUARD-008", Severity::Error, finding.message.clone()).hint(hint);
-        finding.place.node.iter().fold(guard, |guard, node| guard.in_node(node))
-    };
-    found.map(guard).collect()
+    found.map(|it| it.place.node.iter().fold(guard("GUARD-008", &it.message, hint), |it, id| it.in_node(id))).collect()
 }
 
 /// Voters of the latest configuration, in the backup or of now, that have no directory among `names`.
@@ -235,11 +236,6 @@ pub(super) fn missing_voters(configurations: &[ConfigurationAt], names: &[&str])
     let latest = configurations.iter().max_by_key(|at| (at.term, at.index));
     let voters = latest.iter().flat_map(|at| at.configuration.voters()).map(|voter| &voter.id);
     voters.filter(|id| !names.contains(&id.as_str())).cloned().collect()
-}
-
-/// The last index, of the log or of a snapshot.
-fn last(info: &NodeInfo) -> u64 {
-    info.snapshots.iter().map(|snapshot| snapshot.index).chain(info.last_index).max().unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ mod place;
 mod released;
 mod rename;
 mod stage;
+mod undo;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub use guard::GUARDS;
 #[expect(deprecated, reason = "who uses it is warned")]
 pub use released::{Options, PreparedPath, discard};
 pub use rename::Rename;
+pub(crate) use undo::is_replaced;
 
 use crate::backup::{Backup, ConfigurationInfo, NodeInfo};
 use crate::cluster::member_meant;
@@ -44,7 +46,7 @@ use crate::state::{Replacement, Stage, StateDir, dir, is_state};
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct RestoreOptions<'a> {
-    /// The backup.
+    /// The backup, or the `.replaced-<time>` in which a replacement kept the state from before.
     pub backup: &'a Path,
     /// A server's directory, or the directory that holds them.
     pub state_dir: &'a Path,
@@ -81,7 +83,7 @@ impl<'a> RestoreOptions<'a> {
 }
 
 /// Changes that a restore would make, and findings against it.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct RestorePlan {
     /// The backup.
     #[serde(serialize_with = "lossy_path")]
@@ -188,16 +190,17 @@ pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Pr
 }
 
 fn stage_and_judge(options: &RestoreOptions<'_>, progress: &dyn Progress) -> Result<Prepared, Error> {
-    let backup = Backup::open(options.backup)?;
+    let backup = open(options.backup)?;
     let ids = chosen(&backup, options)?;
-    let place = Destinations::find(options.state_dir, options.node, &ids)?;
+    let place = Destinations::find(options, &ids)?;
     refuse_inside(options.backup, &place)?;
     let mut replacement = Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
     if !place.places.is_within {
         let check = |name: &String| replacement.root().check_replaceable(name, is_state);
         place.places.names.iter().try_for_each(check).map_err(|error| place.refusal(error.into()))?;
     }
-    let mut plan = RestorePlan::new(options.backup, &place);
+    let (backup_path, root) = (options.backup.to_owned(), place.places.root.clone());
+    let mut plan = RestorePlan { backup: backup_path, root, ..RestorePlan::default() };
     match replacement.lock(options.lock_timeout) {
         Err(dir::Error::Locked { path, .. }) => plan.findings.push(guard::locked(&path)),
         Err(error @ dir::Error::InUse { .. }) => plan.findings.push(guard::in_use(&error)),
@@ -219,8 +222,16 @@ fn stage_and_judge(options: &RestoreOptions<'_>, progress: &dyn Progress) -> Res
     plan.owner = staged.owner;
     let comparison = Comparison { backup: &backup, place: &place, staged: &staged, options };
     comparison.add_to(&mut plan)?;
+    if undo::is_of(options.backup, &place.places.root) {
+        undo::judge(&mut plan);
+    }
     plan.judge(options.allow);
     Ok(Prepared { plan, held: Some(staged.new) })
+}
+
+/// Opens a backup, or what a replacement kept.
+pub(crate) fn open(path: &Path) -> Result<Backup, Error> {
+    Ok(if is_replaced(path) { Backup::of_replaced(path) } else { Backup::open(path) }?)
 }
 
 /// The members by the newest configuration of the backup. A server that was down may still have members that were removed.
@@ -240,19 +251,16 @@ fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, 
         None => ids,
     };
     if !options.rename.is_empty() {
-        let latest: Vec<&ConfigurationInfo> =
-            nodes.iter().filter_map(|node| node.info.configuration.as_ref()).collect();
-        // A server that was down may still have members that were removed.
-        let newest = latest.iter().max_by_key(|at| at.index);
-        let members = newest.iter().flat_map(|at| &at.servers).map(|server| &server.id);
-        let mut missing: Vec<String> = members.filter(|id| !chosen.contains(id)).cloned().collect();
+        let members = newest_members(backup).map(|at| at.configuration.servers.clone()).unwrap_or_default();
+        let mut missing: Vec<String> =
+            members.iter().map(|it| it.id.clone()).filter(|id| !chosen.contains(id)).collect();
         missing.sort();
-        missing.dedup();
         if !missing.is_empty() {
             return Err(Error::RenameAlone { missing });
         }
+        let latest = nodes.iter().filter_map(|node| node.info.configuration.as_ref());
         let configurations: Vec<Configuration> =
-            latest.iter().map(|at| Configuration { servers: at.servers.clone() }).collect();
+            latest.map(|at| Configuration { servers: at.servers.clone() }).collect();
         options.rename.check(&configurations)?;
     }
     Ok(chosen.into_iter().map(|id| (id.clone(), options.rename.id(&id))).collect())
@@ -261,8 +269,8 @@ fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, 
 /// Refuses a backup inside a directory that would be replaced, because it would be moved away, and a target inside the
 /// backup, because the backup would be changed.
 fn refuse_inside(backup: &Path, place: &Destinations) -> Result<(), Error> {
-    let looking = |source| Error::Io(IoError { doing: "looking at", path: backup.to_owned(), source });
-    if backup.is_dir() && durable::is_within(&place.places.root, [backup]).map_err(looking)? {
+    let looking = IoError::when("looking at", backup);
+    if backup.is_dir() && durable::is_within(&place.places.root, [backup]).map_err(&looking)? {
         return Err(Error::IntoBackup { path: place.places.root.clone() });
     }
     let dirs = if place.places.is_within { Vec::new() } else { place.places.dirs() };
@@ -273,22 +281,8 @@ fn refuse_inside(backup: &Path, place: &Destinations) -> Result<(), Error> {
 }
 
 impl RestorePlan {
-    fn new(backup: &Path, place: &Destinations) -> RestorePlan {
-        RestorePlan {
-            backup: backup.to_owned(),
-            root: place.places.root.clone(),
-            nodes: Vec::new(),
-            files: Vec::new(),
-            left_out: Vec::new(),
-            findings: Vec::new(),
-            refused_by: Vec::new(),
-            owner: None,
-            names: None,
-        }
-    }
-
     /// Sets which guards refuse the plan; those that are allowed become warnings.
-    fn judge(&mut self, allow: &[String]) {
+    pub(crate) fn judge(&mut self, allow: &[String]) {
         self.refused_by = judge(&mut self.findings, allow, |finding| GUARDS.contains(&finding.id));
     }
 }

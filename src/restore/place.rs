@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::Error;
+use super::{Error, RestoreOptions, undo};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, IoError, Owner};
 use crate::state::dir::parent_and_name;
@@ -22,15 +22,16 @@ pub(super) struct Destinations {
 }
 
 impl Destinations {
-    /// `ids` are those in the backup, with the ids that they will have; `only` is the server that was asked for.
-    pub(super) fn find(state_dir: &Path, only: Option<&str>, ids: &[(String, String)]) -> Result<Destinations, Error> {
-        let looking = |source| Error::Io(IoError { doing: "looking at", path: state_dir.to_owned(), source });
-        let all = || Destinations::new(state_dir, false, ids.to_vec(), Some(only.is_none()));
+    /// `ids` are those in the backup, with the ids that they will have.
+    pub(super) fn find(options: &RestoreOptions<'_>, ids: &[(String, String)]) -> Result<Destinations, Error> {
+        let state_dir = options.state_dir;
+        let looking = IoError::when("looking at", state_dir);
+        let all = || Destinations::new(state_dir, false, ids.to_vec(), Some(options.node.is_none()));
         let is_one = is_server(state_dir)?;
         let [(old_id, new_id)] = ids else {
             return if is_one { Err(Error::OneDirectory { path: state_dir.to_owned() }) } else { Ok(all()) };
         };
-        let (above, name) = parent_and_name(state_dir).map_err(looking)?;
+        let (above, name) = parent_and_name(state_dir).map_err(&looking)?;
         let is_named = name == new_id.as_str();
         let holds_nodes = match Servers::find_any(state_dir) {
             Ok(servers) => !servers.dirs().is_empty() || state_dir.join(CLUSTER_FILE).exists(),
@@ -45,8 +46,9 @@ impl Destinations {
         let name = name.into_string().ok().filter(|name| !name.is_empty()).ok_or_else(invalid)?;
         let nodes = vec![(old_id.clone(), name)];
         let dir = StateDir::new(state_dir);
-        // A link stays one, and what it leads to is changed from within.
-        let inside = state_dir.is_dir() && (state_dir.is_symlink() || !dir.can_be_replaced().map_err(looking)?);
+        // A link stays one, and what it leads to is changed from within. So is a directory that has its old state in it.
+        let stays = state_dir.is_symlink() || undo::is_of(options.backup, state_dir);
+        let inside = state_dir.is_dir() && (stays || !dir.can_be_replaced().map_err(looking)?);
         Ok(Destinations::new(if inside { state_dir } else { &above }, inside, nodes, None))
     }
 
@@ -76,16 +78,12 @@ impl Destinations {
         replaced.or_else(|| of(&self.places.root).filter(|owner| owner.uid != 0))
     }
 
-    /// Whether `path` is in what is replaced, and no server's directory itself.
-    fn holds(&self, path: &Path) -> bool {
-        self.places.dirs().iter().all(|dir| dir.path() != path)
-    }
-
     /// The error for a replacement that is refused here. A server's directory that is a volume can be filled from
     /// within, but not one in it.
     pub(super) fn refusal(&self, error: Error) -> Error {
+        let holds = |path: &Path| self.places.dirs().iter().all(|dir| dir.path() != path);
         match error {
-            Error::Durable(durable::Error::MountPoint { path }) if self.holds(&path) => Error::MountedInside { path },
+            Error::Durable(durable::Error::MountPoint { path }) if holds(&path) => Error::MountedInside { path },
             error => error,
         }
     }

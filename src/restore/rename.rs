@@ -6,12 +6,11 @@ use std::path::Path;
 use super::Error;
 use crate::backup::NodeInfo;
 use crate::cluster::{CLUSTER_FILE, canonical_address, check_address, check_new_id, unreachable};
-use crate::durable::IoError;
-use crate::durable::ReadError;
+use crate::durable::{IoError, ReadError};
 use crate::raft::{Configuration, Server};
 use crate::report::plain;
-use crate::state::rename::{self, NewNames};
-use crate::state::{ClusterFileError, StateDir, read_cluster_file};
+use crate::state::rename::NewNames;
+use crate::state::{ClusterFileError, read_cluster_file};
 
 /// Old and new names.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -24,11 +23,8 @@ pub struct Rename {
 
 impl NewNames for Rename {
     fn server(&self, old: &Server) -> Server {
-        Server {
-            suffrage: old.suffrage,
-            id: self.id(&old.id),
-            address: self.address(&old.address).unwrap_or_else(|| old.address.clone()),
-        }
+        let address = self.address(&old.address).unwrap_or_else(|| old.address.clone());
+        Server { suffrage: old.suffrage, id: self.id(&old.id), address }
     }
 
     fn address(&self, old: &str) -> Option<String> {
@@ -69,25 +65,22 @@ impl Rename {
             }
         }
         let servers = || configurations.iter().flat_map(|configuration| &configuration.servers);
-        for (old, _) in &self.servers {
+        for (old, id) in &self.servers {
             if !servers().any(|server| server.id == *old || plain(&server.id) == old) {
                 return Err(Error::UnknownName { what: "id", name: old.clone() });
             }
+            check_new_id(id).map_err(|reason| Error::BadId { id: id.clone(), reason })?;
         }
-        for (old, _) in &self.addresses {
+        for (old, address) in &self.addresses {
             if !servers().any(|server| canonical_address(&server.address) == canonical_address(old)) {
                 return Err(Error::UnknownName { what: "address", name: old.clone() });
             }
-        }
-        for (_, id) in &self.servers {
-            check_new_id(id).map_err(|reason| Error::BadId { id: id.clone(), reason })?;
-        }
-        for (_, address) in &self.addresses {
             check_address(address).map_err(|reason| Error::BadAddress { address: address.clone(), reason })?;
         }
         for configuration in configurations {
             let renamed = self.configuration(configuration)?;
-            self.refuse_same(&renamed)?;
+            refuse_same(&self.servers, renamed.servers.iter().map(|server| &server.id), str::to_lowercase)?;
+            refuse_same(&self.addresses, renamed.servers.iter().map(|server| &server.address), canonical_address)?;
             let unreached = unreachable(&renamed).next().filter(|_| !self.addresses.is_empty());
             if let Some((server, why)) = unreached {
                 let (id, address) = (server.id.clone(), server.address.clone());
@@ -97,43 +90,34 @@ impl Rename {
         Ok(())
     }
 
-    /// Refuses new names that another member has in another spelling, as for a new cluster.
-    fn refuse_same(&self, renamed: &Configuration) -> Result<(), Error> {
-        let servers = &renamed.servers;
-        for (_, id) in &self.servers {
-            if let Some(other) = servers.iter().find(|it| it.id != *id && it.id.to_lowercase() == id.to_lowercase()) {
-                return Err(Error::SameName { name: id.clone(), other: other.id.clone() });
-            }
-        }
-        for (_, address) in &self.addresses {
-            let is_same = |other: &str| other != address && canonical_address(other) == canonical_address(address);
-            if let Some(other) = servers.iter().find(|server| is_same(&server.address)) {
-                return Err(Error::SameName { name: address.clone(), other: other.address.clone() });
-            }
-        }
-        Ok(())
-    }
-
-    /// Changes the names in a staged server's directory.
-    pub(super) fn node(&self, directory: &Path) -> Result<(), Error> {
-        Ok(rename::rename(&StateDir::new(directory), self)?)
-    }
-
     /// Changes the names in a staged cluster.json.
     pub(super) fn cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
-        let fail = |source| Error::Io(IoError { doing: "changing names in", path: path.clone(), source });
+        let fail = IoError::when("changing names in", &path);
         let mut file = match read_cluster_file(&path) {
             Ok(Some(file)) => file,
-            Err(ClusterFileError::Read(ReadError::Io(error))) => return Err(fail(error.source)),
+            Err(ClusterFileError::Read(ReadError::Io(error))) => return Err(fail(error.source).into()),
             // What isn't a description isn't compared with, either.
             _ => return Ok(()),
         };
         let members = Configuration { servers: file.servers };
         file.servers = self.configuration(&members)?.servers;
         file.leader = self.id(&file.leader);
-        fs::write(&path, file.encode()).map_err(fail)
+        Ok(fs::write(&path, file.encode()).map_err(fail)?)
     }
+}
+
+/// Refuses a new name that one of `all` is in another spelling, as for a new cluster.
+fn refuse_same<'a>(
+    names: &[(String, String)],
+    mut all: impl Iterator<Item = &'a String>,
+    spelling: fn(&str) -> String,
+) -> Result<(), Error> {
+    let same = |other: &String| {
+        let (_, name) = names.iter().find(|(_, name)| name != other && spelling(name) == spelling(other))?;
+        Some(Error::SameName { name: name.clone(), other: other.clone() })
+    };
+    all.find_map(same).map_or(Ok(()), Err)
 }
 
 fn find<'a>(names: &'a [(String, String)], old: &str) -> Option<&'a str> {

@@ -144,10 +144,10 @@ fn force_keeps_what_it_replaces_and_leaves_the_rest() {
     generate(dir.path(), &[]);
     let state = dir.path().join("raft-state");
     fs::create_dir(state.join("sequencer-9")).unwrap();
-    let output = stderr(&generate(dir.path(), &["--force", "--initial-term", "5"]));
-    let lines: Vec<&str> = output.lines().collect();
-    assert_eq!(lines[0], "note: left unchanged: sequencer-9");
-    let replaced = lines[1].strip_prefix("note: the old state is in ./raft-state/").unwrap();
+    let output = generate(dir.path(), &["--force", "--initial-term", "5"]);
+    assert_eq!(stderr(&output), "note: left unchanged: sequencer-9\n");
+    let answer = String::from_utf8(output.stdout).unwrap();
+    let replaced = answer.lines().last().unwrap().strip_prefix("  op-conductor-init restore ./raft-state/").unwrap();
     assert_eq!(names(&state.join(replaced)), ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]);
 }
 
@@ -437,6 +437,37 @@ fn init_containers_may_start_at_once_on_a_shared_volume() {
     }
     let all = ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"];
     assert_eq!(names(&dir.path().join("a/b/c")), all);
+}
+
+#[test]
+fn a_quiet_call_that_fails_says_its_errors_and_its_verdict() {
+    let dir = temp();
+    generate(dir.path(), &[]);
+    assert!(run(dir.path(), &["backup", "-q", "raft-state", "backups"]).status.success());
+    let backup = std::fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().path();
+    for state in [&dir.path().join("raft-state"), &backup] {
+        std::fs::write(state.join("sequencer-2/raft-log.db"), "no database").unwrap();
+    }
+    let backup = format!("backups verify {}", backup.display());
+    for line in ["verify raft-state", "verify raft-state --format json", &backup] {
+        let output = run(dir.path(), &line.split(' ').chain(["-q"]).collect::<Vec<_>>());
+        let said = stderr(&output);
+        assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{line}: {}", shown(&output));
+        assert!(said.starts_with("error  ") && said.contains("\nVerdict: NOT fine"), "{line}: {said}");
+        assert!(!said.contains("warning  ") && !said.contains("sequencer-3  "), "{line}: {said}");
+    }
+}
+
+#[test]
+fn the_short_help_of_each_command_is_one_screen() {
+    let dir = temp();
+    let verbs = "generate,handover,verify,explain,recover,recover plan,recover apply,backup,backups,backups prune,restore,info,log,log search,salvage,compact,snapshot,pages,gate,";
+    for verb in verbs.split(',') {
+        let output = run(dir.path(), &verb.split_whitespace().chain(["-h"]).collect::<Vec<_>>());
+        let text = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success() && text.contains("Usage: op-conductor-init"), "{verb}: {text}");
+        assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{verb}: {text}");
+    }
 }
 
 #[test]

@@ -102,7 +102,8 @@ fn restore_compares_the_client_with_the_restored_head_before_anything_changes() 
         let args = ["restore", "--backup-dir", backup, "--state-dir", state, "--force", "--execution-rpc", &url];
         let (code, stdout, stderr) = run(&[&args[..], if fits { &["--dry-run"] } else { &[] }].concat());
         assert_eq!(code, i32::from(!fits), "{stdout}{stderr}");
-        let says = stderr.contains("nothing was changed") && stderr.contains(&format!("recover plan {backup}"));
+        let says =
+            stderr.contains("nothing was changed") && stderr.contains(&format!("verify {state} --execution-rpc"));
         assert_eq!(says, !fits, "{stderr}");
         assert!(tree(&left.state) == before);
     }
@@ -148,13 +149,18 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
     let state = state.to_str().unwrap();
     for (block, verdict, guard) in [
         (BLOCK_101, "give it the blocks between", "`log 4 --payload`"),
-        (OTHER_101, "give the state its head", "to keep the base's head"),
+        (OTHER_101, "give the state its head", "on another branch: entry 3 has"),
     ] {
         let url = client_at(block);
         let (_, stdout, _) = run(&["verify", "--state-dir", state, "--format", "json", "--execution-rpc", &url]);
         assert!(stdout.contains(verdict), "{stdout}");
         let (code, stdout, stderr) = run(&["recover", "plan", state, "--format", "json", "--execution-rpc", &url]);
         assert!(code == 1 && stdout.contains(guard), "{stdout}{stderr}");
+        assert_eq!(
+            stderr.contains("--allow"),
+            block == OTHER_101,
+            "blocks that the log has are not given up: {stderr}"
+        );
     }
 }
 

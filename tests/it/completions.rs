@@ -7,9 +7,11 @@ use crate::common::command::run;
 use crate::common::temp_dir;
 
 /// What is typed, and what must be among the words that the shell offers.
-const TYPED: [(&str, &[&str]); 6] = [
+const TYPED: [(&str, &[&str]); 8] = [
     ("op-conductor-init ", &["generate", "verify", "log", "backups", "gate"]),
     ("op-conductor-init verify --", &["--state-dir", "--expect", "--fail-on", "--format"]),
+    ("op-conductor-init explain GUARD-0", &["GUARD-001", "GUARD-012"]),
+    ("op-conductor-init verify --for v0.9.", &["v0.9.3", "v0.9.4"]),
     ("op-conductor-init backups ", &["list", "verify", "prune"]),
     ("op-conductor-init backups prune --", &["--keep", "--dry-run"]),
     ("op-conductor-init log export --", &["--state-dir", "--payloads"]),

@@ -3,12 +3,16 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, Permissions};
 use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::common::state::{append, cluster, run, snapshot, tree, write_tree};
+use crate::common::command::command;
+use crate::common::state::{V3_FILE, append, cluster, run, run_in, snapshot, tree, write_tree};
 use crate::common::temp_dir;
 use crate::quorum::{Cluster, noops};
 use op_conductor_init::bolt::{BulkWriter, Db, Reader};
@@ -17,7 +21,7 @@ use op_conductor_init::raft::{
     AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, Log, LogType, Term,
 };
 use op_conductor_init::state::{StateDir, lock};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tempfile::TempDir;
 
 /// A cluster of three with a snapshot each, and a backup of all.
@@ -97,7 +101,7 @@ fn refused_by(place: &Place, more: &[&str], guards: &[&str]) {
     let (code, stdout, stderr) = place.restore(&[&["--force", "--format", "json"][..], more].concat());
     assert_eq!(code, 1, "{stdout}{stderr}");
     let plan: Value = serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"));
-    assert_eq!(plan["plan"]["refused_by"], serde_json::json!(guards), "{plan:#}");
+    assert_eq!(plan["plan"]["refused_by"], json!(guards), "{plan:#}");
     let check_severity = |plan: &Value, severity: &str| {
         let found = plan["plan"]["findings"].as_array().unwrap();
         let of_guards: Vec<&Value> = found.iter().filter(|it| guards.contains(&it["id"].as_str().unwrap())).collect();
@@ -183,7 +187,7 @@ fn what_was_there_is_kept_until_it_is_discarded() {
     let place = Place::new();
     let (code, stdout, _) = place.restore(&["--force"]);
     assert_eq!(code, 0);
-    let kept = stdout.split("The old state is in ").nth(1).unwrap().trim_end().trim_end_matches('.');
+    let kept = stdout.split("To undo this:\n  op-conductor-init restore ").nth(1).unwrap().trim_end();
     assert!(Path::new(kept).join("a/raft-log.db").is_file(), "{stdout}");
     fs::remove_dir_all(kept).unwrap();
     assert_eq!(place.restore(&["--force", "--discard-replaced"]).0, 0);
@@ -298,14 +302,10 @@ fn several_servers_are_not_put_into_the_directory_of_one() {
 }
 
 #[test]
-fn the_directory_above_is_listed_and_never_picked_from() {
+fn of_the_directory_above_the_backup_that_is_taken_is_named() {
     let place = Place::new();
-    let above = place.backup.parent().unwrap();
-    for flags in [&["--force"][..], &[]] {
-        let (code, _, stderr) = restore(above, &place.state, flags);
-        assert_eq!(code, 1);
-        assert!(stderr.contains(place.backup.file_name().unwrap().to_str().unwrap()), "{stderr}");
-    }
+    let (code, stdout, stderr) = restore(place.backup.parent().unwrap(), &place.state, &["--dry-run"]);
+    assert!(code == 0 && stdout.starts_with(place.backup.to_str().unwrap()), "{stdout}{stderr}");
 }
 
 #[test]
@@ -415,7 +415,7 @@ fn a_directory_of_another_name_is_a_guard() {
     let single = backup(&place.state.join("a"), &place.dir.path().join("backups"), &[]);
     let (code, stdout, _) = restore(&single, &other.join("x"), &["--force", "--format", "json"]);
     let plan: Value = serde_json::from_str(&stdout).unwrap();
-    assert_eq!(plan["plan"]["refused_by"], serde_json::json!(["GUARD-005"]), "{plan:#}");
+    assert_eq!(plan["plan"]["refused_by"], json!(["GUARD-005"]), "{plan:#}");
     assert_eq!((code, other.exists()), (1, false));
     let allow = ["--force", "--allow", "GUARD-005", "--allow", "guard-006"];
     assert_eq!(restore(&single, &other.join("x"), &allow).0, 0);
@@ -650,7 +650,7 @@ fn other_names_are_written_wherever_the_old_ones_were() {
         assert_eq!(code, 0, "{stdout}{stderr}");
         let (code, stdout, _) = run(&["verify", "--state-dir", new.to_str().unwrap(), "--format", "json"]);
         let report: Value = serde_json::from_str(&stdout).unwrap();
-        assert_eq!((code, &report["next_leaders"]), (0, &serde_json::json!(["x"])), "{report:#}");
+        assert_eq!((code, &report["next_leaders"]), (0, &json!(["x"])), "{report:#}");
         assert!(report["findings"].as_array().unwrap().is_empty(), "{report:#}");
         for id in ["x", "b", "c"] {
             let (_, stdout, _) = run(&["info", "--format", "json", "--state-dir", new.join(id).to_str().unwrap()]);
@@ -885,7 +885,7 @@ fn a_restore_to_an_older_block_says_one_thing_once_and_ends_with_what_helps() {
     let last = |stderr: &str| stderr.lines().last().unwrap().trim().to_owned();
     let dir = state.to_str().unwrap();
     assert!(stderr.contains("what is there is sound: start it as it is"), "{stderr}");
-    assert_eq!(last(&stderr), format!("op-conductor-init verify --state-dir {dir} --execution-rpc URL"));
+    assert_eq!(last(&stderr), format!("op-conductor-init verify {dir} --execution-rpc URL"));
     // Two databases are gone: the rest is what the next state is made of.
     ["a", "b"].iter().for_each(|id| fs::remove_file(state.join(id).join("raft-stable.db")).unwrap());
     let (_, _, stderr) = restore(&made, state, &["--force"]);
@@ -936,4 +936,183 @@ fn a_backup_takes_the_place_of_another_cluster_under_the_names_that_are_there() 
     let (code, stdout, stderr) = run(&words);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert_eq!(run(&["verify", "--state-dir", state.to_str().unwrap()]).0, 0);
+}
+
+/// Runs the last line of an answer, with more words; an execution client's URL is left out.
+fn follow(dir: &Path, answer: &str, more: &[&str]) -> (i32, String, String) {
+    let line = answer.lines().rfind(|line| line.trim().starts_with("op-conductor-init ")).unwrap();
+    let line = line.replace(" --execution-rpc URL", "");
+    run_in(dir, &line.split_whitespace().skip(1).chain(more.iter().copied()).collect::<Vec<_>>())
+}
+
+#[test]
+fn of_a_directory_of_backups_the_newest_that_verifies_is_restored() {
+    let place = Place::new();
+    let (dir, backups, old) = (place.dir.path(), place.dir.path().join("backups"), state_of(&place.state));
+    ABC.iter().for_each(|id| place.put(id, "raft-stable.db", CURRENT_TERM.as_bytes(), &2_000_u64.to_be_bytes()));
+    let (newer, new) = (backup(&place.state, &backups, &[]), state_of(&place.state));
+    let (code, stdout, stderr) = run_in(dir, &["restore", "backups", "first", "--force"]);
+    assert!(code == 0 && state_of(&dir.join("first")) == new, "{stdout}{stderr}");
+
+    let latest = |to: &[&str]| {
+        let mut command = command(dir, &[&["restore", "latest", "--force"], to].concat());
+        command.env("OP_CONDUCTOR_INIT_BACKUP_DIR", "backups").output().unwrap()
+    };
+    fs::write(newer.join("b/raft-stable.db"), "").unwrap();
+    let output = latest(&["second"]);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(stderr.contains("is newer, and damaged") && state_of(&dir.join("second")) == old, "{stderr}");
+    assert!(latest(&[]).status.code() == Some(2) && !dir.join("latest").exists(), "no directory is guessed");
+    let (code, _, stderr) = run_in(dir, &["restore", "latest", "third", "--force"]);
+    assert!(code == 2 && stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR, which is not set"), "{stderr}");
+}
+
+#[test]
+fn backups_of_each_machine_are_never_put_in_place_together() {
+    let place = Place::new();
+    let (dir, each) = (place.dir.path(), place.dir.path().join("each"));
+    backup(&place.state.join("a"), &each, &[]);
+    place.go_on("a", 4, 1_004);
+    let newest = ["a", "b", "c"].map(|id| backup(&place.state.join(id), &each, &[]));
+    for from in [&each, &newest[1]] {
+        let (code, stdout, stderr) = restore(from, &dir.join("new"), &["--force"]);
+        assert!(code == 1 && !dir.join("new/b").exists(), "{stdout}{stderr}");
+        let [a, b, c] = newest.each_ref().map(|path| path.display());
+        let last = format!("op-conductor-init recover plan {c} {b} {a} --execution-rpc URL --output plan.json\n");
+        assert!(stderr.ends_with(&last), "{stderr}");
+    }
+    let (_, _, stderr) = restore(&each, &dir.join("new"), &["--force"]);
+    let allow = ["--allow", "RECOVER-001,RECOVER-002"];
+    let (code, stdout, stderr) = follow(dir, &stderr, &allow);
+    assert!(code == 0 && stdout.contains("Base: a, which ends with entry 4"), "{stdout}{stderr}");
+    let of_all = run_in(dir, &[&["recover", "plan", "each"][..], &allow].concat()).1;
+    assert!(of_all.contains("Base: a, which ends with entry 4") && of_all.contains("--output plan-2.json"), "{of_all}");
+}
+
+#[test]
+fn what_was_replaced_comes_back_by_the_command_that_the_answer_names() {
+    let place = Place::new();
+    let dir = place.dir.path();
+    ABC.iter().for_each(|id| place.put(id, "raft-stable.db", CURRENT_TERM.as_bytes(), &2_000_u64.to_be_bytes()));
+    let before = state_of(&place.state);
+    assert_eq!(run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).0, 0);
+    let own = |tree: BTreeMap<String, Vec<u8>>| tree.into_iter().filter(|(path, _)| !path.contains("/.")).collect();
+    for replacing in [
+        "restore backups state --force --allow GUARD-002",
+        "generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force",
+        "recover apply plan.json --state-dir state",
+        "recover apply plan.json --state-dir state/b --only b",
+    ] {
+        let (code, stdout, stderr) = run_in(dir, &replacing.split(' ').collect::<Vec<_>>());
+        assert!(code == 0 && before != own(state_of(&place.state)), "{replacing}: {stdout}{stderr}");
+        let undo = stdout.split_once("To undo this:\n").unwrap().1.lines().next().unwrap();
+        let (code, stdout, stderr) = follow(dir, undo, &["--force"]);
+        assert!(code == 0 && before == own(state_of(&place.state)), "{replacing}: {stdout}{stderr}");
+    }
+}
+
+#[test]
+fn an_undo_is_refused_once_the_new_state_has_run() {
+    let place = Place::new();
+    ABC.iter().for_each(|id| place.put(id, "raft-stable.db", CURRENT_TERM.as_bytes(), &2_000_u64.to_be_bytes()));
+    let (_, restored, _) = place.restore(&["--force", "--allow", "GUARD-002"]);
+    // Less than the old state had: no comparison of the two would show it.
+    place.put("b", "raft-stable.db", LAST_VOTE_CAND.as_bytes(), b"b.example:50050");
+    let later = std::time::SystemTime::now() + Duration::from_secs(1);
+    File::open(place.state.join("b/raft-stable.db")).unwrap().set_modified(later).unwrap();
+    let before = tree(&place.state);
+    let (code, stdout, stderr) = follow(place.dir.path(), &restored, &["--force"]);
+    assert!(code == 1 && stdout.contains("b ran since this state was replaced"), "{stdout}{stderr}");
+    assert!(tree(&place.state) == before && !stderr.contains("--allow"), "{stderr}");
+}
+
+#[test]
+fn an_undo_takes_no_database_away() {
+    let place = Place::new();
+    let (_, restored, _) = place.restore(&["--force"]);
+    let kept = Path::new(restored.trim_end().rsplit_once(' ').unwrap().1);
+    fs::remove_file(kept.join("b/raft-stable.db")).unwrap();
+    let (code, stdout, stderr) = follow(place.dir.path(), &restored, &["--force"]);
+    assert!(code == 1 && stderr.contains("GUARD-007"), "{stdout}{stderr}");
+}
+
+/// Three members on this machine, of which `b` leads, if any does. Each answers at its raft address; `a` says nothing.
+fn members(has_leader: &Arc<AtomicBool>, asked: &Arc<AtomicUsize>) -> [String; 3] {
+    let listeners = ["a", "b", "c"].map(|_| TcpListener::bind("127.0.0.1:0").unwrap());
+    let addresses = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
+    let servers: Vec<Value> =
+        ABC.iter().zip(&addresses).map(|(id, it)| json!({"id": id, "addr": it, "suffrage": 0})).collect();
+    for (id, listener) in ABC.iter().copied().zip(listeners) {
+        let (servers, has_leader, asked) = (servers.clone(), Arc::clone(has_leader), Arc::clone(asked));
+        let answer = move |question: &Value| {
+            let leader = if has_leader.load(Ordering::SeqCst) { "b" } else { "" };
+            let block = json!({"number": 7, "hash": "0xab", "timestamp": jiff::Timestamp::now().as_second()});
+            let result = match question["method"].as_str().unwrap() {
+                "conductor_clusterMembership" => json!({"servers": servers}),
+                "conductor_leaderWithID" => json!({"id": leader}),
+                "conductor_leader" | "admin_sequencerActive" => json!(id == leader),
+                "optimism_syncStatus" => json!({"unsafe_l2": block}),
+                "optimism_rollupConfig" => json!({"block_time": 1}),
+                _ => json!(false),
+            };
+            json!({"id": question["id"], "result": result})
+        };
+        let reply = move |mut stream: TcpStream| {
+            asked.fetch_add(1, Ordering::SeqCst);
+            let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
+            while let (Ok(len @ 1..), true) = (stream.read(&mut buffer), id != "a") {
+                request.extend_from_slice(&buffer[..len]);
+                let body = request.windows(4).position(|bytes| bytes == b"\r\n\r\n").map(|at| &request[at + 4..]);
+                if let Some(questions) = body.and_then(|body| serde_json::from_slice::<Vec<Value>>(body).ok()) {
+                    let body = Value::from_iter(questions.iter().map(&answer)).to_string();
+                    _ = write!(
+                        stream,
+                        "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+                        body.len()
+                    );
+                    return;
+                }
+            }
+        };
+        std::thread::spawn(move || listener.incoming().flatten().for_each(&reply));
+    }
+    addresses
+}
+
+#[test]
+fn a_members_own_directory_is_not_replaced_while_the_others_have_a_leader() {
+    let (dir, has_leader, asked) = (temp_dir(), Arc::new(AtomicBool::new(true)), Arc::new(AtomicUsize::new(0)));
+    let (dir, addresses) = (dir.path(), members(&has_leader, &asked));
+    // On a's machine, where its op-conductor is set up and stopped.
+    let on_a = |line: &str| {
+        let mut command = command(dir, &line.split(' ').collect::<Vec<_>>());
+        command.env("OP_CONDUCTOR_RAFT_SERVER_ID", "a").env("OP_CONDUCTOR_RAFT_STORAGE_DIR", dir.join("state"));
+        let output = command.env("OP_CONDUCTOR_RPC_PORT", addresses[0].split_once(':').unwrap().1).output().unwrap();
+        (output.status.code().unwrap(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    };
+    let nodes = addresses.join(",");
+    let generate = format!(
+        "generate --nodes {nodes} --server-ids a,b,c --initial-leader a --unsafe-head {V3_FILE} --output-dir state"
+    );
+    assert_eq!([on_a(&generate).0, on_a("backup state backups").0, on_a("restore backups copy --force").0], [0; 3]);
+    assert_eq!(on_a(&format!("{generate} --if-absent --only a")).0, 0);
+    assert_eq!(asked.load(Ordering::SeqCst), 0, "nobody is asked about a copy, or about state that stays");
+
+    let (code, said) = on_a("recover plan state --output plan.json --allow RECOVER-001");
+    assert!(code == 0 && said.starts_with("warning  GUARD-013\n  b leads the cluster now"), "{said}");
+    let before = tree(&dir.join("state"));
+    let (restore, apply) = ("restore backups state --force", "recover apply plan.json --state-dir state --only a");
+    for line in [restore, apply] {
+        let (code, said) = on_a(line);
+        assert!(code == 1 && said.contains("refused by GUARD-013") && said.contains(&addresses[1]), "{said}");
+        assert!(!said.contains("--allow") && said.ends_with("op-conductor-init verify\n"), "{said}");
+        assert!(tree(&dir.join("state")) == before);
+    }
+    assert_eq!(on_a(&format!("{apply} --allow GUARD-013")).0, 0);
+    assert_eq!(on_a(apply).0, 0, "what has the plan is not replaced");
+    fs::remove_dir_all(dir.join("state")).unwrap();
+    assert!(on_a(restore).1.contains("refused by GUARD-013"), "the backup says who the members are");
+    has_leader.store(false, Ordering::SeqCst);
+    let (code, said) = on_a(restore);
+    assert_eq!(code, 0, "{said}");
 }

@@ -1,29 +1,16 @@
 //! The answer for people, on one screen: what was written, the next steps, and what to know before them.
 
-use std::fmt::Write;
-
+use super::Options;
+use crate::cli::replaced::kept_text;
+use crate::cli::text::{filled, listed, path_word};
 use crate::cluster::{CLUSTER_FILE, Election};
 use crate::generate::{Change, Generated};
 use crate::payload::Head;
 use crate::plan::{NodePlan, Plan, Role};
 use crate::raft::{Log, LogType};
 
-use super::Options;
-use crate::cli::text::{filled, listed, path_word};
-
-/// Writing to a string can't fail.
-const INFALLIBLE: &str = "a string takes all text";
-
 pub(super) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
-    let Some(outcome) = outcome else {
-        let mut out = first_election(plan);
-        if let Some(head) = head_of(plan) {
-            out += &filled("", 0, &format!("The state has block {} ({}).", head.number, head.hash));
-            out.push('\n');
-        }
-        dry_run(&mut out, plan, options).expect(INFALLIBLE);
-        return out;
-    };
+    let Some(outcome) = outcome else { return first_election(plan) + &dry_run(plan, options) };
     let place = options.output_dir.display();
     let is_written = |change: &Change| *change == Change::Written;
     if !outcome.nodes.iter().chain([&outcome.cluster_file]).any(is_written) {
@@ -37,11 +24,10 @@ pub(super) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
     let what = if written.is_empty() { CLUSTER_FILE.to_owned() } else { listed(&written) };
     let from = head_of(plan).map_or_else(String::new, |head| format!(", from block {} ({})", head.number, head.hash));
     let network = plan.spec().network().map_or_else(String::new, |network| format!(" for {network}"));
-    let mut text = format!("Written to {place}{network}: {what}{from}.");
-    if !left.is_empty() {
-        _ = write!(text, " Not written: {}.", listed(&left));
-    }
-    [filled("", 0, &text), first_election(plan), steps(plan, options), warnings(plan, options)].concat()
+    let left = if left.is_empty() { String::new() } else { format!(" Not written: {}.", listed(&left)) };
+    let first = filled("", 0, &format!("Written to {place}{network}: {what}{from}.{left}"));
+    let kept = outcome.replaced.as_deref().map(kept_text).unwrap_or_default();
+    [first, first_election(plan), steps(plan, options), warnings(plan, options), kept].concat()
 }
 
 /// Who can win it.
@@ -68,24 +54,18 @@ fn steps(plan: &Plan<'_>, options: &Options) -> String {
     let step = |number: usize, text: &str| filled(&format!("  {number}. "), 5, text);
     let place = step(1, "Put each server's directory into its --raft.storage.dir.");
     if let Some(head) = head_of(plan) {
-        let still = format!(
-            "Leave sequencing stopped: each execution client must be at block {} or at its parent.",
-            head.number
-        );
+        let number = head.number;
+        let still =
+            format!("Leave sequencing stopped: each execution client must be at block {number} or at its parent.");
         let start = step(3, "Start op-conductor on all servers, in any order, with");
         return format!("Next steps\n{place}{}{start}{flags}\n", step(2, &still));
     }
     // The server that sequences now joins last: the others must be a quorum.
-    if members.voters().count() <= members.quorum() {
-        let few = format!(
-            "Stop sequencing: a chain that runs can be moved to three servers, and not to {}.",
-            members.voters().count()
-        );
-        return format!(
-            "Next steps\n{}{}",
-            step(1, &few),
-            step(2, "Generate again with the chain's last block: --execution-rpc URL.")
-        );
+    let voters = members.voters().count();
+    if voters <= members.quorum() {
+        let few = format!("Stop sequencing: a chain that runs can be moved to three servers, and not to {voters}.");
+        let again = step(2, "Generate again with the chain's last block: --execution-rpc URL.");
+        return format!("Next steps\n{}{again}", step(1, &few));
     }
     let host = leader.address.rsplit_once(':').map_or(leader.address.as_str(), |(host, _)| host);
     let start = step(2, "Start op-conductor on the new servers only, with");
@@ -112,45 +92,37 @@ fn warnings(plan: &Plan<'_>, options: &Options) -> String {
     format!("\n{}", filled("", 0, &text))
 }
 
-fn dry_run(out: &mut String, plan: &Plan<'_>, options: &Options) -> std::fmt::Result {
-    for node in plan.nodes() {
-        node_table(out, &node, options)?;
-    }
-    let current = plan.final_term();
+fn dry_run(plan: &Plan<'_>, options: &Options) -> String {
+    let head = head_of(plan)
+        .map(|head| filled("", 0, &format!("The state has block {} ({}).", head.number, head.hash)) + "\n");
+    let nodes: String = plan.nodes().map(|node| node_table(&node, options)).collect();
     let why = match plan.spec().election() {
         Election::Named => {
             "what the cluster appends gets later terms than a server reaches that is bootstrapped anew on an empty disk, so that raft never takes the two for one."
         }
         Election::Open => "it is the initial term, the only one in the logs.",
     };
-    let next = current.0.saturating_add(1);
-    out.push_str(&filled(
-        "",
-        0,
-        &format!("Why CurrentTerm is {current}: {why} The first election is held in term {next}."),
-    ));
-    Ok(())
+    let (current, next) = (plan.final_term(), plan.final_term().0.saturating_add(1));
+    let term = format!("Why CurrentTerm is {current}: {why} The first election is held in term {next}.");
+    head.unwrap_or_default() + &nodes + &filled("", 0, &term)
 }
 
-fn node_table(out: &mut String, node: &NodePlan<'_>, options: &Options) -> std::fmt::Result {
+fn node_table(node: &NodePlan<'_>, options: &Options) -> String {
+    let (id, address, stable) = (&node.server.id, &node.server.address, node.stable_state());
     let role = match node.role {
         Role::Leader => "initial leader".to_owned(),
         Role::Follower(number) => format!("follower {number}"),
         Role::Nonvoter => "nonvoter".to_owned(),
     };
-    let skipped = options.only.as_ref().is_some_and(|only| *only != node.server.id);
-    let skipped = if skipped { ", skipped (--only)" } else { "" };
-    writeln!(out, "{} at {} ({role}{skipped})", node.server.id, node.server.address)?;
-    writeln!(out, "  {:>5}  {:>5}  {:<13}  content", "index", "term", "type")?;
-    for log in &node.entries {
-        writeln!(out, "  {:>5}  {:>5}  {:<13}  {}", log.index, log.term, log.kind, content(log, node.role))?;
-    }
-    let stable = node.stable_state();
-    write!(out, "  CurrentTerm {}; ", stable.term())?;
-    match stable.vote() {
-        Some((term, candidate)) => writeln!(out, "voted in term {term} for {candidate}\n"),
-        None => writeln!(out, "no vote\n"),
-    }
+    let skipped = if options.only.as_ref().is_some_and(|only| only != id) { ", skipped (--only)" } else { "" };
+    let row =
+        |it: &Log<'_>| format!("  {:>5}  {:>5}  {:<13}  {}\n", it.index, it.term, it.kind, content(it, node.role));
+    let (rows, term) = (node.entries.iter().map(row).collect::<String>(), stable.term());
+    let vote =
+        stable.vote().map_or_else(|| "no vote".to_owned(), |(term, who)| format!("voted in term {term} for {who}"));
+    format!(
+        "{id} at {address} ({role}{skipped})\n  index   term  type           content\n{rows}  CurrentTerm {term}; {vote}\n\n"
+    )
 }
 
 fn content(log: &Log<'_>, role: Role) -> &'static str {

@@ -8,13 +8,10 @@ mod text;
 
 use std::path::Path;
 
-use crate::durable::ReadError;
-use crate::durable::read_given;
-use crate::recover::Error;
-use anyhow::Context;
 use clap::Subcommand;
 
-use super::failure::{Failure, LOOK_AT_FILE, Verdict};
+use super::failure::{Failure, Verdict};
+use super::text::path_word;
 
 const HELP: &str = "\
 When a quorum is lost:
@@ -71,47 +68,8 @@ impl Options {
     }
 }
 
-/// All bytes of a file of at most `limit`; `place` says what it is and where.
-fn read(path: &Path, limit: u64, place: impl FnOnce() -> String) -> Result<Vec<u8>, Failure> {
-    let read = read_given(path, limit).map_err(|error| match error {
-        // The place has the path already.
-        ReadError::Io(error) => error.source.into(),
-        error => anyhow::Error::new(error),
-    });
-    read.with_context(place).map_err(Failure::unable)
-}
-
-/// An error with the flags that help.
-fn failure(error: Error) -> Failure {
-    let hint = match &error {
-        Error::NoHead => {
-            Some("give the head of an execution client with --execution-rpc, or a file with --unsafe-head")
-        }
-        Error::UnclearHead { .. } => Some(
-            "pass --head highest, which op-conductor uses, or --head last, which it uses with reorg recovery; or take the execution client's head with --execution-rpc",
-        ),
-        Error::NoLeader { .. } => Some(
-            "--initial-leader ID names a voter that will start; without one, make this server the only member: --server-ids ID --nodes HOST:PORT",
-        ),
-        Error::NoConfiguration => Some("name all members with --members, or with --server-ids and --nodes"),
-        Error::TwoClusters { .. } => {
-            Some("plan with what is left of one cluster only: name its directories, as in `recover plan DIR/a DIR/b`")
-        }
-        Error::Forgotten { .. } => Some(
-            "add it again with an empty directory while the others run; only if it never ran since the plan, write it alone with --only ID",
-        ),
-        Error::RanAgain { .. } => Some(
-            "plan again with this directory as it is now, and apply that plan to all servers; or move it away if it must not count",
-        ),
-        Error::Unseen { .. } => Some(
-            "it may have more than the plan knows: plan again with this directory, or move it away if it must not count",
-        ),
-        Error::Existing { .. } => Some("name a new directory, or --state-dir to replace what the plan was made from"),
-        Error::OneDirectory { .. } => Some("--only ID says which of them it is"),
-        Error::Read(crate::state::Error::Bolt { .. }) => Some(LOOK_AT_FILE),
-        Error::State(crate::state::dir::Error::Durable(error)) | Error::Durable(error) => error.hint(),
-        _ => None,
-    };
-    let refused = error.is_refusal();
-    Failure::refused_if(refused, error).with_hint(hint)
+/// The command that plans a recovery from these inputs, with the head of an execution client.
+pub(super) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
+    let inputs: Vec<String> = inputs.iter().map(|path| path_word(path.as_ref())).collect();
+    format!("op-conductor-init recover plan {} --execution-rpc URL --output {}", inputs.join(" "), output::free_name())
 }

@@ -9,24 +9,11 @@ pub(super) const SHARED: [&str; 6] = ["STATE_DIR", "BACKUP_DIR", "FORMAT", "OWNE
 pub(super) const OF_GENERATE: [&str; 7] =
     ["NODES", "SERVER_IDS", "INITIAL_LEADER", "OUTPUT_DIR", "INITIAL_TERM", "NETWORK", "FORCE"];
 /// Variables that 0.1.0 had without the verb, by verb. They still work, and a note says what they are called now.
-pub(super) const OF_0_1_0: [(&str, &[&str]); 4] = [
-    (
-        "GENERATE_",
-        &[
-            "NONVOTERS",
-            "ELECTION",
-            "ONLY",
-            "PAGE_SIZE",
-            "DRY_RUN",
-            "UNSAFE_HEAD",
-            "EXECUTION_RPC",
-            "BLOCK",
-            "RPC_HEADER",
-        ],
-    ),
-    ("INFO_", &["ENTRIES"]),
-    ("VERIFY_", &["FOR", "FAIL_ON"]),
-    ("BACKUP_", &["ARCHIVE"]),
+const OF_0_1_0: [(&str, &str); 4] = [
+    ("GENERATE_", "NONVOTERS ELECTION ONLY PAGE_SIZE DRY_RUN UNSAFE_HEAD EXECUTION_RPC BLOCK RPC_HEADER"),
+    ("INFO_", "ENTRIES"),
+    ("VERIFY_", "FOR FAIL_ON"),
+    ("BACKUP_", "ARCHIVE"),
 ];
 /// Flags that override a guard.
 pub(super) const OVERRIDES: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
@@ -35,73 +22,52 @@ pub(super) const OVERRIDES: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
 pub(super) struct Flag<'a> {
     pub arg: &'a Arg,
     pub variables: Vec<String>,
+    /// The same as keys of a file of flags, as in `gate.target`.
+    pub keys: Vec<String>,
     /// Its name in 0.1.0, where that is none of them. It is used last.
     pub old: Option<String>,
 }
 
-pub(super) fn for_each_verb<'a>(verbs: &mut Vec<&'a Command>, visit: &mut dyn FnMut(&[&'a Command])) {
-    visit(verbs);
-    let last = verbs[verbs.len() - 1];
-    for below in last.get_subcommands() {
-        verbs.push(below);
-        for_each_verb(verbs, visit);
-        verbs.pop();
-    }
-}
-
-/// The flags of the last verb that have a variable, and the global ones of those above it.
-pub(super) fn flags<'a>(verbs: &[&'a Command]) -> Vec<Flag<'a>> {
-    let mut found = Vec::new();
-    for depth in 0..verbs.len() {
-        let is_of_the_verb = depth > 0 && depth + 1 == verbs.len();
-        for arg in verbs[depth].get_arguments().filter(|arg| is_of_the_verb || arg.is_global_set()) {
-            let variables = variables(&verbs[..=depth], arg);
-            if !variables.is_empty() {
-                found.push(Flag { arg, variables, old: name_in_0_1_0(&verbs[..=depth], arg) });
-            }
-        }
+/// The flags of all verbs.
+pub(super) fn all_flags(command: &Command) -> Vec<Flag<'_>> {
+    let (mut found, mut next) = (Vec::new(), vec![vec![command]]);
+    while let Some(verbs) = next.pop() {
+        found.extend(flags(&verbs));
+        next.extend(verbs[verbs.len() - 1].get_subcommands().map(|below| [&verbs[..], &[below]].concat()));
     }
     found
 }
 
-pub(super) fn variables(verbs: &[&Command], arg: &Arg) -> Vec<String> {
-    let Some(flag) = name_of(arg) else { return Vec::new() };
-    if OVERRIDES.contains(&flag.as_str()) {
-        return Vec::new();
+/// The flags of the last verb that have a variable, and the global ones of those above it.
+pub(super) fn flags<'a>(verbs: &[&'a Command]) -> Vec<Flag<'a>> {
+    let names: Vec<&str> = verbs.iter().skip(1).map(|verb| verb.get_name()).collect();
+    let mut found = Vec::new();
+    for (depth, verb) in verbs.iter().enumerate() {
+        let args = verb.get_arguments().filter(|arg| depth == names.len() || arg.is_global_set());
+        found.extend(args.filter_map(|arg| Flag::new(&names[..depth], arg)));
     }
-    let mut names = vec![format!("{PREFIX}{}{flag}", path(verbs))];
-    if SHARED.contains(&flag.as_str()) {
-        names.extend((1..verbs.len()).rev().map(|depth| format!("{PREFIX}{}{flag}", path(&verbs[..depth]))));
-    } else if path(verbs) == "GENERATE_" && OF_GENERATE.contains(&flag.as_str()) {
-        names.push(format!("{PREFIX}{flag}"));
+    found
+}
+
+impl<'a> Flag<'a> {
+    /// The flag of the verb with these names, as `log`, `export`; none if it has no variable.
+    pub(super) fn new(verbs: &[&str], arg: &'a Arg) -> Option<Flag<'a>> {
+        let name = name_of(arg).filter(|name| !OVERRIDES.contains(&name.as_str()))?;
+        let is_of_go_tool = verbs == ["generate"] && OF_GENERATE.contains(&name.as_str());
+        let least = if is_of_go_tool || SHARED.contains(&name.as_str()) { 0 } else { verbs.len() };
+        let flag = name.to_ascii_lowercase().replace('_', "-");
+        let key = |depth: usize| [&verbs[..depth], &[&flag]].concat().join(".");
+        let keys: Vec<String> = (least..=verbs.len()).rev().map(key).collect();
+        let variables = keys.iter().map(|key| format!("{PREFIX}{}", upper(key))).collect();
+        let path = upper(&verbs.join(".")) + "_";
+        let is_old = OF_0_1_0.iter().any(|(verb, flags)| *verb == path && flags.split(' ').any(|flag| flag == name));
+        Some(Flag { arg, variables, keys, old: is_old.then(|| format!("{PREFIX}{name}")) })
     }
-    names
 }
 
-pub(super) fn name_in_0_1_0(verbs: &[&Command], arg: &Arg) -> Option<String> {
-    let flag = name_of(arg)?;
-    let is_one = OF_0_1_0.iter().any(|(verb, flags)| *verb == path(verbs) && flags.contains(&flag.as_str()));
-    is_one.then(|| format!("{PREFIX}{flag}"))
-}
-
-/// `LOG_EXPORT_` for `log export`; nothing for the command itself.
-pub(super) fn path(verbs: &[&Command]) -> String {
-    verbs.iter().skip(1).map(|verb| upper(verb.get_name()) + "_").collect()
-}
-
-/// Keys that set these variables in a file of flags, as in `gate.target`.
-pub(super) fn keys(verbs: &[&Command], variables: &[String]) -> Vec<String> {
-    let key = |variable: &String| {
-        let name = variable.strip_prefix(PREFIX)?;
-        let depth = (1..=verbs.len()).rev().find(|depth| name.starts_with(&path(&verbs[..*depth])))?;
-        let flag = name[path(&verbs[..depth]).len()..].to_ascii_lowercase().replace('_', "-");
-        Some(verbs[1..depth].iter().map(|verb| format!("{}.", verb.get_name())).collect::<String>() + &flag)
-    };
-    variables.iter().filter_map(key).collect()
-}
-
+/// A flag or a key as a variable has it.
 pub(super) fn upper(name: &str) -> String {
-    name.to_ascii_uppercase().replace('-', "_")
+    name.to_ascii_uppercase().replace(['-', '.'], "_")
 }
 
 /// The part of the variable that is the flag's; of arguments without a flag only shared ones have it.
@@ -110,8 +76,4 @@ pub(super) fn name_of(arg: &Arg) -> Option<String> {
         Some(long) => Some(upper(long)),
         None => Some(upper(arg.get_id().as_str())).filter(|name| SHARED.contains(&name.as_str())),
     }
-}
-
-pub(super) fn long_of(arg: &Arg) -> Option<String> {
-    arg.get_long().map(|long| format!("--{long}"))
 }

@@ -1,27 +1,38 @@
-use super::names::{Flag, OF_GENERATE, OVERRIDES, SHARED, path, upper, variables};
+use super::names::{Flag, OF_GENERATE, OVERRIDES, SHARED, upper};
 use super::*;
 
 fn environment(variables: &[(&str, &str)]) -> Environment {
     Environment::new(variables.iter().map(|(name, value)| (format!("{PREFIX}{name}").into(), value.into())))
 }
 
+fn line<'a>(command: &'a Command, words: &[&str]) -> Line<'a> {
+    Line::new(command, &["op-conductor-init"].iter().chain(words).map(OsString::from).collect::<Vec<_>>())
+}
+
+/// The words after the program's name, and the notes.
+fn noted(variables: &[(&str, &str)], words: &[&str]) -> (Vec<String>, Vec<String>) {
+    let command = crate::cli::command();
+    let mut line = line(&command, words);
+    let notes = environment(variables).apply(&mut line);
+    (line.words().into_iter().skip(1).map(|word| word.into_string().unwrap()).collect(), notes)
+}
+
 fn applied(variables: &[(&str, &str)], words: &[&str]) -> Vec<String> {
-    let words = ["op-conductor-init"].iter().chain(words).map(OsString::from).collect();
-    let line = environment(variables).apply(&crate::cli::command(), words);
-    line.words.into_iter().skip(1).map(|word| word.into_string().unwrap()).collect()
+    noted(variables, words).0
 }
 
 /// Of each flag of each verb: the verb, the flag, the variables.
 fn all() -> Vec<(String, String, Vec<String>)> {
-    let command = crate::cli::command();
-    let mut all = Vec::new();
-    for_each_verb(&mut vec![&command], &mut |verbs| {
-        let verb = &verbs[verbs.len() - 1];
+    fn add(verb: &Command, names: &[&str], all: &mut Vec<(String, String, Vec<String>)>) {
+        let path: String = names.iter().map(|name| upper(name) + "_").collect();
         for arg in verb.get_arguments().filter(|arg| arg.get_long().is_some()) {
-            let names = variables(verbs, arg);
-            all.push((path(verbs), long_of(arg).unwrap(), names));
+            let variables = Flag::new(names, arg).map(|flag| flag.variables).unwrap_or_default();
+            all.push((path.clone(), format!("--{}", arg.get_long().unwrap()), variables));
         }
-    });
+        verb.get_subcommands().for_each(|below| add(below, &[names, &[below.get_name()]].concat(), all));
+    }
+    let mut all = Vec::new();
+    add(&crate::cli::command(), &[], &mut all);
     all
 }
 
@@ -62,13 +73,17 @@ fn one_name_means_one_flag() {
 
 #[test]
 fn help_names_the_variables_of_each_flag() {
-    let command = documented(crate::cli::command());
-    for_each_verb(&mut vec![&command], &mut |verbs| {
-        for Flag { arg, variables, .. } in flags(verbs).into_iter().filter(|flag| flag.arg.get_long().is_some()) {
-            let help = arg.get_long_help().unwrap().to_string();
-            assert!(help.contains(&format!("[env: {}]", variables[0])), "{}: {help}", path(verbs));
-        }
-    });
+    let command = documented(crate::cli::command(), &[]);
+    for Flag { arg, variables, .. } in all_flags(&command).into_iter().filter(|flag| flag.arg.get_long().is_some()) {
+        let help = arg.get_long_help().unwrap().to_string();
+        assert!(help.contains(&format!("[env: {}]", variables[0])), "{help}");
+    }
+}
+
+#[test]
+fn a_comment_behind_a_value_is_left_out() {
+    assert_eq!(applied(&[("FORMAT", "json  # for jq")], &["info"]), ["info", "--format=json"]);
+    assert_eq!(applied(&[("STATE_DIR", "a#b")], &["info"]), ["info", "--state-dir=a#b"]);
 }
 
 #[test]
@@ -86,7 +101,7 @@ fn the_verbs_own_variable_goes_before_the_shared_one() {
 
 #[test]
 fn a_flag_goes_before_its_variable() {
-    assert_eq!(applied(&[("STATE_DIR", "a")], &["info", "--state-dir", "b"]), ["info", "--state-dir", "b"]);
+    assert_eq!(applied(&[("STATE_DIR", "a")], &["info", "--state-dir", "b"]), ["info", "--state-dir=b"]);
     let force = ["restore", "--force=false"];
     assert_eq!(applied(&[("RESTORE_FORCE", "1")], &force), force);
 }
@@ -113,16 +128,12 @@ fn force_of_generate_forces_no_restore() {
 
 #[test]
 fn a_name_of_0_1_0_works_after_those_of_today_and_is_noted() {
-    let line = |variables| {
-        let words = ["op-conductor-init", "generate"].map(OsString::from).to_vec();
-        environment(variables).apply(&crate::cli::command(), words)
-    };
-    let old = line(&[("DRY_RUN", "1")]);
-    assert_eq!(old.words[2], "--dry-run=1");
+    let (words, notes) = noted(&[("DRY_RUN", "1")], &["generate"]);
+    assert_eq!(words[1], "--dry-run=1");
     let note = "note: the variable OP_CONDUCTOR_INIT_DRY_RUN is now called OP_CONDUCTOR_INIT_GENERATE_DRY_RUN";
-    assert_eq!(old.notes, [note]);
-    let both = line(&[("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")]);
-    assert_eq!((both.words[2].as_os_str(), both.notes), (OsStr::new("--dry-run=0"), Vec::new()));
+    assert_eq!(notes, [note]);
+    let (words, notes) = noted(&[("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")], &["generate"]);
+    assert_eq!((words[1].as_str(), notes), ("--dry-run=0", Vec::new()));
     // It was `generate` alone that had it.
     assert_eq!(applied(&[("DRY_RUN", "1")], &["restore"]), ["restore"]);
 }
@@ -178,10 +189,12 @@ fn with_files(variables: &[(&str, &str)], files: &[&str], words: &[&str]) -> Res
     let command = crate::cli::command();
     let place = format!("{}/", dir.path().display());
     environment.read_files(&command).map_err(|failure| failure.to_string().replace(&place, ""))?;
-    let typed: Vec<OsString> = ["op-conductor-init"].iter().chain(words).map(OsString::from).collect();
-    let CommandLine { words, set, .. } = environment.apply(&command, typed.clone());
-    let added = words[typed.len()..].iter().map(|word| word.to_str().unwrap().to_owned());
-    Ok(added.zip(set.into_iter().map(|(_, from)| from.replace(&place, ""))).collect())
+    let mut line = line(&command, words);
+    environment.apply(&mut line);
+    let added = |(word, part): (OsString, &crate::cli::line::Part<'_>)| {
+        Some((word.into_string().unwrap(), part.from.as_ref()?.replace(&place, "")))
+    };
+    Ok(line.words().into_iter().zip(&line.parts).filter_map(added).collect())
 }
 
 #[test]

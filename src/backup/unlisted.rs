@@ -1,4 +1,5 @@
-//! Backups of the Go tool of this name: databases without a manifest, sums or snapshots.
+//! State without a manifest that is restored as a backup is: backups of the Go tool of this name, which have databases alone, and what
+//! a replacement kept.
 
 use std::path::Path;
 
@@ -7,36 +8,23 @@ use super::manifest::{DirectoryEntry, FileEntry, Layout, Manifest, NodeEntry, No
 use super::names::listing;
 use crate::durable::{IoError, read_file};
 use crate::report::{Finding, Severity};
-use crate::state::dir::{DIR_MODE, LOG_FILE, STABLE_FILE};
+use crate::state::copy::{CopiedAs, each_part};
+use crate::state::{CLUSTER_FILE, StateDir};
 
 /// A file that the Go tool leaves in each of its backups.
 pub const GO_TOOL_FILE: &str = "backup-metadata.txt";
 /// Bytes of the longest one that is read: it has a few lines.
 const MAX_METADATA_LEN: u64 = 1 << 20;
 
-/// Describes what is there by a manifest, and what is wrong with that. The tool copied each `*.db` with its path in the
+/// Describes a backup of the Go tool by a manifest, and what is wrong with that. The tool copied each `*.db` with its path in the
 /// state directory.
 pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
     let metadata = read_file(&path.join(GO_TOOL_FILE), MAX_METADATA_LEN)?;
     let metadata = String::from_utf8_lossy(&metadata);
     let source = metadata.lines().find_map(|line| line.strip_prefix("Source directory:")).unwrap_or_default().trim();
-    let mut manifest = Manifest::new(Path::new(source), Layout::Nodes);
+    let mut manifest = manifest_of(path, Path::new(source))?;
     let modified = path.join(GO_TOOL_FILE).metadata().and_then(|metadata| metadata.modified());
-    if let Some(time) = modified.ok().and_then(|time| jiff::Timestamp::try_from(time).ok()) {
-        manifest.created = time;
-    }
-    // One server's own directory doesn't say whose it is, but where it was.
-    let id = Path::new(source).file_name().and_then(|name| name.to_str()).unwrap_or("server");
-    if add(&mut manifest, path, id)? {
-        manifest.layout = Layout::Node;
-    } else {
-        for (name, entry) in listing(path)? {
-            add(&mut manifest, &entry.path(), &name)?;
-        }
-    }
-    if manifest.nodes.is_empty() {
-        return Err(Error::NoBackup { path: path.to_owned(), reason: NoBackup::NoDatabase });
-    }
+    manifest.created = modified.ok().and_then(|time| time.try_into().ok()).unwrap_or(manifest.created);
     let message =
         "a backup of the Go tool: it has no hashes and no snapshots, and may have been made while the node wrote";
     let finding = Finding::new("BACKUP-006", Severity::Warning, message)
@@ -45,24 +33,48 @@ pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
     Ok((manifest, vec![finding]))
 }
 
-/// Adds the server whose databases are in `directory`, and says whether there are any.
-fn add(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<bool, Error> {
-    let databases = [LOG_FILE, STABLE_FILE].map(|name| (name, directory.join(name).metadata().ok()));
-    // Nobody noted the hashes.
-    let file = |(name, like): (&str, Option<std::fs::Metadata>)| {
-        let like = like.filter(std::fs::Metadata::is_file)?;
-        Some(FileEntry::like(&format!("{id}/{name}"), &like, (like.len(), String::new())))
-    };
-    let files: Vec<FileEntry> = databases.into_iter().filter_map(file).collect();
-    if files.is_empty() {
-        return Ok(false);
+/// A manifest of the state in `path`, which was in `source`. Nobody noted its hashes.
+pub(super) fn manifest_of(path: &Path, source: &Path) -> Result<Manifest, Error> {
+    let mut manifest = Manifest::new(source, Layout::Node);
+    // One server's own directory doesn't say whose it is, but where it was.
+    add(&mut manifest, path, source.file_name().and_then(|name| name.to_str()).unwrap_or("server"))?;
+    if manifest.nodes.is_empty() {
+        manifest.layout = Layout::Nodes;
+        listing(path)?.iter().try_for_each(|(name, entry)| add(&mut manifest, &entry.path(), name))?;
+        manifest.files.extend(file(&path.join(CLUSTER_FILE), CLUSTER_FILE));
     }
-    let own = directory.metadata().map_err(IoError::when("looking at", directory))?;
-    manifest.directories.push(DirectoryEntry { mode: DIR_MODE, ..DirectoryEntry::like(id, &own) });
-    manifest.files.extend(files);
-    let (running, rewritten, info) = (false, Vec::new(), NodeInfo::default());
-    manifest.nodes.push(NodeEntry { id: id.to_owned(), running, rewritten, info });
-    Ok(true)
+    match manifest.nodes.is_empty() {
+        true => Err(Error::NoBackup { path: path.to_owned(), reason: NoBackup::NoDatabase }),
+        false => Ok(manifest),
+    }
+}
+
+/// Adds the server in `directory`, if it has databases.
+fn add(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(), Error> {
+    let dir = StateDir::new(directory);
+    if !dir.log_path().is_file() && !dir.stable_path().is_file() {
+        return Ok(());
+    }
+    manifest.nodes.push(NodeEntry {
+        id: id.to_owned(),
+        running: false,
+        rewritten: Vec::new(),
+        info: NodeInfo::default(),
+    });
+    each_part(&dir, &mut |part, from, inside| {
+        let path = format!("{id}/{}", inside.display());
+        if part == CopiedAs::Directory {
+            let like = from.metadata().map_err(IoError::when("looking at", from))?;
+            manifest.directories.push(DirectoryEntry::like(path.trim_end_matches('/'), &like));
+        }
+        manifest.files.extend(file(from, &path));
+        Ok(())
+    })
+}
+
+fn file(from: &Path, path: &str) -> Option<FileEntry> {
+    let like = from.metadata().ok().filter(std::fs::Metadata::is_file)?;
+    Some(FileEntry::like(path, &like, (like.len(), String::new())))
 }
 
 #[cfg(test)]
@@ -71,6 +83,7 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+    use crate::raft::{LOG_FILE, STABLE_FILE};
 
     /// Of the server's own directory, or of the one above.
     #[test]
