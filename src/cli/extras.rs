@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Context;
-use clap::{Arg, Args, Command};
+use clap::{Arg, Args, Command, ValueHint};
 use clap_complete::Shell;
 
 use super::failure::{Failure, Verdict};
@@ -67,7 +67,7 @@ fn findings() -> Vec<&'static str> {
     explain::all().iter().map(|it| it.id).collect()
 }
 
-/// The command with the ids of findings and the releases as values, for the shell to offer.
+/// The command with the ids of findings and the releases as values, and with its paths, for the shell to offer.
 fn with_names(command: Command) -> Command {
     let with_values = |arg: Arg| {
         let names: Vec<&str> = match arg.get_value_names().and_then(<[_]>::first).map(clap::builder::Str::as_str) {
@@ -78,7 +78,11 @@ fn with_names(command: Command) -> Command {
         };
         arg.value_parser(names)
     };
-    command.mut_args(with_values).mut_subcommands(with_names)
+    // Directories and backups are arguments that clap never sees.
+    let has_paths = command.get_arguments().any(|arg| arg.get_long() == Some("state-dir"));
+    let is_free = has_paths && !command.has_subcommands() && command.get_positionals().next().is_none();
+    let paths = is_free.then(|| Arg::new("paths").num_args(0..).value_hint(ValueHint::AnyPath));
+    command.args(paths).mut_args(with_values).mut_subcommands(with_names)
 }
 
 impl ManOptions {
