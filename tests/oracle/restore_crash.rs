@@ -29,10 +29,17 @@ fn copy(from: &Path, to: &Path) {
     assert!(copied.success());
 }
 
+/// strace among processes of its own. The command opens files of each process that it sees, and calls are counted.
+fn strace() -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--pid", "--fork", "--mount-proc", "strace"]);
+    command
+}
+
 /// Runs the built command under strace, which kills it at its `number`th call of one of these. False when it ended before.
 fn killed(args: &[&str], calls: &str, number: u32) -> bool {
     let inject = format!("inject={calls}:signal=SIGKILL:when={number}");
-    let status = Command::new("strace")
+    let status = strace()
         .args(["-f", "-qq", "-e", &format!("trace={calls}"), "-e", &inject, "-o", "/dev/null"])
         .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
         .args(args)
@@ -99,7 +106,7 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
 /// Runs the built command under strace, which lets its `number`th call of one of these fail. None when it made fewer.
 fn failing(args: &[&str], calls: &str, error: &str, number: u32, trace: &Path) -> Option<Output> {
     let inject = format!("inject={calls}:error={error}:when={number}");
-    let mut strace = Command::new("strace");
+    let mut strace = strace();
     strace.args(["-f", "-qq", "-e", &format!("trace={calls}"), "-e", &inject, "-o"]).arg(trace);
     let output = strace.arg(env!("CARGO_BIN_EXE_op-conductor-init")).args(args).output().unwrap();
     fs::read_to_string(trace).unwrap().contains("INJECTED").then_some(output)
