@@ -25,7 +25,8 @@ pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
         true => places.extend(is_pending(servers.root()).then(|| (servers.root(), None))),
         // The files of a server that has a volume of its own are replaced within that.
         false => {
-            places.extend(servers.dirs().iter().filter(|it| is_pending(it.path())).map(|it| (it.path(), Some(it.id()))))
+            places
+                .extend(servers.dirs().iter().filter(|it| is_pending(it.path())).map(|it| (it.path(), Some(it.id()))));
         }
     }
     let of_place = |(path, server): (&Path, Option<&str>)| match durable::pending(path) {

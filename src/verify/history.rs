@@ -98,7 +98,7 @@ impl History {
             let start = |history: &History| history.span_of(index).map_or(index.0, |span| span.first);
             match (term_of(node, self, index), term_of(other_node, other, index)) {
                 (Some(mine), Some(theirs)) if mine != theirs => {
-                    index = Index(start(self).max(start(other)).saturating_sub(1))
+                    index = Index(start(self).max(start(other)).saturating_sub(1));
                 }
                 // What is before a snapshot was committed, and can't differ between servers of one cluster.
                 _ => return index,

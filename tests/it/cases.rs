@@ -771,23 +771,55 @@ fn who_has_the_databases_is_named_and_keeps_another_from_starting() {
     assert!(ids(&report, "warning").contains(&"NODE-032".to_owned()), "{report:#}");
 }
 
-/// In namespaces of its own: a small volume without room, and no network.
-#[test]
-fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
-    let it = alike(&[(2, noop()), (2, block(100))]);
-    let unit = "Id=op-conductor.service\nLoadState=loaded\nExecStart={ argv[]=x --raft.server.id=a --raft.storage.dir=$PWD/full ; }";
+/// The answers of `verify` with these flags for server a on a volume without room: of a copy, and where a service uses it. It has namespaces of
+/// its own, without a network.
+fn on_full_volume(it: &Cluster, flags: &str) -> [Value; 2] {
+    let start = "argv[]=x --raft.server.id=a --raft.storage.dir=$PWD/full";
     let script = format!(
-        "mkdir full bin && mount -t tmpfs -o size=1m none full && cp -a a full/ && ! cat /dev/zero >full/.rest 2>&- &&
-         \"$0\" verify full/a --format json >copy.json &&
-         printf '#!/bin/sh\\ncat unit' >bin/systemctl && chmod +x bin/systemctl && echo \"{unit}\" >unit &&
-         PATH=$PWD/bin:$PATH \"$0\" verify full/a --format json >own.json"
+        r#"mkdir full bin && mount -t tmpfs -o size=20m none full && cp -a a full/ && ! cat /dev/zero >full/.rest &&
+        "$0" verify full/a --format json {flags} >copy.json &&
+        printf '#!/bin/sh\ncat unit' >bin/systemctl && chmod +x bin/systemctl &&
+        printf "Id=op-conductor.service\nLoadState=loaded\nExecStart={{ {start} ; }}" >unit &&
+        PATH=$PWD/bin:$PATH "$0" verify full/a --format json {flags} >own.json"#
     );
     let mut command = std::process::Command::new("unshare");
     command.args(["--map-root-user", "--mount", "--net", "sh", "-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")]);
-    let output = command.current_dir(it.0.path()).output().unwrap();
-    assert_eq!(output.status.code(), Some(1), "{}", command::shown(&output));
-    let read = |name| serde_json::from_slice::<Value>(&fs::read(it.0.path().join(name)).unwrap()).unwrap();
-    assert!(ids(&read("copy.json"), "note").contains(&"NODE-033 a".to_owned()), "{:#}", read("copy.json"));
-    assert_eq!(ids(&read("own.json"), "error"), ["NODE-015 a"]);
-    assert!(steps(&read("own.json")).starts_with("Make room on this volume"), "{:#}", read("own.json"));
+    let shown = command::shown(&command.current_dir(it.0.path()).output().unwrap());
+    let read = |name| serde_json::from_slice(&fs::read(it.0.path().join(name)).expect(&shown)).expect(&shown);
+    ["copy.json", "own.json"].map(read)
+}
+
+#[test]
+fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
+    let [copy, own] = on_full_volume(&alike(&[(2, noop()), (2, block(100))]), "");
+    assert!(ids(&copy, "note").contains(&"NODE-033 a".to_owned()), "{copy:#}");
+    assert_eq!(ids(&own, "error"), ["NODE-015 a"]);
+    assert!(steps(&own).starts_with("Make room on this volume"), "{own:#}");
+}
+
+#[test]
+fn a_volume_that_is_full_of_free_pages_has_room_and_gets_more() {
+    let it = alike(&[(2, noop()), (2, block(100))]);
+    for data in [Some(&vec![7; 3 << 20][..]), None, None] {
+        crate::common::state::append(&it.0.path().join("a").join(LOG_FILE), 4, 2, LogType::Noop, data);
+    }
+    let [_, own] = on_full_volume(&it, "--preflight");
+    assert_eq!(ids(&own, "error"), [""; 0]);
+    assert!(steps(&own).contains("compact --state-dir full/a --output-dir OTHER-DISK && cp "), "{own:#}");
+}
+
+/// Staging was restored from an older backup of production, and one of its directories got beside production's.
+#[test]
+fn a_quorum_that_went_on_is_not_restored_because_of_one_directory_of_staging() {
+    let (old, it) = (alike(&[(2, noop()), (2, block(100))]), alike(&[(2, noop()), (2, block(100)), (2, noop())]));
+    let addresses = "a.example:50050=10.9.0.1:1,b.example:50050=10.9.0.2:1,c.example:50050=10.9.0.3:1";
+    let place = temp_dir();
+    assert_eq!(run_in(place.path(), &["backup", old.0.path().to_str().unwrap(), "backups"]).0, 0);
+    let backup = fs::read_dir(place.path().join("backups")).unwrap().next().unwrap().unwrap().path();
+    let restore = ["restore", backup.to_str().unwrap(), "staging", "--force", "--rename-address", addresses];
+    assert_eq!(run_in(place.path(), &restore).0, 0);
+    fs::remove_dir_all(it.0.path().join("c")).unwrap();
+    fs::rename(place.path().join("staging/c"), it.0.path().join("c")).unwrap();
+    let (_, report) = verify(it.0.path(), ".", &[]);
+    assert_eq!(report["what_to_do"]["situation"], "a, b are intact, and 2 are a quorum: add c again.");
 }

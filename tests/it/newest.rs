@@ -171,8 +171,7 @@ fn a_server_that_knows_its_removal_is_told_alone_too() {
     let it = Cluster::new();
     it.server("c", 2, ABC, &[&blocks(0)[..], &[(2, members(&["a", "b"]))]].concat());
     let (_, report) = verify(it.0.path(), "c", &[]);
-    assert_eq!(
-        steps(&report).lines().next(),
-        Some("The cluster has removed c. Don't start it on this directory; move it away.")
-    );
+    let steps = steps(&report);
+    assert!(steps.contains("The cluster has removed c. Don't start it on this directory; move it away."), "{steps}");
+    assert!(steps.contains("Only if a, b are lost: Plan the recovery."), "its log may be all that is left: {steps}");
 }

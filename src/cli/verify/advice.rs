@@ -47,6 +47,12 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
             let mut steps: Vec<Step> = strangers.iter().flat_map(|id| not_a_member(id, unseen, place)).collect();
             let text = |id| format!("The cluster has removed {id}. Don't start it on this directory; move it away.");
             steps.extend(removed.iter().map(|id| run(text(id), place.move_away(id))));
+            // Its log may be all that is left.
+            if removed.len() == place.nodes.len() && !removed.is_empty() {
+                let others: Vec<String> = place.members.voters().map(|voter| voter.id.clone()).collect();
+                let lost = || recover_from(&[], HeadOf::State, place).unwrap_or_default();
+                return advice("no error.", place.either(&others, steps, lost));
+            }
             let text = |id| format!("If the directory of {id} was made from a copy, add it again with an empty one.");
             steps.extend(copied.iter().map(|id| step(text(id))));
             steps.extend([in_order(first, rest, !unseen.servers.is_empty(), place), of_warnings(place)].concat());
@@ -251,11 +257,12 @@ fn name_by_id(directories: &[String], members: &[String], place: Place<'_>) -> W
         }
         let (of, id) =
             if let [only] = named[..] { (&**only, &**only) } else { ("a member, and not being added", "ID") };
-        let rename = run("Give it the name of that.", place.rename(directory, id));
+        let rename = run("Give it the name of that, and verify it again.", place.rename(directory, id));
         only_if(&format!("{shown}, which is not a member, is a copy of {of}"), [rename])
     };
     let copies = who(directories, "may be a copy", "may be copies");
-    let steps = directories.iter().flat_map(name).chain([place.look_again()]);
+    // The only directory that was named is gone by then.
+    let steps = directories.iter().flat_map(name).chain(place.only().is_none().then(|| place.look_again()));
     advice(format!("there is no directory of {}, and {copies}.", listed(members)), steps)
 }
 

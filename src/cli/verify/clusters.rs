@@ -9,6 +9,7 @@ use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::HeadOf;
 use crate::cli::text::{listed, word};
 use crate::raft::Server;
+use crate::report::Severity;
 use crate::state::Node;
 use crate::verify::{latest_head, members_of};
 
@@ -102,11 +103,8 @@ fn join_newest(kept: &[&Node], rest: &[&Node], all: Place<'_>) -> Vec<Step> {
     let place = Place { dirs: &dirs, nodes: &nodes, members: &members, ..all };
     let away = |node: &&Node| run(format!("Stop {}, and move its directory away.", node.id), place.move_away(&node.id));
     let mut steps: Vec<Step> = rest.iter().map(away).collect();
-    let is_sound = |id: &str| {
-        place
-            .node(id)
-            .is_some_and(|node| node.candidacy().will && node.members().is_some_and(|at| at.configuration == members))
-    };
+    let is_whole = |node: &&Node| node.findings.iter().all(|it| it.severity < Severity::Error);
+    let is_sound = |id: &str| place.node(id).filter(is_whole).is_some_and(|node| members_of([node]) == members);
     if members.voters().filter(|voter| is_sound(&voter.id)).count() >= members.quorum() {
         steps.push(step(format!("Start {} if not running.", listed(&ids(kept)))).and_start(&ids(kept)));
         // An empty member could vote twice.

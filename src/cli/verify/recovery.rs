@@ -123,7 +123,8 @@ pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
 pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>) -> Option<Vec<Step>> {
     let (file, saved) = (free_name(Path::new(""), "plan", ".json"), free_name(Path::new(""), "saved", ""));
     let Trial { flags, leader, ids, removed, needs } = try_plan(place, head_of)?;
-    let text = |id| format!("Save what can be read of {id}, which can be more than a plan reads.");
+    let text =
+        |id| format!("Save what can be read of {id}, which can be more than a plan reads. Go on if something is lost.");
     let mut steps: Vec<Step> = damaged.iter().map(|id| salvage(text(id), id, &saved, place)).collect();
     let mut text = "Plan the recovery.".to_owned();
     if flags.contains("--allow") {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::place::Place;
 use crate::cli::text::{path_word, word};
-use crate::cluster::{CLUSTER_FILE, MembersFile};
+use crate::cluster::{CLUSTER_FILE, MembersFile, check_address};
 use crate::durable::{parent, read_file};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead};
@@ -66,7 +66,9 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
         let planned = recover::plan(inputs.clone(), &options);
         let known = match &planned {
             Ok(planned) => planned.file.members.clone(),
-            Err(Error::NoHead) => newest(&inputs)?.facts.members().unwrap_or_default().servers.clone(),
+            Err(Error::NoHead | Error::Head { .. }) => {
+                newest(&inputs)?.facts.members().unwrap_or_default().servers.clone()
+            }
             Err(_) => Vec::new(),
         };
         if given.is_none() && trial.removed.is_empty() {
@@ -96,7 +98,7 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
                 (given, leader) = (Some((members, flags)), Some(first));
                 continue;
             }
-            Err(Error::NoHead) => flags += " --execution-rpc URL",
+            Err(Error::NoHead | Error::Head { .. }) => flags += " --execution-rpc URL",
             Err(Error::NoEntries) => return None,
             Err(error) => trial.needs = Some(with_sources(&error)),
         }
@@ -110,10 +112,16 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
 pub(super) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, String) {
     let (mut changes, mut flags) =
         (MemberChanges { remove: removed.to_vec(), ..MemberChanges::default() }, String::new());
-    let is_kept = |it: &&Unreached| place.members.server(&it.id).is_some() && !removed.contains(&it.id);
-    for member @ Unreached { id, meant, .. } in place.report.outlook.reach.iter().filter(is_kept) {
-        changes.set.push((id.clone(), meant.clone().unwrap_or_else(|| format!("{id}.invalid:50050"))));
-        flags += &format!(" --set {}", list(&[format!("{id}={}", new_address(member))]));
+    for Server { id, address, .. } in
+        place.members.servers.iter().map(Arc::as_ref).filter(|it| !removed.contains(&it.id))
+    {
+        // Nobody dials the only voter, and a plan takes no such address of it either.
+        let unreached = place.report.outlook.reach.iter().find(|it| it.id == *id).map(new_address);
+        let Some(new) = unreached.or_else(|| check_address(address).err().map(|_| NEW_ADDRESS.to_owned())) else {
+            continue;
+        };
+        flags += &format!(" --set {}", list(&[format!("{id}={new}")]));
+        changes.set.push((id.clone(), if new == NEW_ADDRESS { format!("{id}.invalid:50050") } else { new }));
     }
     flags.extend((!removed.is_empty()).then(|| format!(" --remove {}", list(removed))));
     (changes, flags)
@@ -150,10 +158,14 @@ fn newest(inputs: &[Input]) -> Option<&Input> {
 /// The members whose state is here, as voters, and which of them has most: all that is left when every voter is lost.
 fn survivors(inputs: &[Input]) -> Option<(Configuration, String)> {
     let newest = &newest(inputs)?.facts;
-    let is_here = |server: &&Arc<Server>| inputs.iter().any(|input| input.facts.id == server.id);
-    let voter = |server: &Arc<Server>| Server { suffrage: Suffrage::Voter, ..Server::clone(server) };
-    let members: Configuration = newest.configuration.as_ref()?.servers.iter().filter(is_here).map(voter).collect();
-    (!members.servers.is_empty()).then(|| (members, newest.id.clone()))
+    let known = &newest.configuration.as_ref()?.servers;
+    let is_here = |server: &Arc<Server>| inputs.iter().any(|input| input.facts.id == server.id);
+    // Of one that was removed the log is left, and all members get it.
+    let left = known.iter().filter(|server| is_here(server) || !known.iter().any(is_here));
+    let members: Configuration =
+        left.map(|server| Server { suffrage: Suffrage::Voter, ..Server::clone(server) }).collect();
+    let first = members.server(&newest.id).or(members.voters().next())?.id.clone();
+    Some((members, first))
 }
 
 /// Where cluster.json is, in these directories or beside one, and the members that it has.
