@@ -1,15 +1,19 @@
 //! Broken clusters, mended by doing exactly what `verify` says under "What to do". Then they boot for real: a leader commits,
-//! every member follows it, and it has everything that a quorum had.
+//! every member follows it, and it has everything that a quorum had. ADVICE_CLUSTERS and CLUSTER_SEED in the environment run more random ones,
+//! or others; ADVICE_KEEP names a directory for those that were not mended.
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use op_conductor_init::state::{Depth, Node, StateDir};
 use serde_json::{Value, json};
 
-use crate::cluster_histories::{Oracle, chain};
+use crate::cluster_histories::{Oracle, chain, copy};
+use crate::common::number;
 
 /// How often the advice may send people back to `verify`.
 const MOST_ROUNDS: usize = 4;
@@ -108,14 +112,16 @@ fn replace_by_half(state: &Path) {
     fs::write(stage.join("journal.json"), journal.to_string()).unwrap();
 }
 
-/// What a quorum of three has by their disks, or the best of fewer: the number of the highest block.
+/// The number of the highest block on a disk.
+fn head(state: &Path, id: &str) -> Option<u64> {
+    let node = Node::read(StateDir::new(state.join(id)), Depth::Content, &mut |_| {}).ok()?;
+    node.known_log()?;
+    Some(node.head?.head.number)
+}
+
+/// What a quorum of three has by their disks, or the best of fewer.
 fn expected_head(state: &Path) -> u64 {
-    let head = |id: &str| {
-        let node = Node::read(StateDir::new(state.join(id)), Depth::Content, &mut |_| {}).ok()?;
-        node.known_log()?;
-        Some(node.head?.head.number)
-    };
-    let mut heads: Vec<u64> = ["n1", "n2", "n3"].into_iter().filter_map(head).collect();
+    let mut heads: Vec<u64> = ["n1", "n2", "n3"].into_iter().filter_map(|id| head(state, id)).collect();
     heads.sort_unstable_by(|a, b| b.cmp(a));
     heads.get(1).or(heads.first()).copied().unwrap_or(0)
 }
@@ -129,61 +135,117 @@ fn shell(dir: &Path, command: &str) -> (bool, Vec<u8>, String) {
     (output.status.success(), output.stdout, String::from_utf8_lossy(&output.stderr).into_owned())
 }
 
-/// Recovers the cluster from what this first look at a plan says, accepting each risk; the servers that it writes.
-fn recovered(dir: &Path, look: &str) -> Value {
-    let (_, answer, stderr) = shell(dir, &format!("{look} --format json"));
-    let seen: Value = serde_json::from_slice(&answer).unwrap_or_else(|_| panic!("{look}: {stderr}"));
-    let allowed: Vec<&str> = seen["refused_by"].as_array().unwrap().iter().map(|id| id.as_str().unwrap()).collect();
-    let plan = format!("{look} --output plan.json --allow {}", allowed.join(","));
-    for command in [&plan, "op-conductor-init recover apply plan.json --state-dir state"] {
-        let (is_done, _, stderr) = shell(dir, command);
-        assert!(is_done, "{command}: {stderr}");
-    }
-    seen["plan"]["servers"].as_array().unwrap().iter().map(|server| server["id"].clone()).collect()
+/// Somebody who does what `verify` says, and knows only whether the servers that aren't here run, each server's address, and the newest block of
+/// the execution clients, which is in head.ssz.
+struct Follower<'a> {
+    dir: &'a Path,
+    others_run: bool,
+    /// For the running cluster.
+    orders: Vec<Value>,
+    /// Each advice.
+    said: Vec<Value>,
 }
 
-/// Does what the advice says on this machine, and returns what it says for the running cluster.
-fn follow(case: &Case, dir: &Path) -> Vec<Value> {
-    let mut orders = Vec::new();
-    for round in 0..MOST_ROUNDS {
-        let flags = case.flags.join(" ");
-        let verify = format!("op-conductor-init verify --state-dir state --format json {flags}");
-        let (_, answer, stderr) = shell(dir, &verify);
-        let report: Value = serde_json::from_slice(&answer).unwrap_or_else(|_| panic!("{}: {stderr}", case.what));
-        let advice = &report["what_to_do"];
-        println!("{}: {advice:#}", case.what);
-        if round == 0 {
-            let findings = &report["findings"];
-            assert!(advice["situation"].as_str().unwrap().contains(case.says), "{}: {findings:#}", case.what);
-        }
-        if advice["situation"].as_str().unwrap().contains("see `recover`") {
-            return vec![json!({ "start": recovered(dir, "op-conductor-init recover plan state") })];
-        }
-        let mut looks_again = false;
-        // All disks are here, and nothing runs: what is conditional is for this.
-        let does = |step: &Value| if step["only_if"].is_null() { step.clone() } else { step["only_if"].clone() };
-        for step in advice["steps"].as_array().unwrap().iter().map(does) {
-            let command = step["command"].as_str();
-            if let Some(look) = command.filter(|it| it.contains(" recover plan ") && !it.contains("--output")) {
-                orders.push(json!({ "start": recovered(dir, look) }));
-            } else if let Some(command) = command {
-                let is_look = command.starts_with("op-conductor-init verify ");
-                let (is_done, _, stderr) = shell(dir, command);
-                assert!(is_done || is_look, "{}: {command}: {stderr}", case.what);
-                looks_again |= is_look;
-            }
-            if let Some(start) = step["start"].as_array() {
-                orders.push(json!({ "start": start }));
-            }
-            if let Some(rpc) = step["rpc"].as_object() {
-                orders.push(json!(rpc));
-            }
-        }
-        if !looks_again {
-            return orders;
+impl Follower<'_> {
+    fn holds(&self, condition: &str) -> bool {
+        match condition {
+            "they are of one chain" => true,
+            _ if condition.ends_with("or can be started") => self.others_run,
+            _ => (condition.ends_with(" lost") || condition == "no others are left") && !self.others_run,
         }
     }
-    panic!("{}: the advice goes round in circles", case.what);
+
+    /// Does what the advice of this call says on this machine.
+    fn follow(&mut self, verify: &str) -> Result<(), String> {
+        let mut next = Some(verify.to_owned());
+        while let Some(verify) = next.take() {
+            if self.said.len() == MOST_ROUNDS {
+                return Err("it goes round in circles".to_owned());
+            }
+            let (_, answer, stderr) = shell(self.dir, &format!("{verify} --format json"));
+            let report: Value = serde_json::from_slice(&answer).map_err(|_| stderr)?;
+            let steps = match report["error"]["hint"].as_str() {
+                Some(hint) => of_hint(hint),
+                None => report["what_to_do"]["steps"].as_array().ok_or(report["error"].to_string())?.clone(),
+            };
+            self.said.push(json!({"situation": report["what_to_do"]["situation"], "steps": steps}));
+            let mut unapplied = None;
+            for step in &steps {
+                let does = if step["only_if"].is_null() { step } else { &step["only_if"] };
+                if does["condition"].as_str().is_some_and(|condition| !self.holds(condition)) {
+                    continue;
+                }
+                match does["command"].as_str().map(filled_in) {
+                    // Whether the others run is known, and where the clients are.
+                    Some(look) if look.contains("-init verify ") => {
+                        next = Some(look).filter(|it| !it.contains("http") && !it.contains("head.ssz"))
+                    }
+                    Some(plan) if plan.contains(" recover plan ") => unapplied = Some(self.plan(&plan)?),
+                    Some(command) => {
+                        unapplied = unapplied.filter(|_| !command.contains(" recover apply "));
+                        self.run(&command)?;
+                    }
+                    None => {}
+                }
+                self.orders.extend(does.get("start").map(|ids| json!({ "start": ids })));
+                if let Some(mut call) = does.get("rpc").cloned() {
+                    let address = json!(address(call["params"][0].as_str().unwrap()));
+                    let is_open = |it: &&mut Value| *it == "ADDRESS" || *it == "HOST:PORT";
+                    call["params"].get_mut(1).filter(is_open).into_iter().for_each(|it| *it = address.clone());
+                    self.orders.push(call);
+                }
+            }
+            // As the answer of the plan says.
+            unapplied.map_or(Ok(()), |file| {
+                self.run(&format!("op-conductor-init recover apply {file} --state-dir state"))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn run(&self, command: &str) -> Result<(), String> {
+        // Exit status 1 of `salvage` says that something is lost.
+        let rest = if command.contains("-init salvage ") { " || [ $? = 1 ]" } else { "" };
+        let (is_done, _, stderr) = shell(self.dir, &format!("{command}{rest}"));
+        if is_done { Ok(()) } else { Err(format!("{command}: {stderr}")) }
+    }
+
+    /// Makes a plan, and accepts each risk that its answer names; its file.
+    fn plan(&self, command: &str) -> Result<String, String> {
+        let (is_done, answer, stderr) = shell(self.dir, &format!("{command} --format json"));
+        if !is_done {
+            let seen: Value = serde_json::from_slice(&answer).map_err(|_| stderr.clone())?;
+            let ids = seen["refused_by"].as_array().ok_or(format!("{command}: {stderr}"))?;
+            self.run(
+                &ids.iter().fold(command.to_owned(), |all, id| format!("{all} --allow {}", id.as_str().unwrap())),
+            )?;
+        }
+        Ok(command.split(" --output ").nth(1).unwrap().split(' ').next().unwrap().to_owned())
+    }
+}
+
+fn address(id: &str) -> String {
+    format!("{id}.example:50050")
+}
+
+fn filled_in(command: &str) -> String {
+    let word =
+        |word: &str| word.strip_suffix("=HOST:PORT").map_or(word.to_owned(), |id| format!("{id}={}", address(id)));
+    command.replace("--execution-rpc URL", "--unsafe-head head.ssz").split(' ').map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// The steps in the words of a failure: its calls, and the start between them.
+fn of_hint(hint: &str) -> Vec<Value> {
+    let call = |part: &str| serde_json::from_str::<Value>(part.split('\'').next().unwrap()).unwrap();
+    let calls: Vec<Value> = hint.split("-d '").skip(1).map(call).collect();
+    let [remove, add] = calls.as_slice() else { return Vec::new() };
+    vec![json!({ "rpc": remove }), json!({ "start": [add["params"][0]] }), json!({ "rpc": add })]
+}
+
+/// The servers that have a directory.
+fn present(state: &Path, made: &Value) -> Vec<String> {
+    let ids = made["servers"].as_array().unwrap().iter().map(|id| id.as_str().unwrap().to_owned());
+    ids.filter(|id| state.join(id).exists()).collect()
 }
 
 fn mends(number: usize, case: &Case, blocks: &Path) {
@@ -194,7 +256,12 @@ fn mends(number: usize, case: &Case, blocks: &Path) {
     let made = oracle.ask(&job).expect("a history is made of sound calls");
     (case.change)(&state);
     let expected = expected_head(&state);
-    let orders = follow(case, dir.path());
+    let mut it = Follower { dir: dir.path(), others_run: false, orders: Vec::new(), said: Vec::new() };
+    let followed = it.follow(&format!("op-conductor-init verify --state-dir state {}", case.flags.join(" ")));
+    let Follower { mut orders, said, .. } = it;
+    let is_right = followed.is_ok() && said[0]["situation"].as_str().unwrap().contains(case.says);
+    assert!(is_right, "{}: {followed:?}, {said:#?}", case.what);
+    orders.push(json!({ "start": present(&state, &made) }));
     let booted = oracle.ask(&json!({"dir": state, "boot": made, "orders": orders}));
     let booted = booted.unwrap_or_else(|| panic!("{}: crashed", case.what));
     let says = format!("{}: {booted:#}, {orders:?}, {made:#}", case.what);
@@ -214,4 +281,107 @@ fn advice_followed_to_the_letter_ends_with_a_cluster_that_has_what_a_quorum_had(
             scope.spawn(move || mends(number, case, blocks));
         }
     });
+}
+
+/// What can happen to the disk of one server.
+const OF_ONE: [&str; 10] = [
+    "nothing",
+    "older image",
+    "wiped",
+    "regenerated",
+    "log of another",
+    "stable store of another",
+    "files exchanged",
+    "snapshots of another time",
+    "snapshots lost",
+    "the term edited",
+];
+
+/// A random cluster that is broken, mended as `verify` says, and booted: it must lead, and go on at the newest acknowledged block that any disk
+/// had. With `others_run`, `verify` sees one server, on its machine. None for a history that isn't of this world.
+fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, others_run: bool) -> Option<Result<(), String>> {
+    let shared = Path::new("/dev/shm");
+    let dir = if shared.is_dir() { tempfile::tempdir_in(shared) } else { tempfile::tempdir() }.unwrap();
+    let (state, number) = (dir.path().join("state"), usize::try_from(seed).unwrap());
+    let damage = if others_run { OF_ONE[number % OF_ONE.len()] } else { "" };
+    let made =
+        oracle.ask(&json!({"dir": state, "seed": seed, "damage": damage})).expect("a history is made of sound calls");
+    let mut ids = present(&state, &made);
+    let victim = made["victims"].as_array().unwrap().last().and_then(Value::as_str).filter(|_| others_run);
+    let one = victim.or_else(|| Some(ids.get(number / 3 % ids.len().max(1))?))?.to_owned();
+    let log = state.join(&one).join("raft-log.db");
+    match number % 9 {
+        _ if !log.exists() || made["damage"] == "files exchanged" => {}
+        0 => flip_a_bit(&log),
+        3 => fs::write(log, "").unwrap(),
+        6 => fs::remove_file(log.with_file_name("raft-stable.db")).unwrap(),
+        _ => {}
+    }
+    let acked = made["acked"].as_array().unwrap().last()?.as_u64()?;
+    let expected = ids.iter().filter_map(|id| head(&state, id)).max()?.min(acked);
+    // All blocks have one length, which is before each.
+    let len = 4 + u32::from_be_bytes(blocks[..4].try_into().unwrap()) as usize;
+    fs::write(dir.path().join("head.ssz"), &blocks.chunks(len).nth(usize::try_from(acked).unwrap() - 1).unwrap()[4..])
+        .unwrap();
+    // Each boot is of a copy.
+    let mut boot = |orders: &[Value], patience: u32| {
+        let booted = tempfile::tempdir_in(dir.path()).unwrap();
+        copy(&state, &booted.path().join("state"));
+        oracle.ask(&json!({"dir": booted.path().join("state"), "boot": made, "orders": orders, "patience": patience}))
+    };
+    let mut it = Follower { dir: dir.path(), others_run, orders: Vec::new(), said: Vec::new() };
+    if others_run {
+        ids.retain(|id| *id != one);
+        it.orders.push(json!({ "start": ids }));
+        boot(&it.orders, 0).filter(|booted| booted["stuck"] == false && !ids.is_empty())?;
+        fs::create_dir_all(state.join(&one)).unwrap();
+    }
+    let place = if others_run { format!("state/{one}") } else { "state".to_owned() };
+    let followed = it.follow(&format!("op-conductor-init verify --state-dir {place}"));
+    it.orders.push(json!({ "start": present(&state, &made) }));
+    let lives = |booted: &Value| {
+        booted["stuck"] == false && booted["refused"] == json!({}) && booted["head"].as_u64() >= Some(expected)
+    };
+    // On a busy machine a leader may only be late.
+    let outcome = followed.and_then(|()| match boot(&it.orders, 0).filter(lives).or_else(|| boot(&it.orders, 12)) {
+        Some(booted) if lives(&booted) => Ok(()),
+        Some(booted) => Err(format!(
+            "block {} of {expected}, stuck: {}, refused: {}",
+            booted["head"], booted["stuck"], booted["refused"]
+        )),
+        None => Err("a call or a server failed".to_owned()),
+    });
+    let kept = std::env::var_os("ADVICE_KEEP").filter(|_| outcome.is_err());
+    kept.into_iter().for_each(|to| copy(dir.path(), &Path::new(&to).join(format!("{seed}-{others_run}"))));
+    Some(outcome.map_err(|error| format!("{seed} ({}, {one}): {error}\n  {}", made["damage"], json!(it.said))))
+}
+
+#[test]
+fn advice_followed_by_a_program_mends_random_clusters() {
+    let (count, blocks) = (usize::try_from(number("ADVICE_CLUSTERS", 30)).unwrap(), chain("v3.ssz"));
+    let (failed, bytes) = (Mutex::new(Vec::new()), fs::read(&blocks).unwrap());
+    for others_run in [false, true] {
+        let (seed, outcomes) = (AtomicU64::new(number("CLUSTER_SEED", 0)), Mutex::new(Vec::new()));
+        let work = || {
+            let mut oracle = Oracle::new("1.7.3", &blocks);
+            while outcomes.lock().unwrap().len() < count {
+                let seed = seed.fetch_add(1, Ordering::Relaxed);
+                let outcome = random(&mut oracle, &bytes, seed, others_run);
+                // Timers make another history of one seed each time, and a few of all histories aren't mended (docs/DIFFERENTIAL.md).
+                if matches!(outcome, Some(Err(_)))
+                    && matches!(random(&mut oracle, &bytes, seed, others_run), Some(Err(_)))
+                {
+                    failed.lock().unwrap().push((seed, others_run));
+                }
+                outcomes.lock().unwrap().extend(outcome);
+            }
+        };
+        // Most of it is waiting for timers.
+        std::thread::scope(|scope| (0..6).for_each(|_| _ = scope.spawn(work)));
+        let errors: Vec<String> =
+            outcomes.into_inner().unwrap().into_iter().take(count).filter_map(Result::err).collect();
+        println!("the others run: {others_run}: {} of {count} live\n{}", count - errors.len(), errors.join("\n"));
+        assert!(errors.len() * 10 <= count, "too many were not mended");
+    }
+    assert_eq!(failed.into_inner().unwrap(), [], "these seeds were not mended twice");
 }
