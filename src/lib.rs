@@ -75,8 +75,6 @@ pub mod report;
 pub mod restore;
 pub mod salvage;
 pub mod state;
-#[doc(hidden)]
-pub mod transfer;
 pub mod verify;
 
 #[doc(hidden)]
@@ -88,6 +86,5 @@ pub use state::released::{entries, inspect, state_dir};
 #[doc(hidden)]
 pub use {
     report::{explain, progress},
-    state::compact,
-    transfer::scratch,
+    state::{compact, transfer, transfer::scratch},
 };

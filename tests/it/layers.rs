@@ -1,13 +1,13 @@
-//! The rooms of `src/` stand on each other as DESIGN.md's table of layers says: what a file uses stands left of it.
+//! The rooms of `src/` stand on each other in layers: what a file uses stands left of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
 /// From the ground up; a room may use those left of it, and nothing right of it.
-const LAYERS: [&str; 20] = [
+const LAYERS: [&str; 19] = [
     "bolt", "report", "raft", "payload", "cluster", "durable", "head", "here", "state", "plan", "verify", "generate",
-    "backup", "restore", "recover", "salvage", "transfer", "handover", "gate", "cli",
+    "backup", "restore", "recover", "salvage", "handover", "gate", "cli",
 ];
 
 /// A path of the crate that a file names: the file, and the segments behind `crate::`.
@@ -204,5 +204,5 @@ fn jammdb_is_used_by_the_file_that_sorts_and_by_no_other() {
     let files = src();
     let users: Vec<&PathBuf> =
         files.iter().filter(|(_, text)| text.contains("jammdb::")).map(|(file, _)| file).collect();
-    assert_eq!(users, [Path::new("src/transfer/scratch.rs")]);
+    assert_eq!(users, [Path::new("src/state/transfer/scratch.rs")]);
 }

@@ -28,7 +28,7 @@ use crate::salvage::{Cut, Salvaged};
 use crate::state::Node;
 use crate::state::compact::Compacted;
 use crate::state::entries::Bounds;
-use crate::transfer::Imported;
+use crate::state::transfer::Imported;
 
 /// An object with these keys, in this order.
 macro_rules! object {

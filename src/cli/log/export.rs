@@ -13,7 +13,7 @@ use crate::report::Progress;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Indexes;
 use crate::state::snapshots;
-use crate::transfer::{Line, payload_directory};
+use crate::state::transfer::{Line, payload_directory};
 
 /// Print complete entries as JSON lines, which log import reads
 #[derive(Debug, clap::Args)]
