@@ -196,8 +196,7 @@ fn has_damaged_meta(path: &Path) -> bool {
 
 /// Ensures that a directory is one server's.
 pub(super) fn one_server(flag: &str, directory: &Path) -> Result<(), Failure> {
-    let servers = Servers::find(directory)
-        .map_err(|error| Failure::unable(anyhow::Error::new(error).context(flag.to_owned())))?;
+    let servers = Servers::find(directory).map_err(|error| Failure::unable(error).at(flag))?;
     if servers.is_one() {
         return Ok(());
     }
