@@ -121,10 +121,11 @@ impl Cluster {
                 format!("--execution.rpc={}", self.url(server, CLIENT)),
                 format!("--raft.storage.dir={}", self.0.path().join("raft-state").display()),
             ];
-            // By itself, op-conductor moves the leadership only when the newest block is a minute old.
+            // By itself, op-conductor moves the leadership only when the newest block is a minute old. It keeps as many entries
+            // as by default: each leader that can't go on adds one, and with the devnet's few the blocks are soon out of the log.
             let common = "--raft.bootstrap=false --consensus.port=50050 --rpc.port=8547 \
                           --rollup.config=rollup.json --healthcheck.interval=1 --healthcheck.unsafe-interval=60 \
-                          --healthcheck.min-peer-count=1";
+                          --healthcheck.min-peer-count=1 --raft.trailing-logs=10240";
             let flags: Vec<String> = flags.into_iter().chain(common.split_whitespace().map(str::to_owned)).collect();
             self.0.run(&host, "op-conductor", &flags);
         }
