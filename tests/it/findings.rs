@@ -531,7 +531,9 @@ fn ids(report: &Value) -> BTreeSet<&str> {
 fn told(report: &Value, cluster: &Cluster) -> String {
     let word = |found: &Value| found.as_str().map_or_else(|| found.to_string(), str::to_owned);
     let mut lines: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for finding in report["findings"].as_array().unwrap().iter().filter(|finding| finding["id"] != "PAY-002") {
+    // Room on volumes is the machine's.
+    let is_told = |finding: &&Value| finding["id"] != "PAY-002" && finding["id"] != "NODE-033";
+    for finding in report["findings"].as_array().unwrap().iter().filter(is_told) {
         let [severity, id, place, message] = ["severity", "id", "place", "message"].map(|field| word(&finding[field]));
         let line = format!("    {severity} {id} {place}: {message}\n");
         lines.entry(id).or_default().push(line);

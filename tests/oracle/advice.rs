@@ -178,7 +178,7 @@ impl Follower<'_> {
                 match does["command"].as_str().map(filled_in) {
                     // Whether the others run is known, and where the clients are.
                     Some(look) if look.contains("-init verify ") => {
-                        next = Some(look).filter(|it| !it.contains("http") && !it.contains("head.ssz"))
+                        next = Some(look).filter(|it| !it.contains("http") && !it.contains("head.ssz"));
                     }
                     Some(plan) if plan.contains(" recover plan ") => unapplied = Some(self.plan(&plan)?),
                     Some(command) => {
@@ -378,8 +378,8 @@ fn advice_followed_by_a_program_mends_random_clusters() {
         };
         // Most of it is waiting for timers.
         std::thread::scope(|scope| (0..6).for_each(|_| _ = scope.spawn(work)));
-        let errors: Vec<String> =
-            outcomes.into_inner().unwrap().into_iter().take(count).filter_map(Result::err).collect();
+        let outcomes = outcomes.into_inner().unwrap();
+        let (count, errors) = (outcomes.len(), outcomes.into_iter().filter_map(Result::err).collect::<Vec<_>>());
         println!("the others run: {others_run}: {} of {count} live\n{}", count - errors.len(), errors.join("\n"));
         assert!(errors.len() * 10 <= count, "too many were not mended");
     }

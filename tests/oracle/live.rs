@@ -180,7 +180,7 @@ impl Cluster {
     fn stand_still(&self) -> Value {
         self.pause_all();
         let stop = |host: &String| node(host, "admin_stopSequencer", &json!([]));
-        let last = self.conductors.keys().filter_map(stop).last();
+        let last = self.conductors.keys().filter_map(stop).collect::<Vec<_>>().pop();
         last.unwrap_or_else(|| self.head(&self.leader())["hash"].take())
     }
 

@@ -98,7 +98,11 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
                 (given, leader) = (Some((members, flags)), Some(first));
                 continue;
             }
-            Err(Error::NoHead | Error::Head { .. }) => flags += " --execution-rpc URL",
+            Err(Error::NoHead | Error::Head { .. }) => {
+                flags += " --execution-rpc URL";
+                let ids = given.as_ref().map_or(&known, |(members, _)| &members.servers).iter().map(|it| it.id.clone());
+                trial.ids = ids.filter(|id| !trial.removed.contains(id)).collect();
+            }
             Err(Error::NoEntries) => return None,
             Err(error) => trial.needs = Some(with_sources(&error)),
         }
