@@ -666,9 +666,9 @@ fn state_that_is_one_level_too_deep_is_moved_up() {
         let of = |path: &str| it.0.path().join(path);
         fs::rename(of("a"), of("copy")).unwrap();
         if was_started {
-            it.blank("a", 0)
+            it.blank("a", 0);
         } else {
-            fs::create_dir(of("a")).unwrap()
+            fs::create_dir(of("a")).unwrap();
         }
         fs::rename(of("copy"), of("a/a")).unwrap();
         let (_, report) = verify(it.0.path(), ".", &[]);
