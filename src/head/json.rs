@@ -41,6 +41,9 @@ pub enum JsonError {
     HashesOnly,
     #[error("{part}: {cause}")]
     Part { part: &'static str, cause: serde_json::Error },
+    /// Not returned any more: [`JsonError::Part`] names a field that is missing.
+    #[error("{field}: missing")]
+    Missing { field: &'static str },
     #[error("parentBeaconBlockRoot: missing: take it from eth_getBlockByHash, or give that block itself")]
     NoBeaconRoot,
 }

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{EnvelopeError, Hash, Head, Hex, Number, ROOT_LEN, Version, le_u32};
+use super::{EnvelopeError, Hash, Head, Hex, Number, PayloadError, ROOT_LEN, Version, le_u32};
 
 /// The most that Go decodes. (op-service/eth/ssz.go UnmarshalSSZ, maxTransactionsPerPayload, maxWithdrawalsPerPayload)
 const MAX_EXTRA_DATA_LEN: usize = 32;
@@ -73,7 +73,7 @@ impl<'a> Block<'a> {
         if matches!(version, Version::V1 | Version::V2) {
             return Err(EnvelopeError::BeforeEcotone(version));
         }
-        let part = |list, start: usize, end: usize| bytes.get(start..end).ok_or(EnvelopeError::Offset { list });
+        let part = |list, start: usize, end: usize| bytes.get(start..end).ok_or(misfit(list));
         let [extra_data, transactions, withdrawals] = OFFSETS.map(|at| ROOT_LEN + le_u32(bytes, at) as usize);
         let extra_data = part("bytes of extra data", extra_data, transactions)?;
         let transactions = decode_list(part("transactions", transactions, withdrawals)?)?;
@@ -187,7 +187,7 @@ impl Fixed<'_> {
 
 /// The items of a list: an offset of 4 bytes for each, then their bytes without gaps.
 fn decode_list(bytes: &[u8]) -> Result<Vec<&[u8]>, EnvelopeError> {
-    const WRONG: EnvelopeError = EnvelopeError::Offset { list: "transactions" };
+    const WRONG: EnvelopeError = misfit("transactions");
     let Some((first, _)) = bytes.split_first_chunk() else {
         return if bytes.is_empty() { Ok(Vec::new()) } else { Err(WRONG) };
     };
@@ -213,14 +213,18 @@ fn decode_withdrawals(bytes: &[u8]) -> Result<Vec<Withdrawal>, EnvelopeError> {
     };
     match rest {
         [] => Ok(withdrawals.iter().map(decode).collect()),
-        _ => Err(EnvelopeError::Offset { list: "withdrawals" }),
+        _ => Err(misfit("withdrawals")),
     }
+}
+
+const fn misfit(list: &'static str) -> EnvelopeError {
+    EnvelopeError::Undecodable(PayloadError::Offset { list })
 }
 
 fn at_most(what: &'static str, found: usize, most: usize) -> Result<(), EnvelopeError> {
     match found <= most {
         true => Ok(()),
-        false => Err(EnvelopeError::TooMany { what, most, found }),
+        false => Err(EnvelopeError::Undecodable(PayloadError::TooMany { what, most, found })),
     }
 }
 

@@ -43,14 +43,23 @@ pub enum RightHash {
 pub enum EnvelopeError {
     #[error(transparent)]
     NotAPayload(#[from] NotAPayload),
-    #[error("an execution payload that can't be decoded: its {list} don't fit their offsets")]
-    Offset { list: &'static str },
-    #[error("an execution payload that can't be decoded: {what}: expected at most {most}, found {found}")]
-    TooMany { what: &'static str, most: usize, found: usize },
+    #[error("an execution payload that can't be decoded: {0}")]
+    Undecodable(PayloadError),
     #[error("a block before Ecotone ({0}): it has no parent beacon block root, and op-conductor can't store it")]
     BeforeEcotone(Version),
     #[error("block {number} claims the hash {claimed}, but its content has {computed}")]
     Hash { number: u64, claimed: Hash, computed: Hash },
+}
+
+/// Problems with the variable part of a payload.
+#[derive(Debug, Clone, PartialEq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what they are")]
+pub enum PayloadError {
+    #[error("its {list} don't fit their offsets")]
+    Offset { list: &'static str },
+    #[error("{what}: expected at most {most}, found {found}")]
+    TooMany { what: &'static str, most: usize, found: usize },
 }
 
 impl Envelope {

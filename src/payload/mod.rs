@@ -24,7 +24,7 @@ use serde::Serialize;
 pub(crate) use block::{Block, Header, MAX_TRANSACTIONS, Withdrawal};
 pub(crate) use block_hash::{BlockHashes, withdrawals_root};
 pub use check::{PayloadChecker, StoredHead};
-pub use envelope::{Envelope, EnvelopeError, RightHash};
+pub use envelope::{Envelope, EnvelopeError, PayloadError, RightHash};
 #[doc(hidden)]
 pub use hex::Bytes;
 pub use hex::Hash;

@@ -100,6 +100,9 @@ pub enum Error {
     Read(#[from] state::Error),
     #[error(transparent)]
     State(#[from] dir::Error),
+    /// Not returned any more: [`Error::State`] has these too.
+    #[error(transparent)]
+    Place(dir::Error),
     #[error(transparent)]
     Durable(#[from] durable::Error),
     #[error(transparent)]
