@@ -1,6 +1,6 @@
 //! How a command ends.
 
-use std::fmt;
+use std::{fmt, io};
 
 use serde::Serialize;
 
@@ -82,16 +82,6 @@ impl Failure {
         if refused { Failure::refused(error) } else { Failure::unable(error) }
     }
 
-    /// The directory that is written to can't be used.
-    pub(crate) fn of_directory(error: durable::Error) -> Failure {
-        error.into()
-    }
-
-    /// A server's directory can't be used.
-    pub(crate) fn of_server(error: dir::Error) -> Failure {
-        error.into()
-    }
-
     /// Ended by a signal while containers ran.
     #[cfg(feature = "gate")]
     pub(crate) fn interrupted(by: &str, signal: i32) -> Failure {
@@ -133,6 +123,14 @@ impl Failure {
         Failure { is_answered: true, ..self }
     }
 
+    /// The next step: its own, or the one that a missing permission has with any command.
+    fn hint(&self) -> Option<String> {
+        let mut causes = self.error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+        let is_denied = causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied);
+        let denied = is_denied.then(|| "run this with sudo, or as the user who owns the files".to_owned());
+        self.hint.clone().or(denied)
+    }
+
     /// Title of the page and the summary that report it.
     pub(crate) fn title(&self) -> &'static str {
         if self.exit_code == REFUSED { "refused" } else { "no answer" }
@@ -144,11 +142,8 @@ impl Failure {
 
     /// What programs get instead of an answer.
     pub(crate) fn answer(&self) -> Option<ErrorAnswer> {
-        let answer = || ErrorAnswer {
-            message: format!("{:#}", self.error),
-            hint: self.hint.clone(),
-            exit_status: self.exit_code,
-        };
+        let answer =
+            || ErrorAnswer { message: format!("{:#}", self.error), hint: self.hint(), exit_status: self.exit_code };
         (!self.is_answered).then(answer)
     }
 }
@@ -167,7 +162,7 @@ pub(crate) fn of_usage(error: &clap::Error) -> Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "error: {:#}", self.error)?;
-        match &self.hint {
+        match self.hint() {
             Some(hint) => write!(f, "\nhint: {hint}"),
             None => Ok(()),
         }
