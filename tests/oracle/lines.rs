@@ -11,7 +11,10 @@ const RAFT: &str = "github.com/hashicorp/raft";
 
 /// Words of docs/SYMPTOMS.md that aren't in the sources of this release: plain complaints, the system's own errors, a panic, and a line of older
 /// releases.
-const NOT_UPSTREAMS: [&str; 15] = [
+const NOT_UPSTREAMS: [&str; 18] = [
+    "op-conductor hangs",
+    "op-conductor logs nothing",
+    "unknown field",
     "chain stands still",
     "chain halted",
     "chain stuck",
