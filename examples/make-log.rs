@@ -11,7 +11,7 @@ use clap::Parser;
 use op_conductor_init::bolt::BulkWriter;
 use op_conductor_init::raft::codec::{encode_configuration, encode_log};
 use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOGS_BUCKET, Log, LogType, Server, Suffrage, Term,
+    CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOGS_BUCKET, Log, LogType, Server, Suffrage, Term,
 };
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
@@ -68,14 +68,7 @@ pub(crate) fn make(options: &Options) -> anyhow::Result<()> {
             data.resize(options.size, 0);
             fill(&mut data, index);
         }
-        let log = Log {
-            index: Index(index),
-            term: Term(1),
-            kind,
-            data: Some(data.as_slice().into()),
-            extensions: None,
-            appended_at: AppendedAt::ZERO,
-        };
+        let log = Log::new(Index(index), Term(1), kind, Some(data.as_slice().into()));
         encoded.clear();
         encode_log(&log, &mut encoded);
         logs.push(&index.to_be_bytes(), &encoded)?;

@@ -6,18 +6,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use op_conductor_init::raft::{AppendedAt, Configuration, Index, Log, LogType, Server, Suffrage, Term};
+use op_conductor_init::raft::{Configuration, Index, Log, LogType, Server, Suffrage, Term};
 
 /// Entry `index` of term 1 with a command of `len` bytes. (oracle/bench.go benchLogs)
 pub(crate) fn entry(index: u64, len: usize) -> Log<'static> {
-    Log {
-        index: Index(index),
-        term: Term(1),
-        kind: LogType::Command,
-        data: Some(Cow::Owned(stream_bytes(index, len))),
-        extensions: None,
-        appended_at: AppendedAt::ZERO,
-    }
+    Log::new(Index(index), Term(1), LogType::Command, Some(Cow::Owned(stream_bytes(index, len))))
 }
 
 /// `count` Voters, of about 60 encoded bytes each.

@@ -68,8 +68,8 @@ use std::borrow::Cow;
 
 use crate::cluster::{ClusterSpec, Election};
 use crate::raft::{
-    AppendedAt, CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, Log, LogType, Server, StableState,
-    Suffrage, Term, codec,
+    CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, Log, LogType, Server, StableState, Suffrage,
+    Term, codec,
 };
 use crate::state::TERM_DISTANCE;
 
@@ -279,6 +279,5 @@ impl NodePlan<'_> {
 
 /// An entry as no leader appended it: with the zero time, as raft's BootstrapCluster does.
 fn log(index: u64, term: u64, kind: LogType, data: Option<Cow<'_, [u8]>>) -> Log<'_> {
-    let (index, term) = (Index(index), Term(term));
-    Log { index, term, kind, data, extensions: None, appended_at: AppendedAt::ZERO }
+    Log::new(Index(index), Term(term), kind, data)
 }

@@ -202,20 +202,12 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::super::codec::{encode_configuration, encode_log};
-    use super::super::log::AppendedAt;
     use super::*;
     use crate::report::explain::documented;
 
     fn entry(index: u64, term: u64, kind: LogType, data: &[u8]) -> Vec<u8> {
         let mut bytes = Vec::new();
-        let log = Log {
-            index: Index(index),
-            term: Term(term),
-            kind,
-            data: Some(data.into()),
-            extensions: None,
-            appended_at: AppendedAt::ZERO,
-        };
+        let log = Log::new(Index(index), Term(term), kind, Some(data.into()));
         encode_log(&log, &mut bytes);
         bytes
     }

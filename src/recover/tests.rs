@@ -35,7 +35,7 @@ fn members(ids: &[&str]) -> Configuration {
 fn entry(index: u64, term: u64, kind: LogType, data: Option<&[u8]>) -> Log<'static> {
     let data = data.map(|data| data.to_vec().into());
     let (index, term) = (Index(index), Term(term));
-    Log { index, term, kind, data, extensions: None, appended_at: AppendedAt::from_unix(1_700_000_000, 0) }
+    Log { appended_at: AppendedAt::from_unix(1_700_000_000, 0), ..Log::new(index, term, kind, data) }
 }
 
 fn configuration(index: u64, term: u64, ids: &[&str]) -> Log<'static> {

@@ -146,7 +146,7 @@ mod tests {
             let (index, term, data) = (Index(index), Term(1), Some(command.into()));
             let (kind, appended_at) = (LogType::Command, AppendedAt::ZERO);
             let mut value = Vec::new();
-            encode_log(&Log { index, term, kind, data, extensions: None, appended_at }, &mut value);
+            encode_log(&Log { appended_at, ..Log::new(index, term, kind, data) }, &mut value);
             blocks.add(&value);
         }
         let judged = blocks.finish();

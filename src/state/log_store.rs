@@ -130,7 +130,7 @@ mod tests {
             // Long enough for several chunks.
             let (data, appended_at) = (Some(vec![7; 1 << 18].into()), AppendedAt::from_unix(1, 0));
             let mut value = Vec::new();
-            encode_log(&Log { index, term, kind, data, extensions: None, appended_at }, &mut value);
+            encode_log(&Log { appended_at, ..Log::new(index, term, kind, data) }, &mut value);
             tx.put(LOGS_BUCKET, &index.to_key(), &value).unwrap();
         }
         tx.commit().unwrap();

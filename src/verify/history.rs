@@ -198,7 +198,7 @@ mod tests {
                 encode_configuration(&Configuration::default(), &mut members);
                 (kind, data) = (LogType::Configuration, Some(members.into()));
             }
-            history.add(&Log { index, term, kind, data, extensions: None, appended_at });
+            history.add(&Log { appended_at, ..Log::new(index, term, kind, data) });
         }
     }
 

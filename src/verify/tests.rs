@@ -391,7 +391,7 @@ fn snapshots_of_one_millisecond_are_a_copy_unless_they_are_a_plans() {
 
 fn noop(index: u64, term: u64) -> Log<'static> {
     let appended_at = AppendedAt::from_unix(1_700_000_000, 0);
-    Log { index: Index(index), term: Term(term), kind: LogType::Noop, data: None, extensions: None, appended_at }
+    Log { appended_at, ..Log::new(Index(index), Term(term), LogType::Noop, None) }
 }
 
 /// A log that begins at 1 can be overwritten as a whole.

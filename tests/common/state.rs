@@ -78,7 +78,7 @@ pub(crate) fn snapshot(node: &Path, index: u64, term: u64) {
 pub(crate) fn append(path: &Path, index: u64, term: u64, kind: LogType, data: Option<&[u8]>) {
     let (index, term, appended_at) = (Index(index), Term(term), AppendedAt::from_unix(1_700_000_000, 0));
     let mut value = Vec::new();
-    encode_log(&Log { index, term, kind, data: data.map(Into::into), extensions: None, appended_at }, &mut value);
+    encode_log(&Log { appended_at, ..Log::new(index, term, kind, data.map(Into::into)) }, &mut value);
     put(path, LOGS_BUCKET, &index.to_key(), &value);
 }
 

@@ -154,7 +154,7 @@ fn encoded(log: &Log<'_>) -> Vec<u8> {
 
 fn entry(index: u64, term: u64, kind: LogType, data: &[u8]) -> Log<'static> {
     let data = Some(data.to_vec().into());
-    Log { index: Index(index), term: Term(term), kind, data, extensions: None, appended_at: AppendedAt::ZERO }
+    Log::new(Index(index), Term(term), kind, data)
 }
 
 fn command(index: u64, data: &[u8]) -> Log<'static> {

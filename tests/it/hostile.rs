@@ -31,12 +31,8 @@ const PAYLOADS: [&[u8]; 2] =
 pub(crate) fn entry(index: u64, term: u64, kind: LogType, data: &[u8]) -> Vec<u8> {
     let mut value = Vec::new();
     let log = Log {
-        index: Index(index),
-        term: Term(term),
-        kind,
-        data: Some(data.into()),
-        extensions: None,
         appended_at: AppendedAt::from_unix(1_700_000_000, 0),
+        ..Log::new(Index(index), Term(term), kind, Some(data.into()))
     };
     encode_log(&log, &mut value);
     value

@@ -22,7 +22,7 @@ fn append(server: &Path, count: u64) {
     for index in 100..100 + count {
         let appended_at = AppendedAt::from_unix(1_800_000_000 + i64::try_from(index).unwrap(), 0);
         let data = Some(vec![7; 8000].into());
-        let log = Log { index: Index(index), term: Term(4), kind: LogType::Noop, data, extensions: None, appended_at };
+        let log = Log { appended_at, ..Log::new(Index(index), Term(4), LogType::Noop, data) };
         let mut value = Vec::new();
         encode_log(&log, &mut value);
         tx.put(LOGS_BUCKET, &log.index.to_key(), &value).unwrap();

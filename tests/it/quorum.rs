@@ -91,7 +91,7 @@ impl Cluster {
                     AppendedAt::from_unix(1_700_000_000 + index.cast_signed(), 0)
                 };
                 let (kind, data) = (*kind, (!data.is_empty()).then(|| data.clone().into()));
-                let log = Log { index: Index(index), term: Term(*term), kind, data, extensions: None, appended_at };
+                let log = Log { appended_at, ..Log::new(Index(index), Term(*term), kind, data) };
                 let mut value = Vec::new();
                 encode_log(&log, &mut value);
                 (Index(index).to_key().to_vec(), value)

@@ -70,7 +70,7 @@ impl Place {
         let (index, term) = (Index(index), Term(term));
         let appended_at = AppendedAt::from_unix(1, 0);
         let mut value = Vec::new();
-        encode_log(&Log { index, term, kind: LogType::Noop, data: None, extensions: None, appended_at }, &mut value);
+        encode_log(&Log { appended_at, ..Log::new(index, term, LogType::Noop, None) }, &mut value);
         self.put(id, "raft-log.db", &index.to_key(), &value);
     }
 }

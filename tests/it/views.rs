@@ -32,12 +32,13 @@ fn store(path: &Path, indexes: impl IntoIterator<Item = u64>, len: usize) {
     tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
     for index in indexes {
         let log = Log {
-            index: Index(index),
-            term: Term(index / 10),
-            kind: if index % 10 == 0 { LogType::Noop } else { LogType::Command },
-            data: Some(vec![7; len].into()),
-            extensions: None,
             appended_at: AppendedAt::from_unix(1_800_000_000 + i64::try_from(index).unwrap(), 0),
+            ..Log::new(
+                Index(index),
+                Term(index / 10),
+                if index % 10 == 0 { LogType::Noop } else { LogType::Command },
+                Some(vec![7; len].into()),
+            )
         };
         let mut bytes = Vec::new();
         encode_log(&log, &mut bytes);

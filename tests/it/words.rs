@@ -187,7 +187,7 @@ fn entries_that_are_no_blocks_are_told_so() {
     // The same map with a longer header.
     let mut value = Vec::new();
     let appended_at = AppendedAt::from_unix(1_700_000_002, 0);
-    let log = Log { index: Index(2), term: Term(2), kind: LogType::Noop, data: None, extensions: None, appended_at };
+    let log = Log { appended_at, ..Log::new(Index(2), Term(2), LogType::Noop, None) };
     encode_log(&log, &mut value);
     assert_eq!(value[0], 0x86);
     put(&b, LOGS_BUCKET, &Index(2).to_key(), &[&[0xde, 0, 6], &value[1..]].concat());

@@ -13,7 +13,7 @@ use crate::common::{SplitMix, number, oracle};
 use clap::Parser;
 use op_conductor_init::bolt::{BulkWriter, check};
 use op_conductor_init::raft::codec::encode_log;
-use op_conductor_init::raft::{AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LOGS_BUCKET, Log, LogType, Term};
+use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, Index, LOGS_BUCKET, Log, LogType, Term};
 use op_conductor_init::state::entries::Entries;
 use serde_json::Value;
 
@@ -28,14 +28,7 @@ fn write(directory: &Path, page_size: usize, lens: impl Iterator<Item = usize>, 
     let mut logs = writer.bucket(LOGS_BUCKET, 0).unwrap();
     let mut encoded = Vec::new();
     for (index, len) in (1..).zip(lens) {
-        let log = Log {
-            index: Index(index),
-            term: Term(1),
-            kind: LogType::Command,
-            data: Some(random.bytes(len).into()),
-            extensions: None,
-            appended_at: AppendedAt::ZERO,
-        };
+        let log = Log::new(Index(index), Term(1), LogType::Command, Some(random.bytes(len).into()));
         encoded.clear();
         encode_log(&log, &mut encoded);
         logs.push(&index.to_be_bytes(), &encoded).unwrap();

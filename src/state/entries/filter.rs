@@ -252,12 +252,8 @@ mod tests {
     fn each_condition_counts() {
         let data = include_bytes!("../../../tests/vectors/payload/v3.ssz");
         let log = Log {
-            index: Index(2),
-            term: Term(3),
-            kind: LogType::Command,
-            data: Some(data[..].into()),
-            extensions: None,
             appended_at: AppendedAt::from_unix(1_000, 0),
+            ..Log::new(Index(2), Term(3), LogType::Command, Some(data[..].into()))
         };
         let block = |text: &str| Filter { block: Some(text.parse().unwrap()), ..Filter::default() }.wants(&log);
         assert!(Filter::default().wants(&log));

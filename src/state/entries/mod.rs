@@ -295,14 +295,7 @@ mod tests {
         let mut tx = db.begin().unwrap();
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
         for index in indexes {
-            let log = Log {
-                index: Index(index),
-                term: Term(term),
-                kind: LogType::Command,
-                data: Some(vec![7; len].into()),
-                extensions: None,
-                appended_at: AppendedAt::ZERO,
-            };
+            let log = Log::new(Index(index), Term(term), LogType::Command, Some(vec![7; len].into()));
             let mut bytes = Vec::new();
             encode_log(&log, &mut bytes);
             tx.put(LOGS_BUCKET, &index.to_be_bytes(), &bytes).unwrap();
@@ -370,15 +363,8 @@ mod tests {
             payload[BLOCK_NUMBER..BLOCK_NUMBER + 8].copy_from_slice(&block.to_le_bytes());
             let (index, term, appended_at) = (Index(first + number), Term(1), AppendedAt::ZERO);
             let log = match number % 7 {
-                0 => Log { index, term, kind: LogType::Noop, data: None, extensions: None, appended_at },
-                _ => Log {
-                    index,
-                    term,
-                    kind: LogType::Command,
-                    data: Some(payload.into()),
-                    extensions: None,
-                    appended_at,
-                },
+                0 => Log { appended_at, ..Log::new(index, term, LogType::Noop, None) },
+                _ => Log { appended_at, ..Log::new(index, term, LogType::Command, Some(payload.into())) },
             };
             let mut bytes = Vec::new();
             encode_log(&log, &mut bytes);

@@ -77,12 +77,8 @@ impl Leader {
         self.hashes.insert(index, data[HASH..HASH + 32].to_vec());
         self.seconds += 2;
         let log = Log {
-            index: Index(index),
-            term: Term(term),
-            kind: LogType::Command,
-            data: Some(data.into()),
-            extensions: None,
             appended_at: AppendedAt::from_unix(self.seconds, 0),
+            ..Log::new(Index(index), Term(term), LogType::Command, Some(data.into()))
         };
         let mut bytes = Vec::new();
         encode_log(&log, &mut bytes);

@@ -45,7 +45,7 @@ impl Directory {
 pub(super) fn entry(index: u64, term: u64, kind: LogType, data: &[u8]) -> Vec<u8> {
     let (data, appended_at) = (Some(data.into()), AppendedAt::from_unix(1_700_000_000, 0));
     let mut value = Vec::new();
-    encode_log(&Log { index: Index(index), term: Term(term), kind, data, extensions: None, appended_at }, &mut value);
+    encode_log(&Log { appended_at, ..Log::new(Index(index), Term(term), kind, data) }, &mut value);
     value
 }
 
