@@ -388,7 +388,7 @@ const CASES: &[Case] = &[
         fs::remove_file(it.node("a").join(LOG_FILE)).unwrap();
         symlink("/not/mounted/raft-log.db", it.node("a").join(LOG_FILE)).unwrap();
     }),
-    ("NODE-039", &[], |it| {
+    ("NODE-034", &[], |it| {
         let store = File::create(it.node("a").join("state.redb")).unwrap();
         store.set_len(4096).and_then(|()| store.set_modified(SystemTime::now() + Duration::from_hours(25))).unwrap();
     }),

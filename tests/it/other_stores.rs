@@ -121,7 +121,7 @@ fn an_unknown_file_that_is_a_day_newer_than_the_log_is_a_warning_unless_it_is_fo
         let log = File::open(server.join("raft-log.db")).unwrap();
         log.set_modified(SystemTime::now() - Duration::from_hours(hours)).unwrap();
         let (_, stdout, _) = run(&["verify", server.to_str().unwrap()]);
-        files.map(|(name, _)| stdout.contains(&format!("NODE-039  a/{name}")))
+        files.map(|(name, _)| stdout.contains(&format!("NODE-034  a/{name}")))
     };
     assert_eq!(named_after(23), [false; 5]);
     assert_eq!(named_after(25), [true, true, false, false, false]);
