@@ -215,8 +215,8 @@ fn https_trusts_the_certificates_that_the_machine_names() {
             // Who doesn't trust it asks nothing.
             if stream.read(&mut [0; 4096]).is_ok() {
                 write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
-                stream.conn.send_close_notify();
-                stream.flush().unwrap();
+                // To close with a part of the question unread would reset the connection.
+                _ = stream.flush().and_then(|()| stream.read_to_end(&mut Vec::new()));
             }
         }
     });
