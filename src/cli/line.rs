@@ -147,6 +147,13 @@ impl<'a> Line<'a> {
         let is_flag = |arg: &&Arg| DIRECTORIES.contains(&arg.get_id().as_str()) && !arg.is_positional();
         let mut flags: Vec<&Arg> = self.arguments().filter(is_flag).filter(|arg| !self.has(arg)).collect();
         flags.dedup_by_key(|arg| arg.get_id());
+        if let ([flag], "import") = (&flags[..], self.verb().get_name()) {
+            // Its directory comes before its file.
+            let mut typed: Vec<&mut Part<'a>> = self.parts.iter_mut().filter(|part| part.is_argument).collect();
+            let is_typed = typed.len() > 1 || !is_set(flag);
+            let mut file = typed.first_mut().filter(|_| is_typed).and_then(|part| part.arg.take());
+            typed.iter_mut().skip(1).for_each(|part| part.arg = file.take());
+        }
         let count = self.parts.iter().filter(|part| part.is_directory()).count();
         if count == 0 || flags.is_empty() {
             return Ok(());
@@ -226,6 +233,8 @@ mod tests {
             ("info -- -a", "info --state-dir=-a --"),
             ("recover plan --state-dir A --state-dir=B", "recover plan A B"),
             ("snapshot DIR", "snapshot --state-dir=DIR"),
+            ("log import DIR a/b", "log import a/b --state-dir=DIR"),
+            ("log import DIR", "log import --state-dir=DIR"),
         ] {
             assert_eq!(placed(typed, ""), Ok(meant.to_owned()), "{typed}");
         }
@@ -237,6 +246,7 @@ mod tests {
             "log 15",
             "log --state-dir=DIR 5..7",
             "log diff a b",
+            "log import a/b",
             "info --state-dir=DIR b",
             "recover apply a/plan.json --state-dir=DIR",
             "snapshot show 1-2-3 --state-dir=a",
