@@ -9,7 +9,7 @@ use super::history::walk;
 use super::snapshot_log::taken_at;
 use crate::bolt::TxId;
 use crate::raft::{Configuration, ConfigurationAt, Index, LogType, Server, SnapshotMeta, StableState, Term};
-use crate::report::{Finding, Severity, plain};
+use crate::report::{Finding, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::entries::Entries;
@@ -87,11 +87,11 @@ impl Trace<'_> {
 /// A directory that op-conductor made for an id that no member has.
 pub(crate) const OTHER_ID: &str = "NODE-031";
 
-/// Reports empty directories of no member beside that of a member whose id is the same but for case, quotes or blanks, or that is alone
+/// Reports empty directories of no member beside that of a member whose id is the same but for case, signs or blanks, or that is alone
 /// here: op-conductor runs under another id than its state's.
 pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut Vec<Finding>) {
     let is_member = |node: &&Node| members.server(&node.id).is_some();
-    let plain_id = |id: &str| plain(id).to_lowercase();
+    let plain_id = |id: &str| id.to_lowercase().replace(|it: char| !it.is_alphanumeric(), "");
     let known: Vec<&Node> = nodes.iter().filter(is_member).filter(|node| !node.is_empty()).collect();
     for node in nodes.iter().filter(|node| !is_member(node) && node.is_empty()) {
         let alike = known.iter().find(|known| plain_id(&known.id) == plain_id(&node.id));
