@@ -11,7 +11,7 @@ const RAFT: &str = "github.com/hashicorp/raft";
 
 /// Words of docs/SYMPTOMS.md that aren't in the sources of this release: plain complaints, the system's own errors, a panic, and a line of older
 /// releases.
-const NOT_UPSTREAMS: [&str; 18] = [
+const NOT_UPSTREAMS: [&str; 19] = [
     "op-conductor hangs",
     "op-conductor logs nothing",
     "unknown field",
@@ -28,6 +28,7 @@ const NOT_UPSTREAMS: [&str; 18] = [
     "no space left on device",
     "permission denied",
     "connection refused",
+    "no such host",
     "consensus.(*snapshot).Persist",
     "unsafe head is not progressing as expected",
 ];

@@ -2,7 +2,7 @@
 
 use super::clusters::{restore_all, separate};
 use super::place::{Known, Place, who};
-use super::recovery::{finish_recovery, generate, give_addresses, give_head, newest_log, recover_from};
+use super::recovery::{finish_recovery, generate, give_addresses, give_head, newest_log, plan, recover_from};
 use super::rejoin::{add_again, add_again_elsewhere, add_or_save, begin_anew, named, not_a_member, unseen_steps};
 use super::sound::{alone, in_order, mount, nothing, of_warnings, own_files, plan_from_here};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
@@ -179,7 +179,11 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
         }
         Advice::Compare => {
             let text = "Correct the file that was compared, or change the members on the leader, as the findings say.";
-            advice("the state is intact, but differs from what was expected.", [step(text)])
+            let command = plan(&place.inputs(), " --members FILE");
+            let moved = report.findings.iter().find(|it| it.id == "NODE-010");
+            let moved = moved.map(|_| run("Stop all, and give them the members of that file.", command));
+            let moved = only_if("the addresses have changed, and no server leads", moved);
+            advice("the state is intact, but differs from what was expected.", [step(text)].into_iter().chain(moved))
         }
     }
 }
