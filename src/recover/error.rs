@@ -90,7 +90,7 @@ pub enum Error {
     #[error("{} is the directory of one server, and the plan has {servers}", path.display())]
     OneDirectory { path: PathBuf, servers: usize },
     /// The target's state is not the one that was planned for.
-    #[error("{id}: the state in {} is not the one that the plan was made from: it ran again, or is another server's", path.display())]
+    #[error("{id}: the state in {} is not the one that the plan was made from: it ran again, is damaged, or is another server's", path.display())]
     RanAgain { id: String, path: PathBuf },
     /// A server without state, beside one that has run on the recovered state.
     #[error(
