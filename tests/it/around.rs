@@ -93,7 +93,7 @@ fn an_empty_directory_of_a_member_is_an_error_before_the_start() {
     let (code, report, errors) = verify(dir.path(), &[]);
     assert_eq!((code, errors), (1, vec!["NODE-027 c".to_owned()]), "{report:#}");
     let what_to_do = report["what_to_do"].to_string();
-    assert!(what_to_do.contains("is a volume not mounted?") && what_to_do.contains("rm -d state/c"), "{what_to_do}");
+    assert!(what_to_do.contains("is a volume not mounted?") && what_to_do.contains("mv state/c "), "{what_to_do}");
     fs::remove_dir(state.join("c")).unwrap();
     assert_eq!(verify(dir.path(), &[]).2, [""; 0], "it may run elsewhere");
 }

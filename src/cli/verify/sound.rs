@@ -59,7 +59,9 @@ pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Plac
     // Its entries are above those of servers that have run, and would take theirs away.
     let never_ran = place.nodes.iter().find(|node| node.is_planned()).map(|node| {
         let made = if node.is_recovered() { "the same plan" } else { "the same `generate`" };
-        step(format!("Start it only if all members have state of {made}, or got it from the leader since."))
+        let first = place.report.outlook.one_lost.first.iter().filter(|first| *first != id);
+        let first: String = first.map(|first| format!(" Nobody leads before {first} runs.")).collect();
+        step(format!("Start it only if all members have state of {made}, or got it from the leader since.{first}"))
     });
     let lost = if never_ran.is_some() || others.is_empty() { Vec::new() } else { plan_from_here(others, place) };
     let ask =
@@ -126,7 +128,7 @@ pub(super) fn mount(servers: &[String], place: Place<'_>) -> WhatToDo {
     let away = |id: &String| match place.node(id) {
         Some(_) => vec![step(format!("If that of {id} is lost, remove the link to it."))],
         None => {
-            let remove = run("Remove what is here.", format!("rm -d {}", place.of(id)));
+            let remove = run("Move what is here away.", place.move_away(id));
             only_if(&format!("{id} runs on another machine, or its disk is lost"), [remove])
         }
     };
