@@ -103,8 +103,8 @@ fn a_log_that_is_cut_in_front_is_read_without_its_lock() {
 #[test]
 fn a_long_log_of_a_busy_node_is_verified() {
     let directory = tempfile::tempdir().unwrap();
-    // Longer than what is copied to memory.
-    drop(hammered(directory.path(), &["--entries-size", "102400", "--batch", "400", "--interval", "0"]));
+    // One commit, longer than what is copied to memory.
+    drop(hammered(directory.path(), &["--entries-size", "102400", "--batch", "400", "--interval", "1h"]));
     let before = last_index(directory.path());
     let _writer = hammered(directory.path(), &["--interval", "5ms"]);
     let dir = directory.path().join("a");
