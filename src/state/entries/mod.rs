@@ -24,6 +24,8 @@ const SHORT_CHUNK_LEN: usize = 16 << 10;
 
 /// Entries without a block that are passed in the search for one.
 const MOST_OTHERS: usize = 1_000;
+/// New entries that a reader follows: a log that grows faster than it is read would have no end.
+const MOST_NEW: u64 = 10_000;
 
 /// Reasons why entries could not be read.
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +54,8 @@ pub struct Entries {
     from: u64,
     /// The last entry that was returned.
     last: Option<(Index, Term)>,
+    /// The log's last index when the first chunk had been read.
+    end: Option<Index>,
     /// Bytes of the next chunk.
     chunk_len: usize,
     /// The log ends with this chunk.
@@ -81,7 +85,7 @@ impl Entries {
     pub fn open_file(path: &Path, from: Index) -> Result<Entries, Error> {
         let file = open_file(path).map_err(IoError::when("opening", path))?;
         let (path, chunk) = (path.to_owned(), Chunk::default());
-        Ok(Entries { path, file, chunk, from: from.0, last: None, chunk_len: CHUNK_LEN, at_end: false })
+        Ok(Entries { path, file, chunk, from: from.0, last: None, end: None, chunk_len: CHUNK_LEN, at_end: false })
     }
 
     /// Reads few entries at first, for those who want no more. Not for a whole log: between two chunks a running node may cut
@@ -175,7 +179,12 @@ impl Entries {
         if let Some(at) = self.chunk.ends.len().checked_sub(1) {
             // An entry that can't be decoded has no term to recognize it by; its bytes were returned anyway.
             let term = decode_log(self.chunk.entry(at)).map_or(Term(0), |log| log.term);
-            self.last = Some((self.chunk.ends[at].0, term));
+            let (index, end_now) = (self.chunk.ends[at].0, || Some(self.bounds().ok()??.1));
+            let end = self.end.or_else(end_now);
+            if end.is_some_and(|end| index >= end && end_now() > Some(Index(end.0.saturating_add(MOST_NEW)))) {
+                return Ok(false);
+            }
+            (self.last, self.end) = (Some((index, term)), end);
         }
         let mut chunk = std::mem::take(&mut self.chunk);
         let (from, last) = (self.from, self.last);
@@ -309,6 +318,18 @@ mod tests {
             found.push(log.index.0);
         }
         found
+    }
+
+    #[test]
+    fn a_log_that_grows_faster_than_it_is_read_has_an_end() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(LOG_FILE);
+        put(&path, 1..4, 1, CHUNK_LEN);
+        let mut entries = Entries::open(directory.path(), Index(0)).unwrap();
+        let mut next = || entries.next_bytes().unwrap().map(|(index, _)| index.0);
+        assert_eq!([next(), next()], [Some(1), Some(2)]);
+        put(&path, 4..5 + MOST_NEW, 1, 1);
+        assert_eq!([next(), next(), next()], [Some(3), None, None]);
     }
 
     #[test]
