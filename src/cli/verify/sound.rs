@@ -96,7 +96,7 @@ pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
     let is_full = place.report.findings.iter().any(|it| it.id == "NODE-015");
     let shrink = |node: &Node| {
         let (store, id, dir) = (&node.log_store, &node.id, place.of(&node.id));
-        let used = store.page_count.saturating_sub(store.free_pages?).saturating_mul(store.page_size as u64);
+        let used = store.free_pages.map(|_| store.used_len())?;
         let len = store.file_len.filter(|len| is_full && *len > used.saturating_mul(2).max(1 << 20))?;
         let (len, used) = (bytes(len), bytes(used));
         let text = format!(
