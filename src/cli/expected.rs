@@ -17,7 +17,7 @@ const MAX_LEN: u64 = 64 << 20;
 
 /// What is expected of a cluster.
 pub(super) enum Expected {
-    /// Who should be in it, by this file.
+    /// The members that it should have, and the file that names them.
     Members(MembersFile, PathBuf),
     /// What each server should have.
     Plan(Box<PlanFile>),

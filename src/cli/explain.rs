@@ -58,7 +58,7 @@ fn distinct<T: PartialEq>(all: impl Iterator<Item = T>) -> Vec<T> {
     found
 }
 
-/// What the words are about, and the answer for programs.
+/// The subject of the words, which is also the answer for programs.
 #[derive(serde::Serialize)]
 #[serde(untagged)]
 enum Topic {

@@ -62,7 +62,7 @@ pub(super) fn print(command: Command, line: &Line<'_>, lacks: bool) {
     if lacks { output::error(text.trim_end()) } else { _ = output::print(&text) }
 }
 
-/// What a verb is for, its usage, the verbs below it or its usual flags, and its first example.
+/// The short help of a verb: its purpose, its usage, the verbs below it or its usual flags, and its first example.
 fn brief(verb: &Command, is_first_page: bool) -> String {
     let about = filled("", 0, &verb.get_about().map(ToString::to_string).unwrap_or_default());
     let top = format!("{about}\n{}\n\n", verb.clone().render_usage());

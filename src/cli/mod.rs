@@ -159,7 +159,7 @@ fn run(args: &[OsString]) -> ExitCode {
         Err(failure) => return unanswered::end(&failure, &words),
     };
     let parse = |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
-    // What is said of a quiet call that fails is for people.
+    // The answer of a quiet call that fails is for people.
     let as_text = |word: &OsString| if word == "--format=json" { "--format=text".into() } else { word.clone() };
     let cli = match parse(&words) {
         Ok(cli) if cli.quiet => parse(&words.iter().map(as_text).collect::<Vec<_>>()).unwrap_or(cli),

@@ -70,7 +70,7 @@ fn member_rows(file: &PlanFile) -> Vec<Vec<String>> {
     file.members.iter().chain(removed).map(row).collect()
 }
 
-/// What operators must do, in this order: each step in words, and its commands below.
+/// The steps for operators, in their order: each in words, and its commands below.
 fn steps(file: &PlanFile, output: Option<&Path>) -> String {
     let plan = output.map_or_else(free_name, path_word);
     let apply =

@@ -36,7 +36,7 @@ pub(super) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
     let networks: BTreeSet<Option<u64>> = conductors.iter().map(|it| it.network).collect();
     let mut answers: Vec<Answer> = at_once(networks, |network| {
         let conductors: Vec<Conductor> = conductors.iter().filter(|it| it.network == network).cloned().collect();
-        // Who asks is in its network, and so are the threads that it starts.
+        // The thread that asks is in its network, and so are the threads that it starts.
         match network == own || conductors.first().is_some_and(Conductor::enter) {
             true => at_once(clusters(at_once(conductors, |it| [Local::new(it, limits)])), |it| [judge(it, limits)]),
             false => conductors.iter().map(out_of_reach).collect(),
