@@ -210,7 +210,12 @@ func (h *history) editEntry(id string) error {
 			return err
 		}
 		var entry raft.Log
-		if err := s.log.GetLog(first+uint64(h.index(int(last-first+1))), &entry); err != nil {
+		err = s.log.GetLog(first+uint64(h.index(int(last-first+1))), &entry)
+		// The log of a server that was sent a snapshot has a gap.
+		if errors.Is(err, raft.ErrLogNotFound) {
+			err = s.log.GetLog(last, &entry)
+		}
+		if err != nil {
 			return err
 		}
 		if entry.Type == raft.LogCommand {

@@ -253,7 +253,7 @@ fn mends(number: usize, case: &Case, blocks: &Path) {
     let state: PathBuf = dir.path().join("state");
     let mut oracle = Oracle::new("1.7.3", blocks);
     let job = json!({"dir": state, "seed": number, "servers": 3, "damage": case.damage});
-    let made = oracle.ask(&job).expect("a history is made of sound calls");
+    let made = oracle.history(&job);
     (case.change)(&state);
     let expected = expected_head(&state);
     let mut it = Follower { dir: dir.path(), others_run: false, orders: Vec::new(), said: Vec::new() };
@@ -304,8 +304,7 @@ fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, others_run: bool) -
     let dir = if shared.is_dir() { tempfile::tempdir_in(shared) } else { tempfile::tempdir() }.unwrap();
     let (state, number) = (dir.path().join("state"), usize::try_from(seed).unwrap());
     let damage = if others_run { OF_ONE[number % OF_ONE.len()] } else { "" };
-    let made =
-        oracle.ask(&json!({"dir": state, "seed": seed, "damage": damage})).expect("a history is made of sound calls");
+    let made = oracle.history(&json!({"dir": state, "seed": seed, "damage": damage}));
     let mut ids = present(&state, &made);
     let victim = made["victims"].as_array().unwrap().last().and_then(Value::as_str).filter(|_| others_run);
     let one = victim.or_else(|| Some(ids.get(number / 3 % ids.len().max(1))?))?.to_owned();

@@ -53,11 +53,13 @@ pub(crate) struct Oracle<'a> {
     /// The blocks that it commits.
     blocks: &'a Path,
     running: Option<(Child, BufReader<ChildStdout>)>,
+    /// Standard error of the last process.
+    last_words: NamedTempFile,
 }
 
 impl<'a> Oracle<'a> {
     pub(crate) fn new(version: &'static str, blocks: &'a Path) -> Oracle<'a> {
-        Oracle { version, blocks, running: None }
+        Oracle { version, blocks, running: None, last_words: NamedTempFile::new().unwrap() }
     }
 
     fn start(&self) -> (Child, BufReader<ChildStdout>) {
@@ -67,11 +69,31 @@ impl<'a> Oracle<'a> {
             .arg(self.blocks)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::null())
+            .stderr(fs::File::create(&self.last_words).unwrap())
             .spawn()
             .unwrap();
         let answers = BufReader::new(child.stdout.take().unwrap());
         (child, answers)
+    }
+
+    /// Makes the history that `job` asks for, in a directory that isn't there yet. Only Go takes part in that, and its timers make another
+    /// history of one seed each time: so one that ends the process is told, and made again.
+    pub(crate) fn history(&mut self, job: &Value) -> Value {
+        for _ in 0..3 {
+            if let Some(made) = self.ask(job) {
+                return made;
+            }
+            println!("{job} ended the oracle: {}", fs::read_to_string(&self.last_words).unwrap());
+            // With the images of its servers, which lie beside it.
+            let dir = Path::new(job["dir"].as_str().unwrap());
+            let name = dir.file_name().unwrap().to_str().unwrap();
+            for entry in fs::read_dir(dir.parent().unwrap()).unwrap().map(Result::unwrap) {
+                if entry.file_name().to_str().unwrap().split(".image-").next() == Some(name) {
+                    fs::remove_dir_all(entry.path()).unwrap();
+                }
+            }
+        }
+        panic!("no history can be made of {job}");
     }
 
     /// The answer to a job; none when the process ended instead.
@@ -212,7 +234,7 @@ fn is_no_note(finding: &&Finding) -> bool {
 
 fn live(oracle: &mut Oracle<'_>, scratch: &Path, seed: u64) -> Outcome {
     let dir = scratch.join(seed.to_string());
-    let made = oracle.ask(&json!({"dir": dir, "seed": seed})).expect("a history is made of sound calls");
+    let made = oracle.history(&json!({"dir": dir, "seed": seed}));
     // No directory at all is an error of its own.
     let report: Option<Report> = verify(&dir, None, &()).ok();
     let kept = scratch.join(format!("{seed}.kept"));
