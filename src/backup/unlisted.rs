@@ -26,7 +26,7 @@ pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
     let modified = path.join(GO_TOOL_FILE).metadata().and_then(|metadata| metadata.modified());
     manifest.created = modified.ok().and_then(|time| time.try_into().ok()).unwrap_or(manifest.created);
     let message =
-        "a backup of the Go tool: it has no hashes and no snapshots, and may have been made while the node wrote";
+        "a backup of the Go tool: it has no hashes and no snapshots, and may have been made while the server wrote";
     let finding = Finding::new("BACKUP-006", Severity::Warning, message)
         .in_file(GO_TOOL_FILE)
         .hint("it is verified as far as that is possible; make new backups with this tool");

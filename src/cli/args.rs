@@ -54,7 +54,7 @@ impl FormatOption {
 /// `--lock-timeout` of verbs that replace state.
 #[derive(Debug, Args)]
 pub(super) struct LockTimeoutOption {
-    /// How long to wait for a running node, or another command on the directory, to release its lock
+    /// How long to wait for a running server, or another command on the directory, to release its lock
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::duration)]
     lock_timeout: Duration,
 }

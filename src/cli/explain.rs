@@ -204,7 +204,7 @@ fn text(explanation: &Explanation) -> String {
         text += "\n";
         text += &wrapped(&format!("{label}: {}", plain(words)));
     }
-    if cure.to_lowercase().contains("add the node again") {
+    if cure.to_lowercase().contains("add the server again") {
         text.push('\n');
         text += &wrapped(&plain(&add_again()));
     }

@@ -13,7 +13,7 @@ use super::failure::{Failure, REFUSED};
 use super::github::with_hint;
 use super::output_file::write_report;
 
-/// A suite with a case for each finding, and one for each node without any. Findings below `fails_from` pass, and are
+/// A suite with a case for each finding, and one for each server without any. Findings below `fails_from` pass, and are
 /// reported on the case's standard output.
 pub(super) fn suite(report: &Verified, fails_from: Severity) -> TestSuite {
     let mut suite = TestSuite::new("verify");

@@ -125,7 +125,7 @@ pub fn main() -> ExitCode {
     run(&std::env::args_os().collect::<Vec<_>>())
 }
 
-/// Asks for as many open files as are allowed, as Go does for its programs: the locks of a large cluster are two a node.
+/// Asks for as many open files as are allowed, as Go does for its programs: the locks of a large cluster are two a server.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);

@@ -57,7 +57,7 @@ pub enum Error {
     #[error("{node}: {call}")]
     Call { node: String, call: String, source: Cause },
     /// A node with this id was never started.
-    #[error("expected a node that was started, found {node}")]
+    #[error("expected a server that was started, found {node}")]
     NotStarted { node: String },
     /// A node ended because this machine has no room for it.
     #[error("{node} has no room on this machine: {said}")]

@@ -89,7 +89,7 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         && current < term
     {
         let message = format!(
-            "CurrentTerm is {current}, below the term {term} of entry {index}: the node would take part in elections that are over"
+            "CurrentTerm is {current}, below the term {term} of entry {index}: the server would take part in elections that are over"
         );
         add("RAFT-011", Severity::Error, message);
     }
@@ -100,10 +100,10 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         // Heartbeats are handled beside the main thread, which stores the next term and votes in it. (hashicorp/raft
         // net_transport.go handleCommand, raft.go processHeartbeat, electSelf)
         if vote.0 - current.0 == 1 {
-            let reason = "a heartbeat of the last leader can set the term back while the node votes in the next one";
+            let reason = "a heartbeat of the last leader can set the term back while the server votes in the next one";
             add("RAFT-012", Severity::Warning, format!("{message}: {reason}"));
         } else {
-            add("RAFT-012", Severity::Error, format!("{message}: the node voted in a term that it forgot"));
+            add("RAFT-012", Severity::Error, format!("{message}: the server voted in a term that it forgot"));
         }
     }
     match (&stable.last_vote_term, &stable.last_vote_cand) {

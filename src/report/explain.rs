@@ -43,7 +43,7 @@ fn sections(page: &'static str) -> Vec<Explanation> {
 
 /// Steps to add a server again, which many cures ask for.
 pub(crate) fn add_again() -> String {
-    one_line(PAGE.split("\n\n").find(|text| text.starts_with("\"Add the node again\"")).unwrap_or_default())
+    one_line(PAGE.split("\n\n").find(|text| text.starts_with("\"Add the server again\"")).unwrap_or_default())
 }
 
 pub(super) fn one_line(text: &str) -> String {

@@ -101,7 +101,7 @@ impl Error {
             Error::MountedInside { .. } => {
                 Some("unmount it, restore, empty its volume and copy to it what is there then, and mount that again")
             }
-            Error::RenameAlone { .. } => Some("restore all nodes of the cluster together"),
+            Error::RenameAlone { .. } => Some("restore all servers of the cluster together"),
             Error::Unreached { .. } => {
                 Some("give each member an address at which all others reach it: --rename-address OLD=NEW")
             }
@@ -145,7 +145,7 @@ mod tests {
         let inside = Error::Inside { backup: path.clone() };
         let alone = Error::RenameAlone { missing: Vec::new() };
         assert_eq!(inside.hint(), Some("move the backup elsewhere first"));
-        assert_eq!(alone.hint(), Some("restore all nodes of the cluster together"));
+        assert_eq!(alone.hint(), Some("restore all servers of the cluster together"));
         let locked = Error::Durable(durable::Error::Locked { path: path.clone(), lock_timeout: Duration::ZERO });
         assert_eq!((locked.is_refusal(), locked.hint()), (true, Some("wait until it has ended")));
         let without_locks = dir::Error::NoLocks { path, source: std::io::ErrorKind::Unsupported.into() };

@@ -50,7 +50,7 @@ fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) 
 /// A node runs.
 pub(super) fn locked(path: &std::path::Path) -> Finding {
     let why = "op-conductor is running, and would go on writing to the files that are moved away";
-    guard("GUARD-001", format!("{} is locked: {why}", path.display()), "stop the node first")
+    guard("GUARD-001", format!("{} is locked: {why}", path.display()), "stop the server first")
 }
 
 /// Another process has its databases, whether they are still there or not.
@@ -91,7 +91,7 @@ pub(super) fn unreadable(name: &str, reason: &str) -> Finding {
     let message = format!(
         "what is there can't be read ({reason}): its term, its vote or its last entries are unknown, and may be newer than the backup's"
     );
-    let hint = "keep a copy of the directory; if the other nodes are intact, remove this one from the cluster and add it again with an empty directory";
+    let hint = "keep a copy of the directory; if the other servers are intact, remove this one from the cluster and add it again with an empty directory";
     guard("GUARD-010", message, hint).in_node(name)
 }
 
@@ -188,7 +188,7 @@ pub(super) fn other_cluster(server: &str, known: &str, now: &Configuration, rest
 /// Some nodes of a cluster that has run would be what they were once, and the others not.
 pub(super) fn alone(missing: &[String], names: &[&str]) -> Finding {
     let message = format!(
-        "this restores {}, but not {}, of a cluster that has run: a node that forgets entries and votes still votes, and together with another one that is behind it can lose blocks or elect a second leader",
+        "this restores {}, but not {}, of a cluster that has run: a server that forgets entries and votes still votes, and together with another one that is behind it can lose blocks or elect a second leader",
         names.join(", "),
         missing.join(", ")
     );

@@ -100,9 +100,9 @@ fn missing_files(node: &Node) -> Vec<Finding> {
     let exists = |name, store: &Store| store.file_len.is_some() || is_misplaced(name);
     let (file, consequence) = match (exists(LOG_FILE, &node.log_store), exists(STABLE_FILE, &node.stable_store)) {
         (true, true) => return Vec::new(),
-        (true, false) => (STABLE_FILE, "the node forgets its term and its vote and could vote twice"),
-        (false, true) => (LOG_FILE, "the node forgets its log but keeps its vote"),
-        (false, false) => (LOG_FILE, "only snapshots are left: the node forgets its term, vote and log"),
+        (true, false) => (STABLE_FILE, "the server forgets its term and its vote and could vote twice"),
+        (false, true) => (LOG_FILE, "the server forgets its log but keeps its vote"),
+        (false, false) => (LOG_FILE, "only snapshots are left: the server forgets its term, vote and log"),
     };
     let message = format!("the file is missing: op-conductor would make an empty one, and {consequence}");
     vec![Finding::new("NODE-001", Severity::Error, message).in_file(file).hint(ADD_AGAIN)]

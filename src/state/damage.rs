@@ -36,7 +36,7 @@ fn meaning(kind: &ProblemKind) -> Option<&'static str> {
         | ProblemKind::MetaPageSize { .. }
         | ProblemKind::LastTxId { .. }
         | ProblemKind::MetaHeader { .. } => return None,
-        ProblemKind::Empty => "bbolt would silently make it a new database, and the node would forget what it knew",
+        ProblemKind::Empty => "bbolt would silently make it a new database, and the server would forget what it knew",
         ProblemKind::NoMeta { .. } => "op-conductor can't open it and does not start",
         ProblemKind::Truncated { .. } => "op-conductor crashes when it reads what is missing",
         ProblemKind::Freelist(_) => "op-conductor panics when it starts, or writes over pages in use",

@@ -38,7 +38,7 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
     #[error(
-        "{} is locked (waited {lock_timeout:?}): op-conductor holds it while it runs: stop the node first",
+        "{} is locked (waited {lock_timeout:?}): op-conductor holds it while it runs: stop the server first",
         .path.display()
     )]
     Locked { path: PathBuf, lock_timeout: Duration },
@@ -92,8 +92,10 @@ impl Error {
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Error::Durable(error) => return error.hint(),
-            Error::NoLocks { .. } => "stop the node, copy the state to a local disk, change it there, and copy it back",
-            Error::Changed { .. } => "run it again when no node uses the directory",
+            Error::NoLocks { .. } => {
+                "stop the server, copy the state to a local disk, change it there, and copy it back"
+            }
+            Error::Changed { .. } => "run it again when no server uses the directory",
             Error::Inside { .. } => {
                 "name the directory that the servers' directories are in, or an empty one elsewhere"
             }
@@ -292,7 +294,7 @@ mod tests {
         let held = lock(std::slice::from_ref(&dir), NO_TIME).unwrap();
         let error = lock(std::slice::from_ref(&dir), NO_TIME).unwrap_err();
         let path = dir.stable_path();
-        let expected = "is locked (waited 0ns): op-conductor holds it while it runs: stop the node first";
+        let expected = "is locked (waited 0ns): op-conductor holds it while it runs: stop the server first";
         assert_eq!(error.to_string(), format!("{} {expected}", path.display()));
         drop(held);
         assert!(lock(&[dir], NO_TIME).is_ok());

@@ -97,10 +97,10 @@ fn read_in_chunks(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLo
         }
         let mut log = log.finish(store, Vec::new());
         if depth != Depth::Content {
-            let message = "the node commits faster than this file can be read at once: its entries were checked, its pages were not";
+            let message = "the server commits faster than this file can be read at once: its entries were checked, its pages were not";
             log.findings.push(
                 Finding::new("NODE-006", Severity::Note, message)
-                    .hint("to check the pages too, verify again when it commits less, or stop the node for as long"),
+                    .hint("to check the pages too, verify again when it commits less, or stop the server for as long"),
             );
         }
         return Ok(log);

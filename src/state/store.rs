@@ -111,7 +111,7 @@ fn no_buckets(reader: &Database) -> Vec<Finding> {
 fn no_bucket(name: &[u8]) -> Finding {
     let name = String::from_utf8_lossy(name);
     let message = format!(
-        "a bolt file without the bucket {name:?}: op-conductor would treat it as empty, and the node would forget what it knew"
+        "a bolt file without the bucket {name:?}: op-conductor would treat it as empty, and the server would forget what it knew"
     );
     Finding::new(NO_BUCKET, Severity::Error, message).hint("is this file the store of another program?")
 }

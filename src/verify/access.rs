@@ -55,7 +55,7 @@ impl User {
 pub(super) fn check(node: &Node) -> Vec<Finding> {
     let Ok(directory) = node.path.metadata() else { return Vec::new() };
     let owner = User::owning(&directory);
-    let who = format!("a node that runs as the directory's owner, {},", owner.owner());
+    let who = format!("a server that runs as the directory's owner, {},", owner.owner());
     closed_to(&owner, node, Severity::Warning, &who)
 }
 
@@ -160,7 +160,7 @@ mod tests {
             assert_eq!(messages(), [""; 0], "root opens all");
             chown(dir.path(), Some(1000), Some(1000)).unwrap();
             let expected =
-                "mode 0644 of 0:0: a node that runs as the directory's owner, 1000:1000, can't open it for writing";
+                "mode 0644 of 0:0: a server that runs as the directory's owner, 1000:1000, can't open it for writing";
             assert_eq!(messages(), [expected]);
             chown(&log, Some(1000), Some(1000)).unwrap();
         }

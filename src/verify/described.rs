@@ -65,7 +65,7 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
             winners.join(", ")
         );
         findings.push(
-            Finding::new("CLUSTER-008", Severity::Error, message).hint("generate all nodes again, with one call"),
+            Finding::new("CLUSTER-008", Severity::Error, message).hint("generate all servers again, with one call"),
         );
     }
 }

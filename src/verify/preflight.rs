@@ -204,7 +204,7 @@ fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
 
 /// The known objection to a database on a kind of file system.
 fn objection(kind: &str) -> Option<(Severity, &'static str)> {
-    let network = "locks and flushes over a network depend on the server and on the mount's options: two nodes can open one database, and confirmed entries can be lost";
+    let network = "locks and flushes over a network depend on the file server and on the mount's options: two servers can open one database, and confirmed entries can be lost";
     Some(match kind {
         // bbolt #102, boltdb #459, #592
         "9p" | "vboxsf" | "prl_fs" | "fuse.vmhgfs-fuse" | "jffs2" => (
@@ -220,11 +220,11 @@ fn objection(kind: &str) -> Option<(Severity, &'static str)> {
         "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" => (Severity::Warning, network),
         "tmpfs" | "ramfs" => (
             Severity::Warning,
-            "it is in memory: after a restart of the machine the node has forgotten its votes and entries",
+            "it is in memory: after a restart of the machine the server has forgotten its votes and entries",
         ),
         "overlay" | "aufs" => (
             Severity::Warning,
-            "it is a container's own layer, which goes with the container: the node would forget its votes and entries",
+            "it is a container's own layer, which goes with the container: the server would forget its votes and entries",
         ),
         kind if kind.starts_with("fuse.") => (Severity::Note, network),
         _ => return None,

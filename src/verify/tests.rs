@@ -511,7 +511,7 @@ fn a_term_that_others_voted_in_and_the_candidate_has_forgotten_is_an_error() {
     let stable = File::create_new(directory.path().join(STABLE_FILE)).unwrap();
     crate::transfer::stable(Term(7), stable, 4096).unwrap();
     assert_eq!(found(6, directory.path()), [], "it was elected after it was read");
-    let message = "CurrentTerm is 6, but b voted for it in term 7: this node was rolled back, and could vote or lead twice in one term, unless another server had its address then";
+    let message = "CurrentTerm is 6, but b voted for it in term 7: this server was rolled back, and could vote or lead twice in one term, unless another server had its address then";
     assert_eq!(found(6, Path::new("/nowhere")), [("CLUSTER-010", Some("a".to_owned()), message.to_owned())]);
 }
 

@@ -162,7 +162,7 @@ fn a_running_node_is_named_and_nothing_is_replaced() {
     exit 1
     -- stdout
     -- stderr
-    error: ./raft-state/sequencer-2/raft-log.db is locked (waited 60ms): op-conductor holds it while it runs: stop the node first
+    error: ./raft-state/sequencer-2/raft-log.db is locked (waited 60ms): op-conductor holds it while it runs: stop the server first
     ");
     assert_eq!(names(&dir.path().join("raft-state")).len(), 4);
 }

@@ -109,7 +109,7 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
         };
         let too_many = || {
             D::Error::custom(format_args!(
-                "expected at most {MOST_SERVERS} servers in the configurations of all nodes together"
+                "expected at most {MOST_SERVERS} servers in the configurations of all servers together"
             ))
         };
         room = room.checked_sub(info.servers.len()).ok_or_else(too_many)?;

@@ -59,7 +59,7 @@ pub(in crate::cli) struct Row {
     pub(in crate::cli) content: Option<String>,
 }
 
-/// `info` of these nodes, each with its last entries when it is the only one.
+/// `info` of these servers, each with its last entries when it is the only one.
 pub(in crate::cli) fn info(nodes: &[(Node, VecDeque<Row>)]) -> impl Serialize {
     let is_one = nodes.len() == 1;
     object! { nodes: nodes.iter().map(|(node, entries)| server(node, is_one.then_some(entries))).collect::<Vec<_>>() }

@@ -39,7 +39,7 @@ Examples:
       --block 1234567
     op-conductor-init log diff ./raft-state/sequencer-1 ./raft-state/sequencer-2
 
-Works on running nodes: no lock is taken or waited for, nothing is changed.
+Works on running servers: no lock is taken or waited for, nothing is changed.
 
 Exit status:
   0  shown
@@ -185,7 +185,7 @@ fn open(flag: &str, directory: &Path, from: Index) -> Result<Entries, Failure> {
     Entries::open(directory, from).map_err(failure)
 }
 
-/// Whether one of the two metas can't be read, so that the other one may lead to an older state. A running node may be writing it.
+/// Whether one of the two metas can't be read, so that the other one may lead to an older state. A running server may be writing it.
 fn has_damaged_meta(path: &Path) -> bool {
     let is_damaged = || read_committed(path, |file| Ok(file.metas().slots.iter().any(Result::is_err))).unwrap_or(false);
     is_damaged() && {
