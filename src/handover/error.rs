@@ -77,12 +77,8 @@ pub enum Error {
     OneConductor { url: String },
     #[error("nothing was changed: {from} and {to} are on different chains\nhint: correct one of these URLs")]
     OtherChain { from: String, to: String },
-    /// `stop` are those that should not go on: one, if it is known which.
-    #[error(
-        "nothing was changed: {from} and {to} both sequence\nhint: two sequencers fork the chain: stop {}",
-        which(stop)
-    )]
-    BothActive { from: String, to: String, stop: Vec<String> },
+    #[error("nothing was changed: {from} and {to} both sequence\nhint: {}", stop_hint(&[from, to]))]
+    BothActive { from: String, to: String },
     #[error(
         "nothing was changed: neither op-node sequences, and new blocks come: another server makes them\nhint: name the op-node that sequences as --from"
     )]
@@ -226,10 +222,12 @@ fn start_hint(cause: &str) -> &'static str {
     hints.into_iter().find(|(words, _)| cause.contains(words)).map_or("", |(_, hint)| hint)
 }
 
-fn which(stop: &[String]) -> String {
+/// `stop` are the sequencers that should not go on: one, if it is known which.
+pub(crate) fn stop_hint(stop: &[&String]) -> String {
     let calls: Vec<String> = stop.iter().map(|url| curl(url, "admin_stopSequencer", None)).collect();
     let which = if stop.len() == 1 { "this one" } else { "the one whose blocks others don't get, with one of" };
-    format!("{which}:\n{}\nIf it was the wrong one, call this again: it starts the other", calls.join("\n"))
+    let again = "If it was the wrong one, call this again: it starts the other";
+    format!("two sequencers fork the chain: stop {which}:\n{}\n{again}", calls.join("\n"))
 }
 
 /// The call as somebody types it.

@@ -14,11 +14,13 @@ mod switch;
 
 use std::time::{Duration, Instant};
 
+pub(crate) use error::stop_hint;
 pub use error::{Cause, Error};
 pub use now::Now;
+pub(crate) use survey::Survey;
 
 use self::nodes::{Block, Conductor, OpNode};
-use self::survey::{Survey, Task};
+use self::survey::Task;
 use self::switch::Switch;
 
 /// The op-nodes and op-conductors that take part.
@@ -73,8 +75,6 @@ pub struct Done {
     pub gap: Duration,
     /// Whether op-conductors decide from now on who sequences.
     pub is_cluster: bool,
-    /// Whether the old sequencer has op-conductors, which are paused.
-    pub leaves_cluster: bool,
     /// Whether this call moved it: not if the new one sequenced already.
     pub is_moved: bool,
 }
@@ -84,7 +84,11 @@ pub type Calls = Vec<(String, &'static str)>;
 
 /// Checks everything, and returns what would be called. Nothing is changed.
 pub fn look(nodes: &Nodes) -> Result<Calls, Error> {
-    let survey = Survey::of(nodes)?;
+    calls(nodes, &Survey::of(nodes)?)
+}
+
+/// As [`look`], when the servers have answered.
+pub(crate) fn calls(nodes: &Nodes, survey: &Survey) -> Result<Calls, Error> {
     let task = survey.task()?;
     let is_cluster = survey.to.has_conductor;
     let conductors = || nodes.conductors.iter().map(ToString::to_string).zip(&survey.conductors);
@@ -108,8 +112,10 @@ pub fn look(nodes: &Nodes) -> Result<Calls, Error> {
 
 /// Hands sequencing over, or finishes a handover that was interrupted.
 pub fn hand_over(nodes: &Nodes, limits: Limits, watcher: &dyn Watcher) -> Result<Done, Error> {
-    let start = Instant::now();
-    let survey = Survey::of(nodes)?;
-    let task = survey.task()?;
-    Switch { nodes, survey: &survey, limits, watcher, start }.run(task)
+    run(nodes, &Survey::of(nodes)?, limits, watcher)
+}
+
+/// As [`hand_over`], when the servers have answered.
+pub(crate) fn run(nodes: &Nodes, survey: &Survey, limits: Limits, watcher: &dyn Watcher) -> Result<Done, Error> {
+    Switch { nodes, survey, limits, watcher, start: Instant::now() }.run(survey.task()?)
 }

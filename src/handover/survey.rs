@@ -41,11 +41,11 @@ pub(super) struct Member {
 
 /// Everything that was asked.
 #[derive(Debug)]
-pub(super) struct Survey {
-    pub from: Side,
-    pub to: Side,
+pub(crate) struct Survey {
+    pub(super) from: Side,
+    pub(super) to: Side,
     /// The first is beside the op-node that has one, and beside the new one if both have.
-    pub conductors: Vec<Member>,
+    pub(super) conductors: Vec<Member>,
 }
 
 /// The part of a handover that is left to do.
@@ -60,7 +60,7 @@ pub(super) enum Task {
 }
 
 impl Survey {
-    pub(super) fn of(nodes: &Nodes) -> Result<Survey, Error> {
+    pub(crate) fn of(nodes: &Nodes) -> Result<Survey, Error> {
         check_urls(nodes)?;
         let conductors = nodes.conductors.iter().map(Member::of).collect::<Result<_, _>>()?;
         let (mut from, mut to) = (Side::of(&nodes.from)?, Side::of(&nodes.to)?);
@@ -96,7 +96,10 @@ impl Survey {
             (true, false) => Task::Switch,
             (false, false) => Task::TakeUp,
             (false, true) => Task::Finish,
-            (true, true) => return Err(self.both_active()),
+            (true, true) if from.peer.as_ref().zip(to.peer.as_ref()).is_some_and(|(from, to)| from.id == to.id) => {
+                return Err(Error::OnePeer { from: from.url.clone(), to: to.url.clone() });
+            }
+            (true, true) => return Err(Error::BothActive { from: from.url.clone(), to: to.url.clone() }),
         };
         let (left, joined): (Vec<&Member>, Vec<&Member>) = self.conductors.iter().partition(|it| self.is_left(it));
         // One cluster has one leader.
@@ -118,11 +121,7 @@ impl Survey {
             _ => {}
         }
         if let Some(third) = joined.iter().find(|it| it.sequences && task == Task::Switch) {
-            return Err(Error::BothActive {
-                stop: vec![from.url.clone()],
-                from: from.url.clone(),
-                to: third.url.clone(),
-            });
+            return Err(Error::BothActive { from: from.url.clone(), to: third.url.clone() });
         }
         if task != Task::Finish {
             // Each that is awake could start a second sequencer.
@@ -142,25 +141,24 @@ impl Survey {
         }
     }
 
-    /// Others have the blocks of the one whose op-conductor leads.
-    fn both_active(&self) -> Error {
+    /// Whether the old sequencer has op-conductors.
+    pub(crate) fn leaves_cluster(&self) -> bool {
+        self.from.has_conductor
+    }
+
+    /// Which of two sequencers should stop, if that is known: others have the blocks of the one whose op-conductor leads.
+    pub(crate) fn surplus(&self) -> Option<&String> {
         let Survey { from, to, .. } = self;
-        let (one, other) = (from.url.clone(), to.url.clone());
-        let peers = from.peer.as_ref().zip(to.peer.as_ref());
-        if peers.is_some_and(|(from, to)| from.id == to.id) {
-            return Error::OnePeer { from: one, to: other };
-        }
         let is_led = self.conductors.first().is_some_and(|it| it.leads);
         let is_idle = |side: &Side, other: &Side| {
             let is_refused = side.obstacle.as_ref().is_some_and(|it| it.contains(NOT_LEADER));
             is_refused || is_led && other.has_conductor && !side.has_conductor
         };
-        let stop = match (is_idle(from, to), is_idle(to, from)) {
-            (true, false) => vec![one.clone()],
-            (false, true) => vec![other.clone()],
-            _ => vec![one.clone(), other.clone()],
-        };
-        Error::BothActive { from: one, to: other, stop }
+        match (is_idle(from, to), is_idle(to, from)) {
+            (is_from, is_to) if is_from == is_to && to.is_active => None,
+            (false, true) if to.is_active => Some(&to.url),
+            _ => Some(&from.url),
+        }
     }
 }
 
@@ -324,7 +322,7 @@ mod tests {
         };
         assert!(matches!(refused(&one_peer), Error::OnePeer { .. }));
         let third = refused(&|it| it.conductors[0].sequences = true);
-        assert!(matches!(third, Error::BothActive { stop, .. } if stop == ["old"]));
+        assert!(matches!(third, Error::BothActive { from, .. } if from == "old"));
         assert!(matches!(refused(&|it| drop(it.conductors.pop())), Error::NoQuorum { quorum: 2, given: 1 }));
         assert!(matches!(refused(&|it| it.conductors[1].is_healthy = false), Error::Unhealthy { .. }));
         let leaderless = |it: &mut Survey| {

@@ -64,9 +64,8 @@ impl<'a> Switch<'a> {
         if is_cluster {
             self.resume_healthy().map_err(|cause| self.unfinished(cause))?;
         }
-        let leaves_cluster = self.survey.from.has_conductor;
         let (block, gap) = (first.block, first.at - last.at);
-        Ok(Done { block, gap, is_cluster, leaves_cluster, is_moved: task != Task::Finish })
+        Ok(Done { block, gap, is_cluster, is_moved: task != Task::Finish })
     }
 
     fn block_time(&self) -> Duration {

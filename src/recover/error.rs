@@ -82,7 +82,7 @@ pub enum Error {
     Head { from: String, source: EnvelopeError },
     /// A plan that doesn't agree with itself.
     #[error("the plan contradicts itself: {0}")]
-    Inconsistent(#[from] FormatError),
+    Inconsistent(#[from] Inconsistency),
     /// The plan has no such server.
     #[error("{id:?} is not in the plan: its servers are {}", known.join(", "))]
     UnknownServer { id: String, known: Vec<String> },
@@ -111,8 +111,7 @@ pub enum Error {
     Bolt { id: String, source: bolt::Error },
 }
 
-/// Reasons why a file that this tool should have written can't be used. A plan that contradicts itself was changed by hand, or
-/// another version wrote it.
+/// Reasons why a file that this tool should have written can't be used.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
@@ -135,6 +134,13 @@ pub enum FormatError {
     /// A block that isn't written in digits.
     #[error("a block: {0}")]
     Block(FromHexError),
+}
+
+/// Ways in which a plan contradicts itself: it was changed by hand, or another version wrote it.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
+pub enum Inconsistency {
     /// The head isn't written in digits.
     #[error("head: {0}")]
     Digits(#[from] FromHexError),
@@ -143,7 +149,7 @@ pub enum FormatError {
     Head(#[from] EnvelopeError),
     /// The head's bytes are another block than the plan says.
     #[error("head: expected block {number} {hash}, found {found}")]
-    OtherHead { number: u64, hash: String, found: Box<Head> },
+    OtherHead { number: u64, hash: String, found: Head },
     /// The plan's decisions lead to other files than it lists.
     #[error("other files would be made for {id:?}")]
     Files { id: String },

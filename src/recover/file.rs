@@ -7,7 +7,7 @@ use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
 use super::coverage::Coverage;
-use super::error::{Error, FormatError};
+use super::error::{Error, FormatError, Inconsistency};
 use super::facts::Facts;
 use super::input::Origin;
 use crate::cluster::ClusterSpec;
@@ -138,13 +138,11 @@ impl PlannedHead {
 
     /// The envelope's bytes.
     pub fn bytes(&self) -> Result<Vec<u8>, Error> {
-        let bytes = hex::decode(&self.ssz).map_err(FormatError::from)?;
-        Envelope::decode(&bytes).map_err(FormatError::from)?;
-        let found = Head::peek(&bytes).map_err(|error| FormatError::Head(error.into()))?;
+        let bytes = hex::decode(&self.ssz).map_err(Inconsistency::from)?;
+        Envelope::decode(&bytes).map_err(Inconsistency::from)?;
+        let found = Head::peek(&bytes).map_err(|error| Inconsistency::Head(error.into()))?;
         if (found.number, found.hash.to_string()) != (self.number, self.hash.clone()) {
-            return Err(
-                FormatError::OtherHead { number: self.number, hash: self.hash.clone(), found: found.into() }.into()
-            );
+            return Err(Inconsistency::OtherHead { number: self.number, hash: self.hash.clone(), found }.into());
         }
         Ok(bytes)
     }
@@ -206,9 +204,9 @@ impl PlanFile {
         let made = planned_servers(plan)?;
         let (expected, found) = (PlanFile::PAGE_SIZE, self.page_size);
         Err(Error::Inconsistent(match self.servers.iter().zip(&made).find(|(written, made)| written != made) {
-            Some((written, _)) => FormatError::Files { id: written.id.clone() },
-            None if self.servers.len() != made.len() => FormatError::Servers,
-            None if found != expected => FormatError::PageSize { expected, found },
+            Some((written, _)) => Inconsistency::Files { id: written.id.clone() },
+            None if self.servers.len() != made.len() => Inconsistency::Servers,
+            None if found != expected => Inconsistency::PageSize { expected, found },
             None => return Ok(()),
         }))
     }

@@ -38,7 +38,7 @@ pub use compare::compare;
 #[doc(hidden)]
 pub use compare::{AppliedState, applied_state};
 pub use coverage::{Coverage, Uncounted};
-pub use error::{Difference, Error, FormatError};
+pub use error::{Difference, Error, FormatError, Inconsistency};
 pub use facts::{Damage, Facts, History, Position};
 pub use file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
 #[doc(hidden)]
@@ -50,9 +50,6 @@ pub use members::{MemberChanges, Members};
 pub use planning::{PlanOptions, Planned, plan};
 pub use sources::{Inputs, read_inputs};
 
-// A type of its own up to 0.3.0.
-#[doc(hidden)]
-pub use FormatError as Inconsistency;
 // Here in 0.2.0.
 #[doc(hidden)]
 pub use crate::raft::{ConfigurationAt as MembersAt, Vote};

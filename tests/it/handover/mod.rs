@@ -364,8 +364,10 @@ fn a_gateway_that_limits_calls_is_asked_again_later() {
 #[test]
 fn of_two_sequencers_the_one_without_a_leading_op_conductor_is_to_stop() {
     let world = World::with(|state| state.active = [true; 2]);
-    let error = patiently(&world, Who::Leader).unwrap_err();
-    let hint = error.hint().unwrap();
+    let flags = flags(&world);
+    let said = run(Path::new("."), &flags.iter().map(String::as_str).collect::<Vec<_>>()).stderr;
+    let said = String::from_utf8_lossy(&said);
+    let (_, hint) = said.split_once("hint: ").unwrap();
     assert!(hint.contains(&world.urls[Who::Single as usize]) && !hint.contains(&world.urls[1]), "{hint}");
 }
 
