@@ -39,19 +39,20 @@ struct Kinship {
 }
 
 impl Comparison<'_> {
-    /// Adds the servers, the files and all findings to the plan.
-    pub(super) fn add_to(&self, plan: &mut RestorePlan) -> Result<(), Error> {
-        self.servers(plan)?;
+    /// Adds the servers, the files and all findings to the plan. Returns the names under which the backup can take the place of
+    /// another cluster that is there.
+    pub(super) fn add_to(&self, plan: &mut RestorePlan) -> Result<Option<Rename>, Error> {
+        let names = self.servers(plan)?;
         plan.files = self.files();
         plan.left_out = self.left_out();
         let (found, report) = (&self.staged.found, &self.staged.report);
         plan.findings.extend(guard::verification(&[&found[..], &report.findings].concat()));
         plan.findings.extend(guard::gap(&report.findings));
         plan.findings.extend(found.iter().chain(&report.findings).cloned());
-        Ok(())
+        Ok(names)
     }
 
-    fn servers(&self, plan: &mut RestorePlan) -> Result<(), Error> {
+    fn servers(&self, plan: &mut RestorePlan) -> Result<Option<Rename>, Error> {
         let (report, rename) = (&self.staged.report, self.options.rename);
         let peers = self.peers()?;
         let mut has_run = peers.iter().any(Node::has_run);
@@ -95,10 +96,8 @@ impl Comparison<'_> {
         let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
         let missing = guard::missing_voters(&configurations, &ids);
         plan.findings.extend(guard::back(&backs, missing.is_empty() && peers.is_empty()));
-        if let Some((finding, names)) = other {
-            plan.findings.push(finding);
-            plan.names = names;
-        }
+        let (other, names) = other.unzip();
+        plan.findings.extend(other);
         let has_run = has_run || self.backup.manifest().nodes.iter().any(|node| !node.info.snapshots.is_empty());
         if !missing.is_empty() && has_run && is_older {
             plan.findings.push(guard::alone(&missing, &ids));
@@ -106,7 +105,7 @@ impl Comparison<'_> {
         // A cluster that never ran has no servers elsewhere.
         let members = super::newest_members(self.backup).filter(|_| has_run);
         plan.findings.extend(members.and_then(|at| guard::kept_addresses(&at.configuration, rename)));
-        Ok(())
+        Ok(names.flatten())
     }
 
     /// These members in the new names.
@@ -195,8 +194,9 @@ impl Comparison<'_> {
             }
             for path in there {
                 let Ok(path) = path.strip_prefix(&place.places.root).map(Path::to_owned) else { continue };
+                let after = self.staged.new.files.staged(&path).metadata().ok().map(|it| it.len());
                 if size(&path).is_some() && !changes.iter().any(|change| change.path == path) {
-                    changes.push(FileChange { now: size(&path), after: None, path });
+                    changes.push(FileChange { now: size(&path), after, path });
                 }
             }
         }

@@ -104,9 +104,6 @@ pub struct RestorePlan {
     /// The owner that files get though the backup has another, and that one.
     #[serde(skip)]
     pub owner: Option<[Owner; 2]>,
-    /// The names under which the backup can take the place of another cluster that is there.
-    #[serde(skip)]
-    pub names: Option<Rename>,
 }
 
 /// A server, before and after.
@@ -149,6 +146,8 @@ pub struct FileChange {
 pub struct Prepared {
     /// The changes that it would make.
     pub plan: RestorePlan,
+    /// The names under which the backup can take the place of another cluster that is there.
+    pub(crate) names: Option<Rename>,
     /// None when it was refused before anything was staged.
     held: Option<Stage>,
 }
@@ -207,26 +206,25 @@ fn stage_and_judge(options: &RestoreOptions<'_>, progress: &dyn Progress) -> Res
         locked => locked?,
     }
     let files = backup.manifest().files.iter().filter(|file| place.file_target(&file.path).is_some());
-    let needed = files.map(|file| file.size).fold(0, u64::saturating_add);
-    let free = durable::free_space(&place.places.root)?;
-    if free < needed {
-        plan.findings.push(guard::space(&place.places.root, needed, free));
+    match replacement.needs(files.map(|file| file.size).fold(0, u64::saturating_add)) {
+        Err(dir::Error::NoSpace { path, needed, free }) => plan.findings.push(guard::space(&path, needed, free)),
+        fits => fits?,
     }
     plan.judge(options.allow);
     if !plan.refused_by.is_empty() {
-        return Ok(Prepared { plan, held: None });
+        return Ok(Prepared { plan, names: None, held: None });
     }
     progress.expect(backup.manifest().total_size());
     let staged =
         Staged::new(replacement.stage()?, &backup, &place, options, progress).map_err(|it| place.refusal(it))?;
     plan.owner = staged.owner;
     let comparison = Comparison { backup: &backup, place: &place, staged: &staged, options };
-    comparison.add_to(&mut plan)?;
+    let names = comparison.add_to(&mut plan)?;
     if undo::is_of(options.backup, &place.places.root) {
         undo::judge(&mut plan);
     }
     plan.judge(options.allow);
-    Ok(Prepared { plan, held: Some(staged.new) })
+    Ok(Prepared { plan, names, held: Some(staged.new) })
 }
 
 /// Opens a backup, or what a replacement kept.

@@ -39,7 +39,7 @@ impl Request for Options<'_> {
     fn prepare(&self, progress: &dyn Progress) -> Result<PreparedPath, Error> {
         let Options { backup, state_dir, node, owner, allow, peer_states, rename, lock_timeout } = *self;
         let options = RestoreOptions { backup, state_dir, node, owner, allow, peer_states, rename, lock_timeout };
-        let Prepared { plan, held } = prepare(&options, progress)?;
+        let Prepared { plan, held, .. } = prepare(&options, progress)?;
         Ok(PreparedPath { plan, recovery: None, held })
     }
 }
@@ -48,7 +48,7 @@ impl PreparedPath {
     /// As [`Prepared::commit`]; returns where what was there is now.
     pub fn commit(self) -> (RestorePlan, Result<Option<PathBuf>, Error>) {
         let PreparedPath { plan, held, .. } = self;
-        let (plan, committed) = Prepared { plan, held }.commit();
+        let (plan, committed) = Prepared { plan, names: None, held }.commit();
         (plan, committed.map(|committed| committed.and_then(|committed| committed.replaced)))
     }
 }

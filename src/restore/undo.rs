@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::{RestorePlan, guard};
 use crate::durable::{REPLACED_PREFIX, parent, time_in_name};
-use crate::state::{Depth, Node, StateDir};
+use crate::state::{Depth, Node, Places, StateDir};
 
 /// Whether `path` is named as what a replacement kept.
 pub(crate) fn is_replaced(path: &Path) -> bool {
@@ -16,10 +16,18 @@ pub(super) fn is_of(kept: &Path, root: &Path) -> bool {
     is_replaced(kept) && parent(kept).canonicalize().is_ok_and(|own| root.canonicalize().is_ok_and(|root| root == own))
 }
 
+/// Whether only databases of the server `name` were replaced, as by `compact`, `salvage` and `log cut`: then the rest of its state is still
+/// in its place. op-conductor makes snapshots/ when it starts, and none of these makes a log longer.
+pub(super) fn is_part(kept: &Path, places: &Places, name: &str) -> bool {
+    let old = StateDir::new(kept.join(places.path(name, "")));
+    let last = |dir: &StateDir| Node::look(dir, Depth::Content).ok()?.known_log()?.last;
+    !old.snapshots_path().exists() && last(&old).is_none_or(|end| last(&places.dir(name)) <= Some(end))
+}
+
 /// An undo loses nothing until the new state has run: then no guard about going back counts. After that it is refused.
 pub(super) fn judge(plan: &mut RestorePlan) {
     let ran = plan.nodes.iter().filter(|node| has_run_since(&StateDir::new(&node.directory), &plan.backup));
-    // Commands that replace single files keep no whole state.
+    // Somebody may have removed one of the kept databases.
     let is_whole =
         plan.files.iter().all(|file| file.after.is_some() || file.path.extension().is_none_or(|it| it != "db"));
     match ran.map(|node| node.id.as_str()).collect::<Vec<_>>().as_slice() {

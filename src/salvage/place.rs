@@ -8,9 +8,8 @@ use super::Error;
 use super::snapshot::Rebuilt;
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
-use crate::state::copy::{CopiedAs, each_part};
-use crate::state::dir::{DIR_MODE, FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};
-use crate::state::{Destination, SALVAGE_FILE, Servers, Stage, StateDir, compact};
+use crate::state::dir::{FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};
+use crate::state::{Destination, Servers, Stage, StateDir};
 
 /// The stage of one server.
 #[derive(Debug)]
@@ -48,7 +47,7 @@ impl Place {
     }
 
     /// Makes a small file.
-    pub(super) fn write_file(&mut self, name: &str, bytes: &[u8]) -> Result<(), Error> {
+    pub(super) fn write_file(&mut self, name: impl AsRef<Path>, bytes: &[u8]) -> Result<(), Error> {
         let to = self.stage.path(self.dir.id(), name);
         Ok(self.stage.files.write_file(to, bytes, FILE_MODE)?)
     }
@@ -62,25 +61,11 @@ impl Place {
 
     /// Copies the snapshots byte for byte, but for a file that was made anew.
     pub(super) fn carry_snapshots(&mut self) -> Result<(), Error> {
-        let (id, stage, rebuilt) = (self.dir.id(), &mut self.stage, self.rebuilt.take());
-        let new_path = rebuilt.as_ref().map(|rebuilt| Path::new(SNAPSHOTS_DIR).join(&rebuilt.path));
-        each_part(&self.dir, &mut |part, from, path| -> Result<(), Error> {
-            let to = stage.path(id, path);
-            match part {
-                CopiedAs::Directory if path != Path::new("") => stage.files.create_dir(&to, DIR_MODE)?,
-                CopiedAs::File if path != Path::new(SALVAGE_FILE) && Some(path) != new_path.as_deref() => {
-                    compact::copy_file(from, &to, &mut stage.files)?;
-                }
-                _ => {}
-            }
-            Ok(())
-        })?;
-        match (new_path, rebuilt) {
-            (Some(path), Some(rebuilt)) => {
-                Ok(stage.files.write_file(stage.path(id, path), &rebuilt.bytes, FILE_MODE)?)
-            }
-            _ => Ok(()),
-        }
+        let rebuilt = self.rebuilt.take().map(|it| (Path::new(SNAPSHOTS_DIR).join(it.path), it.bytes));
+        let is_old =
+            |path: &Path| path.starts_with(SNAPSHOTS_DIR) && rebuilt.as_ref().is_none_or(|(new, _)| new != path);
+        self.stage.carry(&self.dir, self.dir.id(), is_old)?;
+        rebuilt.map_or(Ok(()), |(path, bytes)| self.write_file(path, &bytes))
     }
 }
 

@@ -6,16 +6,18 @@
 //! Stage          what will be there, until it is committed; dropped, it leaves nothing behind
 //! ```
 
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::copy::{CopiedAs, each_part};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::lock::{StateLock, lock};
-use super::part::is_state;
+use super::part::{SALVAGE_FILE, is_state};
 use super::servers::refuse_inside_server;
-use crate::durable::{self, Committed, IoError, Moved, Owner, Recovery, Root, Staging};
+use crate::durable::{self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself};
 use crate::here::Processes;
 
 /// Time between two looks at who writes.
@@ -165,6 +167,12 @@ impl Replacement {
         Ok(())
     }
 
+    /// Refuses when so many bytes of new state would not fit beside the old.
+    pub(crate) fn needs(&self, needed: u64) -> Result<(), dir::Error> {
+        let (path, free) = (self.places.root.clone(), durable::free_space(&self.places.root)?);
+        if free < needed { Err(dir::Error::NoSpace { path, needed, free }) } else { Ok(()) }
+    }
+
     /// Finishes or undoes what was interrupted; returns whether there was anything.
     pub(crate) fn settle(&mut self) -> Result<bool, dir::Error> {
         let settled = self.root.settle(&mut |moved| self.locked.hold(moved))?;
@@ -224,6 +232,39 @@ impl Stage {
     /// Makes the server's directory, which takes the place of the one that is there, unless it must stay.
     pub(crate) fn create_directory(&mut self, name: &str) -> Result<(), durable::Error> {
         if self.places.is_within { Ok(()) } else { self.files.create_dir(name, dir::DIR_MODE) }
+    }
+
+    /// Copies a file with its mode and its owner; a symbolic link is not followed.
+    pub(crate) fn copy_file(&mut self, from: &Path, to: &Path) -> Result<(), dir::Error> {
+        let copying = IoError::when("copying", from);
+        let mut source = open_file_itself(from).map_err(&copying)?;
+        io::copy(&mut source, &mut self.files.create_file(to)?).map_err(&copying)?;
+        Ok(self.files.copy_attributes(to, &source.metadata().map_err(copying)?)?)
+    }
+
+    /// Gives the server `name` the `wanted` parts of `dir` that aren't staged, but never the mark of salvaged state.
+    pub(crate) fn carry(
+        &mut self,
+        dir: &StateDir,
+        name: &str,
+        wanted: impl Fn(&Path) -> bool,
+    ) -> Result<(), dir::Error> {
+        each_part(dir, &mut |part, from, path| {
+            let to = self.path(name, path);
+            let is_missing = wanted(path) && path != SALVAGE_FILE && !self.files.staged(&to).exists();
+            match (part, from.metadata().ok().filter(|_| is_missing)) {
+                (CopiedAs::Directory, Some(like)) => {
+                    self.files.create_dir(&to, dir::DIR_MODE)?;
+                    Ok(self.files.set_attributes(
+                        to,
+                        dir::DIR_MODE,
+                        Some(Owner { uid: like.uid(), gid: like.gid() }),
+                    )?)
+                }
+                (CopiedAs::Database | CopiedAs::File, Some(_)) => self.copy_file(from, &to),
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Leaves everything as it is; returns what was settled.

@@ -6,19 +6,18 @@
 mod rewrite;
 
 use std::fs::{self, Metadata};
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rewrite::rewrite;
 use serde::Serialize;
 
-use crate::durable::{self, Committed, IoError, Recovery, Root, Staging, open_file_itself};
+use crate::durable::{Committed, IoError, Recovery, Root};
 use crate::report::Progress;
 pub use crate::state::Destination;
 pub use crate::state::dir::Error;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{Part, Servers, StateDir, Store, snapshots};
+use crate::state::{Part, Replacement, Servers, Stage, StateDir, Store, snapshots};
 pub(crate) use rewrite::{copy_pairs, open_sound};
 
 // Its name up to 0.1.0.
@@ -73,13 +72,13 @@ pub fn compact(
     let (servers, replacement) = target.open(state_dir, lock_timeout, refuse_damaged)?;
     let dirs = servers.dirs();
     // Each byte is copied, and then compared.
-    progress.expect(2 * space(dirs, replacement.root().path(), target)?);
+    progress.expect(2 * space(dirs, &replacement, target)?);
     let mut stage = replacement.stage()?;
     let mut files = Vec::new();
     for dir in dirs {
         match target {
             Destination::InPlace => stage.keep_directory(dir.id())?,
-            Destination::Directory(_) => carry(dir.path(), Path::new(dir.id()), Path::new(""), &mut stage.files)?,
+            Destination::Directory(_) => carry(dir.path(), Path::new(dir.id()), Path::new(""), &mut stage)?,
         }
         for file in [LOG_FILE, STABLE_FILE] {
             let to = stage.path(dir.id(), file);
@@ -107,7 +106,7 @@ fn refuse_damaged(servers: &Servers, root: &Root) -> Result<(), Error> {
 }
 
 /// Total length of the files. Only their used pages must fit: most of a file can be free pages.
-fn space(dirs: &[StateDir], root: &Path, target: Destination<'_>) -> Result<u64, Error> {
+fn space(dirs: &[StateDir], replacement: &Replacement, target: Destination<'_>) -> Result<u64, Error> {
     let (mut len, mut needed) = (0, 0);
     for file in dirs.iter().flat_map(|dir| [dir.log_path(), dir.stable_path()]) {
         let of_file = metadata(&file)?.len();
@@ -117,11 +116,7 @@ fn space(dirs: &[StateDir], root: &Path, target: Destination<'_>) -> Result<u64,
     // A copy has the snapshots too.
     let snapshots = dirs.iter().filter_map(|dir| snapshots::list(&dir.snapshots_path()).ok()).flat_map(|it| it.listed);
     let copied = snapshots.filter(|_| matches!(target, Destination::Directory(_)));
-    let (needed, free) = (copied.fold(needed, |sum, meta| meta.size.saturating_add(sum)), durable::free_space(root)?);
-    if free < needed {
-        return Err(Error::NoSpace { path: root.to_owned(), needed, free });
-    }
-    Ok(len)
+    replacement.needs(copied.fold(needed, |sum, meta| meta.size.saturating_add(sum))).map(|()| len)
 }
 
 fn metadata(path: &Path) -> Result<Metadata, IoError> {
@@ -130,9 +125,9 @@ fn metadata(path: &Path) -> Result<Metadata, IoError> {
 
 /// Copies all but the databases and what this tool left, modes and owners too. `inside` is the path of `from` in the server's
 /// directory.
-fn carry(from: &Path, to: &Path, inside: &Path, staging: &mut Staging) -> Result<(), Error> {
+fn carry(from: &Path, to: &Path, inside: &Path, stage: &mut Stage) -> Result<(), Error> {
     let reading = IoError::when("reading", from);
-    staging.create_dir(to, 0o700)?;
+    stage.files.create_dir(to, 0o700)?;
     for entry in fs::read_dir(from).map_err(&reading)? {
         let entry = entry.map_err(&reading)?;
         let (path, name) = (entry.path(), entry.file_name());
@@ -145,22 +140,13 @@ fn carry(from: &Path, to: &Path, inside: &Path, staging: &mut Staging) -> Result
         if is_left_out {
             continue;
         } else if kind.is_dir() || is_linked {
-            carry(&path, &to, &inside.join(&name), staging)?;
-            staging.copy_attributes(&to, &metadata(&path)?)?;
+            carry(&path, &to, &inside.join(&name), stage)?;
+            stage.files.copy_attributes(&to, &metadata(&path)?)?;
         } else if kind.is_file() {
-            copy_file(&path, &to, staging)?;
+            stage.copy_file(&path, &to)?;
         }
     }
     Ok(())
-}
-
-/// Copies a file, its mode and its owner to where it is staged; a symbolic link is not followed.
-pub(crate) fn copy_file(from: &Path, to: &Path, staging: &mut Staging) -> Result<(), Error> {
-    let copying = IoError::when("copying", from);
-    let mut source = open_file_itself(from).map_err(&copying)?;
-    let mut copy = staging.create_file(to)?;
-    io::copy(&mut source, &mut copy).map_err(copying)?;
-    Ok(staging.copy_attributes(to, &metadata(from)?)?)
 }
 
 #[cfg(test)]

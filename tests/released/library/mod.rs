@@ -29,13 +29,15 @@ mod outlook_0_3_0;
 mod page_0_2_0;
 #[path = "0.2.0/recover.rs"]
 mod recover_0_2_0;
+#[path = "0.3.0/shapes.rs"]
+mod shapes_0_3_0;
 #[path = "0.1.0/transfer.rs"]
 mod transfer_0_1_0;
 
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 14] = [
+pub(crate) const PROGRAMS: [(&str, Main); 15] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -50,4 +52,5 @@ pub(crate) const PROGRAMS: [(&str, Main); 14] = [
     ("0.2.0/recover.rs", recover_0_2_0::main),
     ("0.3.0/handover.rs", handover_0_3_0::main),
     ("0.3.0/outlook.rs", outlook_0_3_0::main),
+    ("0.3.0/shapes.rs", shapes_0_3_0::main),
 ];
