@@ -2,7 +2,8 @@
 
 use serde::Serialize;
 
-use super::{Block, BlockHashes, Head, NotAPayload, RightHash, Version};
+use super::hashing::Hashing;
+use super::{Head, Version};
 use crate::report::{Finding, Findings, Severity};
 
 /// The highest unsafe head that a node has stored. Whether it was committed is not on disk.
@@ -23,7 +24,7 @@ pub struct StoredHead {
 #[derive(Debug, Default)]
 pub struct PayloadChecker {
     /// Recomputes block hashes.
-    hashes: Option<BlockHashes<u64>>,
+    hashes: Option<Hashing>,
     last: Option<Head>,
     highest: Option<StoredHead>,
     versions: Vec<Version>,
@@ -33,21 +34,24 @@ pub struct PayloadChecker {
 impl PayloadChecker {
     /// A checker that recomputes hashes or only looks at the fixed parts.
     pub fn new(hashes: bool) -> PayloadChecker {
-        PayloadChecker { hashes: hashes.then(BlockHashes::default), ..PayloadChecker::default() }
+        PayloadChecker { hashes: hashes.then(Hashing::default), ..PayloadChecker::default() }
     }
 
     /// Takes the data of the command at `index`.
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
         match Head::peek(data) {
             Ok(head) => self.take(StoredHead { head, index, term, in_snapshot: false }, data),
-            Err(reason) => self.not_a_payload(index, reason),
+            // Its words are made once for a run of such entries.
+            Err(_) if self.findings.extend("PAY-003", index) => {}
+            Err(reason) => self.warn("PAY-003", index, format!("{reason}: op-conductor ignores the entry")),
         }
     }
 
     /// The highest head, the forms that occur, and what was found.
-    pub fn finish(mut self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
-        self.check_hashes();
-        (self.highest, self.versions, self.findings.finish())
+    pub fn finish(self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
+        let mut findings = [self.findings.finish(), self.hashes.map(Hashing::finish).unwrap_or_default()].concat();
+        findings.sort_by_key(|finding| finding.place.first_index.unwrap_or(u64::MAX));
+        (self.highest, self.versions, findings)
     }
 
     fn take(&mut self, stored: StoredHead, data: &[u8]) {
@@ -62,7 +66,7 @@ impl PayloadChecker {
         if !self.versions.contains(&head.version) {
             self.versions.push(head.version);
         }
-        self.add_hash(stored.index, data);
+        self.hashes.iter_mut().for_each(|hashes| hashes.add(stored.index, data));
     }
 
     /// Whether a block follows the one that was stored before it.
@@ -71,68 +75,24 @@ impl PayloadChecker {
         if number < before {
             let message =
                 format!("the block number goes back from {before} to {number}: op-conductor keeps the higher one");
-            self.add("PAY-004", Severity::Warning, index, message);
+            self.warn("PAY-004", index, message);
         } else if number == before && head.hash != last.hash {
             let message = format!(
                 "a second block {number} ({}), after {}: the chain was reorganized, or the entry was changed",
                 head.hash, last.hash
             );
-            self.add("PAY-008", Severity::Warning, index, message);
+            self.warn("PAY-008", index, message);
         } else if before.checked_add(1) == Some(number) && head.parent_hash != last.hash {
             let message = format!(
                 "block {number} follows {}, but block {before} before it is {}: the chain was reorganized, or an entry was changed",
                 head.parent_hash, last.hash
             );
-            self.add("PAY-007", Severity::Warning, index, message);
+            self.warn("PAY-007", index, message);
         }
     }
 
-    fn add_hash(&mut self, index: u64, data: &[u8]) {
-        let Some(hashes) = &mut self.hashes else { return };
-        match Block::decode(data) {
-            Ok(block) => {
-                hashes.add(index, block);
-                if hashes.is_full() {
-                    self.check_hashes();
-                }
-            }
-            Err(error) => {
-                self.add("PAY-003", Severity::Warning, index, format!("{error}: op-conductor ignores the entry"));
-            }
-        }
-    }
-
-    /// Checks the hashes that wait for others, as several are computed at once.
-    fn check_hashes(&mut self) {
-        let judged = self.hashes.as_mut().map(BlockHashes::take).unwrap_or_default();
-        for (index, judged) in judged {
-            let finding = match judged {
-                Ok(RightHash::ForAll) => continue,
-                Ok(RightHash::OnlyAsIsthmus) => {
-                    let message = "an Isthmus block of a chain that never had a withdrawal, in the form V3: op-conductor leads with it, but op-node refuses it when op-conductor posts it to catch up";
-                    Finding::new("PAY-006", Severity::Warning, message)
-                }
-                Err(error) => {
-                    let message = format!("{error}: the entry was changed, and no client will take this block");
-                    let hint = "compare the entry with that of another server: log diff";
-                    Finding::new("PAY-001", Severity::Error, message).hint(hint)
-                }
-            };
-            self.findings.add(finding.at_index(index));
-        }
-    }
-
-    fn not_a_payload(&mut self, index: u64, reason: NotAPayload) {
-        self.check_hashes();
-        if !self.findings.extend("PAY-003", index) {
-            self.add("PAY-003", Severity::Warning, index, format!("{reason}: op-conductor ignores the entry"));
-        }
-    }
-
-    fn add(&mut self, id: &'static str, severity: Severity, index: u64, message: String) {
-        // Findings are in the order of the entries.
-        self.check_hashes();
-        self.findings.add(Finding::new(id, severity, message).at_index(index));
+    fn warn(&mut self, id: &'static str, index: u64, message: String) {
+        self.findings.add(Finding::new(id, Severity::Warning, message).at_index(index));
     }
 }
 
@@ -168,6 +128,21 @@ mod tests {
     fn a_right_block_that_op_node_finds_wrong_is_a_warning() {
         let isthmus = include_bytes!("../../tests/vectors/payload/v3-isthmus.ssz");
         assert_eq!(found(&[isthmus]), (Some(2), vec!["PAY-006"]));
+    }
+
+    #[test]
+    fn what_several_threads_find_is_in_the_order_of_the_entries_and_joined() {
+        let (count, mut changed) = ((12 << 20) / V3.len() as u64, V3.to_vec());
+        changed[100] ^= 1;
+        let wrong = [(3, 3), (count / 4, count / 2), (count, count)];
+        let mut checker = PayloadChecker::new(true);
+        for index in 1..=count {
+            let is_wrong = wrong.iter().any(|(first, last)| (*first..=*last).contains(&index));
+            checker.push(index, 1, if is_wrong { &changed } else { V3 });
+        }
+        let found: Vec<_> =
+            checker.finish().2.iter().map(|it| (it.id, it.place.first_index, it.place.last_index)).collect();
+        assert_eq!(found, wrong.map(|(first, last)| ("PAY-001", Some(first), Some(last))));
     }
 
     #[test]

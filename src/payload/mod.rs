@@ -10,6 +10,7 @@ mod block;
 mod block_hash;
 mod check;
 mod envelope;
+mod hashing;
 mod hex;
 mod keccak;
 mod number;
