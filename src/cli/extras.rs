@@ -9,10 +9,15 @@ use clap_complete::Shell;
 use super::failure::{Failure, Verdict};
 use super::output::print;
 use super::output_file::write_file;
+use super::text::word;
+use crate::backup::{self, Backup};
 use crate::payload::RELEASES;
 use crate::report::explain;
+use crate::state::Servers;
 
 const NAME: &str = "op-conductor-init";
+/// Stands in completions for the call that gives the ids of servers.
+const SERVERS: &str = "SERVER-IDS";
 
 /// Print the completions for a shell
 #[derive(Debug, Args)]
@@ -26,6 +31,10 @@ Exit status: 0 printed; 2 wrong usage.")]
 pub(super) struct CompletionsOptions {
     /// Which shell
     shell: Shell,
+
+    /// What is typed so far: the completions ask for the ids of the servers that it leads to
+    #[arg(last = true, hide = true)]
+    typed: Vec<String>,
 }
 
 /// Write the man pages: one for the command, one for each verb
@@ -44,12 +53,25 @@ pub(super) struct ManOptions {
 
 impl CompletionsOptions {
     pub(super) fn run(&self, command: Command) -> Result<Verdict, Failure> {
+        if !self.typed.is_empty() {
+            return print(&servers(&self.typed)).map(|()| Verdict::Fine);
+        }
         let (mut command, mut text) = (with_names(command), Vec::new());
         clap_complete::generate(self.shell, &mut command, NAME, &mut text);
-        let mut text = String::from_utf8_lossy(&text).into_owned();
+        let (call, typed) = match self.shell {
+            Shell::Fish => ("", "(commandline -opc)"),
+            Shell::Zsh => ("$", "$words"),
+            _ => ("$", r#""${COMP_WORDS[@]}""#),
+        };
+        let ask = format!("{call}({NAME} completions {} -- {typed} 2>/dev/null)", self.shell);
+        let mut text = String::from_utf8_lossy(&text).replace(SERVERS, &ask);
         if self.shell == Shell::Bash {
             // clap_complete 4.6 mixes two ways to write the dashes of the name, and finds no verb below the first level.
             text = text.replace("op__subcmd__conductor__subcmd__init", "op__conductor__init");
+        }
+        if self.shell == Shell::Zsh {
+            // With two colons zsh offers no flag after the first of these arguments.
+            text = text.replace("\n'*::", "\n'*:");
         }
         if self.shell == Shell::Fish {
             // Here it has the values of flags alone.
@@ -63,16 +85,32 @@ impl CompletionsOptions {
     }
 }
 
+/// The ids of the servers in the directories and backups among these words, or else where commands look without one. A shell expands them
+/// again, so only plain words are given.
+fn servers(typed: &[String]) -> String {
+    let ids = |path: &str| -> Vec<String> {
+        let path = Path::new(path.rsplit('=').next().unwrap_or_default());
+        let here = Servers::find(path).map(|it| it.dirs().iter().map(|dir| dir.id().to_owned()).collect());
+        let saved = Backup::open(path).map(|it| it.manifest().nodes.clone()).ok();
+        let saved = saved.or_else(|| Some(backup::list(path).ok()?.into_iter().flat_map(|it| it.nodes).collect()));
+        here.unwrap_or_else(|_| saved.into_iter().flatten().map(|node| node.id).collect())
+    };
+    let usual = std::env::var("OP_CONDUCTOR_INIT_STATE_DIR").unwrap_or_else(|_| "raft-state".to_owned());
+    let found = typed.iter().chain([&usual]).map(|path| ids(path)).find(|ids| !ids.is_empty()).unwrap_or_default();
+    found.into_iter().filter(|id| word(id) == *id).map(|id| id + "\n").collect()
+}
+
 fn findings() -> Vec<&'static str> {
     explain::all().iter().map(|it| it.id).collect()
 }
 
-/// The command with the ids of findings and the releases as values, and with its paths, for the shell to offer.
+/// The command with the ids of findings and servers and the releases as values, and with its paths, for the shell to offer.
 fn with_names(command: Command) -> Command {
     let with_values = |arg: Arg| {
         let names: Vec<&str> = match arg.get_value_names().and_then(<[_]>::first).map(clap::builder::Str::as_str) {
             Some("ID|WORDS") => findings(),
             _ if arg.get_long() == Some("ignore") => findings(),
+            Some("ID") if ["node", "only", "remove"].contains(&arg.get_long().unwrap_or_default()) => vec![SERVERS],
             Some("RELEASE" | "TARGET") => RELEASES.iter().map(|release| release.name).collect(),
             _ => return arg,
         };

@@ -1,17 +1,20 @@
 //! Completions, in the shells that they are for.
 
 use std::fs;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use crate::common::command::run;
 use crate::common::temp_dir;
 
 /// What is typed, and what must be among the words that the shell offers.
-const TYPED: [(&str, &[&str]); 8] = [
+const TYPED: [(&str, &[&str]); 10] = [
     ("op-conductor-init ", &["generate", "verify", "log", "backups", "gate"]),
     ("op-conductor-init verify --", &["--state-dir", "--expect", "--fail-on", "--format"]),
     ("op-conductor-init explain GUARD-0", &["GUARD-001", "GUARD-012"]),
     ("op-conductor-init verify --for v0.9.", &["v0.9.3", "v0.9.4"]),
+    ("op-conductor-init restore backups state --node ", &["a", "b"]),
+    ("op-conductor-init recover apply plan.json --state-dir state --only ", &["a", "b"]),
     ("op-conductor-init backups ", &["list", "verify", "prune"]),
     ("op-conductor-init backups prune --", &["--keep", "--dry-run"]),
     ("op-conductor-init log export --", &["--state-dir", "--payloads"]),
@@ -26,7 +29,15 @@ fn check(shell: &str, script: &mut Command) {
     assert!(output.status.success());
     let file = dir.path().join("_op-conductor-init");
     fs::write(&file, &output.stdout).unwrap();
+    let flags = ["--nodes", "a:1,b:1", "--server-ids", "a,b", "--initial-leader", "a", "--output-dir", "state"];
+    assert!(run(dir.path(), &[&["generate"], &flags[..]].concat()).status.success());
+    assert!(run(dir.path(), &["backup", "state", "backups"]).status.success());
+    // An id that a shell would take for a command.
+    fs::create_dir_all(dir.path().join("state/$(touch expanded)/snapshots/1")).unwrap();
+    let program = Path::new(env!("CARGO_BIN_EXE_op-conductor-init")).parent().unwrap();
+    script.current_dir(&dir).env("PATH", format!("{}:{}", program.display(), std::env::var("PATH").unwrap()));
     let text = output_of(script.env("HOME", dir.path()).arg(&file).args(TYPED.map(|(typed, _)| typed)));
+    assert!(!dir.path().join("expanded").exists(), "{shell}");
     let offered: Vec<&str> = text.split_terminator('\0').collect();
     assert_eq!(offered.len(), TYPED.len(), "{shell}: {text:?}");
     for ((typed, expected), text) in TYPED.into_iter().zip(offered) {
