@@ -36,7 +36,7 @@ fn first_election(plan: &Plan<'_>) -> String {
     let text = match spec.election() {
         Election::Open => "Any voter may win the first election.".to_owned(),
         Election::Named if spec.configuration().voters().count() == 1 => format!("{leader} leads."),
-        Election::Named => format!("Only {leader} can win the first election: if it never starts, nobody leads."),
+        Election::Named => format!("Only {leader} can lead first: if it never starts, nobody leads."),
     };
     filled("", 0, &text) + "\n"
 }
@@ -67,18 +67,11 @@ fn steps(plan: &Plan<'_>, options: &Options) -> String {
         let again = step(2, "Generate again with the chain's last block: --execution-rpc URL.");
         return format!("Next steps\n{}{again}", step(1, &few));
     }
-    let host = leader.address.rsplit_once(':').map_or(leader.address.as_str(), |(host, _)| host);
     let start = step(2, "Start op-conductor on the new servers only, with");
-    let when = step(3, &format!("When {} leads, which must be a new server, move the chain to it:", leader.id));
-    let last = step(4, "Then that page: take --paused out of all flags, and add the old server.");
-    format!(
-        "Next steps, for a chain that runs on one sequencer (docs/ONE-TO-THREE.md)
-{place}{start}{flags} --paused
-{when}       op-conductor-init handover --from http://<the old server>:9545 \\
-         --to http://{host}:9545 --conductor http://{host}:8547 \\
-         --follower http://<the other new server>:8547
-{last}"
-    )
+    let when = step(3, &format!("When {} leads, a new server, `handover` moves the chain to it.", leader.id));
+    let last = step(4, "As that page says, take --paused out of all flags, and add the old server.");
+    let title = "Next steps, for a chain that runs on one sequencer (docs/ONE-TO-THREE.md)";
+    format!("{title}\n{place}{start}{flags} --paused\n{when}{last}")
 }
 
 fn warnings(plan: &Plan<'_>, options: &Options) -> String {
