@@ -59,15 +59,13 @@ impl<'a> Line<'a> {
                 line.is_help |= HELP.iter().any(|help| word == *help);
                 if let Some(arg) = line.flag(name) {
                     let takes_next = arg.get_action().takes_values() && !arg.is_require_equals_set();
-                    let text = value.or_else(|| words.next_if(|next| takes_next && !line.is_flag(next)));
+                    let text = value.or_else(|| words.next_if(|next| takes_next && !line.is_flag(next, arg)));
                     part = Part { arg: Some(arg), text, ..part };
-                } else if name == "--state-dir" && line.verb().get_name() == "plan" {
+                } else if name == "--state-dir"
+                    && let Some(arg) = line.verb().get_positionals().find(|it| is_path(it) && is_repeatable(it))
+                {
                     // It takes its directories as arguments, and others take them by this flag.
-                    part = Part {
-                        arg: line.verb().get_positionals().next(),
-                        text: value.or_else(|| words.next()),
-                        ..part
-                    };
+                    part = Part { arg: Some(arg), text: value.or_else(|| words.next()), ..part };
                 }
             } else if line.parts.len() == 1 && word == "raft" {
                 // The Go tool has all verbs below this one.
@@ -106,9 +104,15 @@ impl<'a> Line<'a> {
         })
     }
 
-    /// An id such as -n1 is a value, though it begins as a flag does.
-    fn is_flag(&self, word: &OsStr) -> bool {
-        word.as_bytes().starts_with(b"--") || self.flag(word).is_some() || HELP.iter().any(|help| word == *help)
+    /// Whether the word after `arg` is the next flag. An id such as -n1 or --n1 is a value, though it begins as a flag does.
+    fn is_flag(&self, word: &OsStr, arg: &Arg) -> bool {
+        let is_id =
+            ["ID", "LIST", "OLD="].iter().any(|it| arg.get_value_names().unwrap_or_default().join("").starts_with(it));
+        let name = OsStr::from_bytes(word.as_bytes().split(|byte| *byte == b'=').next().unwrap_or_default());
+        word.as_bytes().starts_with(b"--") && !is_id
+            || word == "--"
+            || self.flag(name).is_some()
+            || HELP.iter().any(|help| word == *help)
     }
 
     pub(super) fn has(&self, arg: &Arg) -> bool {
@@ -147,8 +151,10 @@ impl<'a> Line<'a> {
         let is_flag = |arg: &&Arg| DIRECTORIES.contains(&arg.get_id().as_str()) && !arg.is_positional();
         let mut flags: Vec<&Arg> = self.arguments().filter(is_flag).filter(|arg| !self.has(arg)).collect();
         flags.dedup_by_key(|arg| arg.get_id());
-        if let ([flag], "import") = (&flags[..], self.verb().get_name()) {
-            // Its directory comes before its file.
+        if let ([flag], true) =
+            (&flags[..], self.verb().get_positionals().any(|it| is_path(it) && !it.is_required_set()))
+        {
+            // The directory comes before a file that may be left out.
             let mut typed: Vec<&mut Part<'a>> = self.parts.iter_mut().filter(|part| part.is_argument).collect();
             let is_typed = typed.len() > 1 || !is_set(flag);
             let mut file = typed.first_mut().filter(|_| is_typed).and_then(|part| part.arg.take());

@@ -1012,6 +1012,68 @@ fn what_was_replaced_comes_back_by_the_command_that_the_answer_names() {
 }
 
 #[test]
+fn databases_that_were_replaced_alone_come_back_to_their_snapshots() {
+    for replacing in [
+        "compact state --in-place",
+        "compact state/b --in-place",
+        "log cut state/b --after 3 --allow CUT-001",
+        "salvage state/b --in-place",
+    ] {
+        let place = Place::new();
+        let dir = place.dir.path();
+        ABC.iter().for_each(|id| place.go_on(id, 4, 1_004));
+        let own = || state_of(&place.state).into_iter().filter(|(path, _)| !path.contains("/.")).collect::<Vec<_>>();
+        let before = own();
+        let (code, stdout, stderr) = run_in(dir, &replacing.split(' ').collect::<Vec<_>>());
+        assert!(code == 0 && before != own(), "{replacing}: {stdout}{stderr}");
+        let undo = stdout.split_once("To undo this:\n").unwrap().1.lines().next().unwrap();
+        let (code, stdout, stderr) = follow(dir, undo, &["--force"]);
+        assert!(code == 0 && before == own(), "{replacing}: {stdout}{stderr}");
+    }
+}
+
+#[test]
+fn an_undo_leaves_no_snapshot_of_a_longer_log() {
+    let place = Place::new();
+    place.go_on("a", 4, 1_004);
+    let log = |id: &str| place.state.join(id).join("raft-log.db");
+    ["b", "c"].iter().for_each(|id| _ = fs::copy(log("a"), log(id)).unwrap());
+    let longer = backup(&place.state, &place.dir.path().join("longer"), &[]);
+    fs::remove_dir_all(&place.state).unwrap();
+    let before = state_of(&cluster(place.dir.path()));
+    let (code, restored, stderr) = restore(&longer, &place.state, &["--force"]);
+    assert_eq!(code, 0, "{restored}{stderr}");
+    let (code, stdout, stderr) = follow(place.dir.path(), &restored, &["--force"]);
+    assert!(code == 0 && before == state_of(&place.state), "{stdout}{stderr}");
+}
+
+#[test]
+fn a_backup_of_one_machine_is_recovered_with_those_beside_it() {
+    let place = Place::new();
+    let (dir, shelf) = (place.dir.path(), place.dir.path().join("each"));
+    ABC.iter().for_each(|id| place.go_on(id, 4, 1_004));
+    let plan = || {
+        let answer: Value = serde_json::from_str(&run_in(dir, &["verify", "each", "--format", "json"]).1).unwrap();
+        let steps = answer["what_to_do"]["steps"].as_array().unwrap();
+        steps.iter().find_map(|step| step["only_if"]["command"].as_str()).unwrap().to_owned()
+    };
+    backup(&place.state.join("a"), &shelf, &[]);
+    assert!(plan().contains("each/raft-backup-") && plan().contains("--remove b,c"), "{}", plan());
+    ["b", "c"].iter().for_each(|id| _ = backup(&place.state.join(id), &shelf, &[]));
+    assert_eq!(plan(), "op-conductor-init recover plan each --output plan.json");
+}
+
+#[test]
+fn an_id_that_begins_with_two_dashes_is_a_value() {
+    let dir = temp_dir();
+    let run = |words: &str| run_in(dir.path(), &words.split(' ').collect::<Vec<_>>());
+    assert_eq!(run("generate --nodes a:1 --server-ids --a --initial-leader --a --only --a").0, 0);
+    assert!(dir.path().join("raft-state/--a/raft-log.db").exists());
+    let (code, _, stderr) = run("generate --nodes a:1 --server-ids a --initial-leader --force");
+    assert!(code == 2 && stderr.contains("a value is required"), "{stderr}");
+}
+
+#[test]
 fn an_undo_is_refused_once_the_new_state_has_run() {
     let place = Place::new();
     ABC.iter().for_each(|id| place.put(id, "raft-stable.db", CURRENT_TERM.as_bytes(), &2_000_u64.to_be_bytes()));

@@ -98,8 +98,8 @@ pub(super) fn finish_recovery(recovered: &[String], others: &[String], place: Pl
     let (recovered, others) = (listed(recovered), listed(others));
     let apply = format!("op-conductor-init recover apply PLAN --state-dir {}", place.word());
     let first = run(format!("Stop every op-conductor, and apply the same plan to {others} too."), apply);
-    let flags = try_plan(place, HeadOf::State).unwrap_or_default().flags;
-    let again = run("Make a new plan, and apply that to all.", plan(&place.inputs(), &flags));
+    let Trial { flags, allow, .. } = try_plan(place, HeadOf::State).unwrap_or_default();
+    let again = run("Make a new plan, and apply that to all.", plan(&place.inputs(), &(flags + &allow)));
     let situation =
         format!("recovered state is only on {recovered}, not on {others}: replace all directories, or none.");
     advice(situation, [vec![first], only_if("that is refused because a server ran again", [again])].concat())
@@ -122,12 +122,12 @@ pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
 /// saved first.
 pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>) -> Option<Vec<Step>> {
     let (file, saved) = (free_name(Path::new(""), "plan", ".json"), free_name(Path::new(""), "saved", ""));
-    let Trial { flags, leader, ids, removed, needs } = try_plan(place, head_of)?;
+    let Trial { flags, allow, leader, ids, removed, needs } = try_plan(place, head_of)?;
     let text =
         |id| format!("Save what can be read of {id}, which can be more than a plan reads. Go on if something is lost.");
     let mut steps: Vec<Step> = damaged.iter().map(|id| salvage(text(id), id, &saved, place)).collect();
     let mut text = "Plan the recovery.".to_owned();
-    if flags.contains("--allow") {
+    if !allow.is_empty() {
         text += " Each --allow accepts a risk: `explain ID` says which.";
     }
     if !removed.is_empty() {
@@ -146,10 +146,10 @@ pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>
         );
     }
     // Without a head no plan can be tried.
-    if !damaged.is_empty() || flags.ends_with(" --execution-rpc URL") {
+    if !damaged.is_empty() || allow.is_empty() && flags.ends_with(" --execution-rpc URL") {
         text += " If it needs more than these, its answer says so.";
     }
-    steps.push(run(text, plan(&inputs, &flags)));
+    steps.push(run(text, plan(&inputs, &(flags + &allow))));
     // One server's own directory takes the state of that alone.
     let (text, only) = match place.only().map(|node| &node.id) {
         None => ("Apply the plan to all servers, each on its machine or all here.", String::new()),

@@ -1,13 +1,18 @@
 //! Steps where the state is sound: what to know before a start, the order of it, and what keeps op-conductor from it.
 
+use std::path::Path;
+
 use super::place::{Place, who};
 use super::recovery::plan;
 use super::rejoin::unseen_steps;
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, changes, lost, try_plan};
+use crate::backup::list;
 use crate::cli::text::{bytes, listed, path_word, word};
+use crate::durable::parent;
 use crate::report::{Finding, Severity, one_line};
 use crate::state::Node;
+use crate::state::dir::is_backup;
 use crate::verify::{Lead, Newest, Unseen, owner_of, replaced_state};
 
 /// The situation where nothing was found. Disks that were all rolled back together look as sound as others.
@@ -82,7 +87,11 @@ pub(super) fn plan_from_here(others: &[String], place: Place<'_>) -> Vec<Step> {
         true => changes(&lost(&place.members.servers, place), place).1,
         false => try_plan(place, HeadOf::State).unwrap_or_default().flags,
     };
-    let command = || plan(&place.inputs(), flags().split(" --allow ").next().unwrap_or_default());
+    // Beside a backup of one machine there may be those of the others.
+    let has_others =
+        |dir: &&Path| list(dir).unwrap_or_default().iter().flat_map(|it| &it.nodes).any(|it| others.contains(&it.id));
+    let shelf = place.dirs.iter().filter(|dir| is_backup(dir) || dir.is_file()).map(|dir| parent(dir)).find(has_others);
+    let command = || shelf.map_or_else(|| plan(&place.inputs(), &flags()), |shelf| plan(&path_word(shelf), ""));
     place.if_lost(others, || vec![run("Recover the cluster, then add the others again.", command())])
 }
 

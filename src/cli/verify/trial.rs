@@ -33,6 +33,8 @@ pub(super) enum HeadOf {
 pub(super) struct Trial {
     /// Flags of `recover plan`, each with a blank before it.
     pub flags: String,
+    /// The same of the risks that it must accept.
+    pub allow: String,
     /// Id of the server that will lead first, when that is known.
     pub leader: Option<String>,
     /// Ids of the servers that it writes.
@@ -79,8 +81,10 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
         }
         match planned {
             Ok(planned) => {
-                flags += if head_of == HeadOf::Client { " --execution-rpc URL --allow RECOVER-003" } else { "" };
-                flags.extend(recover::proposed(&planned.refused_by).iter().map(|id| format!(" --allow {id}")));
+                if head_of == HeadOf::Client {
+                    (flags, trial.allow) = (flags + " --execution-rpc URL", " --allow RECOVER-003".to_owned());
+                }
+                trial.allow.extend(recover::proposed(&planned.refused_by).iter().map(|id| format!(" --allow {id}")));
                 (trial.leader, trial.ids) = (Some(planned.file.leader.clone()), planned.file.ids());
             }
             Err(Error::UnclearHead { .. }) if head.is_none() => {
