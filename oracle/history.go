@@ -26,9 +26,10 @@ type historyJob struct {
 	Patience int `json:"patience"`
 }
 
-// historyOrder starts servers, stops the leader, calls op-conductor's RPC on the one that leads then, and commits commands.
+// historyOrder starts servers, waits until one leads, stops that, calls op-conductor's RPC on the one that leads then, and commits commands.
 type historyOrder struct {
 	Start      []string `json:"start"`
+	Lead       bool     `json:"lead"`
 	StopLeader bool     `json:"stop_leader"`
 	Method     string   `json:"method"`
 	Params     []any    `json:"params"`

@@ -66,6 +66,9 @@ func bootHistory(job historyJob, blocks chain) (*historyBooted, error) {
 		if err := start(order.Start); err != nil {
 			return nil, err
 		}
+		if order.Lead {
+			settle(running, blocks.command(settleNumber), patience)
+		}
 		if order.StopLeader {
 			leader := settle(running, blocks.command(settleNumber), patience)
 			if leader == nil {

@@ -331,7 +331,7 @@ fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, others_run: bool) -
     let mut it = Follower { dir: dir.path(), others_run, orders: Vec::new(), said: Vec::new() };
     if others_run {
         ids.retain(|id| *id != one);
-        it.orders.push(json!({ "start": ids }));
+        it.orders.push(json!({"start": ids, "lead": true}));
         boot(&it.orders, 0).filter(|booted| booted["stuck"] == false && !ids.is_empty())?;
         fs::create_dir_all(state.join(&one)).unwrap();
     }

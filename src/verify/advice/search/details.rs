@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::{Cluster, Move, ids, is_named_after, named};
 use crate::payload::Release;
-use crate::raft::Server;
+use crate::raft::{Server, StableState, Term};
 use crate::report::Severity;
 use crate::state::Node;
 use crate::verify::Report;
@@ -237,9 +237,15 @@ impl Cluster<'_> {
         }
     }
 
-    /// Servers of whose log a part can't be read, where there is something to read.
+    /// Servers of whose log a part can't be read, where there is something to read. One that never voted, and knows no term of the
+    /// newest log's end, has nothing that is newer.
     fn damaged(&self) -> Vec<String> {
         let is_lost = |node: &&Node| node.known_log().is_none() || node.findings.iter().any(|it| it.id == "RAFT-002");
-        ids(self.report.nodes.iter().filter(is_lost).filter(|node| node.log_store.file_len.is_some_and(|len| len > 0)))
+        let newest = self.report.nodes.iter().map(|node| node.last().1).max();
+        let is_older = |stable: &StableState| {
+            stable.vote().is_none() && (Term(1)..newest.unwrap_or_default()).contains(&stable.term())
+        };
+        let has_more = |node: &&Node| node.log_store.file_len > Some(0) && !node.known_stable().is_some_and(is_older);
+        ids(self.report.nodes.iter().filter(is_lost).filter(has_more))
     }
 }
