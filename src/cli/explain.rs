@@ -130,7 +130,7 @@ fn in_lines(text: &str) -> Result<Topic, Failure> {
 fn unknown(words: &str) -> Failure {
     let nearest = symptoms::nearest(words).map(|phrase| format!("the nearest line that is known: explain {phrase:?}"));
     let hint = nearest.unwrap_or_else(|| "`op-conductor-init verify DIR` says what is wrong with a server".to_owned());
-    Failure::unable(anyhow!("nothing is known about {words:?}")).with_hint(Some(hint))
+    Failure::unable(anyhow!("nothing is known about {words:?}")).hint(hint)
 }
 
 fn list(explanations: &[&Explanation]) -> String {

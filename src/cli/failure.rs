@@ -114,6 +114,11 @@ impl Failure {
         self.at(format!("{done}, but the answer could not be written"))
     }
 
+    pub(crate) fn hint(self, hint: impl Into<String>) -> Failure {
+        Failure { hint: Some(hint.into()), ..self }
+    }
+
+    /// The same, if there is one.
     pub(crate) fn with_hint(self, hint: Option<impl Into<String>>) -> Failure {
         Failure { hint: hint.map(Into::into), ..self }
     }
@@ -124,7 +129,7 @@ impl Failure {
     }
 
     /// The next step: its own, or the one that a missing permission has with any command.
-    fn hint(&self) -> Option<String> {
+    fn next_step(&self) -> Option<String> {
         let mut causes = self.error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
         let is_denied = causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied);
         let denied = is_denied.then(|| "run this with sudo, or as the user who owns the files".to_owned());
@@ -142,8 +147,11 @@ impl Failure {
 
     /// What programs get instead of an answer.
     pub(crate) fn answer(&self) -> Option<ErrorAnswer> {
-        let answer =
-            || ErrorAnswer { message: format!("{:#}", self.error), hint: self.hint(), exit_status: self.exit_code };
+        let answer = || ErrorAnswer {
+            message: format!("{:#}", self.error),
+            hint: self.next_step(),
+            exit_status: self.exit_code,
+        };
         (!self.is_answered).then(answer)
     }
 }
@@ -162,7 +170,7 @@ pub(crate) fn of_usage(error: &clap::Error) -> Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "error: {:#}", self.error)?;
-        match self.hint() {
+        match self.next_step() {
             Some(hint) => write!(f, "\nhint: {hint}"),
             None => Ok(()),
         }

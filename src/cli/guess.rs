@@ -41,7 +41,7 @@ pub(super) fn directory(line: &mut Line<'_>, here: &Processes, usual: &Path) -> 
         (dirs, _) => {
             let dirs: Vec<String> = dirs.iter().map(|dir| path_word(dir)).collect();
             let error = anyhow!("a directory is missing, and several op-conductors are here");
-            return Err(Failure::unable(error).with_hint(Some(format!("name one of {}", dirs.join(", ")))));
+            return Err(Failure::unable(error).hint(format!("name one of {}", dirs.join(", "))));
         }
     };
     line.add(flag, dir, None);
@@ -56,7 +56,7 @@ impl Guess {
         }
         let error =
             anyhow!("the files in ./raft-state have run, and may be an old copy: no op-conductor is found here");
-        Err(Failure::unable(error).with_hint(Some("name the directory if these files are meant")).after_answer())
+        Err(Failure::unable(error).hint("name the directory if these files are meant").after_answer())
     }
 }
 

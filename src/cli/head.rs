@@ -146,7 +146,7 @@ impl HeadOptions {
             // What a shell opens for <(command) is a link to a pipe that has its writer; a named pipe would be waited for.
             (Some(path), _) if path.symlink_metadata().is_ok_and(|it| it.file_type().is_fifo()) => {
                 let error = anyhow!("--unsafe-head: {}: expected a regular file", path.display());
-                return Err(Failure::unable(error).with_hint(Some("- reads standard input")));
+                return Err(Failure::unable(error).hint("- reads standard input"));
             }
             (Some(path), _) => Source::File(path.clone()),
             (None, Some(endpoint)) => Source::Rpc(endpoint, self.block.unwrap_or(BlockId::Latest)),
@@ -187,7 +187,7 @@ impl HeadOptions {
             "{CLIENT}: the chain goes on: block {newest} came after block {number}, and no server would sequence on a head that is not the last one"
         );
         let hint = "leave --execution-rpc out, and move the chain to the new cluster with `handover` (docs/ONE-TO-THREE.md); or stop the sequencer first (admin_stopSequencer), which halts the chain";
-        Err(Failure::refused(error).with_hint(Some(hint)))
+        Err(Failure::refused(error).hint(hint))
     }
 
     /// Where the block comes from, in words that hold no secret.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::here::{Conductor, Processes};
 use crate::raft::{Server, Suffrage};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::verify::live::{Limits, Listed, Live, Local};
 
 pub(super) const GUARD: &str = "GUARD-013";
@@ -40,5 +40,5 @@ pub(super) fn others_lead(dirs: &[&Path], members: &[Arc<Server>]) -> Option<Fin
     let hint = format!(
         "start {id} on its own state. If that is lost or damaged, add it again: conductor_removeServer at {rpc}, an empty directory, conductor_addServerAsVoter"
     );
-    Some(Finding::new(GUARD, Severity::Error, message).hint(hint))
+    Some(Finding::error(GUARD, message).hint(hint))
 }

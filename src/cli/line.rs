@@ -173,7 +173,7 @@ impl<'a> Line<'a> {
                 let verb = self.verb().get_name();
                 let hint = format!("op-conductor-init {verb} {}, or {}", short.join(" "), long.join(" "));
                 let error = anyhow::anyhow!("{verb} needs two directories, and one was given");
-                return Err(Failure::unable(error).with_hint(Some(hint)));
+                return Err(Failure::unable(error).hint(hint));
             }
         }
         let spare = count.saturating_sub(flags.len());

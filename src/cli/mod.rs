@@ -240,7 +240,7 @@ fn answer(verb: Verb) -> Result<Verdict, Failure> {
         Verb::Gate(gate) => gate.run(),
         #[cfg(not(feature = "gate"))]
         Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!("this build has no gate"))
-            .with_hint(Some("build it with --features gate, or use the image that docker/build.sh makes"))),
+            .hint("build it with --features gate, or use the image that docker/build.sh makes")),
     }
 }
 

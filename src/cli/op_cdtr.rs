@@ -38,7 +38,7 @@ pub(super) fn answer(words: &[OsString]) -> Option<Failure> {
     let next = words.get(verb.len());
     let is_ours = verb.ends_with(&["recover"]) && next.is_none_or(|next| OF_RECOVER.contains(next));
     let error = || anyhow::anyhow!("`{}` is op-cdtr's: {why}", verb.join(" "));
-    (!is_ours).then(|| Failure::unable(error()).with_hint(Some(*instead)))
+    (!is_ours).then(|| Failure::unable(error()).hint(*instead))
 }
 
 /// A line for each variable of op-cdtr that is set.

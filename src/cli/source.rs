@@ -102,5 +102,5 @@ fn unpack(backup: &Path) -> Result<TempDir, Failure> {
     let reasons = reasons.join("; ");
     let hint = format!("`backups verify {}` says more", path_word(backup));
     let error = anyhow::anyhow!("--state-dir: {}: this backup can't be restored: {reasons}", backup.display());
-    Err(Failure::refused(error).with_hint(Some(hint)))
+    Err(Failure::refused(error).hint(hint))
 }

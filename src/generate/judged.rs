@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use super::{Change, Error, HasRun, WriteOptions, check_new, check_only, files, planned_cluster_file, stays};
 use crate::cluster::{CLUSTER_FILE, ClusterFile};
-use crate::durable::{self, IoError, ReadError, Root};
+use crate::durable::{self, IoError, Root};
 use crate::plan::{Plan, StateFiles};
 use crate::state::dir::{self, StateDir};
-use crate::state::{ClusterFileError, Depth, Node, Part};
+use crate::state::{Depth, Node, Part};
 use crate::state::{has_state, is_empty, is_state, others_in, read_cluster_file, refuse_inside_server};
 
 /// Outcome that a call would have.
@@ -163,10 +163,8 @@ fn find_node(planned: impl FnOnce() -> Result<StateFiles, Error>, directory: &Pa
 fn find_cluster_file(planned: &[ClusterFile], path: &Path) -> Result<Found, Error> {
     match read_cluster_file(path) {
         Ok(None) => Ok(Found::Nothing),
-        Ok(Some(found)) if planned.iter().any(|planned| found.is_same_state(planned)) => Ok(Found::Same),
-        Err(ClusterFileError::Read(ReadError::Io(error))) if error.source.kind() != io::ErrorKind::InvalidInput => {
-            Err(dir::Error::Io(error).into())
-        }
+        Ok(Some(Ok(found))) if planned.iter().any(|planned| found.is_same_state(planned)) => Ok(Found::Same),
+        Err(error) if error.source.kind() != io::ErrorKind::InvalidInput => Err(dir::Error::Io(error).into()),
         _ => Ok(Found::Other(vec![path.to_owned()])),
     }
 }

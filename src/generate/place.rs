@@ -150,7 +150,7 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
     }
     // cluster.json is no state, but may say whose volume it is.
     let file = root.join(CLUSTER_FILE);
-    let networks = read_cluster_file(&file).ok().flatten().and_then(|file| file.network).zip(spec.network());
+    let networks = read_cluster_file(&file).ok().flatten().and_then(|file| file.ok()?.network).zip(spec.network());
     if let Some((found, expected)) = networks.filter(|(found, expected)| found != expected) {
         let reason = format!("{} says that the state is of the network {found:?}, not of {expected:?}", file.display());
         return unfit(reason, "mount this server's own volume, or correct --network");

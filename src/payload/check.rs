@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::hashing::Hashing;
 use super::{Head, Version};
-use crate::report::{Finding, Findings, Severity};
+use crate::report::{Finding, Findings};
 
 /// The highest unsafe head that a node has stored. Whether it was committed is not on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -92,7 +92,7 @@ impl PayloadChecker {
     }
 
     fn warn(&mut self, id: &'static str, index: u64, message: String) {
-        self.findings.add(Finding::new(id, Severity::Warning, message).at_index(index));
+        self.findings.add(Finding::warning(id, message).at_index(index));
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock};
 use std::thread::{self, JoinHandle};
 
 use super::{Block, BlockHashes, EnvelopeError, RightHash};
-use crate::report::{Finding, Findings, Severity};
+use crate::report::{Finding, Findings};
 
 /// Bytes of payloads that are worth a thread: it hashes a hundred times as long as it takes to start.
 const BATCH_LEN: usize = 1 << 20;
@@ -83,13 +83,13 @@ fn finding(judged: Result<RightHash, EnvelopeError>) -> Option<Finding> {
         Ok(RightHash::ForAll) => return None,
         Ok(RightHash::OnlyAsIsthmus) => {
             let message = "an Isthmus block of a chain that never had a withdrawal, in the form V3: op-conductor leads with it, but op-node refuses it when op-conductor posts it to catch up";
-            Finding::new("PAY-006", Severity::Warning, message)
+            Finding::warning("PAY-006", message)
         }
         Err(error @ EnvelopeError::Hash { .. }) => {
             let message = format!("{error}: the entry was changed, and no client will take this block");
             let hint = "compare the entry with that of another server: log diff";
-            Finding::new("PAY-001", Severity::Error, message).hint(hint)
+            Finding::error("PAY-001", message).hint(hint)
         }
-        Err(error) => Finding::new("PAY-003", Severity::Warning, format!("{error}: op-conductor ignores the entry")),
+        Err(error) => Finding::warning("PAY-003", format!("{error}: op-conductor ignores the entry")),
     })
 }

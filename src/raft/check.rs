@@ -30,7 +30,7 @@ impl LogChecker {
             Ok(index) => index,
             Err(error) => {
                 let message = format!("{error}: raft-boltdb panics on it or reads another index");
-                self.findings.add(Finding::new("RAFT-001", Severity::Error, message));
+                self.findings.add(Finding::error("RAFT-001", message));
                 return None;
             }
         };

@@ -36,17 +36,16 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
                 let message = format!(
                     "it has entry {index} of term {term}, and the plan was made from a log that ends with entry {end} of term {end_term}: it went on after that"
                 );
-                Finding::new("RECOVER-014", Severity::Error, message)
+                Finding::error("RECOVER-014", message)
                     .hint("don't apply the plan any more: what was confirmed since would be lost")
             }
             AppliedState::Other(difference @ Difference::Server { .. }) => {
-                Finding::new("RECOVER-011", Severity::Error, difference.to_string())
+                Finding::error("RECOVER-011", difference.to_string())
                     .hint("don't start it on this directory: the recovered cluster doesn't know it")
             }
-            AppliedState::Other(difference) => Finding::new("RECOVER-009", Severity::Error, difference.to_string())
-                .hint(
-                    "stop the server and apply the plan to it; if it ran again after it was planned, make a new plan",
-                ),
+            AppliedState::Other(difference) => Finding::error("RECOVER-009", difference.to_string()).hint(
+                "stop the server and apply the plan to it; if it ran again after it was planned, make a new plan",
+            ),
         };
         found.push(finding.in_node(&node.id));
     }

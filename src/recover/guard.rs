@@ -35,7 +35,7 @@ pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
 }
 
 fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-    Finding::new(id, Severity::Error, message).hint(hint)
+    Finding::error(id, message).hint(hint)
 }
 
 /// Committed entries may be lost.
@@ -78,7 +78,7 @@ pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Find
         other.id
     );
     let hint = format!("--initial-leader {}, unless {leader} is sure to start", other.id);
-    (!is_here(leader)).then(|| Finding::new("RECOVER-013", Severity::Warning, message).hint(hint))
+    (!is_here(leader)).then(|| Finding::warning("RECOVER-013", message).hint(hint))
 }
 
 /// Members whose addresses were not changed, though the others can't reach them there.
@@ -86,7 +86,7 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
     let finding = |(server, why): (&Server, Unreachable<'_>)| {
         let message = format!("its address is {:?}: {why}", server.address);
         let hint = format!("--set {}=HOST:PORT gives it one at which all other members reach it", server.id);
-        Finding::new("CLUSTER-020", Severity::Warning, message).in_node(&server.id).hint(hint)
+        Finding::warning("CLUSTER-020", message).in_node(&server.id).hint(hint)
     };
     unreachable(spec.configuration()).map(finding).collect()
 }
@@ -98,7 +98,7 @@ pub(super) fn lower_head(base: &Base<'_>, head: &Head) -> Option<Finding> {
     if number >= stored.number {
         let is_other = number == stored.number && head.hash.to_string() != stored.hash;
         let message = || format!("block {number} would be {}, and the base has {}", head.hash, stored.hash);
-        return is_other.then(|| Finding::new("RECOVER-003", Severity::Warning, message()).hint(hint));
+        return is_other.then(|| Finding::warning("RECOVER-003", message()).hint(hint));
     }
     let back = format!("the head would go back from block {} to {number}", stored.number);
     Some(if let Some((next, _)) = base.input.block(|block| block.parent_hash == head.hash) {

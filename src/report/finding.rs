@@ -101,7 +101,17 @@ impl Finding {
         Finding { id, severity, place: Place::default(), message: message.into(), count: 1, hint: None }
     }
 
-    /// The same in the directory of `node`.
+    /// Raft or op-conductor would fail, or lose or fork data.
+    pub(crate) fn error(id: &'static str, message: impl Into<String>) -> Finding {
+        Finding::new(id, Severity::Error, message)
+    }
+
+    /// It works, but not as people expect.
+    pub(crate) fn warning(id: &'static str, message: impl Into<String>) -> Finding {
+        Finding::new(id, Severity::Warning, message)
+    }
+
+    /// This finding in the directory of `node`.
     #[doc(hidden)]
     #[must_use]
     pub fn in_node(mut self, node: &str) -> Finding {
@@ -206,7 +216,7 @@ mod tests {
     use super::*;
 
     fn at(id: &'static str, index: u64) -> Finding {
-        Finding::new(id, Severity::Error, "wrong").at_index(index)
+        Finding::error(id, "wrong").at_index(index)
     }
 
     #[test]

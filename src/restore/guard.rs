@@ -44,7 +44,7 @@ const GONE_ON: &str = "the chain has gone on, so nobody would sequence";
 pub(super) const OF_BACKUPS: [&str; 6] = [TERM, VOTE, LOG, "GUARD-005", "GUARD-007", "GUARD-011"];
 
 fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-    Finding::new(id, Severity::Error, message).hint(hint)
+    Finding::error(id, message).hint(hint)
 }
 
 /// A node runs.
@@ -66,7 +66,7 @@ pub(super) fn space(path: &std::path::Path, needed: u64, free: u64) -> Finding {
 
 /// The state that took the place of what would come back has run.
 pub(super) fn ran_since(servers: &[&str]) -> Finding {
-    Finding::new(LOG, Severity::Error, format!("{} ran since this state was replaced: {LOST}", servers.join(", ")))
+    Finding::error(LOG, format!("{} ran since this state was replaced: {LOST}", servers.join(", ")))
 }
 
 /// Most members get new addresses and others, which nobody named, keep theirs. When most keep theirs, a machine has moved.
@@ -161,7 +161,7 @@ pub(super) fn back(all: &[Back], is_whole: bool) -> Vec<Finding> {
             }
             _ => (format!("go back from {} to {}", entry(from), entry(to)), LOST),
         };
-        let finding = Finding::new(id, Severity::Error, format!("{} would {ways}: {consequence}", servers.join(", ")));
+        let finding = Finding::error(id, format!("{} would {ways}: {consequence}", servers.join(", ")));
         Some(if let [only] = servers.as_slice() { finding.in_node(only) } else { finding })
     };
     ids.iter().filter_map(finding).collect()
@@ -325,9 +325,9 @@ mod tests {
 
     #[test]
     fn errors_of_a_backup_are_counted_and_a_gap_is_none_of_them() {
-        let error = |id| Finding::new(id, Severity::Error, "made up");
+        let error = |id| Finding::error(id, "made up");
         let message = |ids: &[&'static str]| {
-            let warning = Finding::new("BACKUP-003", Severity::Warning, "made up");
+            let warning = Finding::warning("BACKUP-003", "made up");
             let findings: Vec<Finding> = ids.iter().map(|id| error(id)).chain([warning]).collect();
             verification(&findings).map(|guard| guard.message)
         };

@@ -6,11 +6,11 @@ use std::path::Path;
 use super::Error;
 use crate::backup::NodeInfo;
 use crate::cluster::{CLUSTER_FILE, canonical_address, check_address, check_new_id, unreachable};
-use crate::durable::{IoError, ReadError};
+use crate::durable::IoError;
 use crate::raft::{Configuration, Server};
 use crate::report::plain;
+use crate::state::read_cluster_file;
 use crate::state::rename::NewNames;
-use crate::state::{ClusterFileError, read_cluster_file};
 
 /// Old and new names.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -94,12 +94,8 @@ impl Rename {
     pub(super) fn cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
         let fail = IoError::when("changing names in", &path);
-        let mut file = match read_cluster_file(&path) {
-            Ok(Some(file)) => file,
-            Err(ClusterFileError::Read(ReadError::Io(error))) => return Err(fail(error.source).into()),
-            // What isn't a description isn't compared with, either.
-            _ => return Ok(()),
-        };
+        // What isn't a description isn't compared with, either.
+        let Some(Ok(mut file)) = read_cluster_file(&path)? else { return Ok(()) };
         let members = Configuration { servers: file.servers };
         file.servers = self.configuration(&members)?.servers;
         file.leader = self.id(&file.leader);

@@ -20,7 +20,7 @@ const BESIDE_CONTENT: [&str; 10] = [
 const MOST_SHOWN: usize = 10;
 
 fn doubt(id: &'static str, message: impl Into<String>) -> Finding {
-    Finding::new(id, Severity::Error, message)
+    Finding::error(id, message)
 }
 
 /// Findings about the damage of a database, as notes where its content is whole.
@@ -86,7 +86,7 @@ pub(super) fn missing(first: u64, last: u64) -> Finding {
 /// Entries that can't be a part of the same log as those that were taken.
 pub(super) fn unused(first: u64, last: u64) -> Finding {
     let message = "these entries were found too, and are left out: no log can have them together with the others";
-    Finding::new("SALVAGE-005", Severity::Warning, message).at_indexes(first, last)
+    Finding::warning("SALVAGE-005", message).at_indexes(first, last)
 }
 
 /// A newer entry than the last state has.

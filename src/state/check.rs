@@ -88,7 +88,7 @@ fn misplaced(node: &Node) -> Vec<Finding> {
             _ => return None,
         };
         let message = format!("{message}: op-conductor can't open it, and doesn't start");
-        Some(Finding::new(id, Severity::Error, message).in_file(name).hint(hint))
+        Some(Finding::error(id, message).in_file(name).hint(hint))
     };
     [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter_map(finding).collect()
 }
@@ -105,7 +105,7 @@ fn missing_files(node: &Node) -> Vec<Finding> {
         (false, false) => (LOG_FILE, "only snapshots are left: the server forgets its term, vote and log"),
     };
     let message = format!("the file is missing: op-conductor would make an empty one, and {consequence}");
-    vec![Finding::new("NODE-001", Severity::Error, message).in_file(file).hint(ADD_AGAIN)]
+    vec![Finding::error("NODE-001", message).in_file(file).hint(ADD_AGAIN)]
 }
 
 fn terms_and_votes(node: &Node) -> Vec<Finding> {
@@ -125,7 +125,7 @@ fn log_start(node: &Node) -> Vec<Finding> {
     }
     let message =
         format!("the log begins at {first} and no snapshot reaches {}: raft panics with \"log not found\"", first - 1);
-    let finding = Finding::new("RAFT-015", Severity::Error, message).in_file(LOG_FILE);
+    let finding = Finding::error("RAFT-015", message).in_file(LOG_FILE);
     vec![finding.hint("put back the snapshots directory that belongs to this log, if you still have it")]
 }
 
@@ -140,7 +140,7 @@ fn ignored_snapshots(node: &Node) -> Vec<Finding> {
             "raft ignores {} snapshots of {size} bytes, from {first} to {last}; the first: {reason}",
             old.len()
         );
-        let finding = Finding::new("SNAP-001", Severity::Warning, message).in_file(SNAPSHOTS_DIR);
+        let finding = Finding::warning("SNAP-001", message).in_file(SNAPSHOTS_DIR);
         return vec![Finding { count: old.len() as u64, ..finding }];
     }
     old.into_iter().map(|(name, reason)| reason.finding(name)).collect()
@@ -180,7 +180,7 @@ fn lost_log(node: &Node) -> Vec<Finding> {
         None => "there is neither a term nor an entry nor a snapshot: op-conductor was started on an empty directory"
             .to_owned(),
     };
-    vec![Finding::new("NODE-014", Severity::Warning, message).in_file(LOG_FILE)]
+    vec![Finding::warning("NODE-014", message).in_file(LOG_FILE)]
 }
 
 fn directory_name(node: &Node) -> Vec<Finding> {
@@ -193,7 +193,7 @@ fn directory_name(node: &Node) -> Vec<Finding> {
         node.id
     );
     let hint = "op-conductor uses the directory that --raft.server.id names; the ids must be equal";
-    vec![Finding::new("NODE-002", Severity::Warning, message).hint(hint)]
+    vec![Finding::warning("NODE-002", message).hint(hint)]
 }
 
 /// Whether a running node may still be writing this snapshot: its name says that it is unfinished, and it is new.

@@ -123,7 +123,7 @@ pub(super) fn check(directory: &Path) -> Vec<Finding> {
                 && !is_for_people(&path) =>
             {
                 let message = "not one of raft's files, and written a day or more after raft-log.db: another op-conductor may keep the server's log in it";
-                Finding::new("NODE-034", Severity::Warning, message)
+                Finding::warning("NODE-034", message)
                     .hint("find out which program writes it before you rely on this state")
             }
             _ => return None,

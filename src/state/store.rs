@@ -91,7 +91,7 @@ fn each_pair(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<Option<
         Err(error @ bolt::Error::Io { .. }) => Err(error),
         Err(error) => {
             let message = format!("the bucket can't be read to its end: {error}: raft panics when it needs the rest");
-            Ok(Some(Finding::new(UNREADABLE, Severity::Error, message)))
+            Ok(Some(Finding::error(UNREADABLE, message)))
         }
     }
 }
@@ -103,7 +103,7 @@ fn no_buckets(reader: &Database) -> Vec<Finding> {
     let finding = |name: &[u8]| {
         let name = String::from_utf8_lossy(name);
         let message = format!("the key {name:?} is not a bucket: raft-boltdb refuses to open the file");
-        Finding::new("RAFT-017", Severity::Error, message)
+        Finding::error("RAFT-017", message)
     };
     [LOGS_BUCKET, CONF_BUCKET].iter().filter(|name| is_none(name)).map(|name| finding(name)).collect()
 }
@@ -113,7 +113,7 @@ fn no_bucket(name: &[u8]) -> Finding {
     let message = format!(
         "a bolt file without the bucket {name:?}: op-conductor would treat it as empty, and the server would forget what it knew"
     );
-    Finding::new(NO_BUCKET, Severity::Error, message).hint("is this file the store of another program?")
+    Finding::error(NO_BUCKET, message).hint("is this file the store of another program?")
 }
 
 fn walk(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<(), bolt::Error> {
@@ -246,7 +246,7 @@ fn structure(check: &bolt::Check) -> Vec<Finding> {
     }
     if check.omitted > 0 {
         let message = format!("{} more problems in this file are not shown", check.omitted);
-        findings.push(Finding::new("REPORT-001", Severity::Error, message));
+        findings.push(Finding::error("REPORT-001", message));
     }
     findings
 }
@@ -265,7 +265,7 @@ pub(super) fn read_stable(path: &Path, depth: Depth) -> Result<(Store, StableSta
         Some((key, value)) => {
             if let Err(error) = stable.insert(key, value) {
                 let message = format!("{error}: raft fails or reads another number");
-                unreadable.add(Finding::new("RAFT-016", Severity::Error, message));
+                unreadable.add(Finding::error("RAFT-016", message));
             }
         }
         None => (stable, unreadable) = Default::default(),

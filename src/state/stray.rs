@@ -27,7 +27,7 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
             "{LOG_FILE} has a term and a vote and no entries, {STABLE_FILE} has {in_stable} entries and no term: the files are swapped, and raft would start as if it were new"
         );
         let hint = "stop the server and swap the names of the two files";
-        return vec![Finding::new("NODE-012", Severity::Error, message).hint(hint)];
+        return vec![Finding::error("NODE-012", message).hint(hint)];
     }
     let keys = finding(LOG_FILE, in_log, "keys of a stable store", has_no_entries);
     let entries = finding(STABLE_FILE, in_stable, "entries of a log", has_no_keys);

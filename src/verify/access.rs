@@ -78,7 +78,7 @@ pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
             above.display()
         );
         let hint = "if op-conductor runs in no container, give that directory to the user, or let others enter it";
-        found.push(Finding::new("NODE-007", Severity::Warning, message).in_node(&node.id).hint(hint));
+        found.push(Finding::warning("NODE-007", message).in_node(&node.id).hint(hint));
     }
     found
 }
@@ -101,7 +101,7 @@ pub(super) fn against_parent(node: &Node) -> Option<Finding> {
         user.owner()
     );
     let hint = format!("--user says who op-conductor runs as; chown -R {} gives it the files", user.owner());
-    Some(Finding::new("NODE-007", Severity::Warning, message).in_node(&node.id).in_file(name).hint(hint))
+    Some(Finding::warning("NODE-007", message).in_node(&node.id).in_file(name).hint(hint))
 }
 
 fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Finding> {

@@ -3,10 +3,9 @@
 use std::path::Path;
 
 use crate::cluster::{CLUSTER_FILE, ClusterFile, Election};
-use crate::durable::ReadError;
 use crate::raft::Configuration;
-use crate::report::{Finding, Severity};
-use crate::state::{ClusterFileError, Error, Node, Servers, read_cluster_file};
+use crate::report::Finding;
+use crate::state::{Error, Node, Servers, read_cluster_file};
 
 /// Compares `nodes` and their `winners` with cluster.json of the directory `path`, or with the one beside a single server's directory.
 pub(super) fn check(
@@ -16,18 +15,16 @@ pub(super) fn check(
     findings: &mut Vec<Finding>,
 ) -> Result<(), Error> {
     let mut dirs = [Some(path), servers.is_one().then(|| servers.root())].into_iter().flatten();
-    let reason = match dirs.find_map(|dir| read_cluster_file(&dir.join(CLUSTER_FILE)).transpose()) {
+    let reason = match dirs.find_map(|dir| read_cluster_file(&dir.join(CLUSTER_FILE)).transpose()).transpose()? {
         None => return Ok(()),
         Some(Ok(description)) => {
             compare(&description, nodes, winners, findings);
             return Ok(());
         }
-        Some(Err(ClusterFileError::Read(ReadError::Io(error)))) => return Err(error.into()),
-        Some(Err(ClusterFileError::Decode { source, .. })) => source.to_string(),
-        Some(Err(other)) => other.to_string(),
+        Some(Err(reason)) => reason,
     };
     let message = format!("not a description of the cluster, so the state was not compared with it: {reason}");
-    findings.push(Finding::new("CLUSTER-009", Severity::Warning, message).in_file(CLUSTER_FILE));
+    findings.push(Finding::warning("CLUSTER-009", message).in_file(CLUSTER_FILE));
     Ok(())
 }
 
@@ -38,7 +35,7 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
     let is_other = |node: &Node| node.is_recovered() && node.log.first.is_some_and(|(index, _)| index != first);
     if nodes.iter().any(is_other) {
         let message = "it describes the cluster before its recovery, so the state was not compared with it";
-        let finding = Finding::new("CLUSTER-009", Severity::Warning, message).in_file(CLUSTER_FILE);
+        let finding = Finding::warning("CLUSTER-009", message).in_file(CLUSTER_FILE);
         findings.push(finding.hint("remove it, or take the one that `recover apply` wrote"));
         return;
     }
@@ -48,7 +45,7 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
             let message = format!(
                 "the configuration at index {first} is not that of {CLUSTER_FILE}: this is the state of another cluster"
             );
-            let finding = Finding::new("CLUSTER-007", Severity::Error, message).in_node(&node.id).at_index(first.0);
+            let finding = Finding::error("CLUSTER-007", message).in_node(&node.id).at_index(first.0);
             findings.push(finding.hint("remove the description or the directories of the other cluster"));
         }
     }
@@ -64,8 +61,6 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
             description.leader,
             winners.join(", ")
         );
-        findings.push(
-            Finding::new("CLUSTER-008", Severity::Error, message).hint("generate all servers again, with one call"),
-        );
+        findings.push(Finding::error("CLUSTER-008", message).hint("generate all servers again, with one call"));
     }
 }

@@ -9,7 +9,7 @@ use super::cluster::ABSENT;
 use crate::durable::{self, Decided, Pending, parent, replaced_in};
 use crate::payload::Head;
 use crate::raft::{Configuration, Index};
-use crate::report::{Finding, Severity, with_sources};
+use crate::report::{Finding, with_sources};
 use crate::state::entries::Entries;
 use crate::state::{DANGLING, Node, Servers, has_state, heads_of_snapshots, is_empty};
 
@@ -33,16 +33,15 @@ pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
         Ok(all) => all.iter().map(|it| server.iter().fold(interruption(it), |it, id| it.in_node(id))).collect(),
         Err(error) => {
             let message = format!("what an interrupted call left behind can't be read: {}", with_sources(&error));
-            vec![Finding::new("NODE-005", Severity::Warning, message)]
+            vec![Finding::warning("NODE-005", message)]
         }
     };
     places.into_iter().flat_map(of_place).collect()
 }
 
 fn interruption(pending: &Pending) -> Finding {
-    let half =
-        |rest: &str| Finding::new("NODE-004", Severity::Error, format!("a replacement was interrupted half-way{rest}"));
-    let unsure = |rest: &str| Finding::new("NODE-005", Severity::Warning, format!("a command {rest}"));
+    let half = |rest: &str| Finding::error("NODE-004", format!("a replacement was interrupted half-way{rest}"));
+    let unsure = |rest: &str| Finding::warning("NODE-005", format!("a command {rest}"));
     let finding = match &pending.decided {
         Decided::Unknown if pending.is_trusted => half(", and its journal was removed"),
         Decided::Unknown => unsure(&format!(
@@ -93,7 +92,7 @@ fn beside(names: &[String]) -> Option<Finding> {
         "beside the servers' directories, where op-conductor never looks: {names}. They may be a copy of one server's, as `rsync -a ID/ .` makes it"
     );
     let hint = "once all servers are sound without them, move them away";
-    (!names.is_empty()).then(|| Finding::new(BESIDE, Severity::Warning, message).hint(hint))
+    (!names.is_empty()).then(|| Finding::warning(BESIDE, message).hint(hint))
 }
 
 fn holds_state(path: &Path) -> bool {
@@ -111,7 +110,7 @@ fn too_deep(id: &str) -> Finding {
         "there is state in {id}/{id}: op-conductor uses it only if {id} is its storage directory, and else what is beside it, or nothing"
     );
     let hint = "see --raft.storage.dir; only if it is the directory around both, and the inner state is meant, stop op-conductor and move that one level up";
-    Finding::new(NESTED, Severity::Warning, message).in_node(id).hint(hint)
+    Finding::warning(NESTED, message).in_node(id).hint(hint)
 }
 
 /// A member's directory has no state.
@@ -151,7 +150,7 @@ fn without_state(path: &Path) -> Option<Finding> {
     };
     let message = format!("{what}: is a volume not mounted? op-conductor {consequence}");
     let hint = "mount the volume before the start; if the server runs on another machine, remove what is here";
-    Some(Finding::new(id, Severity::Error, message).hint(hint))
+    Some(Finding::error(id, message).hint(hint))
 }
 
 /// Newer state was replaced.
@@ -177,7 +176,7 @@ pub(super) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Fin
             had.number
         );
         let hint = "start it only if all servers were set back on purpose; else put that state back, or add this server again with an empty directory";
-        findings.push(Finding::new(NEWER, Severity::Warning, message).in_node(&node.id).hint(hint));
+        findings.push(Finding::warning(NEWER, message).in_node(&node.id).hint(hint));
     }
 }
 

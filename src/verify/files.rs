@@ -53,12 +53,12 @@ fn as_text(path: &Path) -> Option<Finding> {
     File::open(path).ok()?.take(SAMPLE).read_to_end(&mut bytes).ok()?;
     if let Some((what, hint)) = text_instead(&bytes) {
         let message = format!("{IS_TEXT}{what}, and no database");
-        return Some(Finding::new(AS_TEXT, Severity::Error, message).hint(hint));
+        return Some(Finding::error(AS_TEXT, message).hint(hint));
     }
     let change = text_change(&bytes).filter(|change| *change != RETURNS || has_grown_by_returns(path))?;
     let message =
         format!("{change}: the file was copied as text, so nothing in it is where it should be; the original is sound");
-    Some(Finding::new(AS_TEXT, Severity::Error, message).hint("copy it again in binary mode"))
+    Some(Finding::error(AS_TEXT, message).hint("copy it again in binary mode"))
 }
 
 /// Kind of a text that somebody brought in place of a database, and the way to that; none for bytes that may be a database which was
@@ -124,14 +124,14 @@ fn too_long(store: &Store) -> Option<Finding> {
             "the file is {} TiB long, of which the database uses {used} bytes: bbolt can't map it (\"cannot allocate memory\", \"mmap too large\"), so op-conductor doesn't start",
             len >> 40
         );
-        return Some(Finding::new(TOO_LONG, Severity::Error, message).hint("`compact` makes it small"));
+        return Some(Finding::error(TOO_LONG, message).hint("`compact` makes it small"));
     }
     let is_long = store.page_size > 0 && len.saturating_sub(used) > MOST_SPARE;
     let long = if len >> 40 > 0 { format!("{} TiB", len >> 40) } else { format!("{} GiB", len >> 30) };
     let message = format!(
         "the file is {long} long, of which the database uses {used} bytes: it is sparse, or was made longer by something else"
     );
-    is_long.then(|| Finding::new(TOO_LONG, Severity::Warning, message).hint("`compact` makes it small"))
+    is_long.then(|| Finding::warning(TOO_LONG, message).hint("`compact` makes it small"))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::payload::{Head, Release};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 
@@ -41,7 +41,7 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
                 "if the chain runs elsewhere, move it here with `handover`; if it stands still, generate again with its last block"
             }
         };
-        Finding::new("PAY-002", Severity::Warning, message).hint(hint)
+        Finding::warning("PAY-002", message).hint(hint)
     };
     if headless.len() == nodes.len() && !headless.is_empty() {
         findings.push(finding(&headless));
@@ -64,7 +64,7 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
                     "payloads of form {version}, which op-conductor {tag} can't decode: it never starts sequencing on them, and says nothing"
                 )
             };
-            let finding = Finding::new(UNREAD, Severity::Error, message).in_node(&node.id);
+            let finding = Finding::error(UNREAD, message).in_node(&node.id);
             let finding = if is_snapshot { finding.in_file(SNAPSHOTS_DIR) } else { finding };
             findings.push(finding.hint(format!("releases that read {version}: {}", Release::that_read(version))));
         }
@@ -80,7 +80,7 @@ pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
             "the highest stored block is {} ({}), but {} has another block with this number ({}): one of them was never committed",
             other.number, other.hash, first.id, head.hash
         );
-        findings.push(Finding::new("CLUSTER-011", Severity::Warning, message).in_node(&node.id));
+        findings.push(Finding::warning("CLUSTER-011", message).in_node(&node.id));
     }
 }
 
@@ -96,7 +96,7 @@ pub(super) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
                     meta.index, meta.term
                 );
                 findings.push(
-                    Finding::new("CLUSTER-012", Severity::Error, message)
+                    Finding::error("CLUSTER-012", message)
                         .in_node(&node.id)
                         .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
                         .hint("compare the block that `snapshot show` prints with the chain"),

@@ -21,7 +21,7 @@ pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     for node in nodes {
         if let Some(id) = planned_for_other(node) {
             let message = format!("it has the state that was generated for {id}");
-            findings.push(Finding::new("CLUSTER-019", Severity::Error, message).in_node(&node.id));
+            findings.push(Finding::error("CLUSTER-019", message).in_node(&node.id));
             continue;
         }
         let trace = Trace::of(node);
@@ -72,7 +72,7 @@ impl Trace<'_> {
     fn compare(&self, other: &Trace<'_>, id: &str) -> Option<Finding> {
         if let Some((name, _)) = self.files.iter().find(|file| other.files.contains(file)) {
             let message = format!("its {name} is the same file as that of {id}: two servers can't run on one database");
-            return Some(Finding::new("CLUSTER-019", Severity::Error, message));
+            return Some(Finding::error("CLUSTER-019", message));
         }
         let snapshot = self.snapshot.filter(|_| self.stable == other.stable);
         let snapshot = snapshot.filter(|meta| other.snapshot.is_some_and(|known| known.id == meta.id))?;
@@ -80,7 +80,7 @@ impl Trace<'_> {
             "its snapshot was taken in the same millisecond as that of {id}: its directory looks like a copy, and if it is one, the server has forgotten its own votes"
         );
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
-        Some(Finding::new("CLUSTER-019", Severity::Warning, message).in_file(&file))
+        Some(Finding::warning("CLUSTER-019", message).in_file(&file))
     }
 }
 
@@ -103,7 +103,7 @@ pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut 
         );
         let hint =
             format!("Start op-conductor with --raft.server.id={}, unless this is a server to be added.", known.id);
-        findings.push(Finding::new(OTHER_ID, Severity::Error, message).in_node(&node.id).hint(hint));
+        findings.push(Finding::error(OTHER_ID, message).in_node(&node.id).hint(hint));
     }
 }
 
@@ -138,7 +138,7 @@ fn alone(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
         "by its own entry 1 it is the only member, but {received}: it was started on an empty disk with --raft.bootstrap=true, and follows a leader. When that pauses, it leads alone, and the blocks that it confirms are lost"
     );
     let hint = "if another server leads, remove this one there, and add it again with an empty directory and --raft.bootstrap=false. If none does, this can be the only copy: change nothing";
-    Some(Finding::new(ALONE, Severity::Error, message).in_node(&node.id).at_index(1).hint(hint))
+    Some(Finding::error(ALONE, message).in_node(&node.id).at_index(1).hint(hint))
 }
 
 /// What to do before it happens.

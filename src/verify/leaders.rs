@@ -6,7 +6,7 @@ use super::membership::OTHER_CLUSTER;
 use super::outlook::{Rival, rivals};
 use crate::cluster::is_own_machine;
 use crate::raft::{Configuration, Index, StableState};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 
@@ -30,7 +30,7 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
             node.last().1
         );
         let hint = "a leader stores each entry before it sends it; copy the directory again, or add the server again";
-        findings.push(Finding::new(SHORT, Severity::Error, message).in_node(&node.id).in_file(LOG_FILE).hint(hint));
+        findings.push(Finding::error(SHORT, message).in_node(&node.id).in_file(LOG_FILE).hint(hint));
     }
 }
 
@@ -44,7 +44,7 @@ pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
             newest.id,
             newest.members
         );
-        findings.push(Finding::new(OTHER_CLUSTER, Severity::Error, message).in_node(&id).at_index(members.0));
+        findings.push(Finding::error(OTHER_CLUSTER, message).in_node(&id).at_index(members.0));
     }
 }
 
@@ -61,9 +61,7 @@ pub(super) fn votes_for_own_machine(nodes: &[Node], members: &Configuration, fin
             "its vote of term {term} is for {address}, which means another machine on each server: if two servers call themselves so, both can lead in one term, and blocks are lost"
         );
         let hint = "--consensus.advertised must mean the address that the others dial on the server itself too: see its /etc/hosts";
-        findings.push(
-            Finding::new("CLUSTER-023", Severity::Warning, message).in_node(&node.id).in_file(STABLE_FILE).hint(hint),
-        );
+        findings.push(Finding::warning("CLUSTER-023", message).in_node(&node.id).in_file(STABLE_FILE).hint(hint));
     }
 }
 
@@ -83,7 +81,7 @@ pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mu
                 "its log begins at {mine}, and differs from that of {} from there on: raft can't find the entry before it, so this server can never follow a leader that has that log",
                 newest.id
             );
-            let finding = Finding::new("CLUSTER-018", Severity::Warning, message);
+            let finding = Finding::warning("CLUSTER-018", message);
             findings.push(finding.in_node(&node.id).at_index(mine.0));
         }
     }

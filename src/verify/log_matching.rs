@@ -12,7 +12,7 @@ use foldhash::quality::RandomState;
 use super::history::{History, joined_at};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{ConfigurationAt, Index, Log, LogType, Term};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::state::entries::{self, Entries};
 use crate::state::{Error, Node};
 
@@ -143,7 +143,7 @@ pub(super) fn check(
             "the entry of term {term}, or the term of the one before it, differs from that of {}: raft compares only index and term here and would never notice",
             nodes[usual].id
         );
-        findings.push(Finding::new("CLUSTER-001", Severity::Error, message).in_node(&nodes[node].id).at_index(index));
+        findings.push(Finding::error("CLUSTER-001", message).in_node(&nodes[node].id).at_index(index));
     }
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::cluster::{MembersError, MembersFile, canonical_address};
 use crate::raft::{Configuration, ConfigurationAt, Server};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::state::Node;
 
 /// Compares the members that the servers have with those that `file` names.
@@ -51,7 +51,7 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
     let hint = "the file or the cluster is out of date: change the members on the leader by conductor_addServerAsVoter or conductor_removeServer, or the file";
     let mut found = Vec::new();
     let mut add = |id, message: String| {
-        found.push(Finding::new(id, Severity::Error, message).hint(hint));
+        found.push(Finding::error(id, message).hint(hint));
     };
     let members: HashMap<&str, &Server> = servers.iter().map(|server| (server.id.as_str(), server.as_ref())).collect();
     for Server { id, address, suffrage } in expected.iter().map(Arc::as_ref) {

@@ -7,7 +7,7 @@ use super::history::{History, has_entry, joined_at};
 use super::log_matching::{self, Digest};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Suffrage, Term};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::state::{Error, Node};
 
 /// A server of another cluster than most here.
@@ -50,7 +50,7 @@ fn recovered_apart(own: &ConfigurationAt, newest: &ConfigurationAt) -> Finding {
         newest.index,
         difference(&own.configuration, &newest.configuration)
     );
-    Finding::new(OTHER_CLUSTER, Severity::Error, message)
+    Finding::error(OTHER_CLUSTER, message)
 }
 
 /// Whether both have the same members, in whatever order: raft doesn't look at that, and people write peers.json by hand.
@@ -78,7 +78,7 @@ fn has_quorum(at: &ConfigurationAt, nodes: &[Node], histories: &[History]) -> bo
 fn judge(node: &Node, own: &ConfigurationAt, newest: &ConfigurationAt) -> Option<Finding> {
     let mine = own.configuration.server(&node.id)?;
     let votes = mine.suffrage == Suffrage::Voter;
-    let warn = |id, message: String| Some(Finding::new(id, Severity::Warning, message));
+    let warn = |id, message: String| Some(Finding::warning(id, message));
     let Some(theirs) = newest.configuration.server(&node.id) else {
         let reuse = newest.configuration.servers.iter().find(|server| server.address == mine.address);
         let reuse = reuse.map_or_else(String::new, |server| format!(" {} has its address now.", server.id));
@@ -181,7 +181,7 @@ pub(super) fn strangers(
             difference(first.configuration, usual.configuration)
         );
         let of_these = held.iter().filter(|it| are_same(it.configuration, first.configuration)).map(|it| &it.node.id);
-        let finding = || Finding::new(OTHER_CLUSTER, Severity::Error, message.clone()).at_index(first.index.0);
+        let finding = || Finding::error(OTHER_CLUSTER, message.clone()).at_index(first.index.0);
         findings.extend(of_these.map(|id| finding().in_node(id)));
     }
     Ok(())
@@ -257,9 +257,7 @@ fn differing(sources: &[Held<'_>], are_joined: &dyn Fn(&Node, &Node) -> bool) ->
             usual.node.id,
             difference(source.configuration, usual.configuration)
         );
-        found.push(
-            Finding::new(OTHER_CLUSTER, Severity::Error, message).in_node(&source.node.id).at_index(source.index.0),
-        );
+        found.push(Finding::error(OTHER_CLUSTER, message).in_node(&source.node.id).at_index(source.index.0));
     }
     found
 }

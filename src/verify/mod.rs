@@ -299,7 +299,7 @@ fn verify_servers(
     let is_elsewhere = |node: &Node| node.findings.iter().any(|finding| finding.id == OTHER_STORE);
     if nodes.len() > 1 && outlook.lead == Lead::Nobody && !nodes.iter().any(is_elsewhere) {
         let message = "no server can win an election: none is a voter that can start and has a log at least as up-to-date as those of a quorum";
-        findings.push(Finding::new("CLUSTER-005", Severity::Error, message));
+        findings.push(Finding::error("CLUSTER-005", message));
     }
     findings.extend(between);
     findings.extend(of_snapshots);

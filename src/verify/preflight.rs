@@ -134,7 +134,7 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
     };
     if volume.is_read_only {
         let message = format!("the volume {READ_ONLY}");
-        return Some(Finding::new("NODE-015", Severity::Error, message));
+        return Some(Finding::error("NODE-015", message));
     }
     if volume.free < STEP {
         let message = format!(
@@ -187,7 +187,7 @@ fn room_for_files(count: u64) -> Option<Finding> {
 fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
     if volume.is_read_only {
         let message = format!("its own volume {READ_ONLY}");
-        return Some(Finding::new("NODE-015", Severity::Error, message).in_file(name));
+        return Some(Finding::error("NODE-015", message).in_file(name));
     }
     if volume.free >= needed {
         return None;

@@ -245,8 +245,7 @@ impl<'a> Quorums<'a> {
                 list(&lacking, "was", "were")
             );
         }
-        let finding =
-            Finding::new(END_OF_LOG, Severity::Warning, message).in_node(&holder.id).at_indexes(first.0, last.0);
+        let finding = Finding::warning(END_OF_LOG, message).in_node(&holder.id).at_indexes(first.0, last.0);
         Some((finding, took_long))
     }
 
@@ -282,7 +281,7 @@ impl<'a> Quorums<'a> {
             list(behind, lack[0], lack[1])
         );
         let is_proven = !configurations.is_empty() && configurations.iter().all(contradicts);
-        is_proven.then(|| Finding::new("CLUSTER-014", Severity::Error, message))
+        is_proven.then(|| Finding::error("CLUSTER-014", message))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::history::{History, blocks};
 use crate::payload::StoredHead;
 use crate::raft::{Index, SnapshotMeta};
-use crate::report::{Finding, Severity};
+use crate::report::Finding;
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 
@@ -44,7 +44,7 @@ fn of_earlier_log(node: &Node, meta: &SnapshotMeta) -> Option<Finding> {
         meta.index, meta.term
     );
     let hint = "stop the server, and move its snapshots/ away: the log is whole without it";
-    is_earlier.then(|| Finding::new(OF_EARLIER_LOG, Severity::Error, message).hint(hint))
+    is_earlier.then(|| Finding::error(OF_EARLIER_LOG, message).hint(hint))
 }
 
 /// Milliseconds since 1970 at which a server took the snapshot; none of a plan's.
@@ -60,7 +60,7 @@ fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findi
         "the snapshot ends with entry {} of term {}, but the log beside it has this entry in term {term}: they are of two histories",
         meta.index, meta.term
     );
-    Some(Finding::new("SNAP-011", Severity::Error, message))
+    Some(Finding::error("SNAP-011", message))
 }
 
 /// A snapshot has only committed entries, and a leader of a later term has all of those.
@@ -74,7 +74,7 @@ fn others_term(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[Hi
         "the snapshot ends with entry {} of term {}, but the log of {other} has this entry in term {term}: a committed entry can't have been replaced",
         meta.index, meta.term
     );
-    Some(Finding::new("SNAP-011", Severity::Error, message))
+    Some(Finding::error("SNAP-011", message))
 }
 
 /// raft takes the snapshot's members when the log has no newer ones. (hashicorp/raft raft.go restoreSnapshot)
@@ -86,7 +86,7 @@ fn members(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findin
         "its members are those of entry {}, but the log has other members there: raft goes by the snapshot",
         meta.configuration_index
     );
-    differs.then(|| Finding::new("SNAP-012", Severity::Error, message))
+    differs.then(|| Finding::error("SNAP-012", message))
 }
 
 /// Whether a log that has the snapshot's entry leads to the block in it: the highest, or the last, since releases differ in
@@ -110,5 +110,5 @@ fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]
         "it holds block {} ({}), but {whose} up to entry {} leads to block {} ({})",
         stored.number, stored.hash, meta.index, highest.number, highest.hash
     );
-    Some(Finding::new("SNAP-013", Severity::Error, message))
+    Some(Finding::error("SNAP-013", message))
 }

@@ -22,7 +22,7 @@ impl Options {
         let described = file.as_ref().map_or(Ok(Described::default()), |file| file.described().map_err(of_file))?;
         let Some(leader) = self.initial_leader.as_deref().or(described.leader.as_deref()) else {
             let error = anyhow!("{MEMBERS}: {}: the file names no leader", path.display());
-            return Err(Failure::unable(error).with_hint(Some("--initial-leader ID names the first leader")));
+            return Err(Failure::unable(error).hint("--initial-leader ID names the first leader"));
         };
         let term = self.initial_term.map(Term).or(described.initial_term).unwrap_or(Term(1));
         let election = self.election.or(described.election).unwrap_or(Election::Named);

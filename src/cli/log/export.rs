@@ -46,9 +46,7 @@ impl Options {
                 "{}: one of the two meta pages is damaged, so the newest entries may be missing",
                 directory.display()
             );
-            return Err(
-                Failure::unable(error).with_hint(Some("`verify` says more; `salvage --output-dir` saves all entries"))
-            );
+            return Err(Failure::unable(error).hint("`verify` says more; `salvage --output-dir` saves all entries"));
         }
         let bounds = open("--state-dir", directory, Index(0))?.bounds().map_err(failure)?;
         let range = self.indexes.clone().unwrap_or_default().within(bounds);
@@ -83,7 +81,7 @@ impl Options {
             // A server that was sent a snapshot keeps the entries from before, and gets those after it.
             if snapshots.listed.first().is_none_or(|newest| newest.index.0 < last) {
                 let hint = "no snapshot has them: `verify` says more";
-                return Err(Failure::unable(anyhow!(text)).with_hint(Some(hint)));
+                return Err(Failure::unable(anyhow!(text)).hint(hint));
             }
             notice(format_args!("warning: {text}. A snapshot has the missing ones"));
         }

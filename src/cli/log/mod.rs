@@ -206,7 +206,7 @@ pub(super) fn one_server(flag: &str, directory: &Path) -> Result<(), Failure> {
         names => (format!("holds {} servers", names.len()), format!("name one of {}", names.join(", "))),
     };
     let error = anyhow!("{flag}: {} {what}", directory.display());
-    Err(Failure::unable(error).with_hint(Some(hint)))
+    Err(Failure::unable(error).hint(hint))
 }
 
 fn failure(error: entries::Error) -> Failure {

@@ -16,10 +16,7 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match read_file(path, bytes.len() as u64) {
             Ok(there) if there == bytes => Ok(()),
             _ => Err(Failure::refused(anyhow!("--output: {} already exists with other content", path.display()))
-                .with_hint(Some(format!(
-                    "--output {}: servers may have been recovered by the existing file",
-                    free_name()
-                )))),
+                .hint(format!("--output {}: servers may have been recovered by the existing file", free_name()))),
         },
         written => written.with_context(fail).map_err(Failure::unable),
     }

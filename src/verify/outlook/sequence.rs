@@ -161,7 +161,7 @@ pub(in crate::verify) fn check_last(sequence: &Sequence, findings: &mut Vec<Find
         last.number, head.number, last.number
     );
     let hint = "with --execution-rpc URL, this call compares a client with it";
-    findings.push(Finding::new(WENT_BACK, Severity::Error, message).hint(hint));
+    findings.push(Finding::error(WENT_BACK, message).hint(hint));
 }
 
 /// Reports a server that crashed at its first snapshot: raft asks a state machine without a block for one, and op-conductor
@@ -172,7 +172,7 @@ pub(in crate::verify) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
     }
     for (node, name) in nodes.iter().filter_map(|node| Some((node, crashed_snapshot(node)?))) {
         let message = "an unfinished snapshot without a state, beside a log without a block: op-conductor crashed at its first snapshot, and will again";
-        let finding = Finding::new("PAY-009", Severity::Error, message).in_node(&node.id);
+        let finding = Finding::error("PAY-009", message).in_node(&node.id);
         findings.push(
             finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}")).hint("give the state a head: recover it with one"),
         );
