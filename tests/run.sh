@@ -86,20 +86,29 @@ need_go() {
     (cd oracle && go version) || missing "Go 1.25 or newer, for the oracle" "found $(GOTOOLCHAIN=local go version)"
 }
 
-# Kills the command at each change that it makes.
-need_strace() {
-    if ! command -v strace >/dev/null && is_debian_root; then
-        apt strace
+# need PROGRAM [PACKAGE]: a program that tests call, and its package of Debian if that has another name.
+need() {
+    if ! command -v "$1" >/dev/null && is_debian_root; then
+        apt "${2:-$1}"
     fi
-    command -v strace >/dev/null || missing "strace" "install it and put it on the PATH"
+    command -v "$1" >/dev/null || missing "$1" "install it and put it on the PATH"
 }
 
-# Its rules for proxies are ours.
-need_curl() {
-    if ! command -v curl >/dev/null && is_debian_root; then
-        apt curl
-    fi
-    command -v curl >/dev/null || missing "curl" "install it and put it on the PATH"
+need_programs() {
+    # Kills the command at each change that it makes.
+    need strace
+    # Its rules for proxies are ours.
+    need curl
+    # Printed commands use it.
+    need jq
+    # Completions are tested in the shells that they are for.
+    need zsh
+    need fish
+    # What op-conductor runs in and under, and a clock that is wrong.
+    need ip iproute2
+    need tmux
+    need supervisord supervisor
+    need faketime
 }
 
 # Two mounts of one directory are two machines that share it.
@@ -107,17 +116,6 @@ need_fuse() {
     [ -e /dev/fuse ] || { is_debian_root && modprobe fuse 2>/dev/null; } || true
     [ -e /dev/fuse ] || missing "/dev/fuse" "load the kernel's module fuse, or give the container this device"
     [ "$(id -u)" = 0 ] || command -v fusermount3 >/dev/null || missing "fusermount3" "install fuse3, or run this as root"
-}
-
-# Completions are tested in the shells that they are for.
-need_shells() {
-    local shell
-    for shell in bash zsh fish; do
-        if ! command -v $shell >/dev/null && is_debian_root; then
-            apt $shell
-        fi
-        command -v $shell >/dev/null || missing "$shell" "install it and put it on the PATH"
-    done
 }
 
 # A client that can talk to the daemon: one that came with the daemon is preferred.
@@ -256,10 +254,8 @@ main_job() {
 step "what is needed: Rust, a C linker" need_rust
 need_cc
 step "what is needed: Go" need_go
-step "what is needed: strace" need_strace
-step "what is needed: curl" need_curl
+step "what is needed: programs that tests call" need_programs
 step "what is needed: FUSE" need_fuse
-step "what is needed: bash, zsh, fish" need_shells
 step "what is needed: Docker" need_docker
 sweep
 

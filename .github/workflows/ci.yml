@@ -20,7 +20,7 @@ jobs:
           cache-dependency-path: oracle/**/go.sum
       - uses: Swatinem/rust-cache@v2
       - name: Install what the tests use
-        run: sudo apt-get update && sudo apt-get install --yes strace zsh fish
+        run: sudo apt-get update && sudo apt-get install --yes strace zsh fish tmux supervisor faketime
       - run: .ci/run
   # Each change of a pull request, made wrong in one place at a time: the tests notice.
   mutants:

@@ -69,7 +69,7 @@ pub(crate) fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T 
 }
 
 /// A program that oracle/build.sh makes.
-fn binary(name: &str) -> PathBuf {
+pub(crate) fn binary(name: &str) -> PathBuf {
     let file = if name == "op-conductor" { "op-conductor-v0.9.4" } else { name };
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle/bin").join(file);
     assert!(
@@ -82,6 +82,11 @@ fn binary(name: &str) -> PathBuf {
 impl Devnet {
     /// Starts an L1, and an op-geth for each of three servers.
     pub(crate) fn start() -> Devnet {
+        Devnet::with_blocks_each(1)
+    }
+
+    /// The same for a chain whose blocks are so many seconds apart.
+    pub(crate) fn with_blocks_each(seconds: u64) -> Devnet {
         let id = std::process::id();
         let network = format!("127.{}.{}", 1 + id / 256 % 250, id % 256);
         let mut it =
@@ -111,6 +116,9 @@ impl Devnet {
             wait_for("the first block", block)["hash"].as_str().unwrap().to_owned()
         };
         let rollup = genesis.rollup(&first(&l1), &first(&it.server(0)));
+        let mut rollup: Value = serde_json::from_slice(&rollup).unwrap();
+        rollup["block_time"] = seconds.into();
+        let rollup = rollup.to_string();
         for server in 0..3 {
             fs::write(it.home(&it.server(server)).join("rollup.json"), &rollup).unwrap();
         }

@@ -2,17 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use rustix::process::Signal;
+use nix::sched::{CloneFlags, unshare};
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::common::SLOTS;
-use crate::devnet::{Devnet, PATIENCE, ask, wait_for};
+use crate::devnet::{Devnet, PATIENCE, ask, binary, wait_for};
 
 /// A chain that stands still needs no more steps than that.
 const MOST_STEPS: usize = 20;
@@ -30,9 +33,7 @@ async fn the_answers_are_true_and_their_commands_help() {
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
     // Execution clients listen on all addresses: with a network of its own, no other run has their ports.
-    if Command::new("ip").arg("-V").output().is_ok() {
-        command.args(["--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
-    }
+    command.args(["--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
     command.arg(std::env::current_exe().unwrap());
     command.args(["--exact", "--nocapture", "live::the_answers_are_true_and_their_commands_help"]);
     let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
@@ -49,8 +50,8 @@ struct Cluster {
 }
 
 impl Cluster {
-    fn start() -> Cluster {
-        let devnet = Devnet::start();
+    fn start(block_seconds: u64) -> Cluster {
+        let devnet = Devnet::with_blocks_each(block_seconds);
         let hosts: Vec<String> = (0..3).map(|server| devnet.server(server)).collect();
         let nodes: Vec<String> = hosts.iter().map(|host| format!("{host}:50050")).collect();
         let mut it = Cluster { devnet, conductors: BTreeMap::new(), began: Instant::now() };
@@ -62,7 +63,7 @@ impl Cluster {
         fs::write(bin.join("systemctl"), SYSTEMCTL).unwrap();
         fs::write(bin.join("unit"), "").unwrap();
         fs::set_permissions(bin.join("systemctl"), fs::Permissions::from_mode(0o755)).unwrap();
-        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_op-conductor-init"), bin.join("op-conductor-init")).unwrap();
+        std::os::unix::fs::symlink(PROGRAM, bin.join("op-conductor-init")).unwrap();
         let state = it.devnet.path().join("raft-state").display().to_string();
         let rollup = it.devnet.path().join("rollup.json").display().to_string();
         for (server, host) in hosts.iter().enumerate() {
@@ -104,7 +105,7 @@ impl Cluster {
     }
 
     fn run(&self, args: &[&str]) -> (i32, String) {
-        let output = self.shell(env!("CARGO_BIN_EXE_op-conductor-init")).args(args).output().unwrap();
+        let output = self.shell(PROGRAM).args(args).output().unwrap();
         let text = [output.stdout, output.stderr].concat();
         (output.status.code().unwrap(), String::from_utf8(text).unwrap())
     }
@@ -127,6 +128,32 @@ impl Cluster {
             sleep(Duration::from_millis(200));
             (code == status && words.iter().all(|word| text.contains(word))).then_some(step)
         })
+    }
+
+    /// Repeats a call of `verify` until it says that all is well. Not once may it give an alarm.
+    fn is_calm(&self, call: &mut Command) {
+        wait_for("a calm answer", || {
+            let output = call.output().unwrap();
+            let text = String::from_utf8(output.stdout).unwrap();
+            println!("---- {call:?}\n{text}");
+            assert!(!text.contains(STANDS) && !text.contains("but not by this cluster"), "{text}");
+            (output.status.success() && text.contains(GOES_ON) && text.contains("One more server may fail."))
+                .then_some(())
+        });
+    }
+
+    /// Lets the process `keeper` of another program run the op-conductor of `host`. The command that puts its databases back must end
+    /// nothing else.
+    fn is_kept_by(&mut self, keeper: Pid, host: &str) {
+        self.delete_databases(host);
+        let step = self.says(1, &["This puts them back; then start op-conductor as you do"]);
+        let command = step["command"].as_str().or(step["only_if"]["command"].as_str()).unwrap();
+        assert!(command.lines().all(|line| line.starts_with("kill -") || line.starts_with("cp -p ")), "{command}");
+        self.paste(command);
+        let state = fs::read_to_string(format!("/proc/{}/status", keeper.as_raw_nonzero())).unwrap();
+        assert!(!state.contains("zombie") && !state.contains("stopped"), "{state}");
+        assert!(node(host, "admin_sequencerActive", &json!([])).is_some());
+        kill_process(keeper, Signal::TERM).unwrap();
     }
 
     /// Runs the printed commands until all is well.
@@ -165,7 +192,7 @@ impl Cluster {
     fn obey(&mut self, text: &str) {
         let by_service = fs::remove_file(self.devnet.path().join("bin/started")).is_ok();
         for host in self.conductors.keys().cloned().collect::<Vec<_>>() {
-            let is_down = std::net::TcpStream::connect((host.as_str(), 8547)).is_err();
+            let is_down = TcpStream::connect((host.as_str(), 8547)).is_err();
             if is_down && (by_service || text.contains("tart op-conductor")) {
                 self.start_conductor(&host);
             }
@@ -231,6 +258,22 @@ fn pause(host: &str) {
     });
 }
 
+/// Passes connections on from port 8548 of a server to its op-conductor, each after this time.
+fn pass_on(host: &str, delay: Duration) {
+    let (listener, host) = (TcpListener::bind((host, 8548)).unwrap(), host.to_owned());
+    let both_ways = move |asker: TcpStream| {
+        let server = TcpStream::connect((host.as_str(), 8547)).unwrap();
+        for (mut from, mut to) in [(asker.try_clone().unwrap(), server.try_clone().unwrap()), (server, asker)] {
+            std::thread::spawn(move || {
+                sleep(delay);
+                std::io::copy(&mut from, &mut to).and_then(|_| to.shutdown(std::net::Shutdown::Write))
+            });
+        }
+    };
+    std::thread::spawn(move || listener.incoming().flatten().for_each(both_ways));
+}
+
+const PROGRAM: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 const GOES_ON: &str = "The chain goes on: ";
 const STANDS: &str = "THE CHAIN STANDS STILL";
 const ALONE: &str = "If no other sequencer makes blocks for this chain";
@@ -238,7 +281,7 @@ const ALONE: &str = "If no other sequencer makes blocks for this chain";
 /// Each is brought about on a chain that goes on, whose followers are named. Then the printed commands make all well again.
 type Situation = fn(&mut Cluster, &str, &str);
 
-const SITUATIONS: [(&str, Situation); 19] = [
+const SITUATIONS: [(&str, Situation); 23] = [
     ("all is well, also from elsewhere and beside the files", |it, a, _| {
         let said = |args: &[&str], words: &str| {
             wait_for(words, || Some(it.run(args)).filter(|(code, text)| *code == 0 && text.contains(words)))
@@ -247,6 +290,51 @@ const SITUATIONS: [(&str, Situation); 19] = [
         said(&["verify", &format!("http://{a}:8547")], GOES_ON);
         let (_, text) = said(&["verify", it.dir(a).to_str().unwrap()], &format!("What runs:\n{GOES_ON}"));
         assert!(text.contains(" is in use by process ") && !text.contains("are lost"), "{text}");
+    }),
+    ("the clock of this machine is wrong", |it, _, _| {
+        for offset in ["+10", "-10"].repeat(3) {
+            it.is_calm(it.shell("faketime").args(["--exclude-monotonic", "-f", offset, PROGRAM, "verify"]));
+        }
+    }),
+    ("the leader answers after 0.6 s", |it, a, b| {
+        pass_on(&it.leader(), Duration::from_millis(600));
+        [a, b].iter().for_each(|host| pass_on(host, Duration::ZERO));
+        it.is_calm(it.shell(PROGRAM).args(["verify", &format!("http://{a}:8548")]));
+    }),
+    ("one runs under tmux, with its settings in variables, which another user can't read", |it, a, _| {
+        it.devnet.stop(a, "op-conductor");
+        let variable = |flag: &String| {
+            let (name, value) = flag.trim_start_matches('-').split_once('=').unwrap();
+            (format!("OP_CONDUCTOR_{}", name.replace(['.', '-'], "_").to_uppercase()), value.to_owned())
+        };
+        let program = binary("op-conductor").display().to_string();
+        let mut tmux = it.shell("tmux");
+        tmux.envs(it.conductors[a].iter().map(variable)).args(["-S", "tmux", "new", "-dPF#{pid}", &program]);
+        let keeper = String::from_utf8(tmux.args([";", "neww", "sh"]).output().unwrap().stdout).unwrap();
+        wait_for("op-conductor", || conductor(a, "conductor_paused"));
+        it.is_calm(it.shell(PROGRAM).arg("verify"));
+        // Where anybody may start it.
+        let open = tempfile::tempdir().unwrap();
+        fs::set_permissions(&open, fs::Permissions::from_mode(0o755)).unwrap();
+        let copied = Command::new("install").arg(PROGRAM).arg(open.path()).status().unwrap();
+        let mut other = Command::new(open.path().join("op-conductor-init"));
+        let said = other.arg("verify").current_dir(&open).env_clear().uid(65_534).gid(65_534).output().unwrap();
+        let text = String::from_utf8(said.stdout).unwrap();
+        assert!(copied.success() && said.status.code() == Some(2), "{text}");
+        assert!(text.contains("is another user's. More is known to root:\n  sudo op-conductor-init verify"), "{text}");
+        it.is_kept_by(Pid::from_raw(keeper.trim().parse().unwrap()).unwrap(), a);
+    }),
+    ("one runs under supervisord", |it, a, _| {
+        it.devnet.stop(a, "op-conductor");
+        let (program, flags) = (binary("op-conductor").display().to_string(), it.conductors[a].join(" "));
+        let settings =
+            format!("[supervisord]\nchildlogdir=.\n[program:it]\nautorestart=false\ncommand={program} {flags}\n");
+        fs::write(it.devnet.path().join("supervisord.conf"), settings).unwrap();
+        let mut keeper = it.shell("supervisord").args(["-nsc", "supervisord.conf"]).spawn().unwrap();
+        wait_for("op-conductor", || conductor(a, "conductor_paused"));
+        it.is_calm(it.shell(PROGRAM).arg("verify"));
+        it.is_kept_by(Pid::from_child(&keeper), a);
+        keeper.wait().unwrap();
     }),
     ("one is paused", |it, a, _| {
         pause(a);
@@ -268,6 +356,11 @@ const SITUATIONS: [(&str, Situation); 19] = [
         it.stop_service(a);
         let step = it.says(1, &[GOES_ON, "doesn't run here, and its state is sound"]);
         assert_eq!(step["command"], "systemctl start op-conductor");
+        let dir = it.dir(a).display().to_string();
+        assert_eq!(it.run(&["backup", &dir, "backups"]).0, 0);
+        let refused = || Some(it.run(&["restore", "backups", &dir, "--dry-run"])).filter(|(code, _)| *code == 1);
+        let (_, text) = wait_for("a refusal", refused);
+        assert!(text.contains("refused by GUARD-013") && !text.contains("--allow"), "{text}");
     }),
     ("one doesn't run here, and its files are damaged", |it, a, _| {
         it.stop_service(a);
@@ -385,7 +478,7 @@ const SITUATIONS: [(&str, Situation); 19] = [
 ];
 
 fn situations() {
-    let mut it = Cluster::start();
+    let mut it = Cluster::start(1);
     it.says(1, &[STANDS, "Raft has no block yet"]);
     it.heal();
     for (what, situation) in SITUATIONS {
@@ -395,4 +488,34 @@ fn situations() {
         it.heal();
         fs::write(it.devnet.path().join("bin/unit"), "").unwrap();
     }
+    beside_a_double(&it);
+}
+
+/// A second chain with the same ids and addresses, in a network of its own, whose blocks are 6 s apart.
+fn beside_a_double(it: &Cluster) {
+    let [has_paused, was_seen] = [(); 2].map(|()| std::sync::mpsc::channel());
+    let (pauses, is_seen) = (has_paused.0, was_seen.1);
+    let double = std::thread::spawn(move || {
+        // Of this thread, and of all that it starts.
+        unshare(CloneFlags::CLONE_NEWNET).unwrap();
+        assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
+        let mut double = Cluster::start(6);
+        double.heal();
+        for _ in 0..8 {
+            double.is_calm(double.shell(PROGRAM).arg("verify"));
+            sleep(Duration::from_millis(700));
+        }
+        let (_, text) = double.run(&["verify"]);
+        assert_eq!(text.matches("raft-state/s0:\n").count(), 2, "{text}");
+        pause(&double.followers()[0]);
+        pauses.send(()).unwrap();
+        is_seen.recv().unwrap();
+        double.heal();
+    });
+    has_paused.1.recv().unwrap();
+    // From here a call would reach the first chain.
+    let step = it.says(1, &[GOES_ON, "PAUSED", "It is in another network"]);
+    assert!(step["command"].as_str().unwrap().starts_with("nsenter -n -t "), "{step}");
+    was_seen.0.send(()).unwrap();
+    double.join().unwrap();
 }

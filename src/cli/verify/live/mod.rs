@@ -36,9 +36,12 @@ pub(super) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
     let networks: BTreeSet<Option<u64>> = conductors.iter().map(|it| it.network).collect();
     let mut answers: Vec<Answer> = at_once(networks, |network| {
         let conductors: Vec<Conductor> = conductors.iter().filter(|it| it.network == network).cloned().collect();
+        let apart = conductors.first().and_then(|it| it.pid).filter(|_| network != own);
         // The thread that asks is in its network, and so are the threads that it starts.
         match network == own || conductors.first().is_some_and(Conductor::enter) {
-            true => at_once(clusters(at_once(conductors, |it| [Local::new(it, limits)])), |it| [judge(it, limits)]),
+            true => {
+                at_once(clusters(at_once(conductors, |it| [Local::new(it, limits)])), |it| [judge(it, apart, limits)])
+            }
             false => conductors.iter().map(out_of_reach).collect(),
         }
     });
@@ -52,7 +55,7 @@ pub(super) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
 
 /// The answer of the cluster of the op-conductor at `url`.
 pub(super) fn elsewhere(url: &Place, limits: Limits) -> Result<Answer, Silence> {
-    Live::of_url(url, limits).map(|live| of_live(url.to_string(), live))
+    Live::of_url(url, limits).map(|live| of_live(url.to_string(), live, None))
 }
 
 /// All answers, each with its directory where there are several. Where files have the steps, what runs has none.
@@ -99,7 +102,7 @@ fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
 
 /// Members are asked if an op-conductor here runs, which asks them too; or if this machine is one of theirs. Else the files may be a copy,
 /// and the members production.
-fn judge(cluster: Vec<Local>, limits: Limits) -> Answer {
+fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
     let name = name(&cluster[0].it);
     let runs = cluster.iter().any(|local| local.it.pid.is_some());
     // Without members there is nobody to ask.
@@ -114,7 +117,7 @@ fn judge(cluster: Vec<Local>, limits: Limits) -> Answer {
     let doubt = if runs || cluster.iter().any(is_own) {
         let live = Live::of_machine(cluster, limits);
         if runs || !live.is_foreign {
-            return of_live(name, live);
+            return of_live(name, live, apart);
         }
         "Its members make blocks of another chain: is it an old state?"
     } else {
@@ -137,8 +140,12 @@ fn step_alone(name: String, step: Step, verdict: Verdict) -> Answer {
     Answer { name, text: said(&step), verdict, step: Some(step), live: None }
 }
 
-fn of_live(name: String, live: Live) -> Answer {
+/// `apart` is a process in the cluster's network, if that isn't ours: here its addresses may be another chain's.
+fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
     let mut steps = steps::all(&live);
+    if let Some((step, pid)) = steps.first_mut().filter(|step| step.command(0).contains("curl ")).zip(apart) {
+        *step = run("It is in another network. Open a shell there, and look again:", format!("nsenter -n -t {pid}"));
+    }
     let verdict = match live.goes_on {
         Some(true) if steps.is_empty() => Verdict::Fine,
         None if steps.is_empty() => Verdict::Inconclusive,
