@@ -801,3 +801,22 @@ fn advice_for_two_clusters_half_a_recovery_and_damage_leads_on() {
     let all = [&two_clusters, &damaged, &lost_quorum, &half_recovered].map(advised);
     insta::assert_snapshot!(all.join("--\n"));
 }
+
+/// `a` added a voter, and stopped before a quorum had that entry. Each server acts by the last members in its own log.
+#[test]
+fn a_voter_whose_entry_no_quorum_has_is_judged_as_added_and_as_not() {
+    let judged = |old: &[&str], new: &[&str], having: usize| {
+        let (cluster, entries) = (Cluster::new(), [(2, noop()), (2, members(new))]);
+        for (at, id) in old.iter().enumerate() {
+            cluster.server(id, 2, old, &entries[..if at < having { 2 } else { 1 }]);
+        }
+        cluster.blank(new[old.len()], 0);
+        let report = cluster.verify();
+        (report.outlook.lead.candidates(), report.outlook.one_lost.spare)
+    };
+    // Without a, b has the members from before, of whom it is no quorum.
+    assert_eq!(judged(&["a", "b"], &["a", "b", "c"], 1), (vec!["a".to_owned()], 0));
+    assert_eq!(judged(&["a", "b"], &["a", "b", "c"], 2), (vec!["a".to_owned(), "b".to_owned()], 1));
+    // a can win by the new members, and b and c by the old ones.
+    assert_eq!(judged(&["a", "b", "c"], &["a", "b", "c", "d"], 1), (["a", "b", "c"].map(str::to_owned).to_vec(), 1));
+}

@@ -17,6 +17,7 @@ pub(super) use sequence::{WENT_BACK, ahead_of_one, check as check_first_snapshot
 
 use super::cluster::{members_of, usable};
 use super::history::History;
+use super::quorum::END_OF_LOG;
 use crate::payload::Head;
 use crate::report::{Finding, Severity};
 use crate::state::Node;
@@ -83,6 +84,12 @@ impl Outlook {
         let is_alone = |only: &OnlyOn| voters.iter().filter(|id| last(id) == last(&only.id)).count() < 2;
         let mut one_lost = OneLost::of((working, empty), &members, &lead, must_be_first, findings);
         one_lost.only_on = one_lost.only_on.filter(is_alone);
+        // A change of the members that no quorum has may be in force or not.
+        let unsure = findings.iter().find(|it| it.id == END_OF_LOG).and_then(|it| it.place.first_index);
+        let own = kin.iter().filter_map(|node| node.latest_configuration()).filter(|at| Some(at.index.0) < unsure);
+        let before = own.max_by_key(|at| at.index).filter(|at| at.servers != members.servers);
+        let spare = before.map(|at| usable(kin.iter().copied(), &at).len().saturating_sub(at.quorum()));
+        one_lost.spare = one_lost.spare.min(spare.unwrap_or(usize::MAX));
         // A server that can't lead gives its block to nobody.
         let candidates = lead.candidates();
         let mut leaders: Vec<&Node> = kin.iter().copied().filter(|node| candidates.contains(&node.id)).collect();
