@@ -1,6 +1,7 @@
 //! State that a replacement kept, on its way back to where it was.
 
 use std::path::Path;
+use std::time::SystemTime;
 
 use super::{RestorePlan, guard};
 use crate::durable::{REPLACED_PREFIX, parent, time_in_name};
@@ -26,6 +27,11 @@ pub(super) fn is_part(kept: &Path, places: &Places, name: &str) -> bool {
 
 /// An undo loses nothing until the new state has run: then no guard about going back counts. After that it is refused.
 pub(super) fn judge(plan: &mut RestorePlan) {
+    // After a later replacement the files' times say nothing of a run: then all guards count.
+    let mut beside = plan.root.read_dir().into_iter().flatten().flatten().map(|entry| entry.path());
+    if beside.any(|other| is_replaced(&other) && changed(&other) > changed(&plan.backup)) {
+        return;
+    }
     let ran = plan.nodes.iter().filter(|node| has_run_since(&StateDir::new(&node.directory), &plan.backup));
     // Somebody may have removed one of the kept databases.
     let is_whole =
@@ -36,10 +42,13 @@ pub(super) fn judge(plan: &mut RestorePlan) {
     }
 }
 
+fn changed(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|it| it.modified()).ok()
+}
+
 /// raft writes its term at each start, and the directory `kept` was last changed when the old state came into it. A copy of the
 /// volume may have other times: there the entries say it.
 fn has_run_since(dir: &StateDir, kept: &Path) -> bool {
-    let changed = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
     let named = kept.file_name().and_then(|name| time_in_name(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
     let appended = Node::look(dir, Depth::Content).ok().and_then(|node| node.log.times).map(|(_, last)| last);
     [dir.log_path(), dir.stable_path()].iter().any(|path| changed(path) > changed(kept))

@@ -1033,6 +1033,26 @@ fn databases_that_were_replaced_alone_come_back_to_their_snapshots() {
 }
 
 #[test]
+fn an_undo_after_a_later_replacement_is_judged_by_what_it_would_lose() {
+    let place = Place::new();
+    let dir = place.dir.path();
+    ABC.iter().for_each(|id| place.go_on(id, 4, 1_004));
+    let undo_of = |replacing: &str| {
+        // The times of files are coarse.
+        std::thread::sleep(Duration::from_millis(20));
+        let stdout = run_in(dir, &replacing.split(' ').collect::<Vec<_>>()).1;
+        stdout.split_once("To undo this:\n").unwrap().1.lines().next().unwrap().to_owned()
+    };
+    let first = undo_of("compact state/b --in-place");
+    undo_of("salvage state/b --in-place");
+    assert_eq!(follow(dir, &first, &["--dry-run"]).0, 0);
+    place.put("b", "raft-stable.db", CURRENT_TERM.as_bytes(), &2_000_u64.to_be_bytes());
+    undo_of("compact state/b --in-place");
+    let (code, stdout, stderr) = follow(dir, &first, &["--dry-run"]);
+    assert!(code == 1 && stderr.contains("GUARD-002"), "{stdout}{stderr}");
+}
+
+#[test]
 fn an_undo_leaves_no_snapshot_of_a_longer_log() {
     let place = Place::new();
     place.go_on("a", 4, 1_004);

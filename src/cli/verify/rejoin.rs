@@ -36,15 +36,20 @@ pub(super) fn not_a_member(id: &str, unseen: &Unseen, place: Place<'_>) -> Vec<S
         let text = format!("{shown} is not a member. If it isn't to be one, move its directory away.");
         return [vec![step(text)], only_if(&format!("{shown} is to be a member"), [to_be])].concat();
     }
-    let Some(Server { id: member, .. }) = may_be_of(id, unseen) else {
+    let unused = place.nodes.iter().find(|it| it.is_untouched() && place.node(id).is_some_and(Node::has_run));
+    let Some(Server { id: member, .. }) = may_be_of(id, unseen).or_else(|| place.members.server(&unused?.id)) else {
         return vec![run(format!("{shown} is not a member. Move its directory away."), place.move_away(id))];
     };
+    let (has, away) = place
+        .node(member)
+        .map_or(("has no directory here", String::new()), |_| ("has never run", place.move_away(member) + " && "));
     let text = format!(
-        "{shown} is not a member, and {member}, which is one, has no directory here. If this one isn't {member}'s, move it away."
+        "{shown} is not a member, and {member}, which is one, {has}. If this one isn't {member}'s, move it away."
     );
     let rename =
         format!("Stop its op-conductor, rename the directory, and start it with --raft.server.id={}.", word(member));
-    let rename = only_if(&format!("{shown} is the directory of {member}"), [run(rename, place.rename(id, member))]);
+    let rename =
+        only_if(&format!("{shown} is the directory of {member}"), [run(rename, away + &place.rename(id, member))]);
     [vec![step(text)], rename].concat()
 }
 

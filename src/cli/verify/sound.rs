@@ -61,22 +61,23 @@ pub(super) fn in_order(first: &[String], rest: &[String], may_lead: bool, place:
 /// For a single server on its machine, where nothing is wrong.
 pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Place<'_>) -> WhatToDo {
     let read = has_warnings.then(|| step("Read the warnings."));
+    let first = place.report.outlook.one_lost.first.as_ref().filter(|first| *first != id);
+    let start = first.map(|first| step(format!("Start {first} if it doesn't run: nobody leads before that.")));
     // Its entries are above those of servers that have run, and would take theirs away.
     let never_ran = place.nodes.iter().find(|node| node.is_planned()).map(|node| {
         let made = if node.is_recovered() { "the same plan" } else { "the same `generate`" };
-        let first = place.report.outlook.one_lost.first.iter().filter(|first| *first != id);
-        let first: String = first.map(|first| format!(" Nobody leads before {first} runs.")).collect();
-        step(format!("Start it only if all members have state of {made}, or got it from the leader since.{first}"))
+        step(format!("Start it only if all members have state of {made}, or got it from the leader since."))
     });
     let lost = if never_ran.is_some() || others.is_empty() { Vec::new() } else { plan_from_here(others, place) };
     let ask =
         run("Whether its last block is the newest, an execution client knows.", place.verify(" --execution-rpc URL"));
     let ask = (has_warnings || lost.is_empty()).then_some(ask);
-    let situation = match place.has(id, "NODE-030") {
-        true => format!("{} is sound, but read the warnings before it starts.", one_line(id)),
-        false => format!("nothing: {} is sound.", one_line(id)),
+    let situation = match (place.has(id, "NODE-030"), first) {
+        (true, _) => format!("{} is sound, but read the warnings before it starts.", one_line(id)),
+        (_, Some(first)) => format!("{} is sound, and has heard from no leader: it waits for {first}.", one_line(id)),
+        _ => format!("nothing: {} is sound.", one_line(id)),
     };
-    advice(situation, read.into_iter().chain(of_warnings(place)).chain(never_ran).chain(ask).chain(lost))
+    advice(situation, read.into_iter().chain(of_warnings(place)).chain(start).chain(never_ran).chain(ask).chain(lost))
 }
 
 /// The plan of a recovery from the servers that are here, for when the `others` are lost.
