@@ -120,11 +120,8 @@ impl Options {
 /// Symptoms in the lines of a log, each once.
 fn in_lines(text: &str) -> Result<Topic, Failure> {
     let symptoms = distinct(text.lines().flat_map(symptoms::in_line));
-    if symptoms.is_empty() {
-        Err(unknown(text.lines().last().unwrap_or_default()))
-    } else {
-        Ok(Topic::Symptoms { symptoms })
-    }
+    let last = text.lines().last().unwrap_or_default();
+    if symptoms.is_empty() { Err(unknown(last)) } else { Ok(Topic::Symptoms { symptoms }) }
 }
 
 fn unknown(words: &str) -> Failure {
@@ -196,19 +193,11 @@ fn section_text(section: &str) -> String {
 
 fn text(explanation: &Explanation) -> String {
     let Explanation { id, title, severity, meaning, example, consequence, cure } = explanation;
-    let mut text = format!("{id}: {title}\n\n");
-    text += &wrapped(&format!("Severity: {}", plain(severity)));
-    text.push('\n');
-    text += &wrapped(&plain(meaning));
-    for (label, words) in [("Example", example), ("Consequence", consequence), ("Cure", cure)] {
-        text += "\n";
-        text += &wrapped(&format!("{label}: {}", plain(words)));
-    }
-    if cure.to_lowercase().contains("add the server again") {
-        text.push('\n');
-        text += &wrapped(&plain(&add_again()));
-    }
-    text
+    let labelled = [("Example", example), ("Consequence", consequence), ("Cure", cure)];
+    let parts = [format!("Severity: {severity}"), meaning.to_string()].into_iter();
+    let parts = parts.chain(labelled.map(|(label, words)| format!("{label}: {words}")));
+    let parts = parts.chain(cure.to_lowercase().contains("add the server again").then(add_again));
+    parts.fold(format!("{id}: {title}\n"), |text, part| text + "\n" + &wrapped(&plain(&part)))
 }
 
 #[cfg(test)]

@@ -58,30 +58,22 @@ impl CompletionsOptions {
         }
         let (mut command, mut text) = (with_names(command), Vec::new());
         clap_complete::generate(self.shell, &mut command, NAME, &mut text);
-        let (call, typed) = match self.shell {
-            Shell::Fish => ("", "(commandline -opc)"),
-            Shell::Zsh => ("$", "$words"),
-            _ => ("$", r#""${COMP_WORDS[@]}""#),
+        let ask = match self.shell {
+            Shell::Fish => format!("({NAME} completions fish -- (commandline -opc) 2>/dev/null)"),
+            Shell::Zsh => format!("$({NAME} completions zsh -- $words 2>/dev/null)"),
+            _ => format!(r#"$({NAME} completions bash -- "${{COMP_WORDS[@]}}" 2>/dev/null)"#),
         };
-        let ask = format!("{call}({NAME} completions {} -- {typed} 2>/dev/null)", self.shell);
-        let mut text = String::from_utf8_lossy(&text).replace(SERVERS, &ask);
-        if self.shell == Shell::Bash {
+        let (text, ids) = (String::from_utf8_lossy(&text).replace(SERVERS, &ask), findings().join(" "));
+        let text = match self.shell {
             // clap_complete 4.6 mixes two ways to write the dashes of the name, and finds no verb below the first level.
-            text = text.replace("op__subcmd__conductor__subcmd__init", "op__conductor__init");
-        }
-        if self.shell == Shell::Zsh {
+            Shell::Bash => text.replace("op__subcmd__conductor__subcmd__init", "op__conductor__init"),
             // With two colons zsh offers no flag after the first of these arguments.
-            text = text.replace("\n'*::", "\n'*:");
-        }
-        if self.shell == Shell::Fish {
+            Shell::Zsh => text.replace("\n'*::", "\n'*:"),
             // Here it has the values of flags alone.
-            text += &format!(
-                "complete -c {NAME} -n '__fish_seen_subcommand_from explain' -fa '{}'\n",
-                findings().join(" ")
-            );
-        }
-        print(&text)?;
-        Ok(Verdict::Fine)
+            Shell::Fish => text + &format!("complete -c {NAME} -n '__fish_seen_subcommand_from explain' -fa '{ids}'\n"),
+            _ => text,
+        };
+        print(&text).map(|()| Verdict::Fine)
     }
 }
 

@@ -170,9 +170,6 @@ pub(crate) fn of_usage(error: &clap::Error) -> Failure {
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "error: {:#}", self.error)?;
-        match self.next_step() {
-            Some(hint) => write!(f, "\nhint: {hint}"),
-            None => Ok(()),
-        }
+        self.next_step().map_or(Ok(()), |hint| write!(f, "\nhint: {hint}"))
     }
 }

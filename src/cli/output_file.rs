@@ -109,3 +109,15 @@ fn write(path: &Path, text: &[u8]) -> anyhow::Result<()> {
     fs::set_permissions(file.path(), Permissions::from_mode(0o644))?;
     Ok(file.persist(path).map(drop)?)
 }
+
+/// A name that is not taken in this directory.
+pub(super) fn free_name(dir: &Path, name: &str, extension: &str) -> String {
+    let numbers = (2..1000).map(|number| format!("{name}-{number}{extension}"));
+    let mut names = std::iter::once(format!("{name}{extension}")).chain(numbers);
+    names.find(|name| !dir.join(name).exists()).unwrap_or_else(|| format!("{name}{extension}"))
+}
+
+/// The same for the next plan of a recovery.
+pub(super) fn free_plan() -> String {
+    free_name(Path::new(""), "plan", ".json")
+}

@@ -8,9 +8,7 @@ use crate::state::Servers;
 
 /// Says that these files in `path` were not looked at. What can't be read is reported by the command itself.
 pub(super) fn note_in(path: &Path) {
-    if let Ok(servers) = Servers::find(path) {
-        note(&servers);
-    }
+    Servers::find(path).iter().for_each(note);
 }
 
 /// The same where the servers are known already.

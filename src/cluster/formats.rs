@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 use super::described::{Fields, check_version};
 use super::member::Member;
 use super::{MemberList, MembersError, MembersFile};
-use crate::report::{Json, Keys};
+use crate::report::{Json, Keys, shortened};
 
 impl MembersFile {
     /// Parses a file's text, whichever of the formats it has.
@@ -54,7 +54,7 @@ impl MembersFile {
                 Ok(MembersFile { lists: vec![MemberList { network: None, servers }], object: Map::new() })
             }
             Value::Object(object) => MembersFile::of_object(Fields(object)),
-            other => Err(MembersError::NoList { form: "JSON", found: shortened(&other.to_string()) }),
+            other => Err(MembersError::NoList { form: "JSON", found: shortened(&other.to_string(), 60) }),
         }
     }
 
@@ -152,14 +152,6 @@ fn why_neither(text: &str, json: serde_json::Error, toml: toml::de::Error) -> Me
         }
         _ if is_table => MembersError::Form { found: "a table (CSV)" },
         _ => MembersError::Toml(toml),
-    }
-}
-
-/// As much of a value as a message has room for.
-fn shortened(text: &str) -> String {
-    match text.char_indices().nth(60) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text.to_owned(),
     }
 }
 

@@ -60,10 +60,7 @@ pub(crate) fn member_meant<'a>(word: &str, ids: impl Iterator<Item = &'a str>) -
 
 /// Checks an id that somebody typed, of a server that may be there already.
 pub(super) fn check_typed_id(id: &str) -> Result<(), NameError> {
-    match unfilled(id) {
-        Some(found) => Err(NameError::Unfilled { found: found.to_owned() }),
-        None => check_id(id),
-    }
+    unfilled(id).map_or_else(|| check_id(id), |found| Err(NameError::Unfilled { found: found.to_owned() }))
 }
 
 /// Checks the id of a new server. Those that a cluster has already can be others: op-conductor takes any.

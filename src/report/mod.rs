@@ -17,7 +17,7 @@ pub use finding::{Finding, Findings, Place, Severity};
 pub(crate) use finding::{judge, worst_first};
 pub(crate) use json::{Json, Keys};
 pub use progress::Progress;
-pub(crate) use shown::{is_invisible, name, one_line, printable, remember};
+pub(crate) use shown::{is_invisible, name, one_line, printable, remember, shortened};
 pub use text::TextError;
 #[doc(hidden)]
 pub use text::decode_text;

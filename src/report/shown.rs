@@ -68,6 +68,11 @@ fn escaped(text: &str, but: fn(char) -> bool) -> String {
     shown
 }
 
+/// At most so many letters of a text that can be as long as somebody liked.
+pub(crate) fn shortened(text: &str, letters: usize) -> String {
+    text.char_indices().nth(letters).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,10 +16,7 @@ pub struct Newer {
 impl fmt::Display for Newer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "format version {} needs a newer op-conductor-init", self.found)?;
-        match &self.written_by {
-            Some(release) => write!(f, ": {release} or later"),
-            None => Ok(()),
-        }
+        self.written_by.iter().try_for_each(|release| write!(f, ": {release} or later"))
     }
 }
 

@@ -71,9 +71,7 @@ impl Comparison<'_> {
             configurations.extend(now.node.as_ref().and_then(|node| self.renamed(node.latest_configuration()?)));
             let info = now.node.as_ref().map(NodeInfo::from);
             is_older |= info.is_none() || info != after;
-            if let Some(reason) = &now.unreadable {
-                plan.findings.push(guard::unreadable(name, reason));
-            }
+            plan.findings.extend(now.unreadable.iter().map(|reason| guard::unreadable(name, reason)));
             for known in now.node.iter().chain(&peers) {
                 let (Some(staged), Some(after)) = (staged, &after) else { break };
                 let kinship = self.kinship(known, staged);

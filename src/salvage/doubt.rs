@@ -19,10 +19,6 @@ const BESIDE_CONTENT: [&str; 10] = [
 /// Problems that are shown of each database.
 const MOST_SHOWN: usize = 10;
 
-fn doubt(id: &'static str, message: impl Into<String>) -> Finding {
-    Finding::error(id, message)
-}
-
 /// Findings about the damage of a database, as notes where its content is whole.
 pub(super) fn damage(check: &Check) -> Vec<Finding> {
     let finding = |problem: &Problem| {
@@ -45,23 +41,29 @@ pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
     if let Some(first) = trees.first() {
         let more = trees.len() as u64 - 1 + check.omitted;
         let more = if more > 0 { format!("; {more} more problems") } else { String::new() };
-        doubts.push(doubt("SALVAGE-003", format!("the last state is damaged: {}{more}", describe_damage(first))));
+        doubts.push(Finding::error(
+            "SALVAGE-003",
+            format!("the last state is damaged: {}{more}", describe_damage(first)),
+        ));
     } else if check.omitted > 0 {
-        doubts.push(doubt("SALVAGE-003", "it has more problems than are kept, and the last state may be damaged"));
+        doubts.push(Finding::error(
+            "SALVAGE-003",
+            "it has more problems than are kept, and the last state may be damaged",
+        ));
     }
     doubts
 }
 
 fn of_metas(problem: &Problem) -> Option<Finding> {
     Some(match problem.kind.id() {
-        "BOLT-001" => doubt("SALVAGE-001", "the file is empty: nothing of it is left"),
+        "BOLT-001" => Finding::error("SALVAGE-001", "the file is empty: nothing of it is left"),
         "BOLT-002" | "BOLT-026" => {
             let message = "neither meta page can be used, so nothing says which state was the last: what is taken is the newest that was found";
-            doubt("SALVAGE-001", message)
+            Finding::error("SALVAGE-001", message)
         }
         "BOLT-003" => {
             let message = "a meta page is not valid, and may have been the newer one: what the last transaction wrote may be missing";
-            doubt("SALVAGE-002", message)
+            Finding::error("SALVAGE-002", message)
         }
         _ => return None,
     })
@@ -69,18 +71,18 @@ fn of_metas(problem: &Problem) -> Option<Finding> {
 
 /// Bytes that the disk doesn't give.
 pub(super) fn unreadable(bytes: u64) -> Finding {
-    doubt("SALVAGE-003", format!("the disk could not read {bytes} bytes of it"))
+    Finding::error("SALVAGE-003", format!("the disk could not read {bytes} bytes of it"))
 }
 
 /// A last state whose pages are sound, and that doesn't lead to all of its entries.
 pub(super) fn not_whole() -> Finding {
-    doubt("SALVAGE-003", "the last state doesn't lead to all of its entries, or some can't be read")
+    Finding::error("SALVAGE-003", "the last state doesn't lead to all of its entries, or some can't be read")
 }
 
 /// Entries that are nowhere.
 pub(super) fn missing(first: u64, last: u64) -> Finding {
     let message = "no page has these entries: raft can't use what comes after them";
-    doubt("SALVAGE-004", message).at_indexes(first, last)
+    Finding::error("SALVAGE-004", message).at_indexes(first, last)
 }
 
 /// Entries that can't be a part of the same log as those that were taken.
@@ -95,29 +97,29 @@ pub(super) fn newer(index: Index, term: Term, last: Option<(Index, Term)>) -> Fi
     let message = format!(
         "entry {index} of term {term} was found outside of the last state, which {last}: raft removed it, or a write of the last state was lost"
     );
-    doubt("SALVAGE-006", message).at_index(index.0)
+    Finding::error("SALVAGE-006", message).at_index(index.0)
 }
 
 /// A last state that no transaction of raft makes of the one before.
 pub(super) fn step(what: &str) -> Finding {
     let message = format!("{what}: no call of raft does that, so a write of the last state may have been lost");
-    doubt("SALVAGE-007", message)
+    Finding::error("SALVAGE-007", message)
 }
 
 /// Term or vote that may be older than what the server had.
 pub(super) fn vote(message: impl Into<String>) -> Finding {
-    doubt("SALVAGE-008", message)
+    Finding::error("SALVAGE-008", message)
 }
 
 /// Blocks that aren't what they were, and a chain that doesn't hold together.
 pub(super) fn blocks(judged: &Judged) -> Vec<Finding> {
     let changed = judged.wrong.keys().next().zip(judged.wrong.keys().next_back()).map(|(first, last)| {
         let message = "bytes of an entry were changed: its block doesn't have the hash that it claims, and there is no better copy";
-        Finding { count: judged.wrong.len() as u64, ..doubt("SALVAGE-009", message).at_indexes(first.0, last.0) }
+        Finding { count: judged.wrong.len() as u64, ..Finding::error("SALVAGE-009", message).at_indexes(first.0, last.0) }
     });
     let broken = judged.broken_chain.as_ref().map(|broken| {
         let message = format!("{}; or pages of another log are in this one", broken.message);
-        Finding { place: broken.place.clone(), count: broken.count, ..doubt("SALVAGE-012", message) }
+        Finding { place: broken.place.clone(), count: broken.count, ..Finding::error("SALVAGE-012", message) }
     });
     changed.into_iter().chain(broken).collect()
 }
@@ -126,7 +128,7 @@ pub(super) fn blocks(judged: &Judged) -> Vec<Finding> {
 pub(super) fn contradiction(index: Index) -> Finding {
     let message =
         "the state before the last has another entry with this index and term: pages of another log are in this one";
-    doubt("SALVAGE-012", message).at_index(index.0)
+    Finding::error("SALVAGE-012", message).at_index(index.0)
 }
 
 /// The state before the last, which was asked for, and what the last one has.
@@ -142,12 +144,13 @@ pub(super) fn older([older, last]: [Ends; 2]) -> Finding {
         text(older),
         text(last)
     );
-    doubt("SALVAGE-013", message)
+    Finding::error("SALVAGE-013", message)
 }
 
 /// The newest snapshot, of which a file is gone or changed. In place only databases are replaced, not one that was `rebuilt`.
 pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool) -> Finding {
-    let broken = |why| doubt("SALVAGE-014", format!("a file of the newest snapshot is gone or changed, and {why}"));
+    let broken =
+        |why| Finding::error("SALVAGE-014", format!("a file of the newest snapshot is gone or changed, and {why}"));
     let finding = match rebuilt {
         None => broken("can't be made anew: raft can't load it"),
         Some(_) if is_in_place => {
@@ -162,16 +165,16 @@ pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool)
 
 /// A database that isn't there.
 pub(super) fn no_file() -> Finding {
-    doubt("SALVAGE-001", "the file is missing")
+    Finding::error("SALVAGE-001", "the file is missing")
 }
 
 /// State that was salvaged, and had forgotten something then.
 pub(super) fn salvaged_before() -> Finding {
-    doubt("SALVAGE-011", "this state was salvaged before, and something may have been lost then")
+    Finding::error("SALVAGE-011", "this state was salvaged before, and something may have been lost then")
 }
 
 /// A log whose beginning is nowhere.
 pub(super) fn no_beginning(first: u64) -> Finding {
     let message = format!("the log begins at {first}, and no snapshot reaches {}: raft can't start on it", first - 1);
-    doubt("SALVAGE-010", message).at_index(first)
+    Finding::error("SALVAGE-010", message).at_index(first)
 }

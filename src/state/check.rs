@@ -45,12 +45,9 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
         |node: &Node| other_store::check(&node.path),
     ];
     for check in checks {
-        let found = check(node);
-        node.findings.extend(found);
+        node.findings.extend(check(node));
     }
-    for finding in &mut node.findings {
-        finding.place.node = Some(node.id.clone());
-    }
+    node.findings.iter_mut().for_each(|finding| finding.place.node = Some(node.id.clone()));
 }
 
 /// A follower that received its leader's snapshot keeps the end of its old log, and continues after the snapshot: raft

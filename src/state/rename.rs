@@ -67,9 +67,7 @@ fn rename_log(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error
         let Some(bucket) = reader.bucket(LOGS_BUCKET).map_err(fail)? else { return Ok(()) };
         let mut cursor = bucket.cursor();
         while let Some(pair) = cursor.next().map_err(fail)? {
-            if let Some(value) = renamed_entry(pair.value, names)? {
-                changed.push((pair.key.to_vec(), value));
-            }
+            changed.extend(renamed_entry(pair.value, names)?.map(|value| (pair.key.to_vec(), value)));
         }
     }
     put(file, LOGS_BUCKET, &changed).map_err(fail)

@@ -94,9 +94,8 @@ pub(super) fn against_parent(node: &Node) -> Option<Finding> {
     })?;
     let metadata = node.path.join(name).metadata().ok()?;
     let message = format!(
-        "it belongs to {}:{}, mode {:04o}, and the directory around the server's to {}: if op-conductor runs as that user, it can't open it",
-        metadata.uid(),
-        metadata.gid(),
+        "it belongs to {}, mode {:04o}, and the directory around the server's to {}: if op-conductor runs as that user, it can't open it",
+        User::owning(&metadata).owner(),
         metadata.mode() & 0o777,
         user.owner()
     );
@@ -114,10 +113,7 @@ fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Fin
         if user.may(needed, &metadata) {
             continue;
         }
-        let owner = match metadata.uid() {
-            uid if uid == user.uid => "its owner".to_owned(),
-            uid => format!("{uid}:{}", metadata.gid()),
-        };
+        let owner = if metadata.uid() == user.uid { "its owner".to_owned() } else { User::owning(&metadata).owner() };
         let purpose = if needed & 0o2 == 0 { "" } else { " for writing" };
         let message = format!("mode {:04o} of {owner}: {who} can't open it{purpose}", metadata.mode() & 0o777);
         let hint = format!("chown -R {} and chmod -R u+rwX, or the owner that op-conductor runs as", user.owner());

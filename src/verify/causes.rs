@@ -11,6 +11,7 @@ use super::files::{AS_TEXT, IS_TEXT};
 use super::leaders::SHORT;
 use super::looked::of_one_cluster;
 use super::membership::OTHER_CLUSTER;
+use crate::bolt::{PageHeader, PageKind};
 use crate::raft::StableState;
 use crate::report::{Finding, Severity};
 use crate::state::dir::LOG_FILE;
@@ -148,18 +149,16 @@ fn is_of_two_moments(node: &Node) -> bool {
     let is_whole = |finding: &Finding| {
         let (Some(file), Some(page)) = (&finding.place.file, finding.place.page) else { return false };
         let store = if file == LOG_FILE { &node.log_store } else { &node.stable_store };
-        is_damage(finding)
-            && page > 1
-            && header(&node.path.join(file), page, store).is_some_and(|(id, kind)| id == page && kind)
+        let is_page = |it: PageHeader| it.id.0 == page && it.kind().is_some_and(|kind| kind != PageKind::Meta);
+        is_damage(finding) && page > 1 && header(&node.path.join(file), page, store).is_some_and(is_page)
     };
     node.findings.iter().any(is_whole)
 }
 
-/// Number of the page by its header, and whether that has a kind that bbolt knows. (bbolt internal/common/page.go)
-fn header(path: &Path, page: u64, store: &Store) -> Option<(u64, bool)> {
+/// The header that is in the place of this page.
+fn header(path: &Path, page: u64, store: &Store) -> Option<PageHeader> {
     let mut bytes = [0; 16];
     let offset = page.checked_mul(store.page_size as u64)?;
     File::open(path).ok()?.read_exact_at(&mut bytes, offset).ok()?;
-    let [id @ .., f0, f1, _, _, _, _, _, _] = bytes;
-    Some((u64::from_le_bytes(id), [0x01, 0x02, 0x10].contains(&u16::from_le_bytes([f0, f1]))))
+    PageHeader::decode(&bytes)
 }

@@ -20,15 +20,10 @@ pub(super) fn is_pending(path: &Path) -> bool {
 
 /// Reports what interrupted calls left where these servers are; the next command that writes there settles it.
 pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
-    let mut places = vec![(path, None)];
-    match servers.is_one() {
-        true => places.extend(is_pending(servers.root()).then(|| (servers.root(), None))),
-        // The files of a server that has a volume of its own are replaced within that.
-        false => {
-            places
-                .extend(servers.dirs().iter().filter(|it| is_pending(it.path())).map(|it| (it.path(), Some(it.id()))));
-        }
-    }
+    // The files of a server that has a volume of its own are replaced within that.
+    let within = servers.dirs().iter().map(|it| (it.path(), Some(it.id())));
+    let others = if servers.is_one() { vec![(servers.root(), None)] } else { within.collect() };
+    let places = std::iter::once((path, None)).chain(others.into_iter().filter(|(path, _)| is_pending(path)));
     let of_place = |(path, server): (&Path, Option<&str>)| match durable::pending(path) {
         Ok(all) => all.iter().map(|it| server.iter().fold(interruption(it), |it, id| it.in_node(id))).collect(),
         Err(error) => {
@@ -36,7 +31,7 @@ pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
             vec![Finding::warning("NODE-005", message)]
         }
     };
-    places.into_iter().flat_map(of_place).collect()
+    places.flat_map(of_place).collect()
 }
 
 fn interruption(pending: &Pending) -> Finding {

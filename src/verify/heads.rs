@@ -33,14 +33,13 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
         let message = format!(
             "{place}: op-conductor finds \"no unsafe head\" and does not sequence; releases before the fix crash at their first snapshot (optimism #13363)"
         );
-        let hint = match nodes.iter().any(Node::has_run) {
+        let stands = match nodes.iter().any(Node::has_run) {
             true => {
-                "if the chain runs elsewhere, move it here with `handover`; if it stands still, `explain 'no unsafe head'` has the calls that start it. This state has run, so it must not be generated again"
+                "`explain 'no unsafe head'` has the calls that start it. This state has run, so it must not be generated again"
             }
-            false => {
-                "if the chain runs elsewhere, move it here with `handover`; if it stands still, generate again with its last block"
-            }
+            false => "generate again with its last block",
         };
+        let hint = format!("if the chain runs elsewhere, move it here with `handover`; if it stands still, {stands}");
         Finding::warning("PAY-002", message).hint(hint)
     };
     if headless.len() == nodes.len() && !headless.is_empty() {
@@ -55,15 +54,11 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
         let versions = versions.chain(in_snapshot.map(|version| (version, true)));
         for (version, is_snapshot) in versions.filter(|(version, _)| !release.can_read(*version)) {
             let tag = release.name;
-            let message = if is_snapshot {
-                format!(
-                    "the snapshot's payload is of form {version}, which op-conductor {tag} can't decode: it doesn't start"
-                )
-            } else {
-                format!(
-                    "payloads of form {version}, which op-conductor {tag} can't decode: it never starts sequencing on them, and says nothing"
-                )
+            let (what, effect) = match is_snapshot {
+                true => ("the snapshot's payload is", "it doesn't start"),
+                false => ("payloads", "it never starts sequencing on them, and says nothing"),
             };
+            let message = format!("{what} of form {version}, which op-conductor {tag} can't decode: {effect}");
             let finding = Finding::error(UNREAD, message).in_node(&node.id);
             let finding = if is_snapshot { finding.in_file(SNAPSHOTS_DIR) } else { finding };
             findings.push(finding.hint(format!("releases that read {version}: {}", Release::that_read(version))));

@@ -50,9 +50,7 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
     let Configuration { servers } = at.configuration.as_ref();
     let hint = "the file or the cluster is out of date: change the members on the leader by conductor_addServerAsVoter or conductor_removeServer, or the file";
     let mut found = Vec::new();
-    let mut add = |id, message: String| {
-        found.push(Finding::error(id, message).hint(hint));
-    };
+    let mut add = |id, message: String| found.push(Finding::error(id, message).hint(hint));
     let members: HashMap<&str, &Server> = servers.iter().map(|server| (server.id.as_str(), server.as_ref())).collect();
     for Server { id, address, suffrage } in expected.iter().map(Arc::as_ref) {
         match members.get(id.as_str()) {
@@ -69,11 +67,8 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
         }
     }
     let expected: HashSet<&str> = expected.iter().map(|server| server.id.as_str()).collect();
-    for server in servers.iter().map(Arc::as_ref) {
-        if !expected.contains(server.id.as_str()) {
-            let Server { id, address, suffrage } = server;
-            add("NODE-009", format!("{id} ({address}, {suffrage}) is a member, but not expected"));
-        }
+    for Server { id, address, suffrage } in servers.iter().map(Arc::as_ref).filter(|it| !expected.contains(&*it.id)) {
+        add("NODE-009", format!("{id} ({address}, {suffrage}) is a member, but not expected"));
     }
     found
 }

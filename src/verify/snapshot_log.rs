@@ -66,10 +66,8 @@ fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findi
 /// A snapshot has only committed entries, and a leader of a later term has all of those.
 fn others_term(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]) -> Option<Finding> {
     let others = nodes.iter().zip(histories).filter(|(other, _)| other.id != node.id && other.known_log().is_some());
-    let newer = |(other, history): (&Node, &History)| {
-        Some((other.id.clone(), history.term_at(meta.index)?)).filter(|(_, term)| *term > meta.term)
-    };
-    let (other, term) = others.into_iter().find_map(|(other, history)| newer((other, history)))?;
+    let mut terms = others.filter_map(|(other, history)| Some((&other.id, history.term_at(meta.index)?)));
+    let (other, term) = terms.find(|(_, term)| *term > meta.term)?;
     let message = format!(
         "the snapshot ends with entry {} of term {}, but the log of {other} has this entry in term {term}: a committed entry can't have been replaced",
         meta.index, meta.term

@@ -793,6 +793,7 @@ fn on_full_volume(it: &Cluster, flags: &str) -> [Value; 2] {
 fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
     let [copy, own] = on_full_volume(&alike(&[(2, noop()), (2, block(100))]), "");
     assert!(ids(&copy, "note").contains(&"NODE-033 a".to_owned()), "{copy:#}");
+    assert_eq!(copy["what_to_do"]["steps"][0]["only_if"]["condition"], "op-conductor runs on this volume", "{copy:#}");
     assert_eq!(ids(&own, "error"), ["NODE-015 a"]);
     assert!(steps(&own).starts_with("Make room on this volume"), "{own:#}");
 }

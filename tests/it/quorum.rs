@@ -820,3 +820,42 @@ fn a_voter_whose_entry_no_quorum_has_is_judged_as_added_and_as_not() {
     // a can win by the new members, and b and c by the old ones.
     assert_eq!(judged(&["a", "b", "c"], &["a", "b", "c", "d"], 1), (["a", "b", "c"].map(str::to_owned).to_vec(), 1));
 }
+
+/// What follows "What to do:" in the answer of `verify`, in one line.
+fn what_to_do(dir: &Path) -> String {
+    let (_, text, _) = run(&["verify", dir.to_str().unwrap()]);
+    text.split_once("What to do: ").unwrap().1.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn a_server_that_ran_under_another_id_takes_the_place_of_the_state_that_never_ran() {
+    let (cluster, ids) = (Cluster::new(), ["a", "b", "c"]);
+    ["a", "b", "x"].iter().for_each(|id| _ = cluster.server(id, 2, &ids, &[(2, noop())]));
+    cluster.server("c", 1, &ids, &[]);
+    let said = what_to_do(cluster.0.path());
+    assert!(said.contains("c, which is one, has never run") && said.contains("--raft.server.id=c."), "{said}");
+    assert!(said.contains("/.c-old && mv "), "{said}");
+}
+
+#[test]
+fn a_follower_that_has_heard_from_nobody_waits_for_the_named_leader() {
+    let dir = temp_dir();
+    let said = what_to_do(&crate::common::state::cluster(dir.path()).join("b"));
+    assert!(said.starts_with("b is sound, and has heard from no leader: it waits for a. 1. Start a "), "{said}");
+}
+
+#[test]
+fn a_server_that_no_leader_can_repair_is_no_part_of_the_quorum_that_adds_another_again() {
+    let (cluster, ids) = (Cluster::new(), ["a", "b", "c"]);
+    ["a", "c"].iter().for_each(|id| _ = cluster.server(id, 3, &ids, &[(2, noop()), (3, noop()), (3, noop())]));
+    fs::write(cluster.0.path().join("c").join(STABLE_FILE), "").unwrap();
+    cluster.server("b", 3, &ids, &[(2, noop()), (2, noop())]);
+    // Its log begins behind a snapshot, with an entry that the others don't have.
+    cluster.snapshot("b", 2, 2, 1, &ids);
+    let (log, mut value) = (cluster.0.path().join("b").join(LOG_FILE), Vec::new());
+    encode_log(&Log::new(Index(3), Term(2), LogType::Noop, None), &mut value);
+    fs::remove_file(&log).unwrap();
+    store(&log, LOGS_BUCKET, &[(Index(3).to_key().to_vec(), value)]);
+    assert!(cluster.found().iter().any(|(id, ..)| *id == "CLUSTER-018"), "{:?}", cluster.found());
+    assert!(matches!(cluster.verify().advice(), Advice::Recover { .. }), "{:?}", cluster.verify().advice());
+}

@@ -56,10 +56,7 @@ impl Options {
         let mut output = Lines::new();
         let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
         let (mut last, mut missing): (Option<Index>, Option<(u64, u64)>) = (None, None);
-        while let Some(log) = entries.next_log().map_err(failure)? {
-            if log.index > *range.end() {
-                break;
-            }
+        while let Some(log) = entries.next_log().map_err(failure)?.filter(|log| log.index <= *range.end()) {
             let expected = last.map_or(log.index.0, |last| last.0.saturating_add(1));
             if log.index.0 > expected {
                 missing = Some((expected, log.index.0 - 1));

@@ -71,5 +71,9 @@ impl Options {
 /// The command that plans a recovery from these inputs, with the head of an execution client.
 pub(super) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
     let inputs: Vec<String> = inputs.iter().map(|path| path_word(path.as_ref())).collect();
-    format!("op-conductor-init recover plan {} --execution-rpc URL --output {}", inputs.join(" "), output::free_name())
+    format!(
+        "op-conductor-init recover plan {} --execution-rpc URL --output {}",
+        inputs.join(" "),
+        super::output_file::free_plan()
+    )
 }

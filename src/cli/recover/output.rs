@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
+use crate::cli::output_file::free_plan;
 use crate::durable::{parent, read_file};
 use anyhow::{Context, anyhow};
 
@@ -16,17 +17,10 @@ pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match read_file(path, bytes.len() as u64) {
             Ok(there) if there == bytes => Ok(()),
             _ => Err(Failure::refused(anyhow!("--output: {} already exists with other content", path.display()))
-                .hint(format!("--output {}: servers may have been recovered by the existing file", free_name()))),
+                .hint(format!("--output {}: servers may have been recovered by the existing file", free_plan()))),
         },
         written => written.with_context(fail).map_err(Failure::unable),
     }
-}
-
-/// A name for a plan that no file has yet.
-pub(super) fn free_name() -> String {
-    let mut names =
-        std::iter::once("plan.json".to_owned()).chain((2..1000).map(|number| format!("plan-{number}.json")));
-    names.find(|name| !Path::new(name).exists()).unwrap_or_default()
 }
 
 fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {

@@ -3,8 +3,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::output::free_name;
 use crate::cli::findings::findings_text;
+use crate::cli::output_file::free_plan;
 use crate::cli::text::{narrow_table, or_dash, path_word, word, wrapped};
 use crate::raft::{Configuration, Server};
 use crate::recover::{Facts, History, Origin, PlanFile, Planned, PlannedHead, PlannedInput, PlannedServer};
@@ -72,7 +72,7 @@ fn member_rows(file: &PlanFile) -> Vec<Vec<String>> {
 
 /// The steps for operators, in their order: each in words, and its commands below.
 fn steps(file: &PlanFile, output: Option<&Path>) -> String {
-    let plan = output.map_or_else(free_name, path_word);
+    let plan = output.map_or_else(free_plan, path_word);
     let apply =
         |it: &Arc<Server>| format!("\nop-conductor-init recover apply {plan} --state-dir DIR --only {}", word(&it.id));
     let lost = " Destroy the state of the lost servers, or make sure that they can't reach any address of this plan. They may also still sequence: stop them.";

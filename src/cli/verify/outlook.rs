@@ -1,6 +1,7 @@
 //! The outlook in words: one line for each step of a start.
 
 use crate::cli::text::{count, filled, listed};
+use crate::report::shortened;
 use crate::verify::{Lead, Needed, OneLost, Outlook, Sequence};
 
 /// Of many servers these are named, and the others counted.
@@ -55,21 +56,13 @@ fn reach(outlook: &Outlook) -> String {
         [] if outlook.one_lost.voters == 0 => "nothing here says who the members are".to_owned(),
         [] => "the addresses are well-formed".to_owned(),
         [one] => match &one.twin {
-            Some(twin) => format!("only one of {twin} and {} is reached at {}", one.id, shortened(&one.address)),
-            None => format!("{} is not reached at {}", one.id, shortened(&one.address)),
+            Some(twin) => format!("only one of {twin} and {} is reached at {}", one.id, shortened(&one.address, 40)),
+            None => format!("{} is not reached at {}", one.id, shortened(&one.address, 40)),
         },
         several => {
             let ids: Vec<String> = several.iter().map(|member| member.ids().collect::<Vec<_>>().join(" or ")).collect();
             format!("{} are not reached at their addresses", few(&ids))
         }
-    }
-}
-
-/// An address can be as long as somebody liked.
-fn shortened(address: &str) -> String {
-    match address.char_indices().nth(40) {
-        Some((end, _)) => format!("{}...", &address[..end]),
-        None => address.to_owned(),
     }
 }
 

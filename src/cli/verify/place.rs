@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::steps::{Step, call, only_if, run};
+use crate::cli::output_file::free_name;
 use crate::cli::text::{listed, path_word};
 use crate::raft::{Configuration, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Server, Suffrage};
 use crate::state::dir::is_backup;
@@ -43,13 +44,6 @@ pub(super) struct Place<'a> {
 /// `a is`, or `a, b are`.
 pub(super) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
     format!("{} {}", listed(ids), if ids.len() == 1 { one } else { several })
-}
-
-/// A name that is not taken in this directory.
-pub(super) fn free_name(dir: &Path, name: &str, extension: &str) -> String {
-    let numbers = (2..100).map(|number| format!("{name}-{number}{extension}"));
-    let mut names = std::iter::once(format!("{name}{extension}")).chain(numbers);
-    names.find(|name| !dir.join(name).exists()).unwrap_or_else(|| format!("{name}{extension}"))
 }
 
 impl<'a> Place<'a> {

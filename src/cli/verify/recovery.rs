@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::place::{Place, free_name, who};
+use super::place::{Place, who};
 use super::shell::give_back;
 use super::steps::{ALONE, Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, NEW_ADDRESS, Trial, new_address, try_plan};
+use crate::cli::output_file::{free_name, free_plan};
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
 use crate::raft::{Configuration, Server};
@@ -79,7 +80,7 @@ pub(super) fn give_head(stored: Option<u64>, may_catch_up: bool, absent: &[Strin
 
 /// The command that plans a recovery from these inputs.
 pub(super) fn plan(inputs: &str, flags: &str) -> String {
-    format!("op-conductor-init recover plan {inputs} --output {}{flags}", free_name(Path::new(""), "plan", ".json"))
+    format!("op-conductor-init recover plan {inputs} --output {}{flags}", free_plan())
 }
 
 /// The command that generates the servers of this place. Their directories are made in it: one that was named alone is replaced alone.
@@ -121,7 +122,7 @@ pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
 /// From what is left here to servers that run; none when nothing here can be recovered. Of `damaged` servers as much as can be read is
 /// saved first.
 pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>) -> Option<Vec<Step>> {
-    let (file, saved) = (free_name(Path::new(""), "plan", ".json"), free_name(Path::new(""), "saved", ""));
+    let (file, saved) = (free_plan(), free_name(Path::new(""), "saved", ""));
     let Trial { flags, allow, leader, ids, removed, needs } = try_plan(place, head_of)?;
     let text =
         |id| format!("Save what can be read of {id}, which can be more than a plan reads. Go on if something is lost.");

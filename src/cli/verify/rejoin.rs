@@ -3,10 +3,11 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::place::{Place, free_name, who};
+use super::place::{Place, who};
 use super::recovery::{generate, join, plan, recover_from, salvage};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, described};
+use crate::cli::output_file::free_name;
 use crate::cli::text::{listed, path_word, word};
 use crate::raft::Server;
 use crate::report::one_line;

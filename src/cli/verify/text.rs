@@ -137,10 +137,9 @@ fn row(node: &Node, member: Option<&Server>, members: &[Arc<Server>]) -> Vec<Str
 }
 
 fn absent_row(server: &Server) -> Vec<String> {
-    let mut row = vec![server.id.clone(), "not here".to_owned()];
-    row.extend(["-"; 4].map(str::to_owned));
-    row.extend([server.suffrage.to_string(), server.address.clone()]);
-    row
+    [&server.id, "not here", "-", "-", "-", "-", &server.suffrage.to_string(), &server.address]
+        .map(str::to_owned)
+        .into()
 }
 
 /// Candidate and term of the recorded vote: the candidate's id, where a member has its address.
@@ -231,15 +230,9 @@ pub(super) fn verdict_text(report: &Report, verdict: Verdict) -> String {
     let worst = report.findings.iter().find(|finding| finding.severity > Severity::Note && !follows(finding));
     let explain = worst.map_or_else(String::new, |worst| format!(" See explain {}.", worst.id));
     let following = report.findings.iter().filter(|finding| follows(finding)).count();
-    let following = match following {
-        0 => String::new(),
-        _ => format!(" ({following} of them only follow from damaged pages)"),
-    };
-    let text = format!(
-        "Verdict: {word}: {}, {}, {}{following}.{explain}",
-        count(counts.errors as u64, "error", "errors"),
-        count(counts.warnings as u64, "warning", "warnings"),
-        count(counts.notes as u64, "note", "notes")
-    );
-    filled("", 0, &text)
+    let following = (following > 0).then(|| format!(" ({following} of them only follow from damaged pages)"));
+    let following = following.unwrap_or_default();
+    let all = [(counts.errors, "error"), (counts.warnings, "warning"), (counts.notes, "note")];
+    let all = all.map(|(number, one)| count(number as u64, one, &format!("{one}s"))).join(", ");
+    filled("", 0, &format!("Verdict: {word}: {all}{following}.{explain}"))
 }
