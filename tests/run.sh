@@ -15,8 +15,9 @@ ORACLES="1.6.1 1.7.1 1.7.3 1.8.0 op-conductor:v0.9.4 op-node op-geth payments"
 DAEMON_LOG=$(mktemp)
 DAEMON_PID=
 ORACLE_PID=
-RELEASE_PID=
+BUILD_PID=
 SCRATCH=$(mktemp -d)
+MAIN_JOB=${CARGO_TARGET_DIR:-target}/main-job
 # What only a second build needs takes time in a first one.
 [ -d "${CARGO_TARGET_DIR:-target}/debug" ] || export CARGO_INCREMENTAL=0
 
@@ -25,8 +26,8 @@ finish() {
     if [ -n "$ORACLE_PID" ]; then
         kill "$ORACLE_PID" 2>/dev/null && wait "$ORACLE_PID" 2>/dev/null || true
     fi
-    if [ -n "$RELEASE_PID" ]; then
-        kill -- "-$RELEASE_PID" 2>/dev/null || true
+    if [ -n "$BUILD_PID" ]; then
+        kill -- "-$BUILD_PID" 2>/dev/null || true
     fi
     rm -rf "$SCRATCH"
     if [ -n "$DAEMON_PID" ]; then
@@ -225,11 +226,11 @@ oracle_ended() {
     return "$status"
 }
 
-# The program for use, built while tests wait for containers, and only then: a session of its own can have the lowest priority of
-# all, which `nice` alone gives within a session.
-start_release() {
-    setsid bash -c 'echo 19 >/proc/self/autogroup; exec nice -n 19 cargo build --quiet --release' >/dev/null 2>&1 &
-    RELEASE_PID=$!
+# The program of the main job, built while tests wait for containers, and only then: a session of its own can have the lowest priority of
+# all, which `nice` alone gives within a session. It has no gate, so it must not take the place of the one that the tests call.
+start_build() {
+    CARGO_TARGET_DIR=$MAIN_JOB setsid bash -c 'echo 19 >/proc/self/autogroup; exec nice -n 19 cargo build --quiet' >/dev/null 2>&1 &
+    BUILD_PID=$!
 }
 
 # All tests, each with the time it took, which libtest reports only when it is asked as on nightly; the runner asks, so that
@@ -245,6 +246,7 @@ tests() {
 # The first of the README's two commands as it stands there, and verify on what it wrote.
 main_job() {
     local command
+    export CARGO_TARGET_DIR=$MAIN_JOB
     command=$(sed -n '/^cargo run -- generate/,/^```/p' README.md | sed '/^```/,$d')
     [ -n "$command" ] || { echo "README.md has no command that generates" >&2; return 1; }
     OP_CONDUCTOR_INIT_OUTPUT_DIR="$SCRATCH/raft-state" bash -c "$command" >/dev/null
@@ -268,7 +270,7 @@ step "lints without the gate" cargo clippy --quiet -- -D warnings
 step "docs" env RUSTDOCFLAGS="-D warnings" cargo doc --quiet --no-deps --features gate --package op-conductor-init --lib --examples
 step "what is Go's" oracle_ended
 step "tests: build" cargo test --quiet --features gate --lib --bins --tests --no-run
-start_release
+start_build
 # Three releases of op-conductor are built too, on first use: about five minutes.
 step "tests" tests
 step "nothing left in Docker" nothing_left
