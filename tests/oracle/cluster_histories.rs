@@ -212,9 +212,14 @@ fn compare(report: &Report, booted: &Booted, is_fine: bool, damage: &str) -> [Ve
         ("sequence", is_fine && damage != "an entry edited" && booted.head > 0 && !has_head(booted.head)),
         ("one lost", is_fine && outlook.one_lost.spare > 0 && !booted.goes_on),
     ];
+    // Nobody needs to reach a member that happens to lead first.
+    let is_unled = match &outlook.lead {
+        Lead::Turns(unreached) => !unreached.contains(&booted.first),
+        lead => *lead == Lead::Nobody,
+    };
     let bad = [
         ("start", !has("crashed") && outlook.start.iter().any(|server| !starts(server) && !is_refused(server))),
-        ("lead", matches!(outlook.lead, Lead::Nobody | Lead::Turns(_)) && booted.harm.is_empty()),
+        ("lead", is_unled && booted.harm.is_empty()),
         ("one lost", is_fine && is_whole && outlook.one_lost.spare == 0 && booted.goes_on),
     ];
     let which = |list: &[(&'static str, bool)]| list.iter().filter(|(_, is)| *is).map(|(name, _)| *name).collect();
