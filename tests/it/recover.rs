@@ -198,7 +198,7 @@ fn a_server_that_ran_again_is_told_to_plan_anew() {
     let before = tree(&left.state);
     let (plan, state) = (left.path("plan.json"), left.state.to_str().unwrap());
     let (code, _, stderr) = run(&["recover", "apply", &plan, "--state-dir", state, "--only", "b"]);
-    assert!(code == 1 && stderr.contains("it ran again") && stderr.contains("plan again"), "{stderr}");
+    assert!(code == 1 && stderr.contains("it ran again") && stderr.contains("Plan again"), "{stderr}");
     assert_eq!(tree(&left.state), before);
     let (code, stdout, _) = run(&["verify", "--state-dir", state, "--expect", &plan]);
     assert!(code == 1 && stdout.contains("RECOVER-009"), "{stdout}");
