@@ -1080,7 +1080,7 @@ fn a_backup_of_one_machine_is_recovered_with_those_beside_it() {
     backup(&place.state.join("a"), &shelf, &[]);
     assert!(plan().contains("each/raft-backup-") && plan().contains("--remove b,c"), "{}", plan());
     ["b", "c"].iter().for_each(|id| _ = backup(&place.state.join(id), &shelf, &[]));
-    assert_eq!(plan(), "op-conductor-init recover plan each --output plan.json");
+    assert_eq!(plan(), "op-conductor-init recover plan each --execution-rpc URL --output plan.json");
 }
 
 #[test]
@@ -1197,4 +1197,20 @@ fn a_members_own_directory_is_not_replaced_while_the_others_have_a_leader() {
     has_leader.store(false, Ordering::SeqCst);
     let (code, said) = on_a(restore);
     assert_eq!(code, 0, "{said}");
+}
+
+#[test]
+fn a_plan_that_is_of_other_state_is_refused_with_the_command_that_helps() {
+    let place = Place::new();
+    let dir = place.dir.path();
+    assert_eq!(run_in(dir, &["recover", "plan", "state", "--output", "plan.json"]).0, 0);
+    let apply = || run_in(dir, &["recover", "apply", "plan.json", "state"]);
+    place.go_on("a", 4, 1_004);
+    let (code, _, stderr) = apply();
+    assert!(code == 1 && stderr.ends_with("plan state --execution-rpc URL --output plan-2.json\n"), "{stderr}");
+    fs::write(place.state.join("a/raft-log.db"), "noise").unwrap();
+    let (code, _, stderr) = apply();
+    assert!(code == 1 && stderr.ends_with("\n  mv state/a state/.a-old\n"), "{stderr}");
+    fs::rename(place.state.join("a"), place.state.join(".a-old")).unwrap();
+    assert_eq!(apply().0, 0);
 }

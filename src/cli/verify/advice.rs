@@ -32,9 +32,7 @@ pub(super) fn what_to_do(report: &Report, (advice, causes): &(Advice, Vec<Cause>
     let room =
         only_if("op-conductor runs on this volume", is_full.then(|| step("Make room on it, or make it larger.")));
     said.steps.splice(0..0, room);
-    if is_full && said.situation.starts_with("nothing") {
-        said.situation.insert_str(0, "the volume is full. For a copy, ");
-    }
+    said.situation.insert_str(0, if is_full { "the volume is FULL. Apart from that, " } else { "" });
     said
 }
 
@@ -62,11 +60,10 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
             }
             let text = |id| format!("If the directory of {id} was made from a copy, add it again with an empty one.");
             steps.extend(copied.iter().map(|id| step(text(id))));
-            steps.extend(in_order(first, rest, !unseen.servers.is_empty(), place));
+            steps.extend([of_warnings(place), in_order(first, rest, !unseen.servers.is_empty(), place)].concat());
             let begin = "If the chain runs on another sequencer, move it here with `handover`. If it stands still, `explain 'no unsafe head'` has the calls that start it.";
             steps
                 .extend((!report.nodes.is_empty() && report.outlook.sequence == Sequence::NoHead).then(|| step(begin)));
-            steps.extend(of_warnings(place));
             let read = if report.is_urgent() { "Read the warnings." } else { "Nothing urgent; read the warnings." };
             steps.extend(steps.is_empty().then(|| step(read)));
             advice("no error.", steps).then(unseen_steps(unseen, strangers, place))

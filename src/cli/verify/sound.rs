@@ -8,6 +8,7 @@ use super::rejoin::unseen_steps;
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, changes, lost, try_plan};
 use crate::backup::list;
+use crate::cli::recover::plan_command;
 use crate::cli::text::{bytes, listed, path_word, word};
 use crate::durable::parent;
 use crate::report::{Finding, Severity, one_line};
@@ -92,7 +93,7 @@ pub(super) fn plan_from_here(others: &[String], place: Place<'_>) -> Vec<Step> {
     let has_others =
         |dir: &&Path| list(dir).unwrap_or_default().iter().flat_map(|it| &it.nodes).any(|it| others.contains(&it.id));
     let shelf = place.dirs.iter().filter(|dir| is_backup(dir) || dir.is_file()).map(|dir| parent(dir)).find(has_others);
-    let command = || shelf.map_or_else(|| plan(&place.inputs(), &flags()), |shelf| plan(&path_word(shelf), ""));
+    let command = || shelf.map_or_else(|| plan(&place.inputs(), &flags()), |shelf| plan_command(&[shelf]));
     place.if_lost(others, || vec![run("Recover the cluster, then add the others again.", command())])
 }
 

@@ -128,7 +128,7 @@ impl WhatToDo {
         advice(self.situation, self.steps.into_iter().chain(steps))
     }
 
-    /// For people: one line on the situation, then numbered steps. A condition is said once, before its steps.
+    /// For people: one line on the situation, then numbered steps. A condition is said once, before its steps, and so is its end.
     pub(super) fn text(&self) -> String {
         let mut text = filled("", 0, &format!("What to do: {}", self.situation));
         if let [only] = self.steps.as_slice() {
@@ -137,9 +137,8 @@ impl WhatToDo {
         let mut numbers = 1..;
         for steps in self.steps.chunk_by(|a, b| a.condition() == b.condition()) {
             let said = steps[0].condition().map(prefix).unwrap_or_default();
-            if !said.is_empty() {
-                text += &filled("", 0, said.trim_end());
-            }
+            let again = (numbers.start > 1).then_some("In any case:");
+            text.extend(steps[0].condition().map(|_| said.trim_end()).or(again).map(|line| filled("", 0, line)));
             for (step, number) in steps.iter().zip(&mut numbers) {
                 text += &filled(&format!("{number:>3}. "), 5, step.text.strip_prefix(&said).unwrap_or(&step.text));
                 text += &step.command(7);
