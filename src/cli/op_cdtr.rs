@@ -1,6 +1,6 @@
 //! What users of op-cdtr type, and what they type here: its verbs are answered, and its variables are reported.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 
 use super::failure::Failure;
 
@@ -43,17 +43,14 @@ pub(super) fn answer(words: &[OsString]) -> Option<Failure> {
 
 /// A line for each variable of op-cdtr that is set.
 pub(super) fn warnings(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<String> {
-    let theirs = variables.into_iter().filter(|(_, value)| value != OsStr::new(""));
-    let mut names: Vec<String> = theirs.filter_map(|(name, _)| name.into_string().ok()).collect();
-    names.retain(|name| name.starts_with(PREFIX));
+    let set = variables.into_iter().filter(|(_, value)| !value.is_empty());
+    let mut names: Vec<String> = set.filter_map(|(name, _)| name.into_string().ok()).collect();
     names.sort();
-    let line = |name: &String| {
-        let flag = name.strip_prefix(PREFIX).unwrap_or_default();
-        format!(
-            "warning: the variable {name} is op-cdtr's and has no effect: here it is OP_CONDUCTOR_INIT_<VERB>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}"
-        )
+    let line = |flag: &str| {
+        let here = format!("OP_CONDUCTOR_INIT_<VERB>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}");
+        format!("warning: the variable {PREFIX}{flag} is op-cdtr's and has no effect: here it is {here}")
     };
-    names.iter().map(line).collect()
+    names.iter().filter_map(|name| name.strip_prefix(PREFIX)).map(line).collect()
 }
 
 #[cfg(test)]

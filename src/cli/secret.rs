@@ -16,12 +16,8 @@ const MAX_LEN: u64 = 64 << 10;
 pub(super) fn lines<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, str>>, Failure> {
     let Some(path) = value.trim().strip_prefix('@') else { return Ok(vec![Cow::Borrowed(value)]) };
     let text = members::read_text(flag, Path::new(path), MAX_LEN)?;
-    let lines: Vec<_> =
-        text.lines().map(plain).filter(|line| !line.is_empty()).map(|it| it.to_owned().into()).collect();
-    match lines.is_empty() {
-        true => Err(Failure::unable(anyhow!("{flag}: {path} is empty"))),
-        false => Ok(lines),
-    }
+    let lines: Vec<_> = text.lines().map(plain).filter(|it| !it.is_empty()).map(|it| it.to_owned().into()).collect();
+    if lines.is_empty() { Err(Failure::unable(anyhow!("{flag}: {path} is empty"))) } else { Ok(lines) }
 }
 
 /// As [`lines`], of a value that has one.

@@ -39,10 +39,8 @@ pub(super) fn report(failure: &Failure, words: &[OsString]) {
     // That one can't be written is less than why there is nothing to write.
     let junit: Vec<&Path> = values(words, "--junit").map(Path::new).collect();
     junit.iter().for_each(|file| _ = junit::write(file, junit::failed(verb, failure)));
-    let page = || html::failure(verb, failure);
-    let html =
-        values(words, "--html").map(Path::new).filter(|file| !junit.iter().any(|junit| is_one_file(junit, file)));
-    html.for_each(|file| _ = write_report("--html", file, &page()));
+    let html = values(words, "--html").map(Path::new).filter(|file| !junit.iter().any(|it| is_one_file(it, file)));
+    html.for_each(|file| _ = write_report("--html", file, &html::failure(verb, failure)));
 }
 
 /// What `gate` was to boot, with commas, by the names that its answers have.

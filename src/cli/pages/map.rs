@@ -46,16 +46,12 @@ pub(super) fn map(survey: &Survey) -> String {
     let picture: Vec<char> = ranks.iter().map(sign).collect();
     let mut text = String::new();
     for (line, cells) in (0_u64..).zip(picture.chunks(64)) {
-        let cells: String = cells.iter().collect();
-        _ = writeln!(text, "{:>10}  {cells}", line * WIDTH * scale);
+        _ = writeln!(text, "{:>10}  {}", line * WIDTH * scale, String::from_iter(cells));
     }
     let each = if scale == 1 { "a page".to_owned() } else { format!("{scale} pages") };
     _ = writeln!(text, "\nEach sign is {each}; a line begins with the number of its first page.");
-    for (rank, (kind, sign)) in SIGNS.iter().enumerate().rev() {
-        if counts[rank] > 0 {
-            let percent = counts[rank] * 100 / total.max(1);
-            _ = writeln!(text, "  {sign}  {:<9} {:>9}  {percent:>3}%", word(*kind), counts[rank]);
-        }
+    for ((kind, sign), count) in SIGNS.into_iter().zip(counts).rev().filter(|(_, count)| *count > 0) {
+        _ = writeln!(text, "  {sign}  {:<9} {count:>9}  {:>3}%", word(kind), count * 100 / total.max(1));
     }
     damaged(survey, &mut text);
     text
