@@ -1,8 +1,7 @@
-//! Findings about several servers, for people.
+//! Findings, for people.
 
-use super::text::listed;
-use super::verify::finding_text;
-use crate::report::Finding;
+use super::text::{listed, wrapped};
+use crate::report::{Finding, one_line};
 
 /// Findings, of which those that differ in their servers alone are one.
 pub(super) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
@@ -18,4 +17,29 @@ pub(super) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>)
         finding_text(&if nodes.is_empty() { finding } else { finding.in_node(&listed(&nodes)) })
     };
     all.into_iter().map(text).collect()
+}
+
+pub(super) fn finding_text(finding: &Finding) -> String {
+    let times = if finding.count > 1 { format!(" ({} times)", finding.count) } else { String::new() };
+    let place = one_line(&finding.place.to_string());
+    let head = format!("{}  {}  {place}{times}", finding.severity, finding.id);
+    let mut text = head.trim_end().to_owned() + "\n";
+    text += &wrapped(&finding.message);
+    if let Some(hint) = &finding.hint {
+        let flags = flags(finding.id, hint).map_or_else(String::new, |flags| format!(" ({flags})"));
+        text += &wrapped(&format!("hint: {hint}{flags}"));
+    }
+    text + "\n"
+}
+
+/// The flags that do what a finding's hint says: the library knows of none.
+fn flags(id: &str, hint: &str) -> Option<&'static str> {
+    match id {
+        // State that has run has no such flags.
+        "PAY-002" if hint.ends_with("with its last block") => Some("--execution-rpc"),
+        "RECOVER-002" => Some("--set ID=HOST:PORT"),
+        "RECOVER-007" => Some("--execution-rpc alone"),
+        "GUARD-006" => Some("--state-dir"),
+        _ => None,
+    }
 }

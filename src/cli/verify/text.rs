@@ -8,7 +8,8 @@ use std::sync::Arc;
 use super::outlook;
 use super::shell::COLUMNS;
 use crate::cli::failure::Verdict;
-use crate::cli::text::{bytes, count, filled, index_range, known, table, wrapped};
+use crate::cli::findings::finding_text;
+use crate::cli::text::{bytes, count, filled, index_range, known, table};
 use crate::durable::parent;
 use crate::here::Writer;
 use crate::payload::Release;
@@ -188,31 +189,6 @@ fn consequences(findings: &[Finding]) -> impl Fn(&Finding) -> bool {
     move |finding| {
         let follows_pages = finding.id.starts_with("RAFT-") && damaged.contains(&file(finding));
         follows_pages || (!EXPLAIN_A_FILE.contains(&finding.id) && explained.contains(&file(finding)))
-    }
-}
-
-pub(in crate::cli) fn finding_text(finding: &Finding) -> String {
-    let times = if finding.count > 1 { format!(" ({} times)", finding.count) } else { String::new() };
-    let place = one_line(&finding.place.to_string());
-    let head = format!("{}  {}  {place}{times}", finding.severity, finding.id);
-    let mut text = head.trim_end().to_owned() + "\n";
-    text += &wrapped(&finding.message);
-    if let Some(hint) = &finding.hint {
-        let flags = flags(finding.id, hint).map_or_else(String::new, |flags| format!(" ({flags})"));
-        text += &wrapped(&format!("hint: {hint}{flags}"));
-    }
-    text + "\n"
-}
-
-/// The flags that do what a finding's hint says: the library knows of none.
-fn flags(id: &str, hint: &str) -> Option<&'static str> {
-    match id {
-        // State that has run has no such flags.
-        "PAY-002" if hint.ends_with("with its last block") => Some("--execution-rpc"),
-        "RECOVER-002" => Some("--set ID=HOST:PORT"),
-        "RECOVER-007" => Some("--execution-rpc alone"),
-        "GUARD-006" => Some("--state-dir"),
-        _ => None,
     }
 }
 
