@@ -11,7 +11,7 @@ const RAFT: &str = "github.com/hashicorp/raft";
 
 /// Words of docs/SYMPTOMS.md that aren't in the sources of this release: plain complaints, the system's own errors, a panic, and a line of older
 /// releases.
-const NOT_UPSTREAMS: [&str; 19] = [
+const NOT_UPSTREAMS: [&str; 24] = [
     "op-conductor hangs",
     "op-conductor logs nothing",
     "unknown field",
@@ -29,6 +29,11 @@ const NOT_UPSTREAMS: [&str; 19] = [
     "permission denied",
     "connection refused",
     "no such host",
+    "network is unreachable",
+    "no route to host",
+    "hosts renamed",
+    "addresses changed",
+    "new addresses",
     "consensus.(*snapshot).Persist",
     "unsafe head is not progressing as expected",
 ];
