@@ -321,8 +321,10 @@ mod tests {
             (it.to.is_active, it.from.peer, it.to.peer) = (true, Some(peer.clone()), Some(peer));
         };
         assert!(matches!(refused(&one_peer), Error::OnePeer { .. }));
-        let third = refused(&|it| it.conductors[0].sequences = true);
-        assert!(matches!(third, Error::BothActive { from, .. } if from == "old"));
+        let mut third = survey();
+        third.conductors[0].sequences = true;
+        assert!(matches!(third.task(), Err(Error::BothActive { from, .. }) if from == "old"));
+        assert_eq!(third.surplus().unwrap(), "old");
         assert!(matches!(refused(&|it| drop(it.conductors.pop())), Error::NoQuorum { quorum: 2, given: 1 }));
         assert!(matches!(refused(&|it| it.conductors[1].is_healthy = false), Error::Unhealthy { .. }));
         let leaderless = |it: &mut Survey| {
