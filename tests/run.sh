@@ -105,7 +105,7 @@ need_programs() {
     # Completions are tested in the shells that they are for.
     need zsh
     need fish
-    # What op-conductor runs in and under, and a clock that is wrong.
+    # Programs that op-conductor runs in and under, and a clock that is wrong.
     need ip iproute2
     need tmux
     need supervisord supervisor

@@ -32,7 +32,7 @@ pub(super) struct CompletionsOptions {
     /// Which shell
     shell: Shell,
 
-    /// What is typed so far: the completions ask for the ids of the servers that it leads to
+    /// The words typed so far: the completions ask for the ids of the servers that they lead to
     #[arg(last = true, hide = true)]
     typed: Vec<String>,
 }
@@ -82,10 +82,12 @@ impl CompletionsOptions {
 fn servers(typed: &[String]) -> String {
     let ids = |path: &str| -> Vec<String> {
         let path = Path::new(path.rsplit('=').next().unwrap_or_default());
-        let here = Servers::find(path).map(|it| it.dirs().iter().map(|dir| dir.id().to_owned()).collect());
-        let saved = Backup::open(path).map(|it| it.manifest().nodes.clone()).ok();
-        let saved = saved.or_else(|| Some(backup::list(path).ok()?.into_iter().flat_map(|it| it.nodes).collect()));
-        here.unwrap_or_else(|_| saved.into_iter().flatten().map(|node| node.id).collect())
+        if let Ok(here) = Servers::find(path) {
+            return here.dirs().iter().map(|dir| dir.id().to_owned()).collect();
+        }
+        let listed = |_| backup::list(path).into_iter().flatten().flat_map(|it| it.nodes).collect();
+        let saved = Backup::open(path).map_or_else(listed, |it| it.manifest().nodes.clone());
+        saved.into_iter().map(|node| node.id).collect()
     };
     let usual = std::env::var("OP_CONDUCTOR_INIT_STATE_DIR").unwrap_or_else(|_| "raft-state".to_owned());
     let found = typed.iter().chain([&usual]).map(|path| ids(path)).find(|ids| !ids.is_empty()).unwrap_or_default();

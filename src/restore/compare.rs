@@ -192,8 +192,8 @@ impl Comparison<'_> {
             }
             for path in there {
                 let Ok(path) = path.strip_prefix(&place.places.root).map(Path::to_owned) else { continue };
-                let after = self.staged.new.files.staged(&path).metadata().ok().map(|it| it.len());
                 if size(&path).is_some() && !changes.iter().any(|change| change.path == path) {
+                    let after = self.staged.new.files.staged(&path).metadata().ok().map(|it| it.len());
                     changes.push(FileChange { now: size(&path), after, path });
                 }
             }

@@ -94,7 +94,7 @@ impl Rename {
     pub(super) fn cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
         let fail = IoError::when("changing names in", &path);
-        // What isn't a description isn't compared with, either.
+        // A file that is no description isn't compared with, either.
         let Some(Ok(mut file)) = read_cluster_file(&path)? else { return Ok(()) };
         let members = Configuration { servers: file.servers };
         file.servers = self.configuration(&members)?.servers;

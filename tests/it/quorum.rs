@@ -821,7 +821,7 @@ fn a_voter_whose_entry_no_quorum_has_is_judged_as_added_and_as_not() {
     assert_eq!(judged(&["a", "b", "c"], &["a", "b", "c", "d"], 1), (["a", "b", "c"].map(str::to_owned).to_vec(), 1));
 }
 
-/// What follows "What to do:" in the answer of `verify`, in one line.
+/// The text after "What to do:" in the answer of `verify`, in one line.
 fn what_to_do(dir: &Path) -> String {
     let (_, text, _) = run(&["verify", dir.to_str().unwrap()]);
     text.split_once("What to do: ").unwrap().1.split_whitespace().collect::<Vec<_>>().join(" ")
