@@ -81,7 +81,8 @@ fn at_once<T: Send, R: IntoIterator + Send>(
 
 /// One cluster has a member in common, by id and address, and the same chain.
 fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
-    locals.sort_by_key(|local| (local.servers.is_empty(), local.it.pid.is_none()));
+    // The first one gives the answer its name, which a restart must not change.
+    locals.sort_by_key(|local| (local.servers.is_empty(), local.it.pid.is_none(), local.it.dir.clone()));
     let mut found: Vec<Vec<Local>> = Vec::new();
     for local in locals {
         let is_same = |cluster: &Vec<Local>| {
