@@ -14,6 +14,7 @@ use crate::common::{SLOTS, nothing_left};
 const PAGE: &str = include_str!("../../docs/OPERATING.md");
 const HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 const PATIENCE: Duration = Duration::from_secs(40);
+const PAUSE: Duration = Duration::from_millis(100);
 const RELEASE: &str = "v0.9.4";
 
 /// The calls to the leader under a heading of the page: method, and parameters with the names of this test.
@@ -51,7 +52,7 @@ impl Cluster {
         let end = Instant::now() + PATIENCE;
         while self.conductors.call(id, "conductor_active", &json!([])).await.is_err() {
             assert!(Instant::now() < end, "{id} doesn't answer\n{}", self.conductors.logs().await);
-            sleep(Duration::from_millis(100)).await;
+            sleep(PAUSE).await;
         }
     }
 
@@ -62,7 +63,7 @@ impl Cluster {
             if let Some(leader) = self.conductors.sequencing_leader().await.unwrap().filter(|leader| fits(leader)) {
                 return leader;
             }
-            sleep(Duration::from_millis(100)).await;
+            sleep(PAUSE).await;
         }
         panic!("no such leader\n{}", self.conductors.logs().await);
     }
@@ -73,10 +74,14 @@ impl Cluster {
         let calls = calls(heading, moved_to);
         assert!(!calls.is_empty(), "{heading}");
         for (method, params) in calls.iter().filter(|(method, _)| wanted(method)) {
-            let leader = self.leader(|_| true).await;
-            answer = match self.conductors.call(&leader, method, params).await {
-                Ok(answer) => answer,
-                Err(error) => panic!("{heading}: {method} {params}: {error}\n{}", self.conductors.logs().await),
+            let (leader, end) = (self.leader(|_| true).await, Instant::now() + PATIENCE);
+            answer = loop {
+                match self.conductors.call(&leader, method, params).await.map_err(|error| format!("{error:?}")) {
+                    Ok(answer) => break answer,
+                    // The leader asked for a server's name while it was gone, and that question isn't answered yet.
+                    Err(error) if error.contains("dial tcp: lookup ") && Instant::now() < end => sleep(PAUSE).await,
+                    Err(error) => panic!("{heading}: {method} {params}: {error}\n{}", self.conductors.logs().await),
+                }
             };
         }
         answer
