@@ -47,6 +47,18 @@ impl Lane<'_> {
     }
 }
 
+/// Moves the stack to the top of a page of memory. The permutation keeps its vectors below that, without aligning them: across two
+/// pages it takes half as long again, and a thread's stack is at the same place in each run.
+#[repr(align(4096))]
+struct OnTop<T>(T);
+
+/// Calls from a frame of 16 bytes, below which those vectors are aligned: a seventh less time.
+#[inline(never)]
+fn apart<T>(permute: fn(&mut T), states: &mut T) {
+    permute(states);
+    std::hint::black_box(());
+}
+
 fn add(state: &mut State1600, block: &[u8; RATE]) {
     for (word, bytes) in state.iter_mut().zip(block.as_chunks().0) {
         *word ^= u64::from_le_bytes(*bytes);
@@ -59,11 +71,11 @@ impl<'a, M: Iterator<Item = (usize, &'a [u8])>, D: FnMut(usize, [u8; 32])> Backe
         let Messages { messages, mut done } = self;
         let mut messages = messages.map(|(number, rest)| Lane { number, rest, ends: false });
         let (permute_all, permute_one) = (B::get_par_f1600(), B::get_f1600());
-        let mut states: Array<State1600, B::ParSize1600> = Array::from_fn(|_| [0; 25]);
+        let OnTop(states) = &mut OnTop(Array::<State1600, B::ParSize1600>::from_fn(|_| [0; 25]));
         let mut lanes: Array<Option<Lane<'a>>, B::ParSize1600> = Array::from_fn(|_| messages.next());
         loop {
             let (mut busy, mut last_busy) = (0, 0);
-            for (at, (lane, state)) in lanes.iter_mut().zip(&mut states).enumerate() {
+            for (at, (lane, state)) in lanes.iter_mut().zip(&mut *states).enumerate() {
                 if let Some(lane) = lane {
                     lane.absorb(state);
                     (busy, last_busy) = (busy + 1, at);
@@ -72,9 +84,9 @@ impl<'a, M: Iterator<Item = (usize, &'a [u8])>, D: FnMut(usize, [u8; 32])> Backe
             match busy {
                 0 => return,
                 1 => permute_one(&mut states[last_busy]),
-                _ => permute_all(&mut states),
+                _ => apart(permute_all, states),
             }
-            for (lane, state) in lanes.iter_mut().zip(&mut states) {
+            for (lane, state) in lanes.iter_mut().zip(&mut *states) {
                 if let Some(Lane { number, ends: true, .. }) = lane {
                     let mut hash = [0; 32];
                     for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(&*state) {
