@@ -82,10 +82,7 @@ impl<'a> Block<'a> {
         at_most("transactions", transactions.len(), MAX_TRANSACTIONS)?;
         at_most("withdrawals", withdrawals.len(), MAX_WITHDRAWALS)?;
 
-        let [first, second, third] = OFFSETS;
-        let end = ROOT_LEN + version.fixed_len() as usize;
-        let without_offsets = [&bytes[..first], &bytes[first + 4..second], &bytes[third + 4..end]].concat();
-        let mut fixed = Fixed(&without_offsets);
+        let mut fixed = Fixed(bytes);
         let header = Header {
             beacon_root: fixed.hash(),
             parent_hash: fixed.hash(),
@@ -99,9 +96,9 @@ impl<'a> Block<'a> {
             gas_used: fixed.number(),
             timestamp: fixed.number(),
             extra_data: Hex(extra_data.to_vec()),
-            base_fee: fixed.number(),
+            base_fee: fixed.after_offsets(1).number(),
             hash: fixed.hash(),
-            blob_gas_used: fixed.number(),
+            blob_gas_used: fixed.after_offsets(2).number(),
             excess_blob_gas: fixed.number(),
             withdrawals_root: (version == Version::V4).then(|| fixed.hash()),
         };
@@ -174,6 +171,11 @@ impl Fixed<'_> {
         let (bytes, rest) = self.0.split_first_chunk().expect("the fixed part is whole");
         self.0 = rest;
         *bytes
+    }
+
+    fn after_offsets(&mut self, count: usize) -> &mut Self {
+        self.0 = &self.0[4 * count..];
+        self
     }
 
     fn hash(&mut self) -> Hash {

@@ -23,6 +23,8 @@ const EMPTY_REQUESTS_HASH: [u8; 32] = [
 /// processor's vectors. A header counts as several nodes.
 const TOGETHER: usize = 1 << 10;
 const NODES_A_HEADER: usize = 16;
+/// Few encoded headers have more bytes.
+const HEADER_LEN: usize = 640;
 
 /// Compares the hashes that blocks claim with those that their content has. A `T` says which block it is.
 #[derive(Debug)]
@@ -45,7 +47,7 @@ impl<T> Default for BlockHashes<T> {
     }
 }
 
-impl<T> BlockHashes<T> {
+impl<T: Copy> BlockHashes<T> {
     /// Adds a block. Its bytes are not needed any more.
     pub(crate) fn add(&mut self, id: T, block: Block<'_>) {
         let transactions = self.tries.add(&block.transactions);
@@ -60,11 +62,8 @@ impl<T> BlockHashes<T> {
 
     /// Results for the blocks that were added since the last time, in their order.
     pub(crate) fn take(&mut self) -> Vec<(T, Result<RightHash, EnvelopeError>)> {
-        if self.blocks.is_empty() {
-            return Vec::new();
-        }
         self.tries.hash();
-        let blocks = std::mem::take(&mut self.blocks);
+        let blocks = &self.blocks;
         let root_of =
             |block: &Added<T>| block.header.withdrawals_root.unwrap_or(Hash(self.tries.root(block.withdrawals)));
         let computed = self.hashes(blocks.iter(), |block| (root_of(block), block.header.withdrawals_root.is_some()));
@@ -77,12 +76,14 @@ impl<T> BlockHashes<T> {
         for (at, hash) in wrong.into_iter().zip(as_isthmus) {
             judged[at] = if claims(at, hash) { Ok(RightHash::OnlyAsIsthmus) } else { Err(computed[at]) };
         }
-        self.tries.clear();
-        let judge = |(Added { id, header, .. }, judged): (Added<T>, Result<RightHash, Hash>)| {
+        let judge = |(Added { id, header, .. }, judged): (&Added<T>, Result<RightHash, Hash>)| {
             let (number, claimed) = (header.number.into(), header.hash);
-            (id, judged.map_err(|computed| EnvelopeError::Hash { number, claimed, computed }))
+            (*id, judged.map_err(|computed| EnvelopeError::Hash { number, claimed, computed }))
         };
-        blocks.into_iter().zip(judged).map(judge).collect()
+        let judged = blocks.iter().zip(judged).map(judge).collect();
+        self.tries.clear();
+        self.blocks.clear();
+        judged
     }
 
     /// The hashes of headers, with the withdrawals root that `form` gives and whether it is a block of Isthmus.
@@ -94,7 +95,7 @@ impl<T> BlockHashes<T> {
     where
         T: 'a,
     {
-        let (mut encoded, mut ends) = (Vec::new(), vec![0]);
+        let (mut encoded, mut ends) = (Vec::with_capacity(blocks.size_hint().0 * HEADER_LEN), vec![0]);
         for block in blocks {
             let (withdrawals_root, is_isthmus) = form(block);
             let transactions_root = self.tries.root(block.transactions);

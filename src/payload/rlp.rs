@@ -54,9 +54,9 @@ pub(crate) fn encode_list(fields: &[&dyn Encode], out: &mut Vec<u8>) {
 fn encode_items<'a>(items: impl Iterator<Item = &'a dyn Encode>, out: &mut Vec<u8>) {
     let start = out.len();
     items.for_each(|item| item.encode(out));
-    let mut head = Vec::new();
-    list_head(out.len() - start, &mut head);
-    out.splice(start..start, head);
+    let len = out.len() - start;
+    list_head(len, out);
+    out[start..].rotate_left(len);
 }
 
 /// The length of a string's encoding.
@@ -79,14 +79,11 @@ pub(super) fn list_head(len: usize, out: &mut Vec<u8>) {
     head(0xc0, len, out);
 }
 
+#[inline]
 fn head(kind: u8, len: usize, out: &mut Vec<u8>) {
-    match len_bytes(len) {
-        0 => out.push(kind + low_byte(len)),
-        count => {
-            out.push(kind + 55 + low_byte(count));
-            out.extend_from_slice(&len.to_be_bytes()[size_of::<usize>() - count..]);
-        }
-    }
+    let count = len_bytes(len);
+    out.push(kind + low_byte(if count == 0 { len } else { 55 + count }));
+    (0..count).rev().for_each(|byte| out.push(low_byte(len >> (8 * byte))));
 }
 
 /// Bytes of a length that has no room in the first one.
