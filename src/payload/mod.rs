@@ -119,6 +119,7 @@ impl Head {
     }
 
     /// Reads number, hashes and time from the fixed part; nothing else is looked at.
+    #[inline]
     pub fn peek(bytes: &[u8]) -> Result<Head, NotAPayload> {
         let version = version_of(bytes)?;
         let end = ROOT_LEN + version.fixed_len() as usize;

@@ -24,6 +24,7 @@ pub struct LogChecker {
 
 impl LogChecker {
     /// Adds the next pair, in key order; returns the entry when it can be decoded.
+    #[inline]
     pub fn push<'a>(&mut self, key: &[u8], value: &'a [u8]) -> Option<Log<'a>> {
         self.summary.value_bytes += value.len() as u64;
         let index = match Index::from_key(key) {

@@ -178,6 +178,7 @@ pub struct Findings {
 
 impl Findings {
     /// Extends the last finding of the kind `id` by one index, when it ends right before `index`; whether it did.
+    #[inline]
     pub fn extend(&mut self, id: &str, index: u64) -> bool {
         let adjacent = |known: &&mut Finding| {
             known.id == id && known.place.last_index.is_some_and(|last| last.checked_add(1) == Some(index))
