@@ -169,8 +169,8 @@ impl Replacement {
 
     /// Refuses when so many bytes of new state would not fit beside the old.
     pub(crate) fn needs(&self, needed: u64) -> Result<(), dir::Error> {
-        let (path, free) = (self.places.root.clone(), durable::free_space(&self.places.root)?);
-        if free < needed { Err(dir::Error::NoSpace { path, needed, free }) } else { Ok(()) }
+        let root = &self.places.root;
+        durable::room(root, needed, |free| dir::Error::NoSpace { path: root.clone(), needed, free })
     }
 
     /// Finishes or undoes what was interrupted; returns whether there was anything.
