@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use op_conductor_init::bolt::{
-    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, Limits, LiveError, MAX_PAGE_SIZE, PageId, PageKind,
-    ReadAt, Reader, guess_page_size, read_committed,
+    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, Limits, MAX_PAGE_SIZE, PageId, PageKind, ReadAt,
+    Reader, guess_page_size, read_committed,
 };
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 
@@ -229,7 +229,7 @@ pub fn bolt_live(input: &[u8]) {
             let is_it = |state: &Vec<u8>| Reader::open(state).is_ok_and(|reader| logs(&reader).unwrap() == found);
             assert!(states.iter().any(is_it));
         }
-        Err(LiveError::Moving { attempts }) => assert!(attempts <= 4),
+        Err(Error::Moving { attempts }) => assert!(attempts <= 4),
         Err(_) => {}
     }
 }

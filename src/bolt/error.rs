@@ -99,6 +99,10 @@ pub enum Error {
     LastTxId,
     #[error("an earlier transaction failed: open the file again")]
     Broken,
+    #[error("opening the file")]
+    Open(#[source] io::Error),
+    #[error("it changed during each of {attempts} attempts to read it")]
+    Moving { attempts: u32 },
 }
 
 impl Error {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use super::entries;
-use crate::bolt::{self, LiveError};
+use crate::bolt;
 use crate::durable::IoError;
 use crate::raft::{LOG_FILE, STABLE_FILE};
 
@@ -26,11 +26,11 @@ pub enum Error {
 
 impl Error {
     /// The error for a database `path` that could not be read between two commits.
-    pub(crate) fn live(path: &Path, error: LiveError) -> Error {
+    pub(crate) fn live(path: &Path, error: bolt::Error) -> Error {
         match error {
-            LiveError::Open(source) => IoError::when("opening", path)(source).into(),
-            LiveError::Bolt(source) => Error::Bolt { path: path.to_owned(), source },
-            LiveError::Moving { attempts } => Error::Moving { path: path.to_owned(), attempts },
+            bolt::Error::Open(source) => IoError::when("opening", path)(source).into(),
+            bolt::Error::Moving { attempts } => Error::Moving { path: path.to_owned(), attempts },
+            source => Error::Bolt { path: path.to_owned(), source },
         }
     }
 }

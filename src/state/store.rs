@@ -10,9 +10,7 @@ use serde::Serialize;
 use super::Error;
 use super::damage::{ADD_AGAIN, damage_finding};
 use super::dir::STABLE_FILE;
-use crate::bolt::{
-    self, Attempts, BulkWriter, Limits, LiveError, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, TxId,
-};
+use crate::bolt::{self, Attempts, BulkWriter, Limits, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, TxId};
 use crate::durable::{IoError, open_file};
 use crate::raft::{CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, StableState, Term};
 use crate::report::{Finding, Findings, Severity};
@@ -137,8 +135,8 @@ pub(super) fn read_store(
     loop {
         let reader = match attempts.next(|| open_file(path)) {
             Ok(reader) => reader,
-            Err(LiveError::Open(error)) if error.kind() == io::ErrorKind::NotFound => return Ok(Default::default()),
-            Err(LiveError::Bolt(bolt::Error::Empty | bolt::Error::NoMeta { .. })) => {
+            Err(bolt::Error::Open(error)) if error.kind() == io::ErrorKind::NotFound => return Ok(Default::default()),
+            Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
                 // bbolt never damages both metas at once when it writes.
                 let file = open_file(path).map_err(IoError::when("opening", path))?;
                 let file_len = Some(file.metadata().map_err(IoError::when("looking at", path))?.len());

@@ -9,7 +9,7 @@ mod filter;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
-use crate::bolt::{self, Cursor, Limits, LiveError, LiveSource, Reader, read_committed};
+use crate::bolt::{self, Cursor, Limits, LiveSource, Reader, read_committed};
 use crate::durable::{IoError, open_file};
 use crate::payload::Head;
 use crate::raft::codec::decode_log;
@@ -208,9 +208,9 @@ impl Entries {
             read_committed(Limits::SHRINKING_PART, open, |reader, earlier| read(reader, self.chunk_len >> earlier));
         let path = || self.path.clone();
         result.map_err(|error| match error {
-            LiveError::Open(source) => IoError::when("opening", &self.path)(source).into(),
-            LiveError::Bolt(source) => Error::Bolt { path: path(), source },
-            LiveError::Moving { attempts } => Error::Moving { path: path(), attempts },
+            bolt::Error::Open(source) => IoError::when("opening", &self.path)(source).into(),
+            bolt::Error::Moving { attempts } => Error::Moving { path: path(), attempts },
+            source => Error::Bolt { path: path(), source },
         })
     }
 }
