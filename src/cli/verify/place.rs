@@ -2,12 +2,11 @@
 
 use std::path::{Path, PathBuf};
 
+use super::shell::{move_away, rename};
 use super::steps::{Step, call, only_if, run};
-use crate::cli::output_file::free_name;
 use crate::cli::text::{listed, path_word};
-use crate::raft::{Configuration, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Server, Suffrage};
-use crate::state::dir::is_backup;
-use crate::state::{Node, StateDir};
+use crate::raft::{Configuration, Server, Suffrage};
+use crate::state::{Node, dir::is_backup};
 use crate::verify::{Report, User};
 
 /// Port of op-conductor's RPC as the docs have it: its --rpc.port isn't in the state.
@@ -84,7 +83,7 @@ impl<'a> Place<'a> {
         self.nodes.first().filter(|node| self.nodes.len() == 1 && self.known.dirs == [node.path.clone()])
     }
 
-    fn path_of(self, id: &str) -> PathBuf {
+    pub(super) fn path_of(self, id: &str) -> PathBuf {
         let known = self.report.nodes.iter().find(|node| node.id == id).map(|node| node.path.clone());
         known.unwrap_or_else(|| self.known.dirs.first().map_or_else(|| PathBuf::from(id), |dir| dir.join(id)))
     }
@@ -96,26 +95,11 @@ impl<'a> Place<'a> {
 
     /// Gives the directory of `id` another name beside it.
     pub(super) fn rename(self, id: &str, name: &str) -> String {
-        let path = self.path_of(id);
-        format!("mv {} {}", self.of(id), path_word(&path.parent().unwrap_or(&path).join(name)))
+        rename(&self.path_of(id), name)
     }
 
-    /// Moves the directory of `id` out of op-conductor's sight, and out of that of `verify`.
     pub(super) fn move_away(self, id: &str) -> String {
-        let path = self.path_of(id);
-        // A mounted volume can't be renamed, and what is in it can.
-        let is_mounted = StateDir::new(&path).can_be_replaced().is_ok_and(|can| !can);
-        let renamed = || self.rename(id, &free_name(path.parent().unwrap_or(&path), &format!(".{id}-old"), ""));
-        self.clear(id).filter(|_| is_mounted).unwrap_or_else(renamed)
-    }
-
-    /// Moves raft's files away within the directory of `id`, if it has any.
-    pub(super) fn clear(self, id: &str) -> Option<String> {
-        let path = self.path_of(id);
-        let names: Vec<&str> =
-            [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter(|it| path.join(it).exists()).collect();
-        let old = free_name(&path, ".old", "");
-        (!names.is_empty()).then(|| format!("(cd {} && mkdir {old} && mv {} {old}/)", self.of(id), names.join(" ")))
+        move_away(&self.path_of(id), id)
     }
 
     /// The RPC of the leader; where none has answered, that of each voter but `id`.

@@ -1,12 +1,36 @@
 //! Commands that a shell takes as they stand, in lines of 80 columns.
 
+use std::path::Path;
+
 use serde_json::Value;
 
-use crate::cli::text::word;
+use crate::cli::output_file::free_name;
+use crate::cli::text::{path_word, word};
+use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::{durable::parent, state::StateDir};
 
 pub(super) const COLUMNS: usize = 80;
 /// Lines with servers' addresses in a command; who has more repeats it.
 const PLACE_LINES: usize = 4;
+
+/// Gives a directory another name beside it.
+pub(super) fn rename(dir: &Path, name: &str) -> String {
+    format!("mv {} {}", path_word(dir), path_word(&dir.parent().unwrap_or(dir).join(name)))
+}
+
+/// Moves the directory of the server `id` out of op-conductor's sight, and out of that of `verify`.
+pub(in crate::cli) fn move_away(dir: &Path, id: &str) -> String {
+    // A mounted volume can't be renamed, and what is in it can.
+    let is_mounted = StateDir::new(dir).can_be_replaced().is_ok_and(|can| !can);
+    clear(dir).filter(|_| is_mounted).unwrap_or_else(|| rename(dir, &free_name(parent(dir), &format!(".{id}-old"), "")))
+}
+
+/// Moves raft's files away within a server's directory, if it has any.
+pub(super) fn clear(dir: &Path) -> Option<String> {
+    let names = Vec::from_iter([LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter(|it| dir.join(it).exists()));
+    let old = free_name(dir, ".old", "");
+    (!names.is_empty()).then(|| format!("(cd {} && mkdir {old} && mv {} {old}/)", path_word(dir), names.join(" ")))
+}
 
 /// The lines of a command, indented. One that is too long goes on in the next: before a flag, else at a blank, else within a word.
 pub(super) fn folded(command: &str, indent: usize) -> String {
