@@ -16,6 +16,9 @@ use crate::report::Finding;
 use crate::state::entries::{self, Entries};
 use crate::state::{Error, Node};
 
+/// Servers, and in the same order what was kept of each one's log.
+pub(super) type Logs<'a> = (&'a [Node], &'a [History], &'a [Digest]);
+
 /// Number of adjacent indexes in a block: this bounds the memory of the comparison.
 const BLOCK: u64 = 1 << 12;
 /// Maximum number of differences that are looked for.
@@ -117,7 +120,7 @@ pub(super) struct Odd {
 }
 
 /// Every difference of the logs; there are a history and a digest for each of `nodes`.
-pub(super) fn find(nodes: &[Node], histories: &[History], digests: &[Digest]) -> Result<Vec<Odd>, Error> {
+pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Error> {
     let mut different = Vec::new();
     for block in different_blocks(digests) {
         compare(nodes, histories, block, &mut different)?;
@@ -132,13 +135,8 @@ pub(super) fn find(nodes: &[Node], histories: &[History], digests: &[Digest]) ->
 }
 
 /// Returns every difference of the logs as a finding.
-pub(super) fn check(
-    nodes: &[Node],
-    histories: &[History],
-    digests: &[Digest],
-    findings: &mut Vec<Finding>,
-) -> Result<(), Error> {
-    for Odd { node, usual, index, term, .. } in find(nodes, histories, digests)? {
+pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
+    for Odd { node, usual, index, term, .. } in find(logs)? {
         let message = format!(
             "the entry of term {term}, or the term of the one before it, differs from that of {}: raft compares only index and term here and would never notice",
             nodes[usual].id

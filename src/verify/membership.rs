@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::cluster::{members, rank};
 use super::history::{History, has_entry, joined_at};
-use super::log_matching::{self, Digest};
+use super::log_matching::{self, Logs};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Suffrage, Term};
 use crate::report::Finding;
@@ -152,12 +152,7 @@ pub(super) fn compare(nodes: &[Node], histories: &[History], findings: &mut Vec<
 
 /// Reports servers whose members have none in common with those that most have, and whose logs are not one log. All members may
 /// have moved while a server was away, or by a recovery.
-pub(super) fn strangers(
-    nodes: &[Node],
-    histories: &[History],
-    digests: &[Digest],
-    findings: &mut Vec<Finding>,
-) -> Result<(), Error> {
+pub(super) fn strangers(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
     let known = nodes.iter().filter(|node| !node.is_recovered()).filter_map(|node| Some((node, node.members()?)));
     let known: Vec<(&Node, ConfigurationAt)> = known.filter(|(_, at)| !at.configuration.servers.is_empty()).collect();
     let held = known.iter().map(|(node, at)| Held {
@@ -170,7 +165,7 @@ pub(super) fn strangers(
     let distinct = distinct(&held);
     let Some(usual) = usual(&distinct) else { return Ok(()) };
     for (first, _) in distinct.iter().filter(|(it, _)| !have_common_member(it.configuration, usual.configuration)) {
-        if is_one_log(first.node, usual.node, nodes, histories, digests)? {
+        if is_one_log(first.node, usual.node, logs)? {
             continue;
         }
         let message = format!(
@@ -188,13 +183,7 @@ pub(super) fn strangers(
 }
 
 /// Whether the newer of two logs has the end of the other one, and they contradict each other nowhere.
-fn is_one_log(
-    one: &Node,
-    other: &Node,
-    nodes: &[Node],
-    histories: &[History],
-    digests: &[Digest],
-) -> Result<bool, Error> {
+fn is_one_log(one: &Node, other: &Node, (nodes, histories, digests): Logs<'_>) -> Result<bool, Error> {
     let (newer, older) = if rank(one) >= rank(other) { (one, other) } else { (other, one) };
     let at = |node: &Node| nodes.iter().position(|known| known.id == node.id);
     let (Some(newest), Some(oldest)) = (at(newer), at(older)) else { return Ok(false) };
@@ -204,7 +193,7 @@ fn is_one_log(
     }
     let both = [newest, oldest];
     let (nodes, histories) = (both.map(|at| nodes[at].clone()), both.map(|at| histories[at].clone()));
-    Ok(log_matching::find(&nodes, &histories, &both.map(|at| digests[at].clone()))?.is_empty())
+    Ok(log_matching::find((&nodes, &histories, &both.map(|at| digests[at].clone())))?.is_empty())
 }
 
 /// Each configuration by the newest server that has it, and how many have it: comparing all with all takes long with 1,000 servers.

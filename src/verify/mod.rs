@@ -240,11 +240,11 @@ pub(crate) fn doubtful(dirs: &[StateDir]) -> Result<Doubts, Error> {
     if let Some(Finding { message, place, .. }) = looked.of_other_clusters()?.into_iter().next() {
         return Ok(Doubts { stranger: place.node.map(|id| (id, message)), set_back: Vec::new() });
     }
-    let Looked { nodes, histories, digests, .. } = &looked;
+    let nodes = &looked.nodes;
     let mut findings = Vec::new();
     let doubt = |node: &Node, reason: &str| (node.id.clone(), reason.to_owned());
     let mut doubts = Vec::new();
-    for odd in log_matching::find(nodes, histories, digests)? {
+    for odd in log_matching::find(looked.logs())? {
         // Unless most agree, it can't be told which of them is the cluster's.
         let doubted = if odd.is_overruled { &nodes[odd.node..=odd.node] } else { &nodes[..] };
         doubts.extend(doubted.iter().map(|node| doubt(node, "the logs contradict each other (CLUSTER-001)")));
