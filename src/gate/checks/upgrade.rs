@@ -53,10 +53,7 @@ impl Trial<'_> {
             self.to_replace.push(leader.clone());
         }
         let id = self.to_replace.remove(0);
-        let mut seen = String::new();
-        if id == leader {
-            seen = self.move_leadership(&id).await? + ", ";
-        }
+        let mut seen = if id == leader { self.move_leadership(&id).await? + ", " } else { String::new() };
         let directory = temp_dir()?;
         self.nodes.take_away(&id, directory.path()).await?;
         self.start(&id, directory.path(), !forward, &SNAPSHOT_FLAGS).await?;
