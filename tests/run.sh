@@ -233,11 +233,17 @@ start_build() {
     BUILD_PID=$!
 }
 
+# Why tests failed, at the end of all output and in few lines.
+failures() {
+    grep -A2 "^thread .* panicked at" "$SCRATCH/tests" | cut -c1-400 | tail -60
+    return 1
+}
+
 # All tests, each with the time it took, which libtest reports only when it is asked as on nightly; the runner asks, so that
 # nothing is built anew for it.
 tests() {
     cargo test --features gate --lib --bins --tests --config "target.'cfg(all())'.runner = ['env', 'RUSTC_BOOTSTRAP=1']" \
-        -- -Z unstable-options --report-time | tee "$SCRATCH/tests"
+        -- -Z unstable-options --report-time | tee "$SCRATCH/tests" || failures
     cargo test --features gate --doc
     echo "    the slowest tests:"
     sed -n 's/^test \(.*\) \.\.\. ok <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests" | sort -rn | sed -n '1,10s/^/    /p'
