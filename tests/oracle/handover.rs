@@ -77,8 +77,10 @@ impl Site {
 
     /// The chain goes on for all that run; the longest time without a block since then, on the server that only follows.
     fn goes_on(&self, since: Instant, what: &str) {
-        let newest = *self.arrivals[2].lock().unwrap().last_key_value().unwrap().0;
-        wait_for(what, || self.arrivals[2].lock().unwrap().contains_key(&(newest + 3)).then_some(()));
+        let newest = || *self.arrivals[2].lock().unwrap().last_key_value().unwrap().0;
+        // After a gap several blocks come at once, and not each of them is seen.
+        let before = newest();
+        wait_for(what, || (newest() >= before + 3).then_some(()));
         println!("{what}: {:.2} s without a block", longest(&self.arrivals[2..], since).as_secs_f32());
     }
 

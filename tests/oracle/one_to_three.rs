@@ -202,7 +202,7 @@ fn there_and_back() {
     let page = fs::read_to_string("docs/ONE-TO-THREE.md").unwrap();
     let mut reader = Reader::new(&page);
     let arrivals = [0, 1, 2].map(|server| watch(&reader.devnet.server(server)));
-    wait_for("blocks", || arrivals[0].lock().unwrap().contains_key(&3).then_some(()));
+    wait_for("blocks", || arrivals[0].lock().unwrap().range(3..).next().map(drop));
 
     let mut gaps = Vec::new();
     let mut handovers = Vec::new();
