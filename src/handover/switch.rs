@@ -311,11 +311,19 @@ impl<'a> Switch<'a> {
     /// Moves the lead away from the op-conductor of the new sequencer: op-node publishes no block that its op-conductor doesn't
     /// accept. (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
     fn loses_lead(&self) -> bool {
-        let mut joined = self.conductors(false);
-        let Some(leader) = joined.next() else { return false };
-        let result = leader.transfer().map_or_else(|error| error.to_string(), |()| "moved".to_owned());
+        let Some(leader) = self.conductors(false).next() else { return false };
+        let moved = leader.transfer();
+        let result = moved.as_ref().map_or_else(ToString::to_string, |()| "moved".to_owned());
         self.step(leader, "conductor_transferLeader", result);
-        joined.any(|other| other.leads().unwrap_or(false)) && leader.leads().is_ok_and(|leads| !leads)
+        // It answers when it has stepped down: the other one may not have won yet. (hashicorp/raft raft.go leaderLoop)
+        let end = Instant::now() + self.limits.takeover;
+        while !self.conductors(false).skip(1).any(|other| other.leads().unwrap_or(false)) {
+            if moved.is_err() || Instant::now() >= end {
+                return false;
+            }
+            sleep(POLL);
+        }
+        leader.leads().is_ok_and(|leads| !leads)
     }
 
     /// Whether the new op-node has ended. It closes its RPC before it stops sequencing, so it is asked again two blocks later.

@@ -83,6 +83,8 @@ pub(super) struct State {
     pub unsigned: Option<Who>,
     /// Whether the other op-conductor leads: the leader's op-node can't make a block then.
     pub is_led_elsewhere: bool,
+    /// Whether it has yet to win, when it is asked next.
+    pub is_electing: bool,
     /// What op-conductors answer for their execution clients, unless it is a block.
     pub client_error: Option<&'static str>,
     /// First block of the chain that the op-conductors have.
@@ -293,13 +295,14 @@ impl State {
                 self.see();
                 Value::Null
             }
-            "conductor_leader" => json!(leads),
+            "conductor_leader" => json!(leads && !std::mem::take(&mut self.is_electing)),
             "conductor_leaderWithID" => {
                 let id = if self.is_led_elsewhere { "c" } else { "b" };
                 json!({"id": id, "addr": format!("{id}:1"), "suffrage": 0})
             }
             "conductor_transferLeader" => {
                 self.is_led_elsewhere |= leads;
+                self.is_electing = leads;
                 Value::Null
             }
             "conductor_clusterMembership" => {
