@@ -189,13 +189,13 @@ go_checks() {
         go vet -modfile=versions/raft-1.6.1.mod -tags=boltv1 .
         go vet -modfile=versions/raft-1.7.1.mod .
         go vet -modfile=versions/raft-1.8.0.mod .
-        go test .
+        go test -vet=off .
     )
     (
         cd oracle/op-conductor/v0.9.4
         export GOFLAGS="-trimpath '-gcflags=all=-l -dwarf=false'"
         go vet ./...
-        go test ./...
+        go test -vet=off ./...
     )
     (cd oracle/manifests && go vet .)
     (cd oracle/nfs && go vet .)
