@@ -1,6 +1,6 @@
 //! Bounds of every page of a file, and sets of its pages.
 
-use std::collections::BTreeMap;
+use foldhash::HashMap;
 
 use super::error::{Error, PageError};
 use super::page::{PageHeader, PageId};
@@ -64,14 +64,14 @@ impl Geometry {
 /// file of any length costs only what is in it.
 #[derive(Debug, Clone)]
 pub(crate) struct PageSet {
-    words: BTreeMap<u64, u64>,
+    words: HashMap<u64, u64>,
     len: u64,
 }
 
 impl PageSet {
     /// An empty set of pages that are in the file.
     pub(crate) fn new(geometry: &Geometry) -> PageSet {
-        PageSet { words: BTreeMap::new(), len: geometry.page_count() }
+        PageSet { words: HashMap::default(), len: geometry.page_count() }
     }
 
     /// Adds a page; false if it was in the set. Pages that are not in the file are not added, and true is returned.
@@ -107,11 +107,9 @@ impl PageSet {
 
     /// The pages in the set, ascending.
     pub(crate) fn iter(&self) -> impl Iterator<Item = PageId> {
-        let pages = |(at, word): (&u64, &u64)| {
-            let (at, word) = (*at, *word);
-            (0..64).filter(move |bit| word & (1 << bit) != 0).map(move |bit| PageId(64 * at + bit))
-        };
-        self.words.iter().flat_map(pages)
+        let mut words: Vec<(u64, u64)> = self.words.iter().map(|(at, word)| (64 * at, *word)).collect();
+        words.sort_unstable();
+        words.into_iter().flat_map(|(at, word)| (at..at + 64).filter(move |id| word >> (id % 64) & 1 == 1).map(PageId))
     }
 }
 
@@ -128,7 +126,7 @@ mod tests {
     #[test]
     fn sets_that_share_a_page_are_told_from_others() {
         let of = |pages: &[u64]| {
-            let mut set = PageSet { words: BTreeMap::new(), len: 200 };
+            let mut set = PageSet { words: HashMap::default(), len: 200 };
             pages.iter().for_each(|page| assert!(set.insert(PageId(*page))));
             set
         };
