@@ -19,6 +19,8 @@ pub(crate) const LAST_NUMBER: u64 = u64::MAX - (1 << 32);
 #[derive(Debug, Default)]
 pub struct LogChecker {
     summary: LogSummary,
+    /// Nearly all entries are commands in the usual form: the summary's maps get their numbers at the end.
+    commands: u64,
     findings: Findings,
 }
 
@@ -45,20 +47,33 @@ impl LogChecker {
             }
         };
         self.check_position(index, &log);
-        self.check_content(index, value, &log, is_written);
+        match log.kind {
+            LogType::Command => self.commands += 1,
+            _ => self.check_other(index, &log),
+        }
+        if !is_written {
+            *self.summary.forms.entry(EntryForm::of_unusual(value)).or_default() += 1;
+            let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
+            self.add(index, "RAFT-010", Severity::Note, message);
+        }
         self.count(index, Some(&log));
         Some(log)
     }
 
     /// Summary of the log, and the findings about it.
-    pub fn finish(self) -> (LogSummary, Vec<Finding>) {
+    pub fn finish(mut self) -> (LogSummary, Vec<Finding>) {
+        self.summary.by_type.extend((self.commands > 0).then_some((LogType::Command.to_byte(), self.commands)));
+        let usual = self.summary.count - self.summary.forms.values().sum::<u64>();
+        self.summary.forms.extend((usual > 0).then_some((EntryForm::Usual, usual)));
         (self.summary, self.findings.finish())
     }
 
+    #[cold]
     fn add(&mut self, index: Index, id: &'static str, severity: Severity, message: impl Into<String>) {
         self.findings.add(Finding::new(id, severity, message).at_index(index.0));
     }
 
+    #[inline(always)]
     fn check_position(&mut self, index: Index, log: &Log<'_>) {
         if log.index != index {
             let message = format!(
@@ -89,7 +104,10 @@ impl LogChecker {
         }
     }
 
-    fn check_content(&mut self, index: Index, value: &[u8], log: &Log<'_>, is_written: bool) {
+    /// An entry that is no command.
+    #[cold]
+    fn check_other(&mut self, index: Index, log: &Log<'_>) {
+        *self.summary.by_type.entry(log.kind.to_byte()).or_default() += 1;
         let data = log.data.as_deref().unwrap_or_default();
         match log.kind {
             LogType::Unknown(byte) => {
@@ -110,12 +128,6 @@ impl LogChecker {
             },
             LogType::Command | LogType::Noop | LogType::Barrier => {}
         }
-        let form = EntryForm::of(value, is_written);
-        *self.summary.forms.entry(form).or_default() += 1;
-        if form != EntryForm::Usual {
-            let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
-            self.add(index, "RAFT-010", Severity::Note, message);
-        }
     }
 
     fn add_configuration(&mut self, index: Index, term: Term, configuration: Configuration) {
@@ -127,6 +139,7 @@ impl LogChecker {
         self.summary.latest_configuration = Some(taken);
     }
 
+    #[inline(always)]
     fn count(&mut self, index: Index, log: Option<&Log<'_>>) {
         let summary = &mut self.summary;
         let term = log.map_or(summary.last.map(|last| last.1).unwrap_or_default(), |log| log.term);
@@ -134,7 +147,6 @@ impl LogChecker {
         summary.last = Some((index, term));
         summary.count += 1;
         if let Some(log) = log {
-            *summary.by_type.entry(log.kind.to_byte()).or_default() += 1;
             summary.dated += u64::from(!log.appended_at.is_zero());
             if let Some(time) = log.appended_at.timestamp() {
                 let (first, last) = summary.times.unwrap_or((time, time));

@@ -187,11 +187,8 @@ const APPENDED_AT: &[u8] = b"\xaaAppendedAt";
 const GO_TOOL_HEAD: usize = 17;
 
 impl EntryForm {
-    /// Of the value of an entry that can be decoded; `is_written` tells whether these are the very bytes that raft-boltdb writes.
-    pub(crate) fn of(value: &[u8], is_written: bool) -> EntryForm {
-        if is_written {
-            return EntryForm::Usual;
-        }
+    /// Of the value of an entry that can be decoded, and doesn't have the very bytes that raft-boltdb writes.
+    pub(crate) fn of_unusual(value: &[u8]) -> EntryForm {
         match value.split_first() {
             Some((0x86, rest)) => match rest.strip_prefix(APPENDED_AT).and_then(<[u8]>::first) {
                 // Nil, 4, 8 and 12 bytes. (go-msgpack v2 msgpack.go encodeTime)
@@ -230,7 +227,8 @@ mod tests {
 
     fn form(value: &[u8]) -> EntryForm {
         match decode_log_and_form(value) {
-            Ok((_, is_written)) => EntryForm::of(value, is_written),
+            Ok((_, true)) => EntryForm::Usual,
+            Ok((_, false)) => EntryForm::of_unusual(value),
             Err(_) => EntryForm::of_undecodable(Index(7), value),
         }
     }

@@ -39,11 +39,11 @@ impl LogReader {
     }
 
     fn push(&mut self, key: &[u8], value: &[u8], each: EachLog<'_>) {
-        if let Some(log) = self.checker.push(key, value) {
+        if let Some(log) = &self.checker.push(key, value) {
             if log.kind == LogType::Command {
                 self.payloads.push(log.index.0, log.term.0, log.data.as_deref().unwrap_or_default());
             }
-            each(Some(&log));
+            each(Some(log));
         }
     }
 
