@@ -14,8 +14,8 @@ pub(super) const EMPTY_ROOT: [u8; 32] = [
     0x1b, 0x99, 0x6c, 0xad, 0xc0, 0x01, 0x62, 0x2f, 0xb5, 0xe3, 0x63, 0xb4, 0x21,
 ];
 
-/// Bytes of nodes that are hashed at a time: few enough for the processor's nearest cache.
-const AT_A_TIME: usize = 1 << 14;
+/// Bytes of nodes that are hashed at a time: few enough for the processor's cache, and so many that its lanes are seldom empty.
+const AT_A_TIME: usize = 1 << 16;
 
 /// Tries that are hashed together.
 #[derive(Debug, Default)]
