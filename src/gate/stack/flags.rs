@@ -66,6 +66,8 @@ impl Place<'_> {
             "--state.scheme=hash",
             "--gcmode=archive",
             "--cache=32",
+            // Nobody searches its logs, and their index is a third of its work.
+            "--history.logs.disable",
             "--http",
             "--http.vhosts=*",
             "--http.api=eth,net,web3,admin",
