@@ -83,7 +83,7 @@ for wanted; do
     op-geth) build "$PWD/bin/op-geth" github.com/ethereum/go-ethereum/cmd/geth "" -C stack "$LIGHT" ;;
     # Transactions for that stack.
     payments) build "$PWD/bin/$wanted" ./payments "" -C stack "$LIGHT" ;;
-    manifests | nfs) build "$PWD/bin/$wanted" . "" -C "$wanted" ;;
+    manifests | nfs) build "$PWD/bin/$wanted" . "" -C "$wanted" "$LIGHT" ;;
     stub | payload) build "$PWD/bin/$wanted" "./$wanted" "" -C op-conductor/v0.9.4 "$LIGHT" ;;
     # What our speed is compared with.
     blocks) build "$PWD/bin/$wanted" "./$wanted" "" -C op-conductor/v0.9.4 ;;

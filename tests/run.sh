@@ -15,9 +15,8 @@ ORACLES="1.6.1 1.7.1 1.7.3 1.8.0 op-conductor:v0.9.4 op-node op-geth payments"
 DAEMON_LOG=$(mktemp)
 DAEMON_PID=
 ORACLE_PID=
-BUILD_PID=
+CHECKS_PID=
 SCRATCH=$(mktemp -d)
-MAIN_JOB=${CARGO_TARGET_DIR:-target}/main-job
 # What only a second build needs takes time in a first one.
 [ -d "${CARGO_TARGET_DIR:-target}/debug" ] || export CARGO_INCREMENTAL=0
 
@@ -26,8 +25,8 @@ finish() {
     if [ -n "$ORACLE_PID" ]; then
         kill "$ORACLE_PID" 2>/dev/null && wait "$ORACLE_PID" 2>/dev/null || true
     fi
-    if [ -n "$BUILD_PID" ]; then
-        kill -- "-$BUILD_PID" 2>/dev/null || true
+    if [ -n "$CHECKS_PID" ]; then
+        kill -- "-$CHECKS_PID" 2>/dev/null || true
     fi
     rm -rf "$SCRATCH"
     if [ -n "$DAEMON_PID" ]; then
@@ -180,6 +179,8 @@ nothing_left() {
 }
 
 go_checks() {
+    # As the binaries are built, so that packages are compiled once for the checks and for them.
+    local -x CGO_ENABLED=0 GOFLAGS=-trimpath GOGC=off GOMEMLIMIT=1GiB
     local unformatted
     unformatted=$("$(go env GOROOT)/bin/gofmt" -l oracle)
     [ -z "$unformatted" ] || { echo "gofmt: $unformatted" >&2; return 1; }
@@ -191,14 +192,11 @@ go_checks() {
         go vet -modfile=versions/raft-1.8.0.mod .
         go test -vet=off .
     )
-    (
-        cd oracle/op-conductor/v0.9.4
-        export GOFLAGS="-trimpath '-gcflags=all=-l -dwarf=false'"
-        go vet ./...
-        go test -vet=off ./...
-    )
-    (cd oracle/manifests && go vet .)
-    (cd oracle/nfs && go vet .)
+    GOFLAGS+=" '-gcflags=all=-l -dwarf=false'"
+    go vet -C oracle/op-conductor/v0.9.4 ./...
+    go test -C oracle/op-conductor/v0.9.4 -vet=off ./...
+    go vet -C oracle/manifests .
+    go vet -C oracle/nfs .
 }
 
 # The committed vectors are what the oracle makes.
@@ -208,29 +206,39 @@ vectors() {
     diff -r --exclude README.md tests/vectors/payload "$SCRATCH/payload"
 }
 
-# What is Go's, beside the lints and docs: the longest parts of these keep only one processor busy.
-oracle() {
-    # As the binaries are built, so that packages are compiled once for the checks and for them.
-    export CGO_ENABLED=0 GOFLAGS=-trimpath GOGC=off GOMEMLIMIT=1GiB
+# What no test needs.
+checks() {
+    step "lints" cargo clippy --quiet --all-targets --features gate -- -D warnings
+    # With examples the packages have the features that tests need, and few are compiled anew.
+    step "docs" env RUSTDOCFLAGS="-D warnings" cargo doc --quiet --no-deps --features gate --package op-conductor-init --lib --examples
     step "oracle: format, vet, tests" go_checks
-    # shellcheck disable=SC2086 # a list of words
-    step "oracle: binaries" oracle/build.sh $ORACLES payload
     step "payload vectors are Go's" vectors
+    # This program has no gate, so it must not take the place of the one that the tests call.
+    export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-target}/main-job
+    step "lints without the gate" cargo clippy --quiet -- -D warnings
+    step "the main job" main_job
 }
 
-oracle_ended() {
-    local pid=$ORACLE_PID status=0
-    ORACLE_PID=
+# The checks run while tests wait for containers, and only then: a session of its own can have the lowest priority of all, which
+# `nice` alone gives within a session. They begin when cargo has started the tests, which would otherwise wait for its lock.
+start_checks() {
+    export SCRATCH
+    export -f step checks go_checks vectors main_job
+    # shellcheck disable=SC2016 # for that shell
+    setsid nice -n 19 bash -euo pipefail -c '
+        { echo 19 >/proc/self/autogroup; } 2>/dev/null || true
+        until grep -qs "^running" "$SCRATCH/tests"; do sleep 1; done
+        checks' >"$SCRATCH/CHECKS_PID" 2>&1 &
+    CHECKS_PID=$!
+}
+
+# ended NAME: waits for the work in the background whose process is in the variable NAME, and shows what it wrote.
+ended() {
+    local pid=${!1} status=0
     wait "$pid" || status=$?
-    cat "$SCRATCH/oracle"
+    printf -v "$1" ''
+    cat "$SCRATCH/$1"
     return "$status"
-}
-
-# The program of the main job, built while tests wait for containers, and only then: a session of its own can have the lowest priority of
-# all, which `nice` alone gives within a session. It has no gate, so it must not take the place of the one that the tests call.
-start_build() {
-    CARGO_TARGET_DIR=$MAIN_JOB setsid bash -c 'echo 19 >/proc/self/autogroup; exec nice -n 19 cargo build --quiet' >/dev/null 2>&1 &
-    BUILD_PID=$!
 }
 
 # Why tests failed, at the end of all output and in few lines.
@@ -244,7 +252,6 @@ failures() {
 tests() {
     cargo test --features gate --lib --bins --tests --config "target.'cfg(all())'.runner = ['env', 'RUSTC_BOOTSTRAP=1']" \
         -- -Z unstable-options --report-time | tee "$SCRATCH/tests" || failures
-    cargo test --features gate --doc
     echo "    the slowest tests:"
     sed -n 's/^test \(.*\) \.\.\. ok <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests" | sort -rn | sed -n '1,10s/^/    /p'
 }
@@ -252,7 +259,6 @@ tests() {
 # The first of the README's two commands as it stands there, and verify on what it wrote.
 main_job() {
     local command
-    export CARGO_TARGET_DIR=$MAIN_JOB
     command=$(sed -n '/^cargo run -- generate/,/^```/p' README.md | sed '/^```/,$d')
     [ -n "$command" ] || { echo "README.md has no command that generates" >&2; return 1; }
     OP_CONDUCTOR_INIT_OUTPUT_DIR="$SCRATCH/raft-state" bash -c "$command" >/dev/null
@@ -267,18 +273,16 @@ step "what is needed: FUSE" need_fuse
 step "what is needed: Docker" need_docker
 sweep
 
-oracle >"$SCRATCH/oracle" 2>&1 &
-ORACLE_PID=$!
 step "format" cargo fmt --check
-step "lints" cargo clippy --quiet --all-targets --features gate -- -D warnings
-step "lints without the gate" cargo clippy --quiet -- -D warnings
-# With examples the packages have the features that tests need, and few are compiled anew.
-step "docs" env RUSTDOCFLAGS="-D warnings" cargo doc --quiet --no-deps --features gate --package op-conductor-init --lib --examples
-step "what is Go's" oracle_ended
+# shellcheck disable=SC2086 # a list of words
+oracle/build.sh $ORACLES payload >"$SCRATCH/ORACLE_PID" 2>&1 &
+ORACLE_PID=$!
 step "tests: build" cargo test --quiet --features gate --lib --bins --tests --no-run
-start_build
-# Three releases of op-conductor are built too, on first use: about five minutes.
+step "tests of the docs" cargo test --quiet --features gate --doc
+step "oracle: binaries" ended ORACLE_PID
+start_checks
+# Two older releases of op-conductor are built too, on first use: about two minutes.
 step "tests" tests
 step "nothing left in Docker" nothing_left
-step "the main job" main_job
+step "the checks beside the tests" ended CHECKS_PID
 echo "all passed"
