@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -113,11 +114,16 @@ func checkDB(file string, problems *[]string) error {
 		return err
 	}
 	err = db.View(func(tx *boltTx) error {
+		goroutines := runtime.NumGoroutine()
 		for problem := range tx.Check() {
 			if len(*problems) == maxProblems {
 				return fmt.Errorf("more than %d problems", maxProblems)
 			}
 			*problems = append(*problems, problem.Error())
+		}
+		// The check's goroutine closes its channel also when it panics, a moment before that ends the process.
+		for runtime.NumGoroutine() > goroutines {
+			runtime.Gosched()
 		}
 		return nil
 	})
