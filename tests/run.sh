@@ -281,7 +281,7 @@ step "tests: build" cargo test --quiet --features gate --lib --bins --tests --no
 step "tests of the docs" cargo test --quiet --features gate --doc
 step "oracle: binaries" ended ORACLE_PID
 start_checks
-# Two older releases of op-conductor are built too, on first use: about two minutes.
+# Two older releases of op-conductor are built too, on first use: three to four minutes.
 step "tests" tests
 step "nothing left in Docker" nothing_left
 step "the checks beside the tests" ended CHECKS_PID
