@@ -4,7 +4,7 @@ use std::io;
 use std::path::PathBuf;
 
 use crate::durable::IoError;
-use crate::state::{self, dir, rename};
+use crate::state::{self, dir};
 
 /// Reasons why a state could not be copied, or a cluster not be booted or asked.
 #[derive(Debug, thiserror::Error)]
@@ -25,7 +25,7 @@ pub enum Error {
     Copy(IoError),
     /// The copy can't be given other addresses.
     #[error(transparent)]
-    Rename(#[from] rename::Error),
+    Rename(#[from] crate::restore::Error),
     /// Nobody knows who belongs to the cluster.
     #[error("{}: no configuration in any directory: raft would start without members", path.display())]
     NoMembers { path: PathBuf },

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::cluster::RAFT_PORT;
 use crate::raft::{Configuration, Server};
-use crate::state::rename::NewNames;
+use crate::restore::new_names::NewNames;
 
 /// Top level domain that no other name can have. (RFC 6761)
 const DOMAIN: &str = "gate.test";

@@ -14,10 +14,10 @@ use super::{Error, POLL, SAMPLE_HEAD};
 use crate::payload::Head;
 use crate::raft::{Configuration, Index, STATE_FILE, Server};
 use crate::report::{Finding, Severity};
+use crate::restore::new_names::{NewNames as _, rename};
 use crate::state::copy::copy_state;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::state::rename::{NewNames as _, rename};
 use crate::state::{Node, Servers, StateDir, StateLock, lock_shared};
 use crate::verify::{self, verify};
 

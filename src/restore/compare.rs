@@ -4,6 +4,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::new_names::NewNames;
 use super::place::Destinations;
 use super::stage::Staged;
 use super::{Error, FileChange, NodeChange, Rename, RestoreOptions, RestorePlan, guard};
@@ -13,7 +14,6 @@ use crate::raft::{Configuration, ConfigurationAt, Index, META_FILE, STATE_FILE, 
 use crate::report::{Finding, with_sources};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::entries::{Entries, head};
-use crate::state::rename::NewNames;
 use crate::state::{Depth, Node, Servers, StateDir, has_state};
 
 pub(super) struct Comparison<'a> {

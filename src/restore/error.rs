@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use crate::cluster::NameError;
 use crate::durable::IoError;
 use crate::raft::ConfigurationError;
-use crate::state::{self, dir, rename};
+use crate::state::{self, dir};
 use crate::{backup, bolt, durable};
 
 /// Reasons why nothing was restored. All leave the state as it was, but for [`durable::Error::Unfinished`].
@@ -71,16 +71,6 @@ pub enum Error {
     /// Members that raft would refuse.
     #[error("the members with their new names")]
     BadNames(#[from] ConfigurationError),
-}
-
-impl From<rename::Error> for Error {
-    fn from(error: rename::Error) -> Error {
-        match error {
-            rename::Error::Io(error) => Error::Io(error),
-            rename::Error::Bolt { path, source } => Error::Bolt { path, source },
-            rename::Error::Configuration(error) => Error::BadNames(error),
-        }
-    }
 }
 
 impl Error {

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use super::new_names::NewNames;
 use crate::backup::{NodeInfo, Vote};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, Severity};
-use crate::state::rename::NewNames;
 use crate::state::{Node, dir};
 
 use super::rename::Rename;

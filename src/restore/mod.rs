@@ -7,6 +7,7 @@
 mod compare;
 mod error;
 mod guard;
+pub(crate) mod new_names;
 mod place;
 mod released;
 mod rename;

@@ -4,13 +4,13 @@ use std::fs;
 use std::path::Path;
 
 use super::Error;
+use super::new_names::NewNames;
 use crate::backup::NodeInfo;
 use crate::cluster::{CLUSTER_FILE, canonical_address, check_address, check_new_id, unreachable};
 use crate::durable::IoError;
 use crate::raft::{Configuration, Server};
 use crate::report::plain;
 use crate::state::read_cluster_file;
-use crate::state::rename::NewNames;
 
 /// Old and new names.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

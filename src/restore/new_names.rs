@@ -2,10 +2,9 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use super::StateDir;
-use super::snapshots::list;
+use super::Error;
 use crate::bolt::{self, Db, Reader};
 use crate::durable::{IoError, open_file};
 use crate::raft::codec::{decode_configuration, decode_log, encode_configuration, encode_log, encode_peers};
@@ -13,6 +12,7 @@ use crate::raft::{
     CONF_BUCKET, Configuration, ConfigurationError, LAST_VOTE_CAND, LOGS_BUCKET, Log, LogType, META_FILE, Server,
     encode_meta,
 };
+use crate::state::{StateDir, snapshots::list};
 
 /// The action that errors of the file system name.
 const DOING: &str = "changing names in";
@@ -38,20 +38,9 @@ pub(crate) trait NewNames {
     }
 }
 
-/// Reasons why names can't be changed. Some may be changed already.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Error {
-    #[error(transparent)]
-    Io(#[from] IoError),
-    #[error("{}: changing names", path.display())]
-    Bolt { path: PathBuf, source: bolt::Error },
-    #[error("the members with their new names")]
-    Configuration(#[from] ConfigurationError),
-}
-
 /// Changes the names in a server's directory, which nobody else uses: in each configuration of the log and of the
-/// snapshots, and in the vote. A file that is missing and what can't be decoded stay: verification reports them.
+/// snapshots, and in the vote. A file that is missing and what can't be decoded stay: verification reports them. After an
+/// error some may be changed already.
 pub(crate) fn rename(dir: &StateDir, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
     rename_log(&dir.log_path(), names)?;
     rename_vote(&dir.stable_path(), names)?;
