@@ -1,14 +1,14 @@
 //! The hashes of a log's blocks, computed again on all processors while one thread reads on.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, LazyLock};
-use std::thread::{self, JoinHandle};
+use std::sync::{LazyLock, mpsc};
+use std::{mem, thread};
 
 use super::{Block, BlockHashes, EnvelopeError, RightHash};
 use crate::report::{Finding, Findings};
 
-/// Bytes of payloads that are worth a thread: it hashes a hundred times as long as it takes to start.
-const BATCH_LEN: usize = 1 << 20;
+/// Bytes of payloads that a thread gets at a time: it hashes a hundred times as long as it takes to wake.
+const BATCH_LEN: usize = 512 << 10;
 /// One is ready when another ends. More than eight would wait for the one that reads.
 static THREADS: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, |it| it.get().min(7) + 1));
 
@@ -16,65 +16,82 @@ static THREADS: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism
 #[derive(Debug, Default)]
 pub(super) struct Hashing {
     batch: Batch,
-    /// The oldest first.
-    full: VecDeque<Full>,
+    /// Threads that have a batch, the one with the oldest first.
+    busy: VecDeque<Worker>,
     findings: Findings,
 }
 
-/// A batch with its thread, if one could be started.
-type Full = (Arc<Batch>, Option<JoinHandle<Vec<Finding>>>);
+/// The way to a thread, and back. It ends when they are dropped.
+type Worker = (mpsc::Sender<Batch>, mpsc::Receiver<Batch>);
 
+/// Payloads on the way there, findings on the way back. Its memory is used again.
 #[derive(Debug, Default)]
 struct Batch {
     bytes: Vec<u8>,
     /// The index of each entry, and where its payload is in `bytes`.
     entries: Vec<(u64, std::ops::Range<usize>)>,
+    hashes: BlockHashes<u64>,
+    judged: Vec<(u64, Result<RightHash, EnvelopeError>)>,
 }
 
 impl Hashing {
     pub(super) fn add(&mut self, index: u64, payload: &[u8]) {
-        let Batch { bytes, entries } = &mut self.batch;
+        let Batch { bytes, entries, .. } = &mut self.batch;
         entries.push((index, bytes.len()..bytes.len() + payload.len()));
         bytes.extend_from_slice(payload);
         if bytes.len() < BATCH_LEN {
             return;
         }
-        let empty = if self.full.len() < *THREADS { None } else { self.take_oldest() };
-        let batch = Arc::new(std::mem::replace(&mut self.batch, empty.unwrap_or_default()));
-        self.full.push_back((Arc::clone(&batch), thread::Builder::new().spawn(move || batch.judge()).ok()));
+        let full = mem::take(&mut self.batch);
+        let new = (self.busy.len() < *THREADS).then(start).flatten();
+        // Where no thread can be started, this one does it.
+        let Some(worker) = new.or_else(|| self.take_oldest()) else { return self.take(full.judge()) };
+        worker.0.send(full).expect("it waits for a batch");
+        self.busy.push_back(worker);
     }
 
     pub(super) fn finish(mut self) -> Vec<Finding> {
-        let last = self.batch.judge();
+        let last = mem::take(&mut self.batch).judge();
         while self.take_oldest().is_some() {}
-        last.into_iter().for_each(|finding| self.findings.add(finding));
+        self.take(last);
         self.findings.finish()
     }
 
-    /// Waits for the findings of the oldest batch, and gives its room.
-    fn take_oldest(&mut self) -> Option<Batch> {
-        let (batch, thread) = self.full.pop_front()?;
-        let found = thread.and_then(|thread| thread.join().ok()).unwrap_or_else(|| batch.judge());
-        found.into_iter().for_each(|finding| self.findings.add(finding));
-        let mut bytes = Arc::into_inner(batch).unwrap_or_default().bytes;
-        bytes.clear();
-        Some(Batch { bytes, entries: Vec::new() })
+    /// Waits for the oldest batch, and gives its thread.
+    fn take_oldest(&mut self) -> Option<Worker> {
+        let worker = self.busy.pop_front()?;
+        self.take(worker.1.recv().expect("it gives each batch back"));
+        Some(worker)
+    }
+
+    /// Takes the findings of a batch, and its room for the next.
+    fn take(&mut self, mut batch: Batch) {
+        let found = batch.judged.drain(..).filter_map(|(index, it)| Some(finding(it)?.at_index(index)));
+        found.for_each(|finding| self.findings.add(finding));
+        self.batch = batch;
     }
 }
 
+fn start() -> Option<Worker> {
+    let ((there, batches), (judged, back)) = (mpsc::channel(), mpsc::channel());
+    let work = move || batches.iter().try_for_each(|batch: Batch| judged.send(batch.judge()).ok());
+    thread::Builder::new().spawn(work).ok().map(|_| (there, back))
+}
+
 impl Batch {
-    fn judge(&self) -> Vec<Finding> {
-        let (mut hashes, mut judged) = (BlockHashes::default(), Vec::new());
-        for (index, place) in &self.entries {
-            match Block::decode(&self.bytes[place.clone()]) {
-                Ok(block) => hashes.add(*index, block),
-                Err(error) => judged.push((*index, Err(error))),
+    fn judge(mut self) -> Batch {
+        for (index, place) in self.entries.drain(..) {
+            match Block::decode(&self.bytes[place]) {
+                Ok(block) => self.hashes.add(index, block),
+                Err(error) => self.judged.push((index, Err(error))),
             }
-            if hashes.is_full() {
-                judged.extend(hashes.take());
+            if self.hashes.is_full() {
+                self.judged.extend(self.hashes.take());
             }
         }
-        judged.into_iter().chain(hashes.take()).filter_map(|(index, it)| Some(finding(it)?.at_index(index))).collect()
+        self.judged.extend(self.hashes.take());
+        self.bytes.clear();
+        self
     }
 }
 
