@@ -15,8 +15,12 @@ impl Encode for u64 {
 }
 
 impl Encode for [u8] {
+    #[inline(always)]
     fn encode(&self, out: &mut Vec<u8>) {
-        string_head(self, out);
+        if let [byte @ 0..0x80] = self {
+            return out.push(*byte);
+        }
+        head(0x80, self.len(), out);
         out.extend_from_slice(self);
     }
 }
@@ -67,19 +71,13 @@ pub(super) fn string_len(string: &[u8]) -> usize {
     }
 }
 
-/// Appends what comes before the bytes of a string.
-pub(super) fn string_head(string: &[u8], out: &mut Vec<u8>) {
-    if !matches!(string, [0..0x80]) {
-        head(0x80, string.len(), out);
-    }
-}
-
 /// Appends what comes before the encoded items of a list, which have `len` bytes.
+#[inline]
 pub(super) fn list_head(len: usize, out: &mut Vec<u8>) {
     head(0xc0, len, out);
 }
 
-#[inline]
+#[inline(always)]
 fn head(kind: u8, len: usize, out: &mut Vec<u8>) {
     let count = len_bytes(len);
     out.push(kind + low_byte(if count == 0 { len } else { 55 + count }));

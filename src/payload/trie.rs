@@ -240,7 +240,8 @@ impl Reference {
 /// Hexadecimal digits of a key, after a half byte that says whether they are odd in number and end the key.
 #[derive(Debug, Clone, Copy)]
 struct Path {
-    bytes: [u8; 4],
+    /// They are the last `len` of these.
+    bytes: [u8; 8],
     len: usize,
 }
 
@@ -251,15 +252,13 @@ impl Path {
     /// The last `digits` digits of `number`: at most 6.
     fn new(number: usize, digits: usize, kind: u8) -> Path {
         let len = digits / 2 + 1;
-        let number = number.to_be_bytes();
-        let mut bytes = [0; 4];
-        bytes[..len].copy_from_slice(&number[number.len() - len..]);
-        bytes[0] = kind | if digits.is_multiple_of(2) { 0 } else { 0x10 | bytes[0] & 0xf };
-        Path { bytes, len }
+        let first = u64::from(kind | if digits.is_multiple_of(2) { 0 } else { 0x10 });
+        let digits = number as u64 & ((1 << (4 * digits)) - 1);
+        Path { bytes: (first << (8 * (len - 1)) | digits).to_be_bytes(), len }
     }
 
     fn bytes(&self) -> &[u8] {
-        &self.bytes[..self.len]
+        &self.bytes[self.bytes.len() - self.len..]
     }
 }
 
