@@ -7,7 +7,7 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::codec::{decode_configuration, decode_log_and_form, decode_peers};
+use super::codec::{decode_configuration, decode_log, decode_peers, take_log};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::log::{EntryForm, Index, Log, LogType, Term};
 use crate::report::{Finding, Findings, Severity};
@@ -26,38 +26,68 @@ pub struct LogChecker {
 
 impl LogChecker {
     /// Adds the next pair, in key order; returns the entry when it can be decoded.
-    #[inline]
     pub fn push<'a>(&mut self, key: &[u8], value: &'a [u8]) -> Option<Log<'a>> {
+        let mut decoded = None;
+        self.push_to(key, value, |log| decoded = Some(log.clone()));
+        decoded
+    }
+
+    /// The same; `then` gets the entry where it was decoded, which is faster than moving it.
+    #[inline(always)]
+    pub(crate) fn push_to<'a>(&mut self, key: &[u8], value: &'a [u8], mut then: impl FnMut(&Log<'a>)) {
         self.summary.value_bytes += value.len() as u64;
         let index = match Index::from_key(key) {
             Ok(index) => index,
             Err(error) => {
                 let message = format!("{error}: raft-boltdb panics on it or reads another index");
-                self.findings.add(Finding::error("RAFT-001", message));
-                return None;
+                return self.findings.add(Finding::error("RAFT-001", message));
             }
         };
-        let (log, is_written) = match decode_log_and_form(value) {
-            Ok(decoded) => decoded,
+        let mut rest = value;
+        match &take_log(&mut rest) {
+            Some(log) if rest.is_empty() => {
+                self.check(index, log);
+                then(log);
+            }
+            _ => self.push_unusual(index, value, &mut then),
+        }
+    }
+
+    /// An entry that doesn't have the very bytes that raft-boltdb writes.
+    #[cold]
+    fn push_unusual<'a>(&mut self, index: Index, value: &'a [u8], then: &mut dyn FnMut(&Log<'a>)) {
+        let form = match &decode_log(value) {
+            Ok(log) => {
+                self.check(index, log);
+                let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
+                self.add(index, "RAFT-010", Severity::Note, message);
+                then(log);
+                EntryForm::of_unusual(value)
+            }
             Err(error) => {
                 self.add(index, "RAFT-002", Severity::Error, format!("{error}: raft panics at its start"));
-                *self.summary.forms.entry(EntryForm::of_undecodable(index, value)).or_default() += 1;
-                self.count(index, None);
-                return None;
+                self.count(index, self.summary.last.map(|last| last.1).unwrap_or_default());
+                EntryForm::of_undecodable(index, value)
             }
         };
-        self.check_position(index, &log);
+        *self.summary.forms.entry(form).or_default() += 1;
+    }
+
+    #[inline(always)]
+    fn check(&mut self, index: Index, log: &Log<'_>) {
+        self.check_position(index, log.index, log.term);
         match log.kind {
             LogType::Command => self.commands += 1,
-            _ => self.check_other(index, &log),
+            kind => self.check_other(index, log.term, kind, log.data.as_deref().unwrap_or_default()),
         }
-        if !is_written {
-            *self.summary.forms.entry(EntryForm::of_unusual(value)).or_default() += 1;
-            let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
-            self.add(index, "RAFT-010", Severity::Note, message);
+        self.count(index, log.term);
+        if !log.appended_at.is_zero() {
+            self.summary.dated += 1;
+            if let Some(time) = log.appended_at.timestamp() {
+                let (first, last) = self.summary.times.unwrap_or((time, time));
+                self.summary.times = Some((first.min(time), last.max(time)));
+            }
         }
-        self.count(index, Some(&log));
-        Some(log)
     }
 
     /// Summary of the log, and the findings about it.
@@ -74,11 +104,10 @@ impl LogChecker {
     }
 
     #[inline(always)]
-    fn check_position(&mut self, index: Index, log: &Log<'_>) {
-        if log.index != index {
+    fn check_position(&mut self, index: Index, said: Index, term: Term) {
+        if said != index {
             let message = format!(
-                "the entry says that it is index {}: raft takes that number and looks for entries that are not there",
-                log.index
+                "the entry says that it is index {said}: raft takes that number and looks for entries that are not there"
             );
             self.add(index, "RAFT-003", Severity::Error, message);
         }
@@ -86,14 +115,13 @@ impl LogChecker {
             let message = "an entry at index 0: raft treats a log that begins there as empty";
             self.add(index, "RAFT-004", Severity::Error, message);
         }
-        if index.0 > LAST_NUMBER || log.term.0 > LAST_NUMBER {
+        if index.0 > LAST_NUMBER || term.0 > LAST_NUMBER {
             let message = format!(
-                "index {index} of term {}: too close to 2^64: the next one overflows, and raft begins at 0 again",
-                log.term
+                "index {index} of term {term}: too close to 2^64: the next one overflows, and raft begins at 0 again"
             );
             self.add(index, "RAFT-018", Severity::Error, message);
         }
-        let (Some((last, before)), term) = (self.summary.last, log.term) else { return };
+        let Some((last, before)) = self.summary.last else { return };
         if last.0.checked_add(1) != Some(index.0) {
             let message = format!("a gap: the entry before is {last}; raft panics with \"log not found\"");
             self.add(index, "RAFT-005", Severity::Error, message);
@@ -106,22 +134,21 @@ impl LogChecker {
 
     /// An entry that is no command.
     #[cold]
-    fn check_other(&mut self, index: Index, log: &Log<'_>) {
-        *self.summary.by_type.entry(log.kind.to_byte()).or_default() += 1;
-        let data = log.data.as_deref().unwrap_or_default();
-        match log.kind {
+    fn check_other(&mut self, index: Index, term: Term, kind: LogType, data: &[u8]) {
+        *self.summary.by_type.entry(kind.to_byte()).or_default() += 1;
+        match kind {
             LogType::Unknown(byte) => {
                 let message = format!("unknown type {byte}: raft panics when it applies the entry");
                 self.add(index, "RAFT-007", Severity::Error, message);
             }
             LogType::Configuration => match decode_configuration(data) {
-                Ok(configuration) => self.add_configuration(index, log.term, configuration),
+                Ok(configuration) => self.add_configuration(index, term, configuration),
                 Err(error) => {
                     self.add(index, "RAFT-008", Severity::Error, format!("{error}: raft panics at its start"));
                 }
             },
             LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated => match decode_peers(data) {
-                Ok(peers) => self.add_configuration(index, log.term, legacy_configuration(peers)),
+                Ok(peers) => self.add_configuration(index, term, legacy_configuration(peers)),
                 Err(error) => {
                     self.add(index, "RAFT-008", Severity::Error, format!("{error}: raft refuses to start"));
                 }
@@ -139,20 +166,11 @@ impl LogChecker {
         self.summary.latest_configuration = Some(taken);
     }
 
-    #[inline(always)]
-    fn count(&mut self, index: Index, log: Option<&Log<'_>>) {
-        let summary = &mut self.summary;
-        let term = log.map_or(summary.last.map(|last| last.1).unwrap_or_default(), |log| log.term);
-        summary.first.get_or_insert((index, term));
-        summary.last = Some((index, term));
-        summary.count += 1;
-        if let Some(log) = log {
-            summary.dated += u64::from(!log.appended_at.is_zero());
-            if let Some(time) = log.appended_at.timestamp() {
-                let (first, last) = summary.times.unwrap_or((time, time));
-                summary.times = Some((first.min(time), last.max(time)));
-            }
-        }
+    #[inline]
+    fn count(&mut self, index: Index, term: Term) {
+        self.summary.first.get_or_insert((index, term));
+        self.summary.last = Some((index, term));
+        self.summary.count += 1;
     }
 }
 

@@ -221,14 +221,14 @@ impl fmt::Display for EntryForm {
 
 #[cfg(test)]
 mod tests {
-    use super::super::codec::{decode_log_and_form, encode_log};
+    use super::super::codec::{decode_log, encode_log, is_written_form};
     use super::super::log::{AppendedAt, Log, LogType, Term};
     use super::*;
 
     fn form(value: &[u8]) -> EntryForm {
-        match decode_log_and_form(value) {
-            Ok((_, true)) => EntryForm::Usual,
-            Ok((_, false)) => EntryForm::of_unusual(value),
+        match decode_log(value) {
+            Ok(_) if is_written_form(value) => EntryForm::Usual,
+            Ok(_) => EntryForm::of_unusual(value),
             Err(_) => EntryForm::of_undecodable(Index(7), value),
         }
     }

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::blocks::Block;
 use crate::bolt::{self, ElementView, FoundLeaf, LeafReader, PageId, ReadAt};
-use crate::raft::codec::{AFTER_DATA, ENTRY_START, data_end, decode_first, decode_log};
+use crate::raft::codec::{AFTER_DATA, ENTRY_START, data_end, decode_log, take_log};
 use crate::raft::{Index, LAST_NUMBER, LOGS_BUCKET, Log, Term};
 
 /// An entry that was found: where its value is in the bytes of the run.
@@ -123,9 +123,11 @@ fn add_by_start<R: ReadAt>(
             continue;
         };
         leaves.read_to(end)?;
-        if let Some((log, len)) = decode_first(&leaves.run()[start..]) {
-            entries.extend(Entry::new(&log, start..start + len));
-            from = if within_others { from } else { start + len };
+        let mut rest = &leaves.run()[start..];
+        if let Some(log) = take_log(&mut rest) {
+            let end = leaves.run().len() - rest.len();
+            entries.extend(Entry::new(&log, start..end));
+            from = if within_others { from } else { end };
         }
     }
     Ok(())

@@ -38,13 +38,19 @@ impl LogReader {
         LogReader { checker: LogChecker::default(), payloads: PayloadChecker::new(depth == Depth::Structure) }
     }
 
+    #[inline(always)]
     fn push(&mut self, key: &[u8], value: &[u8], each: EachLog<'_>) {
-        if let Some(log) = &self.checker.push(key, value) {
-            if log.kind == LogType::Command {
-                self.payloads.push(log.index.0, log.term.0, log.data.as_deref().unwrap_or_default());
-            }
-            each(Some(log));
-        }
+        self.checker.push_to(
+            key,
+            value,
+            #[inline(always)]
+            |log| {
+                if log.kind == LogType::Command {
+                    self.payloads.push(log.index.0, log.term.0, log.data.as_deref().unwrap_or_default());
+                }
+                each(Some(log));
+            },
+        );
     }
 
     /// `findings` are those about the pages of the store.
@@ -59,7 +65,7 @@ impl LogReader {
 /// Reads a log to its end, entry by entry.
 pub(super) fn read_log(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLog, Error> {
     let mut log = LogReader::new(depth);
-    let read = read_store(path, depth, LOGS_BUCKET, &mut |pair| match pair {
+    let read = read_store(path, depth, LOGS_BUCKET, |pair| match pair {
         Some((key, value)) => log.push(key, value, each),
         None => {
             log = LogReader::new(depth);

@@ -78,8 +78,6 @@ pub struct Store {
 }
 
 type Pair<'a> = &'a mut dyn FnMut(&[u8], &[u8]);
-/// Gets each pair of a bucket; [`None`] when the database changed meanwhile, and all come again.
-pub(super) type EachPair<'a> = &'a mut dyn FnMut(Option<(&[u8], &[u8])>);
 
 /// Calls `each` for the pairs of a bucket; returns what stopped it, when the file is damaged there.
 fn each_pair(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<Option<Finding>, bolt::Error> {
@@ -123,12 +121,13 @@ fn walk(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<(), bolt::Er
     Ok(())
 }
 
-/// Reads a bucket of the database `path`, and checks the rest of it; starts again when it changed during that.
+/// Reads a bucket of the database `path`, and checks the rest of it. When it changed during that, `each` gets [`None`], and all
+/// pairs come again.
 pub(super) fn read_store(
     path: &Path,
     depth: Depth,
     bucket: &[u8],
-    each: EachPair<'_>,
+    mut each: impl FnMut(Option<(&[u8], &[u8])>),
 ) -> Result<(Store, Vec<Finding>), Error> {
     let fail = |source| Error::Bolt { path: path.to_owned(), source };
     let mut attempts = Attempts::new(Limits::ALL_PAGES);
@@ -259,7 +258,7 @@ pub fn stable_state(directory: &Path) -> Result<StableState, Error> {
 
 pub(super) fn read_stable(path: &Path, depth: Depth) -> Result<(Store, StableState, Vec<Finding>), Error> {
     let (mut stable, mut unreadable) = <(StableState, Findings)>::default();
-    let (store, mut findings) = read_store(path, depth, CONF_BUCKET, &mut |pair| match pair {
+    let (store, mut findings) = read_store(path, depth, CONF_BUCKET, |pair| match pair {
         Some((key, value)) => {
             if let Err(error) = stable.insert(key, value) {
                 let message = format!("{error}: raft fails or reads another number");
@@ -340,7 +339,7 @@ mod tests {
         let bytes = Db::create(Vec::new(), 4096).unwrap().into_storage();
         let found = |len: usize| {
             std::fs::write(&path, &bytes[..len]).unwrap();
-            let (_, findings) = read_store(&path, Depth::Content, LOGS_BUCKET, &mut |_| {}).unwrap();
+            let (_, findings) = read_store(&path, Depth::Content, LOGS_BUCKET, |_| {}).unwrap();
             findings.iter().any(|finding| finding.id == "BOLT-006")
         };
         assert!(!found(bytes.len()) && found(3 * 4096));
