@@ -3,7 +3,7 @@
 use serde::Serialize;
 
 use super::hashing::Hashing;
-use super::{Head, Version};
+use super::{Head, Version, version_of};
 use crate::report::{Finding, Findings};
 
 /// The highest unsafe head that a node has stored. Whether it was committed is not on disk.
@@ -38,12 +38,11 @@ impl PayloadChecker {
     }
 
     /// Takes the data of the command at `index`.
+    #[inline(always)]
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
-        match Head::peek(data) {
-            Ok(head) => self.take(StoredHead { head, index, term, in_snapshot: false }, data),
-            // Its words are made once for a run of such entries.
-            Err(_) if self.findings.extend("PAY-003", index) => {}
-            Err(reason) => self.warn("PAY-003", index, format!("{reason}: op-conductor ignores the entry")),
+        // The words are made once for a run of entries that are no payloads.
+        if version_of(data).is_ok() || !self.findings.extend("PAY-003", index) {
+            self.take(index, term, data);
         }
     }
 
@@ -54,19 +53,22 @@ impl PayloadChecker {
         (self.highest, self.versions, findings)
     }
 
-    fn take(&mut self, stored: StoredHead, data: &[u8]) {
-        let head = stored.head;
+    fn take(&mut self, index: u64, term: u64, data: &[u8]) {
+        let head = match Head::peek(data) {
+            Ok(head) => head,
+            Err(reason) => return self.warn("PAY-003", index, format!("{reason}: op-conductor ignores the entry")),
+        };
         if let Some(last) = self.last.replace(head) {
-            self.check_chain(last, head, stored.index);
+            self.check_chain(last, head, index);
         }
         // op-conductor keeps the block with the highest number, not the last. (raft_fsm.go Apply)
         if self.highest.is_none_or(|highest| head.number > highest.head.number) {
-            self.highest = Some(stored);
+            self.highest = Some(StoredHead { head, index, term, in_snapshot: false });
         }
         if !self.versions.contains(&head.version) {
             self.versions.push(head.version);
         }
-        self.hashes.iter_mut().for_each(|hashes| hashes.add(stored.index, data));
+        self.hashes.iter_mut().for_each(|hashes| hashes.add(index, data));
     }
 
     /// Whether a block follows the one that was stored before it.

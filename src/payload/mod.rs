@@ -148,6 +148,7 @@ impl fmt::Display for Head {
     }
 }
 
+#[inline(always)]
 fn version_of(bytes: &[u8]) -> Result<Version, NotAPayload> {
     if bytes.len() < MIN_LEN {
         return Err(NotAPayload::Short { len: bytes.len() });

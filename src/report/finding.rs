@@ -180,10 +180,9 @@ impl Findings {
     /// Extends the last finding of the kind `id` by one index, when it ends right before `index`; whether it did.
     #[inline]
     pub fn extend(&mut self, id: &str, index: u64) -> bool {
-        let adjacent = |known: &&mut Finding| {
-            known.id == id && known.place.last_index.is_some_and(|last| last.checked_add(1) == Some(index))
-        };
-        let Some(known) = self.list.iter_mut().rev().take(8).find(adjacent) else { return false };
+        let adjacent = |known: &&mut Finding| index > 0 && known.place.last_index == Some(index - 1) && known.id == id;
+        let from = self.list.len().saturating_sub(8);
+        let Some(known) = self.list[from..].iter_mut().rfind(adjacent) else { return false };
         known.place.last_index = Some(index);
         known.count += 1;
         true

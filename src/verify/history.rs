@@ -34,6 +34,7 @@ pub(super) struct History {
 
 impl History {
     /// Adds the next entry.
+    #[inline]
     pub(super) fn add(&mut self, log: &Log<'_>) {
         match self.spans.last_mut() {
             Some(span) if span.term == log.term && span.last.checked_add(1) == Some(log.index.0) => {
