@@ -29,16 +29,17 @@ pub(crate) fn tell(program: impl AsRef<OsStr>, args: &[&OsStr], limit: Duration)
     let mut child = command.spawn().map_err(|_| Mute::Failed)?;
     let (sender, told) = mpsc::channel();
     let out = child.stdout.take();
-    thread::spawn(move || {
+    // Where no thread can be started, the sender is gone at once.
+    _ = thread::Builder::new().spawn(move || {
         let mut text = Vec::new();
         let read = out.map(|out| out.take(MAX_LEN).read_to_end(&mut text));
         // Nobody listens any more after the limit.
         _ = sender.send(read.is_some_and(|read| read.is_ok()).then_some(text));
     });
-    let Ok(text) = told.recv_timeout(limit) else {
+    let text = told.recv_timeout(limit).map_err(|error| {
         _ = child.kill();
-        return Err(Mute::Hangs);
-    };
+        if error == mpsc::RecvTimeoutError::Timeout { Mute::Hangs } else { Mute::Failed }
+    })?;
     let is_fine = child.wait().is_ok_and(|status| status.success());
     text.filter(|text| is_fine || !text.is_empty())
         .map(|text| String::from_utf8_lossy(&text).into_owned())
