@@ -103,6 +103,8 @@ pub(super) struct State {
     /// Calls since the last block, and ticks since the last of them.
     answers: usize,
     quiet: usize,
+    /// Whether the port of one that died refuses connections.
+    is_closed: bool,
     is_over: bool,
 }
 
@@ -171,6 +173,10 @@ impl World {
         if state.is_led_elsewhere {
             // As the answer wants it: the op-node is restarted, and then its op-conductor leads again.
             (state.active[1], state.is_led_elsewhere) = (false, false);
+        }
+        drop(state);
+        while self.state.lock().unwrap().is_closed {
+            sleep(TICK);
         }
     }
 
@@ -336,12 +342,15 @@ fn serve(who: Who, host: &str, state: &Arc<Mutex<State>>) -> String {
         let is_dead = || state.lock().unwrap().silent == Some((who, Fault::Dies));
         while !state.lock().unwrap().is_over {
             let Ok((stream, _)) = listener.accept() else { continue };
-            if is_dead() {
-                drop((stream, listener));
+            let mut now = state.lock().unwrap();
+            if now.silent == Some((who, Fault::Dies)) {
+                now.is_closed = true;
+                drop((stream, listener, now));
                 while is_dead() {
                     sleep(TICK);
                 }
-                listener = TcpListener::bind(address).unwrap();
+                let mut now = state.lock().unwrap();
+                (listener, now.is_closed) = (TcpListener::bind(address).unwrap(), false);
                 continue;
             }
             let state = Arc::clone(&state);
