@@ -38,6 +38,7 @@ mod replaced;
 mod restore;
 mod salvage;
 mod secret;
+mod shell;
 mod snapshot;
 mod source;
 mod strays;

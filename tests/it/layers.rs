@@ -88,28 +88,28 @@ fn room_of(file: &Path) -> String {
     Path::new(first.as_os_str()).file_stem().expect("it has a name").to_string_lossy().into_owned()
 }
 
-/// Circles among the files of one directory: `super::<file>` and `crate::<directory>::<file>` are the arrows, and what
-/// goes by way of the directory's own `mod.rs` is not one.
+/// Circles among the files and directories of one directory, each with all that is in it. What goes by way of that directory's own
+/// `mod.rs` is no arrow.
 fn circles(files: &BTreeMap<PathBuf, String>) -> Vec<String> {
-    let mut uses: BTreeMap<&Path, BTreeSet<PathBuf>> = BTreeMap::new();
-    for (file, text) in files {
-        let parent = file.parent().expect("it is in src");
-        let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+    let module = |file: &Path| if file.ends_with("mod.rs") { file.with_file_name("") } else { file.with_extension("") };
+    let modules: BTreeSet<PathBuf> = files.keys().map(|file| module(file)).collect();
+    let mut uses: BTreeMap<PathBuf, BTreeSet<PathBuf>> = BTreeMap::new();
+    for (file, text) in files.iter().filter(|(file, _)| !module(file).iter().any(|name| name == "tests")) {
+        let (own, text) = (module(file), text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default());
         let mut found = Vec::new();
-        for (at, _) in text.match_indices("super::") {
-            // The parent of the file's own module is the directory; one of a module within it is the file itself.
-            if !text[..at].ends_with("super::") {
-                expand(&text[at + "super::".len()..], &mut Vec::new(), &mut found);
+        for (at, _) in text.match_indices("super::").filter(|(at, _)| !text[..*at].ends_with("super::")) {
+            expand(&text[at..], &mut Vec::new(), &mut found);
+        }
+        let relative = found.iter().map(|path| (own.clone(), path));
+        for (mut to, path) in relative.chain(paths_in(text).iter().map(|path| ("src".into(), path))) {
+            path.iter().for_each(|name| if name == "super" { _ = to.pop() } else { to.push(name) });
+            // Where their ways part. Rooms have their layers.
+            let common = own.iter().zip(&to).take_while(|(one, other)| one == other).count();
+            let [from, to] = [&own, &to].map(|path| PathBuf::from_iter(path.iter().take(common + 1)));
+            if common > 1 && from.parent() == to.parent() && from != to && modules.contains(&to) {
+                uses.entry(from).or_default().insert(to);
             }
         }
-        let is_directory = file.file_name().is_some_and(|name| name == "mod.rs");
-        let siblings = if is_directory { parent.parent() } else { Some(parent) };
-        let Some(siblings) = siblings else { continue };
-        let to = |name: &str| {
-            let (plain, directory) = (siblings.join(format!("{name}.rs")), siblings.join(name).join("mod.rs"));
-            [plain, directory].into_iter().find(|path| files.contains_key(path) && path != file)
-        };
-        uses.entry(file).or_default().extend(found.iter().filter_map(|path| to(&path[0])));
     }
     let mut circles = BTreeSet::new();
     for start in uses.keys() {
@@ -191,6 +191,9 @@ fn a_circle_of_files_is_found() {
     assert_eq!(circles(&two.into()).len(), 3);
     let tree = [file("a.rs", "use super::b::B;"), file("b.rs", "use super::A;"), file("mod.rs", "mod a; mod b;")];
     assert_eq!(circles(&tree.into()), [""; 0]);
+    let deep = [file("a/x.rs", "use crate::room::b::B;"), file("b/y.rs", "use super::super::a::A;")];
+    let both = deep.into_iter().chain([file("a/mod.rs", ""), file("b/mod.rs", "")]);
+    assert_eq!(circles(&both.collect()), ["src/room/a <-> src/room/b"]);
 }
 
 #[test]

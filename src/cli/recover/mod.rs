@@ -6,12 +6,9 @@ mod output;
 mod plan;
 mod text;
 
-use std::path::Path;
-
 use clap::Subcommand;
 
 use super::failure::{Failure, Verdict};
-use super::text::path_word;
 
 const HELP: &str = "\
 When a quorum is lost:
@@ -66,14 +63,4 @@ impl Options {
             RecoverVerb::Collect(options) => options.run(),
         }
     }
-}
-
-/// The command that plans a recovery from these inputs, with the head of an execution client.
-pub(super) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
-    let inputs: Vec<String> = inputs.iter().map(|path| path_word(path.as_ref())).collect();
-    format!(
-        "op-conductor-init recover plan {} --execution-rpc URL --output {}",
-        inputs.join(" "),
-        super::output_file::free_plan()
-    )
 }

@@ -109,8 +109,9 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
             })
         }
         Advice::Mend { finding: NESTED, servers } => {
-            let clear =
-                |id: &str| super::shell::clear(&place.path_of(id)).map(|command| command + " && ").unwrap_or_default();
+            let clear = |id: &str| {
+                crate::cli::shell::clear(&place.path_of(id)).map(|command| command + " && ").unwrap_or_default()
+            };
             let up = |id: &str| format!("{}mv {1}/{2}/* {1} && rmdir {1}/{2}", clear(id), place.of(id), word(id));
             each(servers, "the state of {} is one level too deep.", "Stop {}, and move its state up.", &up)
         }

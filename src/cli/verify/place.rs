@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::shell::{move_away, rename};
 use super::steps::{Step, call, only_if, run};
+use crate::cli::shell::{move_away, rename};
 use crate::cli::text::{listed, path_word};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::state::{Node, dir::is_backup};

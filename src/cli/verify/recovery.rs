@@ -4,10 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::place::{Place, who};
-use super::shell::give_back;
 use super::steps::{ALONE, Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, NEW_ADDRESS, Trial, new_address, try_plan};
 use crate::cli::output_file::{free_name, free_plan};
+use crate::cli::shell::give_back;
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
 use crate::raft::{Configuration, Server};

@@ -8,7 +8,7 @@ use super::rejoin::unseen_steps;
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, changes, lost, try_plan};
 use crate::backup::list;
-use crate::cli::recover::plan_command;
+use crate::cli::shell::plan_command;
 use crate::cli::text::{bytes, listed, path_word, word};
 use crate::durable::parent;
 use crate::report::{Finding, Severity, one_line};

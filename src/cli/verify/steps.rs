@@ -3,7 +3,7 @@
 use serde::Serialize;
 use serde_json::Value;
 
-use super::shell::{curl, folded};
+use crate::cli::shell::{curl, folded};
 use crate::cli::text::{filled, wrapped};
 
 /// What must be true before a sequencer is started: another site, whose blocks don't arrive, can't be seen from here.

@@ -6,9 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::outlook;
-use super::shell::COLUMNS;
 use crate::cli::failure::Verdict;
 use crate::cli::findings::finding_text;
+use crate::cli::shell::COLUMNS;
 use crate::cli::text::{bytes, count, filled, index_range, known, table};
 use crate::durable::parent;
 use crate::here::Writer;

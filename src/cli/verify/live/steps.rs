@@ -6,11 +6,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::words::{few, span};
+use crate::cli::shell::{curl, give_back};
 use crate::cli::text::path_word;
 use crate::cli::values;
 use crate::cli::verify::advice::{read, what_to_do};
 use crate::cli::verify::place::Known;
-use crate::cli::verify::shell::{curl, give_back};
 use crate::cli::verify::steps::{ALONE, Step, run, step};
 use crate::durable::{parent, temp_dir};
 use crate::here::{Stage, tell};

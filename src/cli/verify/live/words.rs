@@ -1,7 +1,7 @@
 //! What is said of a cluster that runs. Silence is never called more than that.
 
+use crate::cli::shell::COLUMNS;
 use crate::cli::text::filled;
-use crate::cli::verify::shell::COLUMNS;
 use crate::cli::verify::steps::Step;
 use crate::report::one_line;
 use crate::verify::live::{Live, Member, Silence};

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::cli::output_file::free_name;
-use crate::cli::text::{path_word, word};
+use super::output_file::{free_name, free_plan};
+use super::text::{path_word, word};
 use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::{durable::parent, state::StateDir};
 
@@ -19,7 +19,7 @@ pub(super) fn rename(dir: &Path, name: &str) -> String {
 }
 
 /// Moves the directory of the server `id` out of op-conductor's sight, and out of that of `verify`.
-pub(in crate::cli) fn move_away(dir: &Path, id: &str) -> String {
+pub(super) fn move_away(dir: &Path, id: &str) -> String {
     // A mounted volume can't be renamed, and what is in it can.
     let is_mounted = StateDir::new(dir).can_be_replaced().is_ok_and(|can| !can);
     clear(dir).filter(|_| is_mounted).unwrap_or_else(|| rename(dir, &free_name(parent(dir), &format!(".{id}-old"), "")))
@@ -30,6 +30,12 @@ pub(super) fn clear(dir: &Path) -> Option<String> {
     let names = Vec::from_iter([LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter(|it| dir.join(it).exists()));
     let old = free_name(dir, ".old", "");
     (!names.is_empty()).then(|| format!("(cd {} && mkdir {old} && mv {} {old}/)", path_word(dir), names.join(" ")))
+}
+
+/// The command that plans a recovery from these inputs, with the head of an execution client.
+pub(super) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
+    let inputs: Vec<String> = inputs.iter().map(|path| path_word(path.as_ref())).collect();
+    format!("op-conductor-init recover plan {} --execution-rpc URL --output {}", inputs.join(" "), free_plan())
 }
 
 /// The lines of a command, indented. One that is too long goes on in the next: before a flag, else at a blank, else within a word.
