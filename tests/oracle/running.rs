@@ -42,6 +42,10 @@ fn last_index(directory: &Path) -> u64 {
     info["nodes"][0]["last_index"].as_u64().unwrap_or(0)
 }
 
+/// The finding of a log that is cut in front without a snapshot, and the entries that its writer keeps.
+const CUT: &str = "RAFT-015";
+const KEPT: u64 = 2000;
+
 /// Looks with each verb in turn: all is sound but for what is `known`, and goes on.
 fn look(directory: &Path, known: &[&str]) {
     let looks = number("RUNNING_LOOKS", 60);
@@ -74,7 +78,10 @@ fn look(directory: &Path, known: &[&str]) {
             2 => {
                 let index = |line: &str| serde_json::from_str::<Value>(line).unwrap()["index"].as_u64().unwrap();
                 let indexes: Vec<u64> = stdout.lines().map(index).collect();
-                assert!(indexes.windows(2).all(|pair| pair[1] == pair[0] + 1), "gaps in {indexes:?}");
+                // A reader that the cut overtakes goes on at the new front: then all that the writer keeps follows.
+                let is_front = |index: u64| known.contains(&CUT) && indexes.last() >= Some(&(index + KEPT - 1));
+                let follows = |pair: &[u64]| pair[1] == pair[0] + 1 || pair[1] > pair[0] && is_front(pair[1]);
+                assert!(indexes.windows(2).all(follows), "gaps in {indexes:?}");
             }
             4 => assert!(!stdout.contains("DAMAGED"), "{stdout}"),
             _ => {}
@@ -95,9 +102,10 @@ fn a_log_that_grows_is_read_without_its_lock() {
 #[test]
 fn a_log_that_is_cut_in_front_is_read_without_its_lock() {
     let directory = tempfile::tempdir().unwrap();
-    let _writer = hammered(directory.path(), &["--interval", "20ms", "--batch", "20", "--truncate-front", "2000"]);
+    let kept = KEPT.to_string();
+    let _writer = hammered(directory.path(), &["--interval", "20ms", "--batch", "20", "--truncate-front", &kept]);
     // Nor does it make the snapshot that such a log would need.
-    look(directory.path(), &["PAY-002", "PAY-003", "RAFT-015"]);
+    look(directory.path(), &["PAY-002", "PAY-003", CUT]);
 }
 
 #[test]
