@@ -7,7 +7,7 @@ use super::error::{Error, NoBackup};
 use super::manifest::{DirectoryEntry, FileEntry, Layout, Manifest, NodeEntry, NodeInfo};
 use super::names::listing;
 use crate::durable::{IoError, read_file};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::copy::{CopiedAs, each_part};
 use crate::state::{CLUSTER_FILE, StateDir};
 
@@ -27,7 +27,7 @@ pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
     manifest.created = modified.ok().and_then(|time| time.try_into().ok()).unwrap_or(manifest.created);
     let message =
         "a backup of the Go tool: it has no hashes and no snapshots, and may have been made while the server wrote";
-    let finding = Finding::warning("BACKUP-006", message)
+    let finding = Finding::warning(FindingId::BackupFromGoTool, message)
         .in_file(GO_TOOL_FILE)
         .hint("it is verified as far as that is possible; make new backups with this tool");
     Ok((manifest, vec![finding]))

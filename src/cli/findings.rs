@@ -1,7 +1,7 @@
 //! Findings, for people.
 
 use super::text::{listed, wrapped};
-use crate::report::{Finding, one_line};
+use crate::report::{Finding, FindingId, one_line};
 
 /// Findings, of which those that differ in their servers alone are one.
 pub(super) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
@@ -26,20 +26,21 @@ pub(super) fn finding_text(finding: &Finding) -> String {
     let mut text = head.trim_end().to_owned() + "\n";
     text += &wrapped(&finding.message);
     if let Some(hint) = &finding.hint {
-        let flags = flags(finding.id, hint).map_or_else(String::new, |flags| format!(" ({flags})"));
+        let flags =
+            finding.kind().and_then(|id| flags(id, hint)).map_or_else(String::new, |flags| format!(" ({flags})"));
         text += &wrapped(&format!("hint: {hint}{flags}"));
     }
     text + "\n"
 }
 
 /// The flags that do what a finding's hint says: the library knows of none.
-fn flags(id: &str, hint: &str) -> Option<&'static str> {
+fn flags(id: FindingId, hint: &str) -> Option<&'static str> {
     match id {
         // State that has run has no such flags.
-        "PAY-002" if hint.ends_with("with its last block") => Some("--execution-rpc"),
-        "RECOVER-002" => Some("--set ID=HOST:PORT"),
-        "RECOVER-007" => Some("--execution-rpc alone"),
-        "GUARD-006" => Some("--state-dir"),
+        FindingId::NoUnsafeHead if hint.ends_with("with its last block") => Some("--execution-rpc"),
+        FindingId::RecoveryRisksSplitBrain => Some("--set ID=HOST:PORT"),
+        FindingId::RecoveryExecutionClientMismatch => Some("--execution-rpc alone"),
+        FindingId::RestoreDirectoryNameMismatch => Some("--state-dir"),
         _ => None,
     }
 }

@@ -6,10 +6,9 @@ use std::sync::Arc;
 
 use crate::here::{Conductor, Processes};
 use crate::raft::{Server, Suffrage};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::verify::live::{Limits, Listed, Live, Local};
 
-pub(super) const GUARD: &str = "GUARD-013";
 /// The last words of a refusal.
 pub(super) const INSTEAD: &str = "what this server needs while the others lead:\n  op-conductor-init verify";
 
@@ -40,5 +39,5 @@ pub(super) fn others_lead(dirs: &[&Path], members: &[Arc<Server>]) -> Option<Fin
     let hint = format!(
         "start {id} on its own state. If that is lost or damaged, add it again: conductor_removeServer at {rpc}, an empty directory, conductor_addServerAsVoter"
     );
-    Some(Finding::error(GUARD, message).hint(hint))
+    Some(Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint))
 }

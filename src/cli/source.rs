@@ -10,6 +10,7 @@ use super::progress::Bar;
 use super::text::path_word;
 use crate::backup::{self, Backup, EXTENSION};
 use crate::durable::temp_dir;
+use crate::report::FindingId;
 use crate::restore::{self, RestoreOptions};
 use crate::state::{Error, Node, Servers};
 
@@ -89,7 +90,9 @@ fn unpack(backup: &Path) -> Result<TempDir, Failure> {
     let directory = temp_dir("backup").map_err(Failure::unable)?;
     let fail = |error: restore::Error| Failure::from(error).at("--state-dir");
     // Nothing is started on this copy, and who looks at it reports what its state lacks.
-    let allow = ["GUARD-005", "GUARD-006", "GUARD-008"].map(str::to_owned);
+    let allow =
+        [FindingId::RestoreSingleServer, FindingId::RestoreDirectoryNameMismatch, FindingId::RestoreLogStartUncovered]
+            .map(|id| id.code().to_owned());
     let options = RestoreOptions { allow: &allow, ..RestoreOptions::new(backup, directory.path()) };
     let prepared = restore::prepare(&options, &Bar::bytes("unpacking"));
     let (plan, committed) = prepared.map_err(fail)?.commit();

@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::hashing::Hashing;
 use super::{Head, Version, version_of};
-use crate::report::{Finding, Findings};
+use crate::report::{Finding, FindingId, Findings};
 
 /// The highest unsafe head that a node has stored. Whether it was committed is not on disk.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -41,7 +41,7 @@ impl PayloadChecker {
     #[inline(always)]
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
         // The words are made once for a run of entries that are no payloads.
-        if version_of(data).is_ok() || !self.findings.extend("PAY-003", index) {
+        if version_of(data).is_ok() || !self.findings.extend(FindingId::CommandNotAPayload.code(), index) {
             self.take(index, term, data);
         }
     }
@@ -56,7 +56,13 @@ impl PayloadChecker {
     fn take(&mut self, index: u64, term: u64, data: &[u8]) {
         let head = match Head::peek(data) {
             Ok(head) => head,
-            Err(reason) => return self.warn("PAY-003", index, format!("{reason}: op-conductor ignores the entry")),
+            Err(reason) => {
+                return self.warn(
+                    FindingId::CommandNotAPayload,
+                    index,
+                    format!("{reason}: op-conductor ignores the entry"),
+                );
+            }
         };
         if let Some(last) = self.last.replace(head) {
             self.check_chain(last, head, index);
@@ -77,23 +83,23 @@ impl PayloadChecker {
         if number < before {
             let message =
                 format!("the block number goes back from {before} to {number}: op-conductor keeps the higher one");
-            self.warn("PAY-004", index, message);
+            self.warn(FindingId::BlockNumberDecreases, index, message);
         } else if number == before && head.hash != last.hash {
             let message = format!(
                 "a second block {number} ({}), after {}: the chain was reorganized, or the entry was changed",
                 head.hash, last.hash
             );
-            self.warn("PAY-008", index, message);
+            self.warn(FindingId::DuplicateBlockNumber, index, message);
         } else if before.checked_add(1) == Some(number) && head.parent_hash != last.hash {
             let message = format!(
                 "block {number} follows {}, but block {before} before it is {}: the chain was reorganized, or an entry was changed",
                 head.parent_hash, last.hash
             );
-            self.warn("PAY-007", index, message);
+            self.warn(FindingId::ParentHashMismatch, index, message);
         }
     }
 
-    fn warn(&mut self, id: &'static str, index: u64, message: String) {
+    fn warn(&mut self, id: FindingId, index: u64, message: String) {
         self.findings.add(Finding::warning(id, message).at_index(index));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{LazyLock, mpsc};
 use std::{mem, thread};
 
 use super::{Block, BlockHashes, EnvelopeError, RightHash};
-use crate::report::{Finding, Findings};
+use crate::report::{Finding, FindingId, Findings};
 
 /// Bytes of payloads that a thread gets at a time: it hashes a hundred times as long as it takes to wake.
 const BATCH_LEN: usize = 512 << 10;
@@ -100,13 +100,15 @@ fn finding(judged: Result<RightHash, EnvelopeError>) -> Option<Finding> {
         Ok(RightHash::ForAll) => return None,
         Ok(RightHash::OnlyAsIsthmus) => {
             let message = "an Isthmus block of a chain that never had a withdrawal, in the form V3: op-conductor leads with it, but op-node refuses it when op-conductor posts it to catch up";
-            Finding::warning("PAY-006", message)
+            Finding::warning(FindingId::IsthmusBlockInV3, message)
         }
         Err(error @ EnvelopeError::Hash { .. }) => {
             let message = format!("{error}: the entry was changed, and no client will take this block");
             let hint = "compare the entry with that of another server: log diff";
-            Finding::error("PAY-001", message).hint(hint)
+            Finding::error(FindingId::BlockHashMismatch, message).hint(hint)
         }
-        Err(error) => Finding::warning("PAY-003", format!("{error}: op-conductor ignores the entry")),
+        Err(error) => {
+            Finding::warning(FindingId::CommandNotAPayload, format!("{error}: op-conductor ignores the entry"))
+        }
     })
 }

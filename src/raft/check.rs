@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::codec::{decode_configuration, decode_log, decode_peers, take_log};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::log::{EntryForm, Index, Log, LogType, Term};
-use crate::report::{Finding, Findings, Severity};
+use crate::report::{Finding, FindingId, Findings, Severity};
 
 /// An index or a term above this one is too close to 2^64 for a cluster to continue.
 pub(crate) const LAST_NUMBER: u64 = u64::MAX - (1 << 32);
@@ -40,7 +40,7 @@ impl LogChecker {
             Ok(index) => index,
             Err(error) => {
                 let message = format!("{error}: raft-boltdb panics on it or reads another index");
-                return self.findings.add(Finding::error("RAFT-001", message));
+                return self.findings.add(Finding::error(FindingId::KeyNotAnIndex, message));
             }
         };
         let mut rest = value;
@@ -60,12 +60,17 @@ impl LogChecker {
             Ok(log) => {
                 self.check(index, log);
                 let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
-                self.add(index, "RAFT-010", Severity::Note, message);
+                self.add(index, FindingId::EntryNotCanonical, Severity::Note, message);
                 then(log);
                 EntryForm::of_unusual(value)
             }
             Err(error) => {
-                self.add(index, "RAFT-002", Severity::Error, format!("{error}: raft panics at its start"));
+                self.add(
+                    index,
+                    FindingId::EntryUndecodable,
+                    Severity::Error,
+                    format!("{error}: raft panics at its start"),
+                );
                 self.count(index, self.summary.last.map(|last| last.1).unwrap_or_default());
                 EntryForm::of_undecodable(index, value)
             }
@@ -99,8 +104,8 @@ impl LogChecker {
     }
 
     #[cold]
-    fn add(&mut self, index: Index, id: &'static str, severity: Severity, message: impl Into<String>) {
-        self.findings.add(Finding::new(id, severity, message).at_index(index.0));
+    fn add(&mut self, index: Index, id: FindingId, severity: Severity, message: impl Into<String>) {
+        self.findings.add(Finding::with_severity(id, severity, message).at_index(index.0));
     }
 
     #[inline(always)]
@@ -109,26 +114,26 @@ impl LogChecker {
             let message = format!(
                 "the entry says that it is index {said}: raft takes that number and looks for entries that are not there"
             );
-            self.add(index, "RAFT-003", Severity::Error, message);
+            self.add(index, FindingId::EntryIndexMismatch, Severity::Error, message);
         }
         if index == Index(0) {
             let message = "an entry at index 0: raft treats a log that begins there as empty";
-            self.add(index, "RAFT-004", Severity::Error, message);
+            self.add(index, FindingId::EntryAtIndexZero, Severity::Error, message);
         }
         if index.0 > LAST_NUMBER || term.0 > LAST_NUMBER {
             let message = format!(
                 "index {index} of term {term}: too close to 2^64: the next one overflows, and raft begins at 0 again"
             );
-            self.add(index, "RAFT-018", Severity::Error, message);
+            self.add(index, FindingId::CounterNearOverflow, Severity::Error, message);
         }
         let Some((last, before)) = self.summary.last else { return };
         if last.0.checked_add(1) != Some(index.0) {
             let message = format!("a gap: the entry before is {last}; raft panics with \"log not found\"");
-            self.add(index, "RAFT-005", Severity::Error, message);
+            self.add(index, FindingId::LogGap, Severity::Error, message);
         }
         if term < before {
             let message = format!("the term goes back from {before} to {term}: no raft log does that");
-            self.add(index, "RAFT-006", Severity::Error, message);
+            self.add(index, FindingId::TermDecreases, Severity::Error, message);
         }
     }
 
@@ -139,18 +144,28 @@ impl LogChecker {
         match kind {
             LogType::Unknown(byte) => {
                 let message = format!("unknown type {byte}: raft panics when it applies the entry");
-                self.add(index, "RAFT-007", Severity::Error, message);
+                self.add(index, FindingId::EntryTypeUnknown, Severity::Error, message);
             }
             LogType::Configuration => match decode_configuration(data) {
                 Ok(configuration) => self.add_configuration(index, term, configuration),
                 Err(error) => {
-                    self.add(index, "RAFT-008", Severity::Error, format!("{error}: raft panics at its start"));
+                    self.add(
+                        index,
+                        FindingId::ConfigurationUndecodable,
+                        Severity::Error,
+                        format!("{error}: raft panics at its start"),
+                    );
                 }
             },
             LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated => match decode_peers(data) {
                 Ok(peers) => self.add_configuration(index, term, legacy_configuration(peers)),
                 Err(error) => {
-                    self.add(index, "RAFT-008", Severity::Error, format!("{error}: raft refuses to start"));
+                    self.add(
+                        index,
+                        FindingId::ConfigurationUndecodable,
+                        Severity::Error,
+                        format!("{error}: raft refuses to start"),
+                    );
                 }
             },
             LogType::Command | LogType::Noop | LogType::Barrier => {}
@@ -159,7 +174,12 @@ impl LogChecker {
 
     fn add_configuration(&mut self, index: Index, term: Term, configuration: Configuration) {
         if let Err(error) = configuration.check() {
-            self.add(index, "RAFT-009", Severity::Error, format!("the configuration breaks raft's own rules: {error}"));
+            self.add(
+                index,
+                FindingId::ConfigurationInvalid,
+                Severity::Error,
+                format!("the configuration breaks raft's own rules: {error}"),
+            );
         }
         let taken = ConfigurationAt { index, term, configuration: Arc::new(configuration) };
         self.summary.first_configuration.get_or_insert_with(|| taken.clone());

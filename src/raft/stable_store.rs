@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::check::LAST_NUMBER;
 use super::error::Error;
 use super::log::{Index, Term};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 
 /// The highest term the node has seen. (hashicorp/raft raft.go keyCurrentTerm)
 pub const CURRENT_TERM: &str = "CurrentTerm";
@@ -79,11 +79,11 @@ fn term(key: &'static str, value: &[u8]) -> Result<Term, Error> {
 /// Judges the stable keys against the last entry's term.
 pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut add = |id, severity, message: String| findings.push(Finding::new(id, severity, message));
+    let mut add = |id, severity, message: String| findings.push(Finding::with_severity(id, severity, message));
     let current = stable.term();
     if current.0 > LAST_NUMBER {
         let message = format!("CurrentTerm is {current}: too close to 2^64: the term of a next election overflows");
-        add("RAFT-018", Severity::Error, message);
+        add(FindingId::CounterNearOverflow, Severity::Error, message);
     }
     if let Some((index, term)) = last
         && current < term
@@ -91,7 +91,7 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         let message = format!(
             "CurrentTerm is {current}, below the term {term} of entry {index}: the server would take part in elections that are over"
         );
-        add("RAFT-011", Severity::Error, message);
+        add(FindingId::CurrentTermBelowLog, Severity::Error, message);
     }
     if let Some(vote) = stable.last_vote_term
         && vote > current
@@ -101,15 +101,19 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         // net_transport.go handleCommand, raft.go processHeartbeat, electSelf)
         if vote.0 - current.0 == 1 {
             let reason = "a heartbeat of the last leader can set the term back while the server votes in the next one";
-            add("RAFT-012", Severity::Warning, format!("{message}: {reason}"));
+            add(FindingId::VoteTermAboveCurrent, Severity::Warning, format!("{message}: {reason}"));
         } else {
-            add("RAFT-012", Severity::Error, format!("{message}: the server voted in a term that it forgot"));
+            add(
+                FindingId::VoteTermAboveCurrent,
+                Severity::Error,
+                format!("{message}: the server voted in a term that it forgot"),
+            );
         }
     }
     match (&stable.last_vote_term, &stable.last_vote_cand) {
         (None, Some(_)) => {
             add(
-                "RAFT-013",
+                FindingId::VoteIncomplete,
                 Severity::Warning,
                 "LastVoteCand without LastVoteTerm: raft writes the term first".to_owned(),
             );
@@ -117,13 +121,13 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         (Some(_), None) => {
             let message =
                 "LastVoteTerm without LastVoteCand: what a crash between raft's two writes of a vote leaves".to_owned();
-            add("RAFT-013", Severity::Note, message);
+            add(FindingId::VoteIncomplete, Severity::Note, message);
         }
         _ => {}
     }
     if !stable.other.is_empty() {
         let message = format!("{} key(s) that raft up to 1.8.0 doesn't have: it ignores them", stable.other.len());
-        add("RAFT-014", Severity::Note, message);
+        add(FindingId::StableKeyUnknown, Severity::Note, message);
     }
     findings
 }

@@ -4,7 +4,7 @@ use super::error::{Difference, Error};
 use super::file::{PlanFile, PlannedBase};
 use crate::plan::{NodePlan, Plan, Snapshot};
 use crate::raft::{Index, Log};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
 
@@ -27,7 +27,7 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
         let finding = match applied_state(plan, node)? {
             AppliedState::Planned => continue,
             AppliedState::GoneOn => {
-                Finding::new("RECOVER-010", Severity::Note, "it started from the planned state and has run since")
+                Finding::note(FindingId::StateUsedSincePlan, "it started from the planned state and has run since")
             }
             // The directory's name alone is wrong, which NODE-002 reports.
             AppliedState::Other(Difference::Server { .. }) if is_of_another_name(plan, node)? => continue,
@@ -36,14 +36,14 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
                 let message = format!(
                     "it has entry {index} of term {term}, and the plan was made from a log that ends with entry {end} of term {end_term}: it went on after that"
                 );
-                Finding::error("RECOVER-014", message)
+                Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
                     .hint("don't apply the plan any more: what was confirmed since would be lost")
             }
             AppliedState::Other(difference @ Difference::Server { .. }) => {
-                Finding::error("RECOVER-011", difference.to_string())
+                Finding::error(FindingId::ServerNotInPlan, difference.to_string())
                     .hint("don't start it on this directory: the recovered cluster doesn't know it")
             }
-            AppliedState::Other(difference) => Finding::error("RECOVER-009", difference.to_string()).hint(
+            AppliedState::Other(difference) => Finding::error(FindingId::PlanNotApplied, difference.to_string()).hint(
                 "stop the server and apply the plan to it; if it ran again after it was planned, make a new plan",
             ),
         };

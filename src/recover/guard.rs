@@ -8,33 +8,30 @@ use super::input::{Input, Origin};
 use crate::cluster::{ClusterSpec, Unreachable, unreachable};
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::raft::Server;
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 
 /// Ids of the findings that refuse a plan, and can be allowed.
 pub const GUARDS: [&str; 9] = [
-    "RECOVER-001",
-    "RECOVER-002",
-    "RECOVER-003",
-    "RECOVER-004",
-    "RECOVER-005",
-    "RECOVER-006",
-    "RECOVER-007",
-    "RECOVER-008",
-    "RECOVER-012",
+    FindingId::RecoveryMayLoseEntries.code(),
+    FindingId::RecoveryRisksSplitBrain.code(),
+    FindingId::RecoveryChangesHead.code(),
+    FindingId::RecoveryInputRolledBack.code(),
+    FindingId::RecoverySourceCorrupt.code(),
+    FindingId::RecoveryHeadUnreadableByRelease.code(),
+    FindingId::RecoveryExecutionClientMismatch.code(),
+    FindingId::RecoveryServerRunning.code(),
+    FindingId::RecoveryForeignInput.code(),
 ];
-
-/// A server runs. There is no proposed way over this one.
-const RUNS: &str = "RECOVER-008";
 
 /// How the hint begins where nothing has to be lost.
 pub(crate) const CATCH_UP: &str = "the clients can get there";
 
 /// Those of the ids that refuse a plan which an answer may propose to allow.
 pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
-    refused_by.iter().copied().filter(|id| *id != RUNS).collect()
+    refused_by.iter().copied().filter(|id| *id != FindingId::RecoveryServerRunning.code()).collect()
 }
 
-fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) -> Finding {
+fn guard(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {
     Finding::error(id, message).hint(hint)
 }
 
@@ -42,7 +39,7 @@ fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) 
 pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> {
     let never_ran = base.input.facts.history == History::Generated;
     let hint = if never_ran { "no server here has run: `generate` makes a cluster that never ran" } else { MISSING };
-    (!coverage.covered).then(|| guard("RECOVER-001", coverage.sentence.clone(), hint))
+    (!coverage.covered).then(|| guard(FindingId::RecoveryMayLoseEntries, coverage.sentence.clone(), hint))
 }
 
 const MISSING: &str = "find the missing servers' directories, or `recover collect` there, and plan with them too; if they are gone, plan with --execution-rpc URL, so that the head is one that the execution clients have";
@@ -65,7 +62,7 @@ pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], 
         "{lost} may still run with old state, and {kept} {are} known to them: raft doesn't check who sends entries, so they can overwrite what the recovered cluster has acknowledged, or lead beside it"
     );
     let hint = "destroy the lost servers' state, or give every member a new address that they can't reach";
-    Some(guard("RECOVER-002", message, hint))
+    Some(guard(FindingId::RecoveryRisksSplitBrain, message, hint))
 }
 
 /// The named leader has no state here, and others have: if its machine is lost too, nobody ever leads.
@@ -78,7 +75,7 @@ pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Find
         other.id
     );
     let hint = format!("--initial-leader {}, unless {leader} is sure to start", other.id);
-    (!is_here(leader)).then(|| Finding::warning("RECOVER-013", message).hint(hint))
+    (!is_here(leader)).then(|| Finding::warning(FindingId::PlannedLeaderHasNoState, message).hint(hint))
 }
 
 /// Members whose addresses were not changed, though the others can't reach them there.
@@ -86,7 +83,7 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
     let finding = |(server, why): (&Server, Unreachable<'_>)| {
         let message = format!("its address is {:?}: {why}", server.address);
         let hint = format!("--set {}=HOST:PORT gives it one at which all other members reach it", server.id);
-        Finding::warning("CLUSTER-020", message).in_node(&server.id).hint(hint)
+        Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint)
     };
     unreachable(spec.configuration()).map(finding).collect()
 }
@@ -98,21 +95,25 @@ pub(super) fn lower_head(base: &Base<'_>, head: &Head) -> Option<Finding> {
     if number >= stored.number {
         let is_other = number == stored.number && head.hash.to_string() != stored.hash;
         let message = || format!("block {number} would be {}, and the base has {}", head.hash, stored.hash);
-        return is_other.then(|| Finding::warning("RECOVER-003", message()).hint(hint));
+        return is_other.then(|| Finding::warning(FindingId::RecoveryChangesHead, message()).hint(hint));
     }
     let back = format!("the head would go back from block {} to {number}", stored.number);
     Some(if let Some((next, _)) = base.input.block(|block| block.parent_hash == head.hash) {
         let hint = format!(
             "{CATCH_UP}: hand the next block to the execution clients, by `log {next} --payload` and admin_postUnsafePayload on each op-node, and so on; op-conductor posts the last one itself"
         );
-        guard("RECOVER-003", format!("{back}, and the log has the blocks between, from entry {next} on"), hint)
+        guard(
+            FindingId::RecoveryChangesHead,
+            format!("{back}, and the log has the blocks between, from entry {next} on"),
+            hint,
+        )
     } else if let Some((index, other)) = base.input.block(|block| block.number == number && block.hash != head.hash) {
         let message =
             format!("{back}, on another branch: entry {index} has {} as block {number}, not {}", other.hash, head.hash);
         let hint = "clients on that branch never get to raft's head. If it is the chain, as after a reorg or a new beginning, raft's blocks are void: allow this";
-        guard("RECOVER-003", message, hint)
+        guard(FindingId::RecoveryChangesHead, message, hint)
     } else {
-        guard("RECOVER-003", back, hint)
+        guard(FindingId::RecoveryChangesHead, back, hint)
     })
 }
 
@@ -125,7 +126,7 @@ pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -
     let message = format!("the head would be block {own}, and {id} has block {other}, which may have been committed");
     let hint =
         "compare with the execution clients: plan with --execution-rpc URL, so that the head is one that they have";
-    Some(guard("RECOVER-003", message, hint))
+    Some(guard(FindingId::RecoveryChangesHead, message, hint))
 }
 
 /// The base and another input have no member in common.
@@ -135,7 +136,7 @@ pub(super) fn stranger(base: &Base<'_>, input: &Input) -> Finding {
         base.input.facts.id
     );
     let hint = "plan without what is of another cluster; allow this only if all addresses have changed, and the base has the new ones";
-    guard("RECOVER-012", message, hint).in_node(&input.facts.id)
+    guard(FindingId::RecoveryForeignInput, message, hint).in_node(&input.facts.id)
 }
 
 /// Servers that have forgotten what they had.
@@ -148,7 +149,7 @@ pub(super) fn forgetful(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
         let doubt = doubt(input, base, inputs).filter(|doubt| doubt.has_forgotten)?;
         let message = format!("{}: it doesn't count as a witness of what was committed", doubt.reason);
         let hint = "plan without it; or, if it hasn't run since that was replaced, with the state that it had before (.replaced-<time>)";
-        Some(guard("RECOVER-004", message, hint).in_node(&input.facts.id))
+        Some(guard(FindingId::RecoveryInputRolledBack, message, hint).in_node(&input.facts.id))
     };
     inputs.iter().filter_map(finding).collect()
 }
@@ -170,7 +171,11 @@ pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
             ),
         };
         let message = format!("{what}: {} ({})", first.message, first.id);
-        Some(Finding::new("RECOVER-005", severity, message).in_node(&input.facts.id).hint(hint))
+        Some(
+            Finding::with_severity(FindingId::RecoverySourceCorrupt, severity, message)
+                .in_node(&input.facts.id)
+                .hint(hint),
+        )
     };
     inputs.iter().filter_map(finding).collect()
 }
@@ -178,7 +183,7 @@ pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
 /// A head whose content isn't the block that it claims to be.
 pub(super) fn wrong_hash(base: &Base<'_>, error: &EnvelopeError) -> Finding {
     let hint = "use the head of an execution client";
-    guard("RECOVER-005", format!("the base's head: {error}"), hint).in_node(&base.input.facts.id)
+    guard(FindingId::RecoverySourceCorrupt, format!("the base's head: {error}"), hint).in_node(&base.input.facts.id)
 }
 
 /// op-conductor would stop at its start.
@@ -191,13 +196,17 @@ pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Findin
         None if Release::first_that_reads(form).is_none() => format!("no known release decodes a block of form {form}"),
         _ => return None,
     };
-    Some(guard("RECOVER-006", message, format!("releases that read {form}: {}", Release::that_read(form))))
+    Some(guard(
+        FindingId::RecoveryHeadUnreadableByRelease,
+        message,
+        format!("releases that read {form}: {}", Release::that_read(form)),
+    ))
 }
 
 /// op-conductor would lead and never sequence.
 pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
     let hint = "stop sequencing, and plan with the client's head: --execution-rpc alone";
-    Some(guard("RECOVER-007", never_sequences(head, &client.head, "the head")?, hint))
+    Some(guard(FindingId::RecoveryExecutionClientMismatch, never_sequences(head, &client.head, "the head")?, hint))
 }
 
 /// The reason why nobody would sequence on a head, which is `called` so, with a client at the block `latest`.
@@ -213,7 +222,8 @@ pub(crate) fn never_sequences(head: &Head, latest: &Head, called: &str) -> Optio
 pub(super) fn running(inputs: &[Input]) -> Vec<Finding> {
     let finding = |input: &Input| {
         let hint = "stop every op-conductor, and keep it stopped until its new directory is in place";
-        guard(RUNS, "it runs, and keeps changing after it was read", hint).in_node(&input.facts.id)
+        guard(FindingId::RecoveryServerRunning, "it runs, and keeps changing after it was read", hint)
+            .in_node(&input.facts.id)
     };
     inputs.iter().filter(|input| input.facts.running).map(finding).collect()
 }

@@ -11,7 +11,7 @@ use super::head::{Replay, WhichHead, read_head};
 use crate::durable::{self, Pending, REPLACED_PREFIX, replaced_in};
 use crate::payload::Head;
 use crate::raft::{Index, Log, LogType, Term};
-use crate::report::Severity;
+use crate::report::{FindingId, Severity};
 use crate::state::entries::{Entries, head};
 use crate::state::{Depth, Node, SalvageMark, Servers, StateDir, lock_shared, snapshots};
 
@@ -188,7 +188,7 @@ fn interrupted(dir: &StateDir, beside: &Beside) -> Result<Option<Damage>, Error>
     let concerned = beside.pending.iter().any(|it| it.may_have_moved(dir.id()))
         || durable::pending(dir.path())?.iter().any(Pending::may_be_half);
     Ok(concerned.then(|| Damage {
-        id: "NODE-004".to_owned(),
+        id: FindingId::ReplacementInterrupted.code().to_owned(),
         message: "a replacement of this directory was interrupted: run that command again first".to_owned(),
     }))
 }

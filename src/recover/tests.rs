@@ -1113,7 +1113,7 @@ fn one_voter_is_a_majority_of_one() {
 
 #[test]
 fn a_guard_that_refuses_twice_is_named_once() {
-    let finding = |id| Finding::error(id, "made up");
+    let finding = |id| Finding::new(id, Severity::Error, "made up");
     let mut findings = ["RECOVER-005", "RECOVER-002", "RECOVER-005"].map(finding);
     assert_eq!(
         crate::report::judge(&mut findings, &[], |it| it.severity == Severity::Error),

@@ -6,6 +6,8 @@ use std::fmt;
 
 use serde::Serialize;
 
+use super::{Category, FindingId};
+
 /// Maximum number of findings of one file that are kept; more are only counted.
 const MOST: usize = 200;
 
@@ -101,14 +103,51 @@ impl Finding {
         Finding { id, severity, place: Place::default(), message: message.into(), count: 1, hint: None }
     }
 
-    /// Raft or op-conductor would fail, or lose or fork data.
-    pub(crate) fn error(id: &'static str, message: impl Into<String>) -> Finding {
-        Finding::new(id, Severity::Error, message)
+    /// Creates a finding whose severity depends on the circumstances.
+    pub(crate) fn with_severity(id: FindingId, severity: Severity, message: impl Into<String>) -> Finding {
+        Finding::new(id.code(), severity, message)
     }
 
-    /// It works, but not as people expect.
-    pub(crate) fn warning(id: &'static str, message: impl Into<String>) -> Finding {
-        Finding::new(id, Severity::Warning, message)
+    /// Creates an error: Raft or op-conductor would fail, or lose or fork data.
+    pub(crate) fn error(id: FindingId, message: impl Into<String>) -> Finding {
+        Finding::with_severity(id, Severity::Error, message)
+    }
+
+    /// Creates a warning: the state works, but not as the operator would expect.
+    pub(crate) fn warning(id: FindingId, message: impl Into<String>) -> Finding {
+        Finding::with_severity(id, Severity::Warning, message)
+    }
+
+    /// Creates a note: worth knowing, but no action is needed.
+    pub(crate) fn note(id: FindingId, message: impl Into<String>) -> Finding {
+        Finding::with_severity(id, Severity::Note, message)
+    }
+
+    /// Returns the typed id, or `None` if a user of the library built the finding with a code of
+    /// their own.
+    pub(crate) fn kind(&self) -> Option<FindingId> {
+        FindingId::from_code(self.id)
+    }
+
+    /// Returns whether the finding has this id.
+    pub(crate) fn is(&self, id: FindingId) -> bool {
+        self.id == id.code()
+    }
+
+    /// Returns whether the finding has one of these ids.
+    pub(crate) fn is_any(&self, ids: &[FindingId]) -> bool {
+        ids.iter().any(|id| self.is(*id))
+    }
+
+    /// Returns whether the finding belongs to this category.
+    pub(crate) fn is_in(&self, category: Category) -> bool {
+        self.kind().is_some_and(|id| id.category() == category)
+    }
+
+    /// Returns whether the finding is an error whose id has `property`, such as
+    /// [`FindingId::prevents_start`].
+    pub(crate) fn is_error_that(&self, property: fn(FindingId) -> bool) -> bool {
+        self.severity == Severity::Error && self.kind().is_some_and(property)
     }
 
     /// This finding in the directory of `node`.
@@ -205,7 +244,7 @@ impl Findings {
         if self.omitted > 0 {
             let worst = self.list.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Error);
             let more = format!("{} more findings in this file are not shown", self.omitted);
-            self.list.push(Finding::new("REPORT-001", worst, more));
+            self.list.push(Finding::with_severity(FindingId::FindingsOmitted, worst, more));
         }
         self.list
     }
@@ -216,7 +255,7 @@ mod tests {
     use super::*;
 
     fn at(id: &'static str, index: u64) -> Finding {
-        Finding::error(id, "wrong").at_index(index)
+        Finding::new(id, Severity::Error, "wrong").at_index(index)
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 pub mod explain;
 mod finding;
+mod finding_id;
 mod json;
 pub(crate) mod junit;
 #[doc(hidden)]
@@ -15,6 +16,7 @@ mod words;
 
 pub use finding::{Finding, Findings, Place, Severity};
 pub(crate) use finding::{judge, worst_first};
+pub(crate) use finding_id::{Category, FindingId};
 pub(crate) use json::{Json, Keys};
 pub use progress::Progress;
 pub(crate) use shown::{is_invisible, name, one_line, printable, remember, shortened};

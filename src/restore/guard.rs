@@ -6,34 +6,27 @@ use super::new_names::NewNames;
 use crate::backup::{NodeInfo, Vote};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::{Node, dir};
 
 use super::rename::Rename;
 
 /// Ids of all guards: those that can be overridden.
 pub const GUARDS: [&str; 13] = [
-    "GUARD-001",
-    "GUARD-002",
-    "GUARD-003",
-    "GUARD-004",
-    "GUARD-005",
-    "GUARD-006",
-    "GUARD-007",
-    "GUARD-008",
-    "GUARD-009",
-    "GUARD-010",
-    "GUARD-011",
-    "GUARD-012",
-    "GUARD-013",
+    FindingId::RestoreServerRunning.code(),
+    FindingId::RestoreLowersTerm.code(),
+    FindingId::RestoreLosesVote.code(),
+    FindingId::RestoreLosesEntries.code(),
+    FindingId::RestoreSingleServer.code(),
+    FindingId::RestoreDirectoryNameMismatch.code(),
+    FindingId::RestoreBackupInvalid.code(),
+    FindingId::RestoreLogStartUncovered.code(),
+    FindingId::RestoreNoFreeSpace.code(),
+    FindingId::RestoreCurrentStateUnreadable.code(),
+    FindingId::RestoreOtherCluster.code(),
+    FindingId::RestoreKeepsOldAddress.code(),
+    FindingId::RestoreClusterHasLeader.code(),
 ];
-
-/// The term would go back.
-const TERM: &str = "GUARD-002";
-/// A vote would be forgotten.
-const VOTE: &str = "GUARD-003";
-/// The log would go back.
-const LOG: &str = "GUARD-004";
 
 const TWICE: &str =
     "a server could vote a second time in a term that it no longer remembers, and elect a second leader";
@@ -41,32 +34,46 @@ const LOST: &str = "what was confirmed since is lost as soon as servers without 
 const GONE_ON: &str = "the chain has gone on, so nobody would sequence";
 
 /// Guards that say nothing against state that comes back in the place of what replaced it, and has not run.
-pub(super) const OF_BACKUPS: [&str; 6] = [TERM, VOTE, LOG, "GUARD-005", "GUARD-007", "GUARD-011"];
+pub(super) const OF_BACKUPS: [FindingId; 6] = [
+    FindingId::RestoreLowersTerm,
+    FindingId::RestoreLosesVote,
+    FindingId::RestoreLosesEntries,
+    FindingId::RestoreSingleServer,
+    FindingId::RestoreBackupInvalid,
+    FindingId::RestoreOtherCluster,
+];
 
-fn guard(id: &'static str, message: impl Into<String>, hint: impl Into<String>) -> Finding {
+fn guard(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {
     Finding::error(id, message).hint(hint)
 }
 
 /// A node runs.
 pub(super) fn locked(path: &std::path::Path) -> Finding {
     let why = "op-conductor is running, and would go on writing to the files that are moved away";
-    guard("GUARD-001", format!("{} is locked: {why}", path.display()), "stop the server first")
+    guard(FindingId::RestoreServerRunning, format!("{} is locked: {why}", path.display()), "stop the server first")
 }
 
 /// Another process has its databases, whether they are still there or not.
 pub(super) fn in_use(error: &dir::Error) -> Finding {
-    guard("GUARD-001", error.to_string(), error.hint().unwrap_or_default())
+    guard(FindingId::RestoreServerRunning, error.to_string(), error.hint().unwrap_or_default())
 }
 
 /// It would not fit.
 pub(super) fn space(path: &std::path::Path, needed: u64, free: u64) -> Finding {
     let message = format!("{}: the restore needs {needed} bytes of free space, and there are {free}", path.display());
-    guard("GUARD-009", message, "free some space, or remove what an earlier restore kept in .replaced-<time>")
+    guard(
+        FindingId::RestoreNoFreeSpace,
+        message,
+        "free some space, or remove what an earlier restore kept in .replaced-<time>",
+    )
 }
 
 /// The state that took the place of what would come back has run.
 pub(super) fn ran_since(servers: &[&str]) -> Finding {
-    Finding::error(LOG, format!("{} ran since this state was replaced: {LOST}", servers.join(", ")))
+    Finding::error(
+        FindingId::RestoreLosesEntries,
+        format!("{} ran since this state was replaced: {LOST}", servers.join(", ")),
+    )
 }
 
 /// Most members get new addresses and others, which nobody named, keep theirs. When most keep theirs, a machine has moved.
@@ -83,7 +90,7 @@ pub(super) fn kept_addresses(members: &Configuration, rename: &Rename) -> Option
         "--rename-address {0}=NEW; only if the server there belongs to the restored cluster: --rename-address {0}={0}, or --allow GUARD-012",
         first.address
     );
-    Some(guard("GUARD-012", message, hint))
+    Some(guard(FindingId::RestoreKeepsOldAddress, message, hint))
 }
 
 /// Finding for present state that can't be read.
@@ -92,13 +99,13 @@ pub(super) fn unreadable(name: &str, reason: &str) -> Finding {
         "what is there can't be read ({reason}): its term, its vote or its last entries are unknown, and may be newer than the backup's"
     );
     let hint = "keep a copy of the directory; if the other servers are intact, remove this one from the cluster and add it again with an empty directory";
-    guard("GUARD-010", message, hint).in_node(name)
+    guard(FindingId::RestoreCurrentStateUnreadable, message, hint).in_node(name)
 }
 
 /// One way in which a server would go back: from what it had, or another one of its cluster has, to what it would have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Back {
-    guard: &'static str,
+    guard: FindingId,
     server: String,
     from: End,
     to: End,
@@ -134,9 +141,9 @@ pub(super) fn backwards(server: &str, known: &NodeInfo, is_own: bool, has_run: b
     let vote = known.vote.as_ref().filter(forgets).map(|vote| vote.term);
     let is_behind = (after.last_term, to.index) < (known.last_term, from.index) || to.index < from.index;
     let ways = [
-        (TERM, (to.term < from.term).then_some(from)),
-        (VOTE, vote.map(|term| End { term, ..from })),
-        (LOG, ((is_own || has_run) && is_behind).then_some(from)),
+        (FindingId::RestoreLowersTerm, (to.term < from.term).then_some(from)),
+        (FindingId::RestoreLosesVote, vote.map(|term| End { term, ..from })),
+        (FindingId::RestoreLosesEntries, ((is_own || has_run) && is_behind).then_some(from)),
     ];
     let back = |(guard, from): (_, Option<End>)| Some(Back { guard, server: server.to_owned(), from: from?, to });
     ways.into_iter().filter_map(back).collect()
@@ -145,23 +152,27 @@ pub(super) fn backwards(server: &str, known: &NodeInfo, is_own: bool, has_run: b
 /// One guard for each way, whatever number of servers. Where all servers of the cluster go back together, `is_whole`, nobody remembers their
 /// terms and votes: only the blocks count.
 pub(super) fn back(all: &[Back], is_whole: bool) -> Vec<Finding> {
-    let is_log = |back: &Back| back.guard == LOG;
-    let ids = if is_whole && all.iter().any(is_log) { &[LOG][..] } else { &[TERM, VOTE, LOG] };
-    let finding = |id: &&'static str| {
+    let is_log = |back: &Back| back.guard == FindingId::RestoreLosesEntries;
+    let ids = if is_whole && all.iter().any(is_log) {
+        &[FindingId::RestoreLosesEntries][..]
+    } else {
+        &[FindingId::RestoreLowersTerm, FindingId::RestoreLosesVote, FindingId::RestoreLosesEntries]
+    };
+    let finding = |id: &FindingId| {
         let ways = || all.iter().filter(|back| back.guard == *id);
         let (from, to) = (ways().map(|back| back.from).max()?, ways().map(|back| back.to).max()?);
         let mut servers: Vec<&str> = ways().map(|back| back.server.as_str()).collect();
         servers.dedup();
         let entry = |end: End| format!("entry {} of term {}", end.index, end.last_term);
         let (ways, consequence) = match (*id, from.block.zip(to.block)) {
-            (TERM, _) => (format!("go back from term {} to {}", from.term, to.term), TWICE),
-            (VOTE, _) => (format!("forget a vote of term {}", from.term), TWICE),
+            (FindingId::RestoreLowersTerm, _) => (format!("go back from term {} to {}", from.term, to.term), TWICE),
+            (FindingId::RestoreLosesVote, _) => (format!("forget a vote of term {}", from.term), TWICE),
             (_, Some((from, to))) if from > to => {
                 (format!("go back from block {from} to {to}"), if is_whole { GONE_ON } else { LOST })
             }
             _ => (format!("go back from {} to {}", entry(from), entry(to)), LOST),
         };
-        let finding = Finding::error(id, format!("{} would {ways}: {consequence}", servers.join(", ")));
+        let finding = Finding::error(*id, format!("{} would {ways}: {consequence}", servers.join(", ")));
         Some(if let [only] = servers.as_slice() { finding.in_node(only) } else { finding })
     };
     ids.iter().filter_map(finding).collect()
@@ -182,7 +193,7 @@ pub(super) fn other_cluster(server: &str, known: &str, now: &Configuration, rest
         "{known} has other members now than the backup{such_as}: that is of another cluster, or from before the members changed"
     );
     let hint = "take a backup of this cluster; or give the restored servers the names that are here, with --rename-server and --rename-address";
-    guard("GUARD-011", message, hint).in_node(server)
+    guard(FindingId::RestoreOtherCluster, message, hint).in_node(server)
 }
 
 /// Some nodes of a cluster that has run would be what they were once, and the others not.
@@ -193,7 +204,7 @@ pub(super) fn alone(missing: &[String], names: &[&str]) -> Finding {
         missing.join(", ")
     );
     let hint = "where others run, remove this one from the cluster and add it again with an empty directory; where all disks are lost, `recover plan` takes the backups of all servers together";
-    guard("GUARD-005", message, hint)
+    guard(FindingId::RestoreSingleServer, message, hint)
 }
 
 /// op-conductor looks for the directory by the server's id.
@@ -209,26 +220,37 @@ pub(super) fn names(name: &str, id: &str, node: Option<&Node>) -> Option<Finding
     let message =
         message + ": op-conductor uses the directory named by --raft.server.id, and is not a member under another id";
     let hint = "pass a directory that ends in the server's id, or its parent";
-    Some(guard("GUARD-006", message, hint).in_node(name))
+    Some(guard(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
 }
 
 /// Finding for a backup that fails verification.
 pub(super) fn verification(findings: &[Finding]) -> Option<Finding> {
-    let errors = || findings.iter().filter(|finding| finding.severity == Severity::Error && finding.id != "RAFT-015");
+    let errors = || {
+        findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Error && !finding.is(FindingId::LogStartUncovered))
+    };
     let first = errors().next()?;
     let message = match errors().count() {
         1 => format!("the backup fails verification: {}", first.id),
         2 => format!("the backup fails verification: {} and one more error", first.id),
         count => format!("the backup fails verification: {} and {} more errors", first.id, count - 1),
     };
-    Some(guard("GUARD-007", message, "use another backup, or run `explain ID` for each finding"))
+    Some(guard(FindingId::RestoreBackupInvalid, message, "use another backup, or run `explain ID` for each finding"))
 }
 
 /// A log whose beginning is nowhere.
 pub(super) fn gap(findings: &[Finding]) -> Vec<Finding> {
     let hint = "take a backup that has the snapshot too: the Go tool made backups without it";
-    let found = findings.iter().filter(|finding| finding.id == "RAFT-015");
-    found.map(|it| it.place.node.iter().fold(guard("GUARD-008", &it.message, hint), |it, id| it.in_node(id))).collect()
+    let found = findings.iter().filter(|finding| finding.is(FindingId::LogStartUncovered));
+    found
+        .map(|it| {
+            it.place
+                .node
+                .iter()
+                .fold(guard(FindingId::RestoreLogStartUncovered, &it.message, hint), |it, id| it.in_node(id))
+        })
+        .collect()
 }
 
 /// Voters of the latest configuration, in the backup or of now, that have no directory among `names`.
@@ -250,7 +272,7 @@ mod tests {
     }
 
     fn ways(known: &NodeInfo, is_own: bool, has_run: bool, after: &NodeInfo) -> Vec<&'static str> {
-        backwards("a", known, is_own, has_run, after).iter().map(|back| back.guard).collect()
+        backwards("a", known, is_own, has_run, after).iter().map(|back| back.guard.code()).collect()
     }
 
     #[test]
@@ -325,9 +347,9 @@ mod tests {
 
     #[test]
     fn errors_of_a_backup_are_counted_and_a_gap_is_none_of_them() {
-        let error = |id| Finding::error(id, "made up");
+        let error = |id| Finding::new(id, Severity::Error, "made up");
         let message = |ids: &[&'static str]| {
-            let warning = Finding::warning("BACKUP-003", "made up");
+            let warning = Finding::warning(FindingId::BackupFileUnlisted, "made up");
             let findings: Vec<Finding> = ids.iter().map(|id| error(id)).chain([warning]).collect();
             verification(&findings).map(|guard| guard.message)
         };

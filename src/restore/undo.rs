@@ -37,7 +37,7 @@ pub(super) fn judge(plan: &mut RestorePlan) {
     let is_whole =
         plan.files.iter().all(|file| file.after.is_some() || file.path.extension().is_none_or(|it| it != "db"));
     match ran.map(|node| node.id.as_str()).collect::<Vec<_>>().as_slice() {
-        [] => plan.findings.retain(|finding| !is_whole || !guard::OF_BACKUPS.contains(&finding.id)),
+        [] => plan.findings.retain(|finding| !is_whole || !finding.is_any(&guard::OF_BACKUPS)),
         ran => plan.findings.push(guard::ran_since(ran)),
     }
 }

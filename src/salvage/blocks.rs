@@ -7,7 +7,7 @@ use crate::bolt::{self, Reader};
 use crate::payload::{self, BlockHashes, Envelope, Head, PayloadChecker};
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogType, Term};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 
 /// Entries with a wrong hash, or no block, that are kept in mind.
 const MOST_KEPT: usize = 100_000;
@@ -80,8 +80,13 @@ impl Blocks {
         if self.right > 0 || !self.wrong.is_empty() {
             self.wrong.append(&mut self.others);
         }
-        let broken_chain =
-            self.chain.finish().2.into_iter().find(|it| ["PAY-004", "PAY-007", "PAY-008"].contains(&it.id));
+        let broken_chain = self.chain.finish().2.into_iter().find(|it| {
+            it.is_any(&[
+                FindingId::BlockNumberDecreases,
+                FindingId::ParentHashMismatch,
+                FindingId::DuplicateBlockNumber,
+            ])
+        });
         Judged { wrong: self.wrong, broken_chain }
     }
 }

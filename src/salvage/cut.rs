@@ -10,13 +10,13 @@ use super::snapshot::Snapshot;
 use crate::bolt::{self, ReadAt, Reader};
 use crate::durable::{Committed, Recovery};
 use crate::raft::{Index, LOGS_BUCKET};
-use crate::report::{Finding, Progress};
+use crate::report::{Finding, FindingId, Progress};
 use crate::state::Destination;
 use crate::state::compact::{copy_pairs, open_sound};
 use crate::state::dir::LOG_FILE;
 
 /// Ids of the findings that refuse a cut, and can be allowed.
-pub const CUT_GUARDS: [&str; 1] = ["CUT-001"];
+pub const CUT_GUARDS: [&str; 1] = [FindingId::CutMayLoseEntries.code()];
 
 /// Entries that were removed, or would be.
 #[derive(Debug, Default)]
@@ -62,7 +62,7 @@ pub fn cut_log(
 fn guard(first: Index, last: Index) -> Finding {
     let message =
         "these entries may be committed: if this server has confirmed them, it could elect a leader without them";
-    let finding = Finding::error(CUT_GUARDS[0], message).in_file(LOG_FILE).at_indexes(first.0, last.0);
+    let finding = Finding::error(FindingId::CutMayLoseEntries, message).in_file(LOG_FILE).at_indexes(first.0, last.0);
     finding.hint("while a quorum of the other servers is sound, add this one again with an empty directory")
 }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::damage::{ADD_AGAIN, DANGLING, NO_FILE};
+use super::damage::ADD_AGAIN;
 use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use super::node::Node;
 use super::other_store;
@@ -14,7 +14,7 @@ use super::snapshots::{self, Ignored, MOST_CHECKED};
 use super::store::Store;
 use super::stray;
 use crate::raft::{ConfigurationAt, Index, check_stable};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 
 /// An unfinished snapshot that is older than this was abandoned.
 const LONGEST_SNAPSHOT: Duration = Duration::from_mins(10);
@@ -22,8 +22,6 @@ const LONGEST_SNAPSHOT: Duration = Duration::from_mins(10);
 const MOST_NAMED: usize = 3;
 /// From this number of snapshots on, something prevents raft from removing old ones.
 const MANY_SNAPSHOTS: usize = 10;
-/// Entries are missing between two others.
-const GAP: &str = "RAFT-005";
 
 /// Adds the findings that need several files, and the server's id to all of its findings.
 pub(super) fn check(node: &mut Node, with_snapshots: bool) {
@@ -55,7 +53,7 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
 /// snapshot.go compactLogsWithTrailing)
 fn downgrade_gaps_before_snapshot(node: &mut Node) {
     let Some(Index(snapshot)) = node.snapshots.listed.first().map(|meta| meta.index) else { return };
-    for finding in node.findings.iter_mut().filter(|finding| finding.id == GAP) {
+    for finding in node.findings.iter_mut().filter(|finding| finding.is(FindingId::LogGap)) {
         if finding.place.first_index.is_some_and(|index| index <= snapshot.saturating_add(1)) {
             finding.severity = Severity::Note;
             finding.message = format!(
@@ -76,11 +74,11 @@ fn misplaced(node: &Node) -> Vec<Finding> {
                     return None;
                 }
                 let message = format!("a symbolic link to {}, which isn't there", target.display());
-                (DANGLING, message, "mount the volume that the link leads to")
+                (FindingId::DanglingSymlink, message, "mount the volume that the link leads to")
             }
             (Ok(metadata), _) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
                 let hint = "move it away, and bring the directory back if there was one";
-                (NO_FILE, "a file, and no directory".to_owned(), hint)
+                (FindingId::NotARegularFile, "a file, and no directory".to_owned(), hint)
             }
             _ => return None,
         };
@@ -92,7 +90,10 @@ fn misplaced(node: &Node) -> Vec<Finding> {
 
 fn missing_files(node: &Node) -> Vec<Finding> {
     let is_misplaced = |name: &str| {
-        node.findings.iter().any(|it| [NO_FILE, DANGLING].contains(&it.id) && it.place.file.as_deref() == Some(name))
+        node.findings.iter().any(|it| {
+            it.is_any(&[FindingId::NotARegularFile, FindingId::DanglingSymlink])
+                && it.place.file.as_deref() == Some(name)
+        })
     };
     let exists = |name, store: &Store| store.file_len.is_some() || is_misplaced(name);
     let (file, consequence) = match (exists(LOG_FILE, &node.log_store), exists(STABLE_FILE, &node.stable_store)) {
@@ -102,7 +103,7 @@ fn missing_files(node: &Node) -> Vec<Finding> {
         (false, false) => (LOG_FILE, "only snapshots are left: the server forgets its term, vote and log"),
     };
     let message = format!("the file is missing: op-conductor would make an empty one, and {consequence}");
-    vec![Finding::error("NODE-001", message).in_file(file).hint(ADD_AGAIN)]
+    vec![Finding::error(FindingId::DatabaseMissing, message).in_file(file).hint(ADD_AGAIN)]
 }
 
 fn terms_and_votes(node: &Node) -> Vec<Finding> {
@@ -122,7 +123,7 @@ fn log_start(node: &Node) -> Vec<Finding> {
     }
     let message =
         format!("the log begins at {first} and no snapshot reaches {}: raft panics with \"log not found\"", first - 1);
-    let finding = Finding::error("RAFT-015", message).in_file(LOG_FILE);
+    let finding = Finding::error(FindingId::LogStartUncovered, message).in_file(LOG_FILE);
     vec![finding.hint("put back the snapshots directory that belongs to this log, if you still have it")]
 }
 
@@ -137,7 +138,7 @@ fn ignored_snapshots(node: &Node) -> Vec<Finding> {
             "raft ignores {} snapshots of {size} bytes, from {first} to {last}; the first: {reason}",
             old.len()
         );
-        let finding = Finding::warning("SNAP-001", message).in_file(SNAPSHOTS_DIR);
+        let finding = Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);
         return vec![Finding { count: old.len() as u64, ..finding }];
     }
     old.into_iter().map(|(name, reason)| reason.finding(name)).collect()
@@ -153,7 +154,7 @@ fn many_snapshots(node: &Node) -> Vec<Finding> {
     let message = format!(
         "{count} snapshots of {size} bytes are here, and op-conductor keeps one: something prevents it from removing old ones; the newest {MOST_CHECKED} were checked"
     );
-    vec![Finding { count: count as u64, ..Finding::new("SNAP-014", Severity::Note, message).in_file(SNAPSHOTS_DIR) }]
+    vec![Finding { count: count as u64, ..Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR) }]
 }
 
 /// Bytes of the files in a directory.
@@ -171,13 +172,17 @@ fn lost_log(node: &Node) -> Vec<Finding> {
             "CurrentTerm is {term}, but there is neither an entry nor a snapshot: the server was added a moment ago, or has lost both"
         ),
         // What belongs there is in the other file.
-        None if node.findings.iter().any(|finding| ["NODE-012", "NODE-013"].contains(&finding.id)) => {
+        None if node
+            .findings
+            .iter()
+            .any(|finding| finding.is_any(&[FindingId::DatabasesSwapped, FindingId::UnusedContent])) =>
+        {
             return Vec::new();
         }
         None => "there is neither a term nor an entry nor a snapshot: op-conductor was started on an empty directory"
             .to_owned(),
     };
-    vec![Finding::warning("NODE-014", message).in_file(LOG_FILE)]
+    vec![Finding::warning(FindingId::NoEntriesOrSnapshots, message).in_file(LOG_FILE)]
 }
 
 fn directory_name(node: &Node) -> Vec<Finding> {
@@ -190,7 +195,7 @@ fn directory_name(node: &Node) -> Vec<Finding> {
         node.id
     );
     let hint = "op-conductor uses the directory that --raft.server.id names; the ids must be equal";
-    vec![Finding::warning("NODE-002", message).hint(hint)]
+    vec![Finding::warning(FindingId::DirectoryNotAMember, message).hint(hint)]
 }
 
 /// Whether a running node may still be writing this snapshot: its name says that it is unfinished, and it is new.

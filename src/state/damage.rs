@@ -1,15 +1,10 @@
 //! Effects of a damaged bolt file on the server that it belongs to.
 
 use crate::bolt::{Problem, ProblemKind};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 
 /// Advice for a damaged directory, as far as it can be given for one server alone.
 pub(crate) const ADD_AGAIN: &str = "keep a copy of the directory; if a quorum of the other servers is intact, remove this one from the cluster and add it again with an empty directory, else recover the cluster";
-
-/// Something else is in the place of a database, or of the snapshots' directory.
-pub(crate) const NO_FILE: &str = "NODE-024";
-/// A symbolic link leads to something that isn't there.
-pub(crate) const DANGLING: &str = "NODE-028";
 
 /// Description of a problem of a bolt file: what is wrong, what that means, and where it is.
 pub fn describe_damage(problem: &Problem) -> String {
@@ -18,14 +13,14 @@ pub fn describe_damage(problem: &Problem) -> String {
 
 /// A problem of a bolt file as a finding at its page.
 pub(crate) fn damage_finding(problem: &Problem, severity: Severity) -> Finding {
-    let mut finding = Finding::new(problem.kind.id(), severity, describe_damage(problem));
+    let mut finding = Finding::with_severity(problem.kind.finding_id(), severity, describe_damage(problem));
     (finding.place.page, finding.place.offset) = (problem.page.map(|page| page.0), problem.offset);
     finding
 }
 
 /// Whether a finding says that a bolt file is damaged.
 pub(crate) fn is_damage(finding: &Finding) -> bool {
-    finding.severity == Severity::Error && finding.id.starts_with("BOLT-")
+    finding.is_error_that(FindingId::is_about_pages)
 }
 
 /// Effect on op-conductor and raft, unless the problem itself states it.

@@ -9,7 +9,7 @@ use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::payload::{PayloadChecker, StoredHead, Version};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogChecker, LogSummary, LogType};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId};
 
 /// Attempts to read a log in chunks when another leader replaces what was read.
 const ATTEMPTS_OF_CHUNKS: u32 = 3;
@@ -105,7 +105,7 @@ fn read_in_chunks(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLo
         if depth != Depth::Content {
             let message = "the server commits faster than this file can be read at once: its entries were checked, its pages were not";
             log.findings.push(
-                Finding::new("NODE-006", Severity::Note, message)
+                Finding::note(FindingId::BusyLogNotChecked, message)
                     .hint("to check the pages too, verify again when it commits less, or stop the server for as long"),
             );
         }

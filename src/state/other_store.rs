@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 use super::part::{OTHER_STORES, Part, is_empty};
 use crate::durable::open_file;
 use crate::raft::{LOG_FILE, STABLE_FILE};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId};
 
 /// Directories in which a store may have its files: itself, and those of etcd's server.
 const PLACES: [&str; 3] = ["", "wal", "member/wal"];
@@ -116,14 +116,14 @@ pub(super) fn check(directory: &Path) -> Vec<Finding> {
                     store.writer
                 );
                 let hint = "move it out of the server's directory, so that nobody takes it for the server's log";
-                Finding::new("NODE-029", Severity::Note, message).hint(hint)
+                Finding::note(FindingId::AbandonedStore, message).hint(hint)
             }
             None if Part::of(&name) == Part::Foreign
                 && is_long_after(&path, &directory.join(LOG_FILE))
                 && !is_for_people(&path) =>
             {
                 let message = "not one of raft's files, and written a day or more after raft-log.db: another op-conductor may keep the server's log in it";
-                Finding::warning("NODE-034", message)
+                Finding::warning(FindingId::UnknownFileNewerThanLog, message)
                     .hint("find out which program writes it before you rely on this state")
             }
             _ => return None,

@@ -5,7 +5,6 @@
 use std::io;
 
 use super::check::check;
-use super::damage::NO_FILE;
 use super::dir::{LOG_FILE, STABLE_FILE};
 use super::log_store::read_log;
 use super::snapshots::{self, Snapshots, head_of_snapshot};
@@ -13,15 +12,12 @@ use super::store::read_stable;
 use super::{Depth, Error, Node, OtherStore, StateDir};
 use crate::durable::IoError;
 use crate::raft::Log;
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 
 /// Whether something else than a file is in its place; what the system itself says has a number.
 pub(crate) fn is_no_file(error: &IoError) -> bool {
     error.source.kind() == io::ErrorKind::InvalidInput && error.source.raw_os_error().is_none()
 }
-
-/// A server's log is in a store that op-conductor doesn't write.
-pub(crate) const OTHER_STORE: &str = "NODE-022";
 
 impl Node {
     /// A server of which a file can't be opened or read, because of `error`: nothing is known of it.
@@ -29,13 +25,13 @@ impl Node {
         if is_no_file(error) {
             let message = "a directory, or something else than a file: op-conductor can't open it, and doesn't start";
             let hint = "Docker makes a directory where a file that is to be mounted is missing: remove it, and bring the file back";
-            let finding = Finding::error(NO_FILE, message).hint(hint);
+            let finding = Finding::error(FindingId::NotARegularFile, message).hint(hint);
             let name = error.path.file_name().unwrap_or_default().to_string_lossy();
             return Node::unknown(dir, finding.in_file(&name));
         }
         let message = format!("{} can't be read: {}", error.path.display(), error.source);
         let hint = "run this as a user who may read it; if the disk fails, read it no more than needed";
-        Node::unknown(dir, Finding::error("NODE-019", message).hint(hint))
+        Node::unknown(dir, Finding::error(FindingId::FileUnreadable, message).hint(hint))
     }
 
     /// A server whose log is in `store`: what raft-log.db and raft-stable.db have is from before, and says nothing of it.
@@ -50,7 +46,7 @@ impl Node {
         };
         let message = format!("the server's log is here ({}), which op-conductor doesn't read{stale}", store.writer);
         let hint = "ask whoever made the op-conductor that writes it, and start no other one on this directory";
-        Node::unknown(dir, Finding::error(OTHER_STORE, message).in_file(&name).hint(hint))
+        Node::unknown(dir, Finding::error(FindingId::UnsupportedStore, message).in_file(&name).hint(hint))
     }
 
     /// A server of which only this is known.

@@ -10,7 +10,7 @@ use super::damage::ADD_AGAIN;
 use super::node::Node;
 use super::part::SALVAGE_FILE;
 use crate::durable::{ReadError, read_file};
-use crate::report::{Finding, Severity, check_version, with_sources};
+use crate::report::{Finding, FindingId, Severity, check_version, with_sources};
 
 /// Bytes of the longest mark that is read.
 const MOST_LEN: u64 = 1 << 20;
@@ -83,6 +83,6 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
             (Severity::Error, format!("salvaged, and what may have been lost can't be read: {error}"))
         }
     };
-    let finding = Finding::new("NODE-018", severity, message).in_file(SALVAGE_FILE);
+    let finding = Finding::with_severity(FindingId::SalvagedState, severity, message).in_file(SALVAGE_FILE);
     vec![if severity == Severity::Error { finding.hint(ADD_AGAIN) } else { finding }]
 }

@@ -13,12 +13,7 @@ use super::dir::STABLE_FILE;
 use crate::bolt::{self, Attempts, BulkWriter, Limits, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, TxId};
 use crate::durable::{IoError, open_file};
 use crate::raft::{CONF_BUCKET, CURRENT_TERM, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, StableState, Term};
-use crate::report::{Finding, Findings, Severity};
-
-/// A bucket that can't be read to its end.
-const UNREADABLE: &str = "BOLT-025";
-/// A bolt file without the store's bucket.
-pub(super) const NO_BUCKET: &str = "NODE-003";
+use crate::report::{Finding, FindingId, Findings, Severity};
 
 /// Depth of a look at a server's state; each includes the one before.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +82,7 @@ fn each_pair(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<Option<
         Err(error @ bolt::Error::Io { .. }) => Err(error),
         Err(error) => {
             let message = format!("the bucket can't be read to its end: {error}: raft panics when it needs the rest");
-            Ok(Some(Finding::error(UNREADABLE, message)))
+            Ok(Some(Finding::error(FindingId::BucketUnreadable, message)))
         }
     }
 }
@@ -99,7 +94,7 @@ fn no_buckets(reader: &Database) -> Vec<Finding> {
     let finding = |name: &[u8]| {
         let name = String::from_utf8_lossy(name);
         let message = format!("the key {name:?} is not a bucket: raft-boltdb refuses to open the file");
-        Finding::error("RAFT-017", message)
+        Finding::error(FindingId::KeyShadowsBucket, message)
     };
     [LOGS_BUCKET, CONF_BUCKET].iter().filter(|name| is_none(name)).map(|name| finding(name)).collect()
 }
@@ -109,7 +104,7 @@ fn no_bucket(name: &[u8]) -> Finding {
     let message = format!(
         "a bolt file without the bucket {name:?}: op-conductor would treat it as empty, and the server would forget what it knew"
     );
-    Finding::error(NO_BUCKET, message).hint("is this file the store of another program?")
+    Finding::error(FindingId::NotARaftStore, message).hint("is this file the store of another program?")
 }
 
 fn walk(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<(), bolt::Error> {
@@ -243,7 +238,7 @@ fn structure(check: &bolt::Check) -> Vec<Finding> {
     }
     if check.omitted > 0 {
         let message = format!("{} more problems in this file are not shown", check.omitted);
-        findings.push(Finding::error("REPORT-001", message));
+        findings.push(Finding::error(FindingId::FindingsOmitted, message));
     }
     findings
 }
@@ -262,7 +257,7 @@ pub(super) fn read_stable(path: &Path, depth: Depth) -> Result<(Store, StableSta
         Some((key, value)) => {
             if let Err(error) = stable.insert(key, value) {
                 let message = format!("{error}: raft fails or reads another number");
-                unreadable.add(Finding::error("RAFT-016", message));
+                unreadable.add(Finding::error(FindingId::StableKeyUnreadable, message));
             }
         }
         None => (stable, unreadable) = Default::default(),

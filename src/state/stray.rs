@@ -10,7 +10,7 @@ use super::node::Node;
 use super::read_committed;
 use crate::bolt;
 use crate::raft::{CONF_BUCKET, LOGS_BUCKET, StableState};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 
 /// Pairs are counted up to this number.
 const MOST_COUNTED: usize = 100_000;
@@ -27,7 +27,7 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
             "{LOG_FILE} has a term and a vote and no entries, {STABLE_FILE} has {in_stable} entries and no term: the files are swapped, and raft would start as if it were new"
         );
         let hint = "stop the server and swap the names of the two files";
-        return vec![Finding::error("NODE-012", message).hint(hint)];
+        return vec![Finding::error(FindingId::DatabasesSwapped, message).hint(hint)];
     }
     let keys = finding(LOG_FILE, in_log, "keys of a stable store", has_no_entries);
     let entries = finding(STABLE_FILE, in_stable, "entries of a log", has_no_keys);
@@ -49,7 +49,7 @@ fn finding(file: &str, count: usize, what: &str, instead: bool) -> Option<Findin
         false => (Severity::Warning, "beside its own content: raft never reads them"),
     };
     let message = format!("it has {count} {what} {rest}");
-    (count > 0).then(|| Finding::new("NODE-013", severity, message).in_file(file))
+    (count > 0).then(|| Finding::with_severity(FindingId::UnusedContent, severity, message).in_file(file))
 }
 
 /// Number of pairs in `bucket` of the database, up to [`MOST_COUNTED`]; 0 when it can't be read.

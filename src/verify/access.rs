@@ -5,7 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use crate::raft::{META_FILE, STATE_FILE};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 
@@ -78,7 +78,7 @@ pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
             above.display()
         );
         let hint = "if op-conductor runs in no container, give that directory to the user, or let others enter it";
-        found.push(Finding::warning("NODE-007", message).in_node(&node.id).hint(hint));
+        found.push(Finding::warning(FindingId::FilesNotAccessible, message).in_node(&node.id).hint(hint));
     }
     found
 }
@@ -100,7 +100,7 @@ pub(super) fn against_parent(node: &Node) -> Option<Finding> {
         user.owner()
     );
     let hint = format!("--user says who op-conductor runs as; chown -R {} gives it the files", user.owner());
-    Some(Finding::warning("NODE-007", message).in_node(&node.id).in_file(name).hint(hint))
+    Some(Finding::warning(FindingId::FilesNotAccessible, message).in_node(&node.id).in_file(name).hint(hint))
 }
 
 fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Finding> {
@@ -117,7 +117,8 @@ fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Fin
         let purpose = if needed & 0o2 == 0 { "" } else { " for writing" };
         let message = format!("mode {:04o} of {owner}: {who} can't open it{purpose}", metadata.mode() & 0o777);
         let hint = format!("chown -R {} and chmod -R u+rwX, or the owner that op-conductor runs as", user.owner());
-        let finding = Finding::new("NODE-007", severity, message).in_node(&node.id).hint(hint);
+        let finding =
+            Finding::with_severity(FindingId::FilesNotAccessible, severity, message).in_node(&node.id).hint(hint);
         found.push(if name.is_empty() { finding } else { finding.in_file(&name) });
     }
     found

@@ -7,20 +7,19 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::cluster::{begins_alike, behind, went_on_after};
-use super::files::{AS_TEXT, IS_TEXT};
-use super::leaders::SHORT;
+use super::files::IS_TEXT;
 use super::looked::of_one_cluster;
-use super::membership::OTHER_CLUSTER;
 use crate::bolt::{PageHeader, PageKind};
 use crate::raft::StableState;
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::LOG_FILE;
-use crate::state::{NO_FILE, Node, Store, is_damage};
+use crate::state::{Node, Store, is_damage};
 
 /// Findings of a directory that lacks a file, the end of one, or the snapshots.
-const OF_PARTS: [&str; 4] = ["NODE-001", NO_FILE, "BOLT-006", "RAFT-015"];
+const OF_PARTS: [FindingId; 4] =
+    [FindingId::DatabaseMissing, FindingId::NotARegularFile, FindingId::FileTruncated, FindingId::LogStartUncovered];
 /// Findings of a server that has forgotten a term or entries, which the others know of.
-const OF_MOMENTS: [&str; 2] = ["CLUSTER-010", SHORT];
+const OF_MOMENTS: [FindingId; 2] = [FindingId::CandidacyLost, FindingId::LeaderEntryMissing];
 
 /// A reason for findings that is no fault of the servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,21 +49,21 @@ pub(super) fn find(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
     let ids = |is: &dyn Fn(&Node) -> bool| -> Vec<String> {
         nodes.iter().filter(|node| is(node)).map(|node| node.id.clone()).collect()
     };
-    let has = |node: &Node, ids: &[&str]| {
-        findings.iter().any(|it| {
-            ids.contains(&it.id) && it.place.node.as_ref() == Some(&node.id) && it.severity == Severity::Error
-        })
+    let has = |node: &Node, ids: &[FindingId]| {
+        findings
+            .iter()
+            .any(|it| it.is_any(ids) && it.place.node.as_ref() == Some(&node.id) && it.severity == Severity::Error)
     };
     let is_text = |node: &Node| {
-        let is_instead = |it: &Finding| it.id == AS_TEXT && it.message.starts_with(IS_TEXT);
+        let is_instead = |it: &Finding| it.is(FindingId::DatabaseCopiedAsText) && it.message.starts_with(IS_TEXT);
         findings.iter().any(|it| is_instead(it) && it.place.node.as_ref() == Some(&node.id))
     };
     let instead = ids(&is_text);
-    let as_text = ids(&|node| !is_text(node) && has(node, &[AS_TEXT]));
+    let as_text = ids(&|node| !is_text(node) && has(node, &[FindingId::DatabaseCopiedAsText]));
     let in_part =
         ids(&|node| !is_text(node) && !as_text.contains(&node.id) && (has(node, &OF_PARTS) || node.is_compressed()));
     let elsewhere = run_elsewhere(nodes, findings);
-    let of_other_chain = ids(&|node| has(node, &[OTHER_CLUSTER]));
+    let of_other_chain = ids(&|node| has(node, &[FindingId::ConfigurationsDiffer]));
     let set_back = if nodes.len() > 1 { set_back(nodes, findings) } else { BTreeSet::new() };
     // Who took a snapshot had its entries, and one server of all took it.
     let are_older = nodes.iter().all(Node::log_ends_below_snapshot);
@@ -105,7 +104,7 @@ impl Cause {
 
 /// Whether the log differs from the others in entries before its last one, which others have too.
 fn is_equal_again(node: &Node, nodes: &[Node], findings: &[Finding]) -> bool {
-    let of_log = |it: &&Finding| it.id == "CLUSTER-001" && it.place.node.as_ref() == Some(&node.id);
+    let of_log = |it: &&Finding| it.is(FindingId::LogsDiverge) && it.place.node.as_ref() == Some(&node.id);
     let last = findings.iter().filter(of_log).filter_map(|it| it.place.last_index).max();
     let has_end = |other: &&Node| other.id != node.id && other.last() == node.last();
     last.is_some_and(|last| last < node.last().0.0) && nodes.iter().filter(has_end).count() > 1
@@ -113,7 +112,7 @@ fn is_equal_again(node: &Node, nodes: &[Node], findings: &[Finding]) -> bool {
 
 /// Servers without what a majority must have had, beside others that have it.
 pub(super) fn set_back<'a>(nodes: &'a [Node], findings: &[Finding]) -> BTreeSet<&'a str> {
-    let is_found = findings.iter().any(|finding| finding.id == "CLUSTER-014");
+    let is_found = findings.iter().any(|finding| finding.is(FindingId::ServersRolledBack));
     let kin = if is_found { of_one_cluster(nodes, findings) } else { Vec::new() };
     behind(kin).map(|node| node.id.as_str()).collect()
 }
@@ -122,7 +121,7 @@ pub(super) fn set_back<'a>(nodes: &'a [Node], findings: &[Finding]) -> BTreeSet<
 /// each machine.
 fn run_elsewhere(nodes: &[Node], findings: &[Finding]) -> Vec<String> {
     let ran: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
-    let is_error = |it: &Finding| it.id == "CLUSTER-003" && it.severity == Severity::Error;
+    let is_error = |it: &Finding| it.is(FindingId::FreshServerInUsedCluster) && it.severity == Severity::Error;
     if ran.is_empty() || !findings.iter().any(is_error) {
         return Vec::new();
     }

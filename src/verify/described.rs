@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::cluster::{CLUSTER_FILE, ClusterFile, Election};
 use crate::raft::Configuration;
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node, Servers, read_cluster_file};
 
 /// Compares `nodes` and their `winners` with cluster.json of the directory `path`, or with the one beside a single server's directory.
@@ -24,7 +24,7 @@ pub(super) fn check(
         Some(Err(reason)) => reason,
     };
     let message = format!("not a description of the cluster, so the state was not compared with it: {reason}");
-    findings.push(Finding::warning("CLUSTER-009", message).in_file(CLUSTER_FILE));
+    findings.push(Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE));
     Ok(())
 }
 
@@ -35,7 +35,7 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
     let is_other = |node: &Node| node.is_recovered() && node.log.first.is_some_and(|(index, _)| index != first);
     if nodes.iter().any(is_other) {
         let message = "it describes the cluster before its recovery, so the state was not compared with it";
-        let finding = Finding::warning("CLUSTER-009", message).in_file(CLUSTER_FILE);
+        let finding = Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE);
         findings.push(finding.hint("remove it, or take the one that `recover apply` wrote"));
         return;
     }
@@ -45,7 +45,7 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
             let message = format!(
                 "the configuration at index {first} is not that of {CLUSTER_FILE}: this is the state of another cluster"
             );
-            let finding = Finding::error("CLUSTER-007", message).in_node(&node.id).at_index(first.0);
+            let finding = Finding::error(FindingId::ForeignState, message).in_node(&node.id).at_index(first.0);
             findings.push(finding.hint("remove the description or the directories of the other cluster"));
         }
     }
@@ -61,6 +61,9 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
             description.leader,
             winners.join(", ")
         );
-        findings.push(Finding::error("CLUSTER-008", message).hint("generate all servers again, with one call"));
+        findings.push(
+            Finding::error(FindingId::InitialLeaderUncertain, message)
+                .hint("generate all servers again, with one call"),
+        );
     }
 }

@@ -5,13 +5,12 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::cluster::ABSENT;
 use crate::durable::{self, Decided, Pending, parent, replaced_in};
 use crate::payload::Head;
 use crate::raft::{Configuration, Index};
-use crate::report::{Finding, with_sources};
+use crate::report::{Finding, FindingId, with_sources};
 use crate::state::entries::Entries;
-use crate::state::{DANGLING, Node, Servers, has_state, heads_of_snapshots, is_empty};
+use crate::state::{Node, Servers, has_state, heads_of_snapshots, is_empty};
 
 /// Whether `path` has a staging directory.
 pub(super) fn is_pending(path: &Path) -> bool {
@@ -28,15 +27,17 @@ pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
         Ok(all) => all.iter().map(|it| server.iter().fold(interruption(it), |it, id| it.in_node(id))).collect(),
         Err(error) => {
             let message = format!("what an interrupted call left behind can't be read: {}", with_sources(&error));
-            vec![Finding::warning("NODE-005", message)]
+            vec![Finding::warning(FindingId::CommandUnfinished, message)]
         }
     };
     places.flat_map(of_place).collect()
 }
 
 fn interruption(pending: &Pending) -> Finding {
-    let half = |rest: &str| Finding::error("NODE-004", format!("a replacement was interrupted half-way{rest}"));
-    let unsure = |rest: &str| Finding::warning("NODE-005", format!("a command {rest}"));
+    let half = |rest: &str| {
+        Finding::error(FindingId::ReplacementInterrupted, format!("a replacement was interrupted half-way{rest}"))
+    };
+    let unsure = |rest: &str| Finding::warning(FindingId::CommandUnfinished, format!("a command {rest}"));
     let finding = match &pending.decided {
         Decided::Unknown if pending.is_trusted => half(", and its journal was removed"),
         Decided::Unknown => unsure(&format!(
@@ -54,12 +55,6 @@ fn interruption(pending: &Pending) -> Finding {
     let hint = "run the interrupted command again, or any command that writes: it cleans this up first";
     finding.in_file(&pending.stage.file_name().unwrap_or_default().to_string_lossy()).hint(hint)
 }
-
-/// State inside of a directory with the same name.
-pub(crate) const NESTED: &str = "NODE-023";
-
-/// Raft's files beside the servers' directories.
-const BESIDE: &str = "NODE-026";
 
 /// Reports directories such as `n1/n1` beside other state: who copies `n1` to where an `n1` is makes one, and so does an op-conductor
 /// whose storage directory is `n1`.
@@ -87,7 +82,7 @@ fn beside(names: &[String]) -> Option<Finding> {
         "beside the servers' directories, where op-conductor never looks: {names}. They may be a copy of one server's, as `rsync -a ID/ .` makes it"
     );
     let hint = "once all servers are sound without them, move them away";
-    (!names.is_empty()).then(|| Finding::warning(BESIDE, message).hint(hint))
+    (!names.is_empty()).then(|| Finding::warning(FindingId::FilesOutsideServerDirectory, message).hint(hint))
 }
 
 fn holds_state(path: &Path) -> bool {
@@ -105,11 +100,8 @@ fn too_deep(id: &str) -> Finding {
         "there is state in {id}/{id}: op-conductor uses it only if {id} is its storage directory, and else what is beside it, or nothing"
     );
     let hint = "see --raft.storage.dir; only if it is the directory around both, and the inner state is meant, stop op-conductor and move that one level up";
-    Finding::warning(NESTED, message).in_node(id).hint(hint)
+    Finding::warning(FindingId::NestedDirectory, message).in_node(id).hint(hint)
 }
-
-/// A member's directory has no state.
-pub(super) const EMPTY: &str = "NODE-027";
 
 /// Reports members whose directories are beside those of `servers` without any state, as where a volume isn't mounted, in place of what `findings` say of absent members. Who is no member yet has an
 /// empty directory until the leader sends it the log.
@@ -121,7 +113,9 @@ pub(super) fn unmounted(servers: &Servers, nodes: &[Node], members: &Configurati
     let absent = members.servers.iter().map(|server| server.id.as_str()).filter(|id| !known.contains(id));
     let found: Vec<Finding> =
         absent.filter_map(|id| Some(without_state(&servers.root().join(id))?.in_node(id))).collect();
-    let is_found = |it: &Finding| it.id == ABSENT && found.iter().any(|found| found.place.node == it.place.node);
+    let is_found = |it: &Finding| {
+        it.is(FindingId::MembersNotChecked) && found.iter().any(|found| found.place.node == it.place.node)
+    };
     findings.retain(|finding| !is_found(finding));
     findings.extend(found);
 }
@@ -132,12 +126,15 @@ fn without_state(path: &Path) -> Option<Finding> {
     let (id, what) = match path.metadata() {
         Err(_) if is_link => {
             let target = fs::read_link(path).unwrap_or_default();
-            (DANGLING, format!("the directory is a symbolic link to {}, which isn't there", target.display()))
+            (
+                FindingId::DanglingSymlink,
+                format!("the directory is a symbolic link to {}, which isn't there", target.display()),
+            )
         }
         Err(_) => return None,
-        Ok(metadata) if !metadata.is_dir() => (EMPTY, "it is not a directory".to_owned()),
-        Ok(_) if is_empty(path) => (EMPTY, "the directory is empty".to_owned()),
-        Ok(_) => (EMPTY, "the directory has none of raft's files".to_owned()),
+        Ok(metadata) if !metadata.is_dir() => (FindingId::MemberDirectoryEmpty, "it is not a directory".to_owned()),
+        Ok(_) if is_empty(path) => (FindingId::MemberDirectoryEmpty, "the directory is empty".to_owned()),
+        Ok(_) => (FindingId::MemberDirectoryEmpty, "the directory has none of raft's files".to_owned()),
     };
     let consequence = match path.is_dir() {
         true => "would start there as a new server, which has forgotten its votes and entries",
@@ -147,9 +144,6 @@ fn without_state(path: &Path) -> Option<Finding> {
     let hint = "mount the volume before the start; if the server runs on another machine, remove what is here";
     Some(Finding::error(id, message).hint(hint))
 }
-
-/// Newer state was replaced.
-pub(super) const NEWER: &str = "NODE-030";
 
 /// Entries at the end of a log in which its last block is looked for: the log is not read again.
 const MOST_AFTER_BLOCK: u64 = 1_000;
@@ -171,7 +165,7 @@ pub(super) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Fin
             had.number
         );
         let hint = "start it only if all servers were set back on purpose; else put that state back, or add this server again with an empty directory";
-        findings.push(Finding::warning(NEWER, message).in_node(&node.id).hint(hint));
+        findings.push(Finding::warning(FindingId::NewerStateReplaced, message).in_node(&node.id).hint(hint));
     }
 }
 

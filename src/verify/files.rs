@@ -4,7 +4,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{Node, Store, is_damage};
 
@@ -18,12 +18,8 @@ const SAMPLE: u64 = 1 << 20;
 const MOST_SPARE: u64 = 1 << 30;
 /// Linux maps no longer files for a process: the system refuses, or bbolt does. (bbolt internal/common maxMapSize)
 const LONGEST_MAPPED: u64 = 90 << 40;
-/// A file that was changed as text is copied: its server may be sound.
-pub(super) const AS_TEXT: &str = "NODE-020";
 /// Beginning of what that says of a text that was never a database.
 pub(super) const IS_TEXT: &str = "it is ";
-/// A file that is longer than its content.
-pub(super) const TOO_LONG: &str = "NODE-021";
 
 /// The file by which other programs with hashicorp/raft recover a cluster.
 const PEERS_FILE: &str = "peers.json";
@@ -40,7 +36,7 @@ pub(super) fn check(nodes: &[Node]) -> Vec<Finding> {
         }
         let message =
             "op-conductor doesn't read this file, unlike Consul, Nomad and Vault: the members stay those of the log";
-        let peers = node.path.join(PEERS_FILE).is_file().then(|| Finding::new("NODE-025", Severity::Note, message));
+        let peers = node.path.join(PEERS_FILE).is_file().then(|| Finding::note(FindingId::UnusedPeersFile, message));
         let peers = peers
             .map(|it| it.in_file(PEERS_FILE).hint("where a quorum is lost, use `recover plan`; else remove the file"));
         found.extend(peers.map(|finding| finding.in_node(&node.id)));
@@ -53,12 +49,12 @@ fn as_text(path: &Path) -> Option<Finding> {
     File::open(path).ok()?.take(SAMPLE).read_to_end(&mut bytes).ok()?;
     if let Some((what, hint)) = text_instead(&bytes) {
         let message = format!("{IS_TEXT}{what}, and no database");
-        return Some(Finding::error(AS_TEXT, message).hint(hint));
+        return Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint(hint));
     }
     let change = text_change(&bytes).filter(|change| *change != RETURNS || has_grown_by_returns(path))?;
     let message =
         format!("{change}: the file was copied as text, so nothing in it is where it should be; the original is sound");
-    Some(Finding::error(AS_TEXT, message).hint("copy it again in binary mode"))
+    Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint("copy it again in binary mode"))
 }
 
 /// Kind of a text that somebody brought in place of a database, and the way to that; none for bytes that may be a database which was
@@ -124,19 +120,20 @@ fn too_long(store: &Store) -> Option<Finding> {
             "the file is {} TiB long, of which the database uses {used} bytes: bbolt can't map it (\"cannot allocate memory\", \"mmap too large\"), so op-conductor doesn't start",
             len >> 40
         );
-        return Some(Finding::error(TOO_LONG, message).hint("`compact` makes it small"));
+        return Some(Finding::error(FindingId::FileTooLong, message).hint("`compact` makes it small"));
     }
     let is_long = store.page_size > 0 && len.saturating_sub(used) > MOST_SPARE;
     let long = if len >> 40 > 0 { format!("{} TiB", len >> 40) } else { format!("{} GiB", len >> 30) };
     let message = format!(
         "the file is {long} long, of which the database uses {used} bytes: it is sparse, or was made longer by something else"
     );
-    is_long.then(|| Finding::warning(TOO_LONG, message).hint("`compact` makes it small"))
+    is_long.then(|| Finding::warning(FindingId::FileTooLong, message).hint("`compact` makes it small"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::report::Severity;
 
     #[test]
     fn a_copy_as_text_shows_in_its_line_feeds_or_in_being_text() {

@@ -4,10 +4,9 @@
 use super::cluster::{ahead, members_of};
 use super::history::{History, Successive, has_entry, walk};
 use super::log_matching::content_at;
-use super::membership::OTHER_CLUSTER;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, Index, LogType, Server, StableState, Term};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
 
@@ -34,7 +33,7 @@ pub(super) fn forked(nodes: &[Node], histories: &[History], findings: &mut Vec<F
             "it has {own}, but not entry {index} of term {term}, which {} have confirmed: it ran with another chain or copy of this cluster, or they were restored and went on without it",
             holders.iter().map(|(holder, _)| holder.id.as_str()).collect::<Vec<_>>().join(", ")
         );
-        findings.push(Finding::error(OTHER_CLUSTER, message).in_node(&node.id).at_index(index.0));
+        findings.push(Finding::error(FindingId::ConfigurationsDiffer, message).in_node(&node.id).at_index(index.0));
     }
 }
 
@@ -137,7 +136,7 @@ pub(super) fn shared_addresses(nodes: &[Node], kin: &[&Node]) -> Vec<Finding> {
             "Remove the one of {id} and {} that isn't at {address}, by conductor_removeServer on its leader.",
             other.id
         );
-        Some(Finding::error("CLUSTER-026", message).hint(hint))
+        Some(Finding::error(FindingId::AddressSharedByClusters, message).hint(hint))
     };
     let theirs = strangers.map(|node| members_of([node])).filter(|it| it.servers.iter().any(|it| at(it).is_none()));
     theirs.flat_map(|theirs| theirs.servers.iter().filter_map(|it| shared(it)).collect::<Vec<_>>()).collect()

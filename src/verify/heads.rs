@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use crate::payload::{Head, Release};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 
@@ -17,9 +17,6 @@ pub(crate) fn latest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<He
     let heads = nodes.into_iter().filter_map(|node| node.head).map(|stored| stored.head);
     heads.max_by_key(|head| (head.timestamp, head.number))
 }
-
-/// A payload that the release can't read.
-pub(super) const UNREAD: &str = "PAY-005";
 
 /// Whether sequencing could start on what the servers hold, with `release` when one is named.
 pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec<Finding>) {
@@ -40,7 +37,7 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
             false => "generate again with its last block",
         };
         let hint = format!("if the chain runs elsewhere, move it here with `handover`; if it stands still, {stands}");
-        Finding::warning("PAY-002", message).hint(hint)
+        Finding::warning(FindingId::NoUnsafeHead, message).hint(hint)
     };
     if headless.len() == nodes.len() && !headless.is_empty() {
         findings.push(finding(&headless));
@@ -59,7 +56,7 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
                 false => ("payloads", "it never starts sequencing on them, and says nothing"),
             };
             let message = format!("{what} of form {version}, which op-conductor {tag} can't decode: {effect}");
-            let finding = Finding::error(UNREAD, message).in_node(&node.id);
+            let finding = Finding::error(FindingId::PayloadUnreadableByRelease, message).in_node(&node.id);
             let finding = if is_snapshot { finding.in_file(SNAPSHOTS_DIR) } else { finding };
             findings.push(finding.hint(format!("releases that read {version}: {}", Release::that_read(version))));
         }
@@ -75,7 +72,7 @@ pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
             "the highest stored block is {} ({}), but {} has another block with this number ({}): one of them was never committed",
             other.number, other.hash, first.id, head.hash
         );
-        findings.push(Finding::warning("CLUSTER-011", message).in_node(&node.id));
+        findings.push(Finding::warning(FindingId::HeadsConflict, message).in_node(&node.id));
     }
 }
 
@@ -91,7 +88,7 @@ pub(super) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
                     meta.index, meta.term
                 );
                 findings.push(
-                    Finding::error("CLUSTER-012", message)
+                    Finding::error(FindingId::SnapshotsConflict, message)
                         .in_node(&node.id)
                         .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
                         .hint("compare the block that `snapshot show` prints with the chain"),

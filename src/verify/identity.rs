@@ -9,7 +9,7 @@ use super::history::walk;
 use super::snapshot_log::taken_at;
 use crate::bolt::TxId;
 use crate::raft::{Configuration, ConfigurationAt, Index, LogType, Server, SnapshotMeta, StableState, Term};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::entries::Entries;
@@ -21,7 +21,7 @@ pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     for node in nodes {
         if let Some(id) = planned_for_other(node) {
             let message = format!("it has the state that was generated for {id}");
-            findings.push(Finding::error("CLUSTER-019", message).in_node(&node.id));
+            findings.push(Finding::error(FindingId::DirectoryOfOtherServer, message).in_node(&node.id));
             continue;
         }
         let trace = Trace::of(node);
@@ -72,7 +72,7 @@ impl Trace<'_> {
     fn compare(&self, other: &Trace<'_>, id: &str) -> Option<Finding> {
         if let Some((name, _)) = self.files.iter().find(|file| other.files.contains(file)) {
             let message = format!("its {name} is the same file as that of {id}: two servers can't run on one database");
-            return Some(Finding::error("CLUSTER-019", message));
+            return Some(Finding::error(FindingId::DirectoryOfOtherServer, message));
         }
         let snapshot = self.snapshot.filter(|_| self.stable == other.stable);
         let snapshot = snapshot.filter(|meta| other.snapshot.is_some_and(|known| known.id == meta.id))?;
@@ -80,12 +80,9 @@ impl Trace<'_> {
             "its snapshot was taken in the same millisecond as that of {id}: its directory looks like a copy, and if it is one, the server has forgotten its own votes"
         );
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
-        Some(Finding::warning("CLUSTER-019", message).in_file(&file))
+        Some(Finding::warning(FindingId::DirectoryOfOtherServer, message).in_file(&file))
     }
 }
-
-/// A directory that op-conductor made for an id that no member has.
-pub(crate) const OTHER_ID: &str = "NODE-031";
 
 /// Reports empty directories of no member beside that of a member whose id is the same but for case, signs or blanks, or that is alone
 /// here: op-conductor runs under another id than its state's.
@@ -103,12 +100,9 @@ pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut 
         );
         let hint =
             format!("Start op-conductor with --raft.server.id={}, unless this is a server to be added.", known.id);
-        findings.push(Finding::error(OTHER_ID, message).in_node(&node.id).hint(hint));
+        findings.push(Finding::error(FindingId::ServerIdMismatch, message).in_node(&node.id).hint(hint));
     }
 }
-
-/// A server takes itself for the only member, and isn't.
-pub(super) const ALONE: &str = "CLUSTER-024";
 
 /// Reports servers that were bootstrapped anew, on an empty disk, in a cluster that a release up to 0.3.0 generated; or else that it can happen.
 /// The cluster's first entry is that of raft's own bootstrap but for the members, and raft compares only index and term: such a server keeps its
@@ -138,7 +132,7 @@ fn alone(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
         "by its own entry 1 it is the only member, but {received}: it was started on an empty disk with --raft.bootstrap=true, and follows a leader. When that pauses, it leads alone, and the blocks that it confirms are lost"
     );
     let hint = "if another server leads, remove this one there, and add it again with an empty directory and --raft.bootstrap=false. If none does, this can be the only copy: change nothing";
-    Some(Finding::error(ALONE, message).in_node(&node.id).at_index(1).hint(hint))
+    Some(Finding::error(FindingId::BootstrappedAlone, message).in_node(&node.id).at_index(1).hint(hint))
 }
 
 /// What to do before it happens.
@@ -149,7 +143,7 @@ fn unprotected(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
     let message = "a release up to 0.3.0 generated this cluster: a server that comes back on an empty disk with --raft.bootstrap=true would take itself for the only member, and blocks could be lost";
     let call = serde_json::json!([voter.id, voter.address, 0]);
     let hint = format!("one call on the leader prevents it, and changes no member: conductor_addServerAsVoter {call}");
-    Some(Finding::new("CLUSTER-025", Severity::Note, message).hint(hint))
+    Some(Finding::note(FindingId::BootstrapCouldLeadAlone, message).hint(hint))
 }
 
 /// The Noop that `generate` wrote at the end of the leader's log up to 0.3.0, while the log still has it. Its term is that of the first entry

@@ -2,16 +2,12 @@
 
 use super::cluster::{Elected, ahead, elected};
 use super::history::History;
-use super::membership::OTHER_CLUSTER;
 use super::outlook::{Rival, rivals};
 use crate::cluster::is_own_machine;
 use crate::raft::{Configuration, Index, StableState};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-
-/// A leader has no entry of its own term.
-pub(super) const SHORT: &str = "CLUSTER-022";
 
 /// Reports leaders without any entry of the term in which others have some from them: a leader stores an entry before it sends it, and
 /// nobody cuts its log before the next term. (hashicorp/raft raft.go dispatchLogs)
@@ -30,7 +26,9 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
             node.last().1
         );
         let hint = "a leader stores each entry before it sends it; copy the directory again, or add the server again";
-        findings.push(Finding::error(SHORT, message).in_node(&node.id).in_file(LOG_FILE).hint(hint));
+        findings.push(
+            Finding::error(FindingId::LeaderEntryMissing, message).in_node(&node.id).in_file(LOG_FILE).hint(hint),
+        );
     }
 }
 
@@ -44,7 +42,7 @@ pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
             newest.id,
             newest.members
         );
-        findings.push(Finding::error(OTHER_CLUSTER, message).in_node(&id).at_index(members.0));
+        findings.push(Finding::error(FindingId::ConfigurationsDiffer, message).in_node(&id).at_index(members.0));
     }
 }
 
@@ -61,7 +59,12 @@ pub(super) fn votes_for_own_machine(nodes: &[Node], members: &Configuration, fin
             "its vote of term {term} is for {address}, which means another machine on each server: if two servers call themselves so, both can lead in one term, and blocks are lost"
         );
         let hint = "--consensus.advertised must mean the address that the others dial on the server itself too: see its /etc/hosts";
-        findings.push(Finding::warning("CLUSTER-023", message).in_node(&node.id).in_file(STABLE_FILE).hint(hint));
+        findings.push(
+            Finding::warning(FindingId::VotesForLocalAddress, message)
+                .in_node(&node.id)
+                .in_file(STABLE_FILE)
+                .hint(hint),
+        );
     }
 }
 
@@ -81,7 +84,7 @@ pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mu
                 "its log begins at {mine}, and differs from that of {} from there on: raft can't find the entry before it, so this server can never follow a leader that has that log",
                 newest.id
             );
-            let finding = Finding::warning("CLUSTER-018", message);
+            let finding = Finding::warning(FindingId::LogUnrepairable, message);
             findings.push(finding.in_node(&node.id).at_index(mine.0));
         }
     }

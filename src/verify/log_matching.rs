@@ -12,7 +12,7 @@ use foldhash::quality::RandomState;
 use super::history::{History, joined_at};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{ConfigurationAt, Index, Log, LogType, Term};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::entries::{self, Entries};
 use crate::state::{Error, Node};
 
@@ -141,7 +141,7 @@ pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -
             "the entry of term {term}, or the term of the one before it, differs from that of {}: raft compares only index and term here and would never notice",
             nodes[usual].id
         );
-        findings.push(Finding::error("CLUSTER-001", message).in_node(&nodes[node].id).at_index(index));
+        findings.push(Finding::error(FindingId::LogsDiverge, message).in_node(&nodes[node].id).at_index(index));
     }
     Ok(())
 }

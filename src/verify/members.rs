@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::cluster::{MembersError, MembersFile, canonical_address};
 use crate::raft::{Configuration, ConfigurationAt, Server};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 
 /// Compares the members that the servers have with those that `file` names.
@@ -54,21 +54,27 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
     let members: HashMap<&str, &Server> = servers.iter().map(|server| (server.id.as_str(), server.as_ref())).collect();
     for Server { id, address, suffrage } in expected.iter().map(Arc::as_ref) {
         match members.get(id.as_str()) {
-            None => add("NODE-008", format!("{id} ({address}) is expected, but not a member (entry {})", at.index)),
+            None => add(
+                FindingId::ExpectedMemberMissing,
+                format!("{id} ({address}) is expected, but not a member (entry {})", at.index),
+            ),
             Some(found) => {
                 if found.address != *address && canonical_address(&found.address) != canonical_address(address) {
                     let message = format!("{id} is expected at {address}, but its address is {}", found.address);
-                    add("NODE-010", message);
+                    add(FindingId::UnexpectedAddress, message);
                 }
                 if found.suffrage != *suffrage {
-                    add("NODE-011", format!("{id} is expected to be a {suffrage}, but is a {}", found.suffrage));
+                    add(
+                        FindingId::UnexpectedSuffrage,
+                        format!("{id} is expected to be a {suffrage}, but is a {}", found.suffrage),
+                    );
                 }
             }
         }
     }
     let expected: HashSet<&str> = expected.iter().map(|server| server.id.as_str()).collect();
     for Server { id, address, suffrage } in servers.iter().map(Arc::as_ref).filter(|it| !expected.contains(&*it.id)) {
-        add("NODE-009", format!("{id} ({address}, {suffrage}) is a member, but not expected"));
+        add(FindingId::UnexpectedMember, format!("{id} ({address}, {suffrage}) is a member, but not expected"));
     }
     found
 }

@@ -7,11 +7,8 @@ use super::history::{History, has_entry, joined_at};
 use super::log_matching::{self, Logs};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Suffrage, Term};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node};
-
-/// A server of another cluster than most here.
-pub(super) const OTHER_CLUSTER: &str = "CLUSTER-002";
 
 /// Reports servers that the newest configuration has removed, demoted or moved while they were away.
 pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
@@ -50,7 +47,7 @@ fn recovered_apart(own: &ConfigurationAt, newest: &ConfigurationAt) -> Finding {
         newest.index,
         difference(&own.configuration, &newest.configuration)
     );
-    Finding::error(OTHER_CLUSTER, message)
+    Finding::error(FindingId::ConfigurationsDiffer, message)
 }
 
 /// Whether both have the same members, in whatever order: raft doesn't look at that, and people write peers.json by hand.
@@ -88,21 +85,21 @@ fn judge(node: &Node, own: &ConfigurationAt, newest: &ConfigurationAt) -> Option
             own.index,
             if votes { " and campaigns forever" } else { "" }
         );
-        return warn("CLUSTER-016", message.trim_end_matches('.').to_owned());
+        return warn(FindingId::MembershipOutdated, message.trim_end_matches('.').to_owned());
     };
     if theirs.address != mine.address {
         let message = format!(
             "entry {} has this server at {}, and its own entry {} at {}: the others reach it only at the new address",
             newest.index, theirs.address, own.index, mine.address
         );
-        return warn("CLUSTER-017", message);
+        return warn(FindingId::AddressChanged, message);
     }
     if votes && theirs.suffrage != Suffrage::Voter {
         let message = format!(
             "entry {} made this server a {}, but in its own entry {} it is still a Voter: it campaigns until the leader reaches it, and gets no votes",
             newest.index, theirs.suffrage, own.index
         );
-        return warn("CLUSTER-016", message);
+        return warn(FindingId::MembershipOutdated, message);
     }
     None
 }
@@ -176,7 +173,7 @@ pub(super) fn strangers(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding
             difference(first.configuration, usual.configuration)
         );
         let of_these = held.iter().filter(|it| are_same(it.configuration, first.configuration)).map(|it| &it.node.id);
-        let finding = || Finding::error(OTHER_CLUSTER, message.clone()).at_index(first.index.0);
+        let finding = || Finding::error(FindingId::ConfigurationsDiffer, message.clone()).at_index(first.index.0);
         findings.extend(of_these.map(|id| finding().in_node(id)));
     }
     Ok(())
@@ -246,7 +243,9 @@ fn differing(sources: &[Held<'_>], are_joined: &dyn Fn(&Node, &Node) -> bool) ->
             usual.node.id,
             difference(source.configuration, usual.configuration)
         );
-        found.push(Finding::error(OTHER_CLUSTER, message).in_node(&source.node.id).at_index(source.index.0));
+        found.push(
+            Finding::error(FindingId::ConfigurationsDiffer, message).in_node(&source.node.id).at_index(source.index.0),
+        );
     }
     found
 }

@@ -33,10 +33,9 @@ use serde::Serialize;
 use crate::durable;
 use crate::payload::Release;
 use crate::raft::ConfigurationAt;
-use crate::report::{Finding, Progress, Severity, worst_first};
+use crate::report::{Finding, FindingId, Progress, Severity, worst_first};
 use crate::state::dir::is_backup;
-use crate::state::{Depth, Error, Node, OTHER_STORE, Servers, StateDir};
-use files::TOO_LONG;
+use crate::state::{Depth, Error, Node, Servers, StateDir};
 use looked::{Looked, of_one_cluster, steady_look, strangers};
 
 pub use access::User;
@@ -45,10 +44,9 @@ pub(crate) use advice::is_named_after;
 pub use advice::{Advice, Newest, Unseen};
 pub use causes::Cause;
 pub(crate) use cluster::members_of;
-pub(crate) use directories::{NESTED, replaced_state};
+pub(crate) use directories::replaced_state;
 pub(crate) use heads::latest as latest_head;
 pub use history::TermSpan;
-pub(crate) use identity::OTHER_ID;
 pub use looked::Course;
 #[doc(hidden)]
 #[expect(deprecated, reason = "who uses it is warned")]
@@ -116,7 +114,13 @@ impl Report {
     /// Whether a release of op-conductor reads all entries and keys of these stores; none when one could not be read. Every
     /// release with raft-boltdb v2 (from v0.1.0-rc.1 on) reads each form that can be decoded here.
     pub fn stores_are_read(&self) -> Option<bool> {
-        let is_undecodable = |finding: &Finding| ["RAFT-002", "RAFT-008", "RAFT-016"].contains(&finding.id);
+        let is_undecodable = |finding: &Finding| {
+            finding.is_any(&[
+                FindingId::EntryUndecodable,
+                FindingId::ConfigurationUndecodable,
+                FindingId::StableKeyUnreadable,
+            ])
+        };
         if self.findings.iter().any(is_undecodable) {
             return Some(false);
         }
@@ -165,10 +169,10 @@ impl Report {
             ahead.into_iter().filter_map(|client| Some(outlook::ahead_of_one(&head?, client))).collect();
         self.outlook.sequence = self.outlook.sequence.clone().with_clients(clients, can_lead);
         if !matches!(self.outlook.sequence, Sequence::WentBack { .. }) {
-            self.findings.retain(|finding| finding.id != outlook::WENT_BACK);
+            self.findings.retain(|finding| !finding.is(FindingId::ChainReorged));
         }
         // Its hint says to ask the clients, which is done.
-        let is_asked = |finding: &&mut Finding| finding.id == outlook::WENT_BACK && !clients.is_empty();
+        let is_asked = |finding: &&mut Finding| finding.is(FindingId::ChainReorged) && !clients.is_empty();
         self.findings.iter_mut().filter(is_asked).for_each(|finding| finding.hint = None);
         found.extend(self.outlook.sequence.findings(clients, &self.nodes));
         self.add(found);
@@ -296,15 +300,18 @@ fn verify_servers(
     drop(histories);
     let winners = (nodes.len() > 1).then(|| outlook.lead.candidates());
     // Who has its log in another store may win, for all that is known.
-    let is_elsewhere = |node: &Node| node.findings.iter().any(|finding| finding.id == OTHER_STORE);
+    let is_elsewhere = |node: &Node| node.findings.iter().any(|finding| finding.is(FindingId::UnsupportedStore));
     if nodes.len() > 1 && outlook.lead == Lead::Nobody && !nodes.iter().any(is_elsewhere) {
         let message = "no server can win an election: none is a voter that can start and has a log at least as up-to-date as those of a quorum";
-        findings.push(Finding::error("CLUSTER-005", message));
+        findings.push(Finding::error(FindingId::NoElectableServer, message));
     }
     findings.extend(between);
     findings.extend(of_snapshots);
     heads::check(&nodes, release, &mut findings);
-    for finding in findings.iter().filter(|finding| finding.id == heads::UNREAD && finding.place.file.is_some()) {
+    for finding in findings
+        .iter()
+        .filter(|finding| finding.is(FindingId::PayloadUnreadableByRelease) && finding.place.file.is_some())
+    {
         outlook.hinder(finding.place.node.as_slice(), finding);
     }
     if let Some(head) = outlook.sequence.head().filter(|head| release.is_some_and(|it| !it.can_read(head.version))) {
@@ -313,7 +320,7 @@ fn verify_servers(
     outlook::check_first_snapshot(&nodes, &mut findings);
     outlook::check_last(&outlook.sequence, &mut findings);
     for finding in files::check(&nodes) {
-        if finding.id == TOO_LONG && finding.severity == Severity::Error {
+        if finding.is(FindingId::FileTooLong) && finding.severity == Severity::Error {
             outlook.hinder(finding.place.node.as_slice(), &finding);
         }
         findings.push(finding);

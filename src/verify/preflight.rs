@@ -7,7 +7,7 @@ use std::path::Path;
 use super::Report;
 use super::access::{self, User};
 use crate::durable::{IoError, Volume, free_files, linux_version};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::{Growth, Node};
 
@@ -23,7 +23,7 @@ const READ_ONLY: &str = "is mounted read-only: op-conductor doesn't start on it"
 
 /// Whether a finding is about such a volume.
 pub(crate) fn is_read_only(finding: &Finding) -> bool {
-    finding.id == "NODE-015" && finding.message.ends_with(READ_ONLY)
+    finding.is(FindingId::VolumeFullOrReadOnly) && finding.message.ends_with(READ_ONLY)
 }
 
 /// The machine on which servers will start.
@@ -98,7 +98,7 @@ impl Report {
     /// Adds what speaks against a start of these servers on `site`.
     pub fn preflight(&mut self, site: &Site) {
         // The owners of the directories are judged again, as those who start it.
-        self.findings.retain(|finding| finding.id != "NODE-007");
+        self.findings.retain(|finding| !finding.is(FindingId::FilesNotAccessible));
         self.hinder(site.objections(&self.nodes));
     }
 
@@ -107,10 +107,12 @@ impl Report {
         let found = Site::here(&self.nodes, user).map(|site| site.objections(&self.nodes)).unwrap_or_default();
         let (errors, others): (Vec<_>, Vec<_>) =
             found.into_iter().filter(|(_, it)| it.severity == Severity::Error).partition(|(_, it)| fails(it));
-        self.findings.retain(|known| known.id != "NODE-007" || errors.iter().all(|(_, it)| it.place != known.place));
+        self.findings.retain(|known| {
+            !known.is(FindingId::FilesNotAccessible) || errors.iter().all(|(_, it)| it.place != known.place)
+        });
         self.hinder(errors);
-        self.add(others.into_iter().filter(|(_, it)| it.id == "NODE-015").map(|(_, it)| Finding {
-            id: "NODE-033",
+        self.add(others.into_iter().filter(|(_, it)| it.is(FindingId::VolumeFullOrReadOnly)).map(|(_, it)| Finding {
+            id: FindingId::CopyNotWritable.code(),
             severity: Severity::Note,
             ..it
         }));
@@ -130,11 +132,11 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
     let VolumeForecast { volume, growth, .. } = forecast;
     let finding = |severity, message: String| {
         let hint = "make the volume larger, or remove what else is on it; `compact --output-dir` on another disk makes a file with free pages small";
-        Some(Finding::new("NODE-015", severity, message).hint(hint))
+        Some(Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message).hint(hint))
     };
     if volume.is_read_only {
         let message = format!("the volume {READ_ONLY}");
-        return Some(Finding::error("NODE-015", message));
+        return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message));
     }
     if volume.free < STEP {
         let message = format!(
@@ -180,14 +182,18 @@ fn room_for_files(count: u64) -> Option<Finding> {
         _ => return None,
     };
     let message = format!("{count} inodes are free on the volume, whatever bytes are: {what}");
-    Some(Finding::new("NODE-015", severity, message).in_file(SNAPSHOTS_DIR).hint("remove files that are not needed"))
+    Some(
+        Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message)
+            .in_file(SNAPSHOTS_DIR)
+            .hint("remove files that are not needed"),
+    )
 }
 
 /// Whether a part of a server's directory with a volume of its own can be written to.
 fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
     if volume.is_read_only {
         let message = format!("its own volume {READ_ONLY}");
-        return Some(Finding::error("NODE-015", message).in_file(name));
+        return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message).in_file(name));
     }
     if volume.free >= needed {
         return None;
@@ -199,7 +205,7 @@ fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
     };
     let message = format!("{} bytes are free on its own volume: {what}", volume.free);
     let hint = "make the volume larger, or remove what else is on it";
-    Some(Finding::new("NODE-015", severity, message).in_file(name).hint(hint))
+    Some(Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message).in_file(name).hint(hint))
 }
 
 /// The known objection to a database on a kind of file system.
@@ -235,7 +241,10 @@ fn file_system(volume: &Volume) -> Option<Finding> {
     let kind = volume.file_system.as_deref()?;
     let (severity, why) = objection(kind)?;
     let hint = "use a volume of its own on a local disk or a block device, with ext4 or xfs";
-    Some(Finding::new("NODE-016", severity, format!("the file system is {kind}: {why}")).hint(hint))
+    Some(
+        Finding::with_severity(FindingId::UnsuitableFileSystem, severity, format!("the file system is {kind}: {why}"))
+            .hint(hint),
+    )
 }
 
 /// Linux 5.10 brought fast commits to ext4, and they lost what was flushed until 5.10.94, 5.15.27 and 5.17. (bbolt
@@ -253,7 +262,7 @@ fn fast_commits(volume: &Volume, kernel: &str) -> Option<Finding> {
         "Linux {kernel} can lose flushed pages of ext4 with fast commits when the power fails, unless the distribution has backported the fix; {whether}"
     );
     let hint = "update the kernel to 5.10.94, 5.15.27, 5.17 or later, or turn fast_commit off with tune2fs";
-    Some(Finding::new("NODE-017", severity, message).hint(hint))
+    Some(Finding::with_severity(FindingId::UnsafeKernel, severity, message).hint(hint))
 }
 
 fn loses_fast_commits(kernel: &str) -> bool {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use super::cluster::{ahead, knowing, members, rank, usable};
 use super::history::{History, Successive, has_entry, walk};
 use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::entries::Entries;
 
@@ -21,9 +21,6 @@ use crate::state::entries::Entries;
 /// appended over a longer time than this were sent to others that ran.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
 const HAVE_NOT: [&str; 2] = ["has not", "have not"];
-
-/// The end of the log is on fewer than a quorum.
-pub(super) const END_OF_LOG: &str = "CLUSTER-015";
 
 /// Whether fewer than a quorum of the voters are here: then what the others have confirmed is unknown. `is_one`: a
 /// single server was asked for, and the others may be fine elsewhere.
@@ -66,7 +63,7 @@ pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
         false if others_can_lead => Severity::Warning,
         false => Severity::Error,
     };
-    Some(Finding::new("CLUSTER-013", severity, message))
+    Some(Finding::with_severity(FindingId::QuorumNotPresent, severity, message))
 }
 
 /// All servers with what their logs say.
@@ -245,7 +242,8 @@ impl<'a> Quorums<'a> {
                 list(&lacking, "was", "were")
             );
         }
-        let finding = Finding::warning(END_OF_LOG, message).in_node(&holder.id).at_indexes(first.0, last.0);
+        let finding =
+            Finding::warning(FindingId::LogEndUnderReplicated, message).in_node(&holder.id).at_indexes(first.0, last.0);
         Some((finding, took_long))
     }
 
@@ -281,7 +279,7 @@ impl<'a> Quorums<'a> {
             list(behind, lack[0], lack[1])
         );
         let is_proven = !configurations.is_empty() && configurations.iter().all(contradicts);
-        is_proven.then(|| Finding::error("CLUSTER-014", message))
+        is_proven.then(|| Finding::error(FindingId::ServersRolledBack, message))
     }
 }
 

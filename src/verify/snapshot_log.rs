@@ -3,12 +3,10 @@
 use super::history::{History, blocks};
 use crate::payload::StoredHead;
 use crate::raft::{Index, SnapshotMeta};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 
-/// A snapshot from before the log beside it.
-pub(super) const OF_EARLIER_LOG: &str = "SNAP-015";
 /// Milliseconds by which the clocks of two servers may differ.
 const CLOCKS: i64 = 60_000;
 /// In milliseconds since 1970: 2001, before there was raft.
@@ -44,7 +42,7 @@ fn of_earlier_log(node: &Node, meta: &SnapshotMeta) -> Option<Finding> {
         meta.index, meta.term
     );
     let hint = "stop the server, and move its snapshots/ away: the log is whole without it";
-    is_earlier.then(|| Finding::error(OF_EARLIER_LOG, message).hint(hint))
+    is_earlier.then(|| Finding::error(FindingId::SnapshotsOfEarlierCluster, message).hint(hint))
 }
 
 /// Milliseconds since 1970 at which a server took the snapshot; none of a plan's.
@@ -60,7 +58,7 @@ fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findi
         "the snapshot ends with entry {} of term {}, but the log beside it has this entry in term {term}: they are of two histories",
         meta.index, meta.term
     );
-    Some(Finding::error("SNAP-011", message))
+    Some(Finding::error(FindingId::SnapshotTermDiffersFromLog, message))
 }
 
 /// A snapshot has only committed entries, and a leader of a later term has all of those.
@@ -72,7 +70,7 @@ fn others_term(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[Hi
         "the snapshot ends with entry {} of term {}, but the log of {other} has this entry in term {term}: a committed entry can't have been replaced",
         meta.index, meta.term
     );
-    Some(Finding::error("SNAP-011", message))
+    Some(Finding::error(FindingId::SnapshotTermDiffersFromLog, message))
 }
 
 /// raft takes the snapshot's members when the log has no newer ones. (hashicorp/raft raft.go restoreSnapshot)
@@ -84,7 +82,7 @@ fn members(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findin
         "its members are those of entry {}, but the log has other members there: raft goes by the snapshot",
         meta.configuration_index
     );
-    differs.then(|| Finding::error("SNAP-012", message))
+    differs.then(|| Finding::error(FindingId::SnapshotMembersDifferFromLog, message))
 }
 
 /// Whether a log that has the snapshot's entry leads to the block in it: the highest, or the last, since releases differ in
@@ -94,7 +92,7 @@ fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]
     let first = |at: usize| nodes[at].known_log().and_then(|log| log.first).map(|(first, _)| first);
     let has_end = |at: &usize| first(*at).is_some() && histories[*at].term_at(meta.index) == Some(meta.term);
     let at = (0..nodes.len()).filter(has_end).min_by_key(|at| first(*at))?;
-    let is_whole = nodes[at].findings.iter().all(|it| it.id != "RAFT-002");
+    let is_whole = nodes[at].findings.iter().all(|it| !it.is(FindingId::EntryUndecodable));
     let heads = blocks(&nodes[at].path, Index(1)).take_while(|(_, (index, _))| is_whole && *index <= meta.index);
     let heads = heads.map(|(head, _)| (head, head));
     let (highest, last) =
@@ -108,5 +106,5 @@ fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]
         "it holds block {} ({}), but {whose} up to entry {} leads to block {} ({})",
         stored.number, stored.hash, meta.index, highest.number, highest.hash
     );
-    Some(Finding::error("SNAP-013", message))
+    Some(Finding::error(FindingId::SnapshotHeadDiffersFromLog, message))
 }

@@ -14,6 +14,7 @@ use crate::cluster::MembersFile;
 use crate::durable::{IoError, Volume};
 use crate::payload::{Hash, Head, StoredHead, Version};
 use crate::raft::{AppendedAt, Configuration, Index, Log, LogSummary, LogType, Server, SnapshotMeta, Suffrage, Term};
+use crate::report::FindingId;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 
 fn server(id: &str, suffrage: Suffrage) -> Server {
@@ -74,11 +75,11 @@ fn snapshot(id: &str) -> SnapshotMeta {
 }
 
 fn error(id: &'static str, node: &str) -> Finding {
-    Finding::error(id, "made up").in_node(node)
+    Finding::new(id, Severity::Error, "made up").in_node(node)
 }
 
 fn warning(id: &'static str, node: &str) -> Finding {
-    Finding::warning(id, "made up").in_node(node)
+    Finding::new(id, Severity::Warning, "made up").in_node(node)
 }
 
 fn report(nodes: Vec<Node>, findings: Vec<Finding>) -> Report {
@@ -156,7 +157,7 @@ fn an_address_is_changed_by_the_leader_unless_each_server_reaches_itself_there()
 
 #[test]
 fn any_command_settles_an_interruption_only_where_all_can_be_read() {
-    let interrupted = || vec![Finding::error("NODE-004", "")];
+    let interrupted = || vec![Finding::error(FindingId::ReplacementInterrupted, "")];
     assert_eq!(advice(vec![ran("a", 9, 3), ran("b", 9, 3)], interrupted()), Advice::Settle { by_any: true });
     let mut unread = ran("b", 9, 3);
     unread.stable_store.page_size = 0;
@@ -259,7 +260,7 @@ fn fewer_than_a_quorum_may_be_all_that_is_left_or_all_that_was_asked_for() {
         may_run_elsewhere: true,
         rolled_back: vec![],
     };
-    let too_few = Finding::error("CLUSTER-013", "made up");
+    let too_few = Finding::error(FindingId::QuorumNotPresent, "made up");
     assert_eq!(advice(one(), vec![too_few.clone()]), expected);
     // No log has d as a member: it is one of those that are missing, under another name.
     let named = Advice::NameById { directories: owned(&["d"]), members: owned(&["b", "c"]) };
@@ -269,7 +270,7 @@ fn fewer_than_a_quorum_may_be_all_that_is_left_or_all_that_was_asked_for() {
 #[test]
 fn a_recovery_names_who_was_rolled_back_and_can_be_read() {
     let nodes = vec![ran("a", 9, 3), ran("b", 4, 2), ran("c", 4, 2)];
-    let set_back = Finding::error("CLUSTER-014", "made up");
+    let set_back = Finding::error(FindingId::ServersRolledBack, "made up");
     let expected = Advice::Recover {
         damaged: Vec::new(),
         readable: owned(&["a", "b", "c"]),
@@ -540,7 +541,7 @@ fn only_servers_with_entries_can_lack_a_head_and_all_together_lack_one() {
 #[test]
 fn the_same_of_the_cluster_is_said_once() {
     let of = |id, node: Option<&str>| {
-        let finding = Finding::warning(id, "made up");
+        let finding = Finding::new(id, Severity::Warning, "made up");
         node.map_or(finding.clone(), |node| finding.in_node(node))
     };
     let mut found = vec![of("PAY-002", None), of("X", Some("a")), of("PAY-002", None), of("X", Some("a"))];
@@ -580,7 +581,7 @@ fn only_what_hides_bytes_makes_a_server_unreadable() {
 
 #[test]
 fn for_a_named_user_only_the_owner_of_a_directory_is_no_finding() {
-    let findings = ["NODE-007", "NODE-001"].map(|id| Finding::warning(id, "")).to_vec();
+    let findings = ["NODE-007", "NODE-001"].map(|id| Finding::new(id, Severity::Warning, "")).to_vec();
     let mut report = report(Vec::new(), findings);
     let user = Some(User { uid: 0, gids: vec![0] });
     report.preflight(&Site { kernel: "6.12.1".to_owned(), user, volumes: Default::default() });

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 /// From the ground up; a room may use those left of it, and nothing right of it.
 const LAYERS: [&str; 19] = [
-    "bolt", "report", "raft", "payload", "cluster", "durable", "head", "here", "state", "plan", "verify", "generate",
+    "report", "bolt", "raft", "payload", "cluster", "durable", "head", "here", "state", "plan", "verify", "generate",
     "backup", "restore", "recover", "salvage", "handover", "gate", "cli",
 ];
 

@@ -4,6 +4,7 @@ use std::fmt;
 
 use super::super::error::{MetaError, PageError};
 use super::super::page::{MAX_DEPTH, MAX_KEY_LEN, MAX_PAGE_SIZE, MIN_PAGE_SIZE, PageId, TxId};
+use crate::report::FindingId;
 
 /// One thing that is wrong with a file, and where.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,35 +93,40 @@ pub enum ProblemKind {
 impl ProblemKind {
     /// The stable id of this way to be wrong.
     pub fn id(&self) -> &'static str {
+        self.finding_id().code()
+    }
+
+    /// Returns the id under which this problem is reported.
+    pub(crate) fn finding_id(&self) -> FindingId {
         match self {
-            ProblemKind::Empty => "BOLT-001",
-            ProblemKind::NoMeta { .. } => "BOLT-002",
-            ProblemKind::NewerMeta { .. } => "BOLT-003",
-            ProblemKind::OlderMeta { .. } => "BOLT-004",
-            ProblemKind::MetaHeader { .. } => "BOLT-005",
-            ProblemKind::Truncated { .. } => "BOLT-006",
-            ProblemKind::Freelist(_) => "BOLT-007",
-            ProblemKind::FreelistBounds { .. } => "BOLT-008",
-            ProblemKind::AlreadyFreed => "BOLT-009",
-            ProblemKind::FreelistOrder { .. } => "BOLT-010",
-            ProblemKind::ReachableFreed => "BOLT-011",
-            ProblemKind::UnreachableUnfreed { .. } => "BOLT-012",
-            ProblemKind::MultipleReferences => "BOLT-013",
-            ProblemKind::Cycle => "BOLT-014",
-            ProblemKind::TooDeep => "BOLT-015",
-            ProblemKind::Page(_) => "BOLT-016",
-            ProblemKind::KeyOrder { .. } => "BOLT-017",
-            ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveParent { .. } => "BOLT-018",
-            ProblemKind::KeyAboveNext { .. } => "BOLT-019",
-            ProblemKind::EmptyKey { .. } => "BOLT-020",
-            ProblemKind::KeyTooLong { .. } => "BOLT-021",
-            ProblemKind::ElementFlags { .. } => "BOLT-022",
-            ProblemKind::Bucket { .. } => "BOLT-023",
-            ProblemKind::InlineBucketInside { .. } => "BOLT-024",
-            ProblemKind::Inline { inner, .. } => inner.id(),
-            ProblemKind::MetaPageSize { .. } => "BOLT-026",
-            ProblemKind::LastTxId { .. } => "BOLT-027",
-            ProblemKind::EmptyLeaf => "BOLT-028",
+            ProblemKind::Empty => FindingId::EmptyFile,
+            ProblemKind::NoMeta { .. } => FindingId::NoValidMeta,
+            ProblemKind::NewerMeta { .. } => FindingId::NewerMetaInvalid,
+            ProblemKind::OlderMeta { .. } => FindingId::OlderMetaInvalid,
+            ProblemKind::MetaHeader { .. } => FindingId::MetaHeaderInvalid,
+            ProblemKind::Truncated { .. } => FindingId::FileTruncated,
+            ProblemKind::Freelist(_) => FindingId::FreelistUnreadable,
+            ProblemKind::FreelistBounds { .. } => FindingId::FreelistOutOfBounds,
+            ProblemKind::AlreadyFreed => FindingId::FreelistDuplicate,
+            ProblemKind::FreelistOrder { .. } => FindingId::FreelistUnsorted,
+            ProblemKind::ReachableFreed => FindingId::PageInUseAndFree,
+            ProblemKind::UnreachableUnfreed { .. } => FindingId::PagesLeaked,
+            ProblemKind::MultipleReferences => FindingId::PageReferencedTwice,
+            ProblemKind::Cycle => FindingId::TreeCycle,
+            ProblemKind::TooDeep => FindingId::TreeTooDeep,
+            ProblemKind::Page(_) => FindingId::PageInvalid,
+            ProblemKind::KeyOrder { .. } => FindingId::KeysUnsorted,
+            ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveParent { .. } => FindingId::KeyDiffersFromParent,
+            ProblemKind::KeyAboveNext { .. } => FindingId::KeyBelongsToNextPage,
+            ProblemKind::EmptyKey { .. } => FindingId::KeyEmpty,
+            ProblemKind::KeyTooLong { .. } => FindingId::KeyTooLong,
+            ProblemKind::ElementFlags { .. } => FindingId::ElementFlagsUnknown,
+            ProblemKind::Bucket { .. } => FindingId::BucketInvalid,
+            ProblemKind::InlineBucketInside { .. } => FindingId::BucketInInlineBucket,
+            ProblemKind::Inline { inner, .. } => inner.finding_id(),
+            ProblemKind::MetaPageSize { .. } => FindingId::PageSizeInvalid,
+            ProblemKind::LastTxId { .. } => FindingId::TxIdExhausted,
+            ProblemKind::EmptyLeaf => FindingId::EmptyLeaf,
         }
     }
 

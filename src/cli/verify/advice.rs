@@ -9,10 +9,10 @@ use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, members_flags};
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
-use crate::report::{Severity, one_line};
+use crate::report::{FindingId, Severity, one_line};
 use crate::state::Node;
 use crate::state::dir::is_backup;
-use crate::verify::{Advice, Cause, NESTED, OTHER_ID, Report, Sequence, is_named_after, is_read_only};
+use crate::verify::{Advice, Cause, Report, Sequence, is_named_after, is_read_only};
 
 /// The advice, and the reasons for it that are no faults of the servers, where it takes something from those that may be sound.
 pub(super) fn read(report: &Report) -> (Advice, Vec<Cause>) {
@@ -28,7 +28,7 @@ pub(super) fn what_to_do(report: &Report, (advice, causes): &(Advice, Vec<Cause>
     let members = report.members().map(|at| at.configuration).unwrap_or_default();
     let mut said = say(advice, Place { report, known, dirs: known.dirs, nodes: &report.nodes, members: &members });
     said.steps.splice(0..0, causes.iter().map(cause));
-    let is_full = report.findings.iter().any(|it| it.id == "NODE-033" && !is_read_only(it));
+    let is_full = report.findings.iter().any(|it| it.is(FindingId::CopyNotWritable) && !is_read_only(it));
     let room =
         only_if("op-conductor runs on this volume", is_full.then(|| step("Make room on it, or make it larger.")));
     said.steps.splice(0..0, room);
@@ -108,18 +108,19 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
                 format!("(cd {} && {names})", place.of(id))
             })
         }
-        Advice::Mend { finding: NESTED, servers } => {
+        Advice::Mend { finding, servers } if *finding == FindingId::NestedDirectory.code() => {
             let clear = |id: &str| {
                 crate::cli::shell::clear(&place.path_of(id)).map(|command| command + " && ").unwrap_or_default()
             };
             let up = |id: &str| format!("{}mv {1}/{2}/* {1} && rmdir {1}/{2}", clear(id), place.of(id), word(id));
             each(servers, "the state of {} is one level too deep.", "Stop {}, and move its state up.", &up)
         }
-        Advice::Mend { finding: OTHER_ID, servers } => {
+        Advice::Mend { finding, servers } if *finding == FindingId::ServerIdMismatch.code() => {
             let situation = "op-conductor runs under an id that isn't its state's: {}.";
             let mut said =
                 each(servers, situation, "Then move the empty directory of {} away.", &|id| place.move_away(id));
-            let hints = report.findings.iter().filter(|it| it.id == OTHER_ID).filter_map(|it| it.hint.clone());
+            let hints =
+                report.findings.iter().filter(|it| it.is(FindingId::ServerIdMismatch)).filter_map(|it| it.hint.clone());
             said.steps.splice(0..0, hints.map(step));
             said
         }
@@ -187,7 +188,7 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
         Advice::Compare => {
             let text = "Correct the file that was compared, or change the members on the leader, as the findings say.";
             let command = plan(&place.inputs(), " --members FILE");
-            let moved = report.findings.iter().find(|it| it.id == "NODE-010");
+            let moved = report.findings.iter().find(|it| it.is(FindingId::UnexpectedAddress));
             let moved = moved.map(|_| run("Stop all, and give them the members of that file.", command));
             let moved = only_if("the addresses have changed, and no server leads", moved);
             advice("the state is intact, but differs from what was expected.", [step(text)].into_iter().chain(moved))

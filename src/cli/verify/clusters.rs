@@ -9,7 +9,7 @@ use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::HeadOf;
 use crate::cli::text::{listed, word};
 use crate::raft::Server;
-use crate::report::Severity;
+use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::{latest_head, members_of};
 
@@ -40,7 +40,12 @@ pub(super) fn separate(strangers: &[String], place: Place<'_>) -> WhatToDo {
         );
     }
     let each: Vec<String> = clusters.iter().map(|nodes| format!("one of {}", listed(&ids(nodes)))).collect();
-    let shared = place.report.findings.iter().filter(|it| it.id == "CLUSTER-026").filter_map(|it| it.hint.clone());
+    let shared = place
+        .report
+        .findings
+        .iter()
+        .filter(|it| it.is(FindingId::AddressSharedByClusters))
+        .filter_map(|it| it.hint.clone());
     let apart = "Are they all in use, as with two chains on one machine? Then verify each by itself, and move nothing.";
     let steps =
         shared.map(step).chain([step(apart)]).chain(only_if("they are of one chain", join_newest(kept, &rest, place)));

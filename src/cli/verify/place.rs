@@ -6,6 +6,7 @@ use super::steps::{Step, call, only_if, run};
 use crate::cli::shell::{move_away, rename};
 use crate::cli::text::{listed, path_word};
 use crate::raft::{Configuration, Server, Suffrage};
+use crate::report::FindingId;
 use crate::state::{Node, dir::is_backup};
 use crate::verify::{Report, User};
 
@@ -51,8 +52,8 @@ impl<'a> Place<'a> {
     }
 
     /// Whether the server has a finding of this kind.
-    pub(super) fn has(self, id: &str, finding: &str) -> bool {
-        self.report.findings.iter().any(|it| it.id == finding && it.place.node.as_deref() == Some(id))
+    pub(super) fn has(self, id: &str, finding: FindingId) -> bool {
+        self.report.findings.iter().any(|it| it.is(finding) && it.place.node.as_deref() == Some(id))
     }
 
     /// The directory in which state is written; a word for it when several were named, or a backup, which stays as it is.

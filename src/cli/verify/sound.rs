@@ -11,7 +11,7 @@ use crate::backup::list;
 use crate::cli::shell::plan_command;
 use crate::cli::text::{bytes, listed, path_word, word};
 use crate::durable::parent;
-use crate::report::{Finding, Severity, one_line};
+use crate::report::{Finding, FindingId, Severity, one_line};
 use crate::state::Node;
 use crate::state::dir::is_backup;
 use crate::verify::{Lead, Newest, Unseen, owner_of, replaced_state};
@@ -73,7 +73,7 @@ pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Plac
     let ask =
         run("Whether its last block is the newest, an execution client knows.", place.verify(" --execution-rpc URL"));
     let ask = (has_warnings || lost.is_empty()).then_some(ask);
-    let situation = match (place.has(id, "NODE-030"), first) {
+    let situation = match (place.has(id, FindingId::NewerStateReplaced), first) {
         (true, _) => format!("{} is sound, but read the warnings before it starts.", one_line(id)),
         (_, Some(first)) => format!("{} is sound, and has heard from no leader: it waits for {first}.", one_line(id)),
         _ => format!("nothing: {} is sound.", one_line(id)),
@@ -100,11 +100,11 @@ pub(super) fn plan_from_here(others: &[String], place: Place<'_>) -> Vec<Step> {
 /// The way back to newer state that was replaced, and to room on a volume that is full of free pages.
 pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
     let back = |node: &Node| {
-        let (head, path) = replaced_state(node).filter(|_| place.has(&node.id, "NODE-030"))?;
+        let (head, path) = replaced_state(node).filter(|_| place.has(&node.id, FindingId::NewerStateReplaced))?;
         let command = format!("{} && mv {} {}", place.move_away(&node.id), path_word(&path), place.of(&node.id));
         Some(run(format!("Stop {}, and put its state with block {} back.", one_line(&node.id), head.number), command))
     };
-    let is_full = place.report.findings.iter().any(|it| it.id == "NODE-015");
+    let is_full = place.report.findings.iter().any(|it| it.is(FindingId::VolumeFullOrReadOnly));
     let shrink = |node: &Node| {
         let (store, id, dir) = (&node.log_store, &node.id, place.of(&node.id));
         let used = store.free_pages.map(|_| store.used_len())?;
@@ -123,7 +123,7 @@ pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
 /// Corrects the owner and the mode of the files that op-conductor can't open.
 pub(super) fn own_files(place: Place<'_>) -> Vec<Step> {
     let give = |node: &Node| {
-        let is_closed = |it: &Finding| it.id == "NODE-007" && it.severity == Severity::Error;
+        let is_closed = |it: &Finding| it.is(FindingId::FilesNotAccessible) && it.severity == Severity::Error;
         place.report.findings.iter().find(|it| is_closed(it) && it.place.node.as_ref() == Some(&node.id))?;
         let (owner, dir) = (place.known.user.cloned().or_else(|| owner_of(node))?.owner(), place.of(&node.id));
         let text = format!("Give the files of {} to {owner}, or to whom op-conductor runs as.", one_line(&node.id));

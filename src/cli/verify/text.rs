@@ -14,14 +14,15 @@ use crate::durable::parent;
 use crate::here::Writer;
 use crate::payload::Release;
 use crate::raft::{Server, StableState};
-use crate::report::{Finding, Severity, one_line};
+use crate::report::{Category, Finding, FindingId, Severity, one_line};
 use crate::state::{ADD_AGAIN, Growth, Node, is_damage};
 use crate::verify::{Report, VolumeForecast};
 
 /// Maximum number of findings of one kind that are listed one by one.
 const MOST_OF_A_KIND: usize = 2;
 /// After these nothing else that is said of the same file has a cause of its own: it is empty, unreadable or cut off.
-const EXPLAIN_A_FILE: [&str; 4] = ["BOLT-001", "BOLT-002", "BOLT-006", "NODE-020"];
+const EXPLAIN_A_FILE: [FindingId; 4] =
+    [FindingId::EmptyFile, FindingId::NoValidMeta, FindingId::FileTruncated, FindingId::DatabaseCopiedAsText];
 /// Maximum number of servers that are named when their findings are only counted.
 const MOST_PLACES: usize = 5;
 /// Maximum number of servers that are listed; the rest is counted.
@@ -177,18 +178,18 @@ fn findings_text(findings: &[Finding]) -> String {
 
 /// Whether the outlook says the same: that few servers were looked at.
 fn is_in_outlook(finding: &Finding) -> bool {
-    finding.severity == Severity::Note && finding.id == "CLUSTER-013"
+    finding.severity == Severity::Note && finding.is(FindingId::QuorumNotPresent)
 }
 
 /// Findings of a log's entries that only say what damaged pages of the same file lead to.
 fn consequences(findings: &[Finding]) -> impl Fn(&Finding) -> bool {
     let file = |it: &Finding| (it.place.node.clone(), it.place.file.clone());
     let damaged: BTreeSet<_> = findings.iter().filter(|it| is_damage(it)).map(file).collect();
-    let is_explained = |it: &&Finding| EXPLAIN_A_FILE.contains(&it.id);
+    let is_explained = |it: &&Finding| it.is_any(&EXPLAIN_A_FILE);
     let explained: BTreeSet<_> = findings.iter().filter(is_explained).map(file).collect();
     move |finding| {
-        let follows_pages = finding.id.starts_with("RAFT-") && damaged.contains(&file(finding));
-        follows_pages || (!EXPLAIN_A_FILE.contains(&finding.id) && explained.contains(&file(finding)))
+        let follows_pages = finding.is_in(Category::RaftStore) && damaged.contains(&file(finding));
+        follows_pages || (!finding.is_any(&EXPLAIN_A_FILE) && explained.contains(&file(finding)))
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::{Seen, Stop, Trial, refused};
 use crate::backup::{self, Form};
 use crate::gate::sweep::temp_dir;
-use crate::report::with_sources;
+use crate::report::{FindingId, with_sources};
 use crate::restore;
 
 impl Trial<'_> {
@@ -89,7 +89,7 @@ fn back_up_and_restore(state: &Path, backups: &Path, to: &Path) -> Result<(), St
     let made = backup::backup(state, backups, Form::Directory, Duration::ZERO, &());
     let made = made.map_err(|error| format!("no backup could be made: {}", with_sources(&error)))?;
     // That a server is missing was said before.
-    let allow = ["GUARD-005".to_owned()];
+    let allow = [FindingId::RestoreSingleServer.code().to_owned()];
     let options = restore::RestoreOptions { allow: &allow, ..restore::RestoreOptions::new(&made.path, to) };
     let fail = |error: restore::Error| format!("the backup could not be restored: {}", with_sources(&error));
     let (plan, committed) = restore::prepare(&options, &()).map_err(fail)?.commit();

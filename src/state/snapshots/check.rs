@@ -8,7 +8,7 @@ use crate::durable::open_file;
 use crate::payload::{Head, NotAPayload};
 use crate::raft::codec::decode_peers;
 use crate::raft::{CRC64, META_FILE, STATE_FILE, SnapshotMeta};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::damage::ADD_AGAIN;
 
 /// Number of the newest snapshots that are checked; op-conductor keeps one.
@@ -54,31 +54,41 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
     let name = meta.directory.as_str();
     let mut found = Vec::new();
     let bad = if is_newest { Severity::Error } else { Severity::Warning };
-    let mut add = |id, severity, message: String| found.push(Finding::new(id, severity, message));
+    let mut add = |id, severity, message: String| found.push(Finding::with_severity(id, severity, message));
     if name != meta.id {
-        add("SNAP-005", bad, format!("its meta.json is that of {:?}: raft looks for it there", meta.id));
+        add(
+            FindingId::SnapshotIdMismatch,
+            bad,
+            format!("its meta.json is that of {:?}: raft looks for it there", meta.id),
+        );
     }
     if !meta.id.starts_with(&format!("{}-{}-", meta.term, meta.index)) {
         let message =
             format!("the name doesn't begin with term {} and index {} of its meta.json", meta.term, meta.index);
-        add("SNAP-006", Severity::Warning, message);
+        add(FindingId::SnapshotNameMismatch, Severity::Warning, message);
     }
     if let Err(error) = meta.configuration.check() {
-        add("SNAP-007", bad, format!("the members in its meta.json: {error}"));
+        add(FindingId::SnapshotConfigurationInvalid, bad, format!("the members in its meta.json: {error}"));
     }
     if meta.configuration_index > meta.index {
         let message =
             format!("its members are of entry {}, after its own index {}", meta.configuration_index, meta.index);
-        add("SNAP-008", bad, message);
+        add(FindingId::SnapshotConfigurationTooNew, bad, message);
     }
     let voters: Vec<&str> = meta.configuration.voters().map(|server| server.address.as_str()).collect();
     // raft reads them in version 0 only, but always writes them. (snapshot.go, configuration.go encodePeers)
     if !decode_peers(&meta.peers).is_ok_and(|peers| peers == voters) {
         let severity = if meta.version == 0 { bad } else { Severity::Warning };
-        add("SNAP-009", severity, "Peers in its meta.json are not the addresses of its voters".to_owned());
+        add(
+            FindingId::SnapshotPeersMismatch,
+            severity,
+            "Peers in its meta.json are not the addresses of its voters".to_owned(),
+        );
     }
     match StateFile::read(&directory.join(name)) {
-        Err(error) => add("SNAP-002", bad, format!("{STATE_FILE}: {error}: raft can't load it")),
+        Err(error) => {
+            add(FindingId::SnapshotStateUnreadable, bad, format!("{STATE_FILE}: {error}: raft can't load it"))
+        }
         Ok(state) => check_state(meta, state, bad, &mut add),
     }
     let place = format!("{}/{name}", crate::state::dir::SNAPSHOTS_DIR);
@@ -89,12 +99,7 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
     found.into_iter().map(placed).collect()
 }
 
-fn check_state(
-    meta: &SnapshotMeta,
-    state: StateFile,
-    bad: Severity,
-    add: &mut dyn FnMut(&'static str, Severity, String),
-) {
+fn check_state(meta: &SnapshotMeta, state: StateFile, bad: Severity, add: &mut dyn FnMut(FindingId, Severity, String)) {
     if meta.crc != state.crc.to_be_bytes() {
         let stored = const_hex::encode(&meta.crc);
         let message = format!(
@@ -102,14 +107,18 @@ fn check_state(
             state.crc,
             if stored.is_empty() { "none" } else { &stored }
         );
-        add("SNAP-003", bad, message);
+        add(FindingId::SnapshotChecksumMismatch, bad, message);
     }
     if meta.size != state.len {
         let message = format!("{STATE_FILE} has {} bytes, {META_FILE} says {}", state.len, meta.size);
-        add("SNAP-004", Severity::Warning, message);
+        add(FindingId::SnapshotSizeMismatch, Severity::Warning, message);
     }
     if let Err(error) = state.head {
-        add("SNAP-010", bad, format!("{STATE_FILE}: {error}: op-conductor can't restore it, and doesn't start"));
+        add(
+            FindingId::SnapshotNotAPayload,
+            bad,
+            format!("{STATE_FILE}: {error}: op-conductor can't restore it, and doesn't start"),
+        );
     }
 }
 

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::durable::{IoError, ReadError, open_file, read_file};
 use crate::payload::{Head, StoredHead};
 use crate::raft::{self, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::part::LOST_FOUND;
@@ -58,7 +58,7 @@ impl Ignored {
     /// That raft passes over the directory `name`.
     pub fn finding(&self, name: &str) -> Finding {
         let message = format!("raft ignores this snapshot: {self}");
-        Finding::warning("SNAP-001", message).in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
+        Finding::warning(FindingId::SnapshotIgnored, message).in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
     }
 
     /// Whether there is no meta.json.

@@ -2,8 +2,7 @@
 
 use super::lead::Lead;
 use crate::raft::{Configuration, Index};
-use crate::report::Finding;
-use crate::verify::quorum::END_OF_LOG;
+use crate::report::{Finding, FindingId};
 
 /// Effects of the loss of one more server.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,7 +51,7 @@ impl OneLost {
             let (first, last) = (finding.place.first_index?, finding.place.last_index?);
             Some(OnlyOn { id: finding.place.node.clone()?, first: Index(first), last: Index(last) })
         };
-        let end_of_log = findings.iter().find(|finding| finding.id == END_OF_LOG);
+        let end_of_log = findings.iter().find(|finding| finding.is(FindingId::LogEndUnderReplicated));
         let (quorum, voters) = (members.quorum(), members.voters().count());
         let spare = (working + empty).saturating_sub(quorum).min(working.saturating_sub(1));
         OneLost { spare, quorum, voters, first, only_on: end_of_log.and_then(only_on) }

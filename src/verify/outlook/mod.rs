@@ -13,13 +13,12 @@ pub use sequence::{Client, Sequence};
 
 pub(super) use lead::{Rival, rivals};
 pub(super) use reach::check as check_addresses;
-pub(super) use sequence::{WENT_BACK, ahead_of_one, check as check_first_snapshot, check_last, is_in_log};
+pub(super) use sequence::{ahead_of_one, check as check_first_snapshot, check_last, is_in_log};
 
 use super::cluster::{members_of, usable};
 use super::history::History;
-use super::quorum::END_OF_LOG;
 use crate::payload::Head;
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 
 /// Forecast for the start of these servers.
@@ -85,7 +84,8 @@ impl Outlook {
         let mut one_lost = OneLost::of((working, empty), &members, &lead, must_be_first, findings);
         one_lost.only_on = one_lost.only_on.filter(is_alone);
         // A change of the members that no quorum has may be in force or not.
-        let unsure = findings.iter().find(|it| it.id == END_OF_LOG).and_then(|it| it.place.first_index);
+        let unsure =
+            findings.iter().find(|it| it.is(FindingId::LogEndUnderReplicated)).and_then(|it| it.place.first_index);
         let own = kin.iter().filter_map(|node| node.latest_configuration()).filter(|at| Some(at.index.0) < unsure);
         let before = own.max_by_key(|at| at.index).filter(|at| at.servers != members.servers);
         let spare = before.map(|at| usable(kin.iter().copied(), &at).len().saturating_sub(at.quorum()));

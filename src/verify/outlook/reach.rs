@@ -2,7 +2,7 @@
 
 use crate::cluster::{Unreachable, ports_of_others, probably_meant, several_zones, unreachable};
 use crate::raft::Configuration;
-use crate::report::Finding;
+use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::witness::{Proof, Votes};
 
@@ -75,11 +75,12 @@ pub(in crate::verify) fn check(members: &Configuration, nodes: &[&Node], finding
             let message =
                 format!("{twin} at {other:?} and {id} at {address:?} have one address: only one of them is reached");
             let hint = "find out which of them is there, and give the other one its own address";
-            findings.push(Finding::error("CLUSTER-020", message).hint(hint));
+            findings.push(Finding::error(FindingId::MemberUnreachable, message).hint(hint));
             continue;
         }
         let meant = meant.map_or_else(String::new, |meant| format!("; {meant} was probably meant"));
-        let finding = Finding::error("CLUSTER-020", format!("its address is {address:?}: {reason}{meant}"));
+        let finding =
+            Finding::error(FindingId::MemberUnreachable, format!("its address is {address:?}: {reason}{meant}"));
         let hint = match is_taken {
             true => "give the machines their old addresses back",
             false => "give it an address at which all other members reach it",
@@ -91,7 +92,7 @@ pub(in crate::verify) fn check(members: &Configuration, nodes: &[&Node], finding
         let message =
             format!("its address is {:?}: {why}. That matters as soon as there is another voter", server.address);
         let hint = "before you add a voter, call conductor_addServerAsVoter on this server with its own id and a better address";
-        findings.push(Finding::warning("CLUSTER-020", message).in_node(&server.id).hint(hint));
+        findings.push(Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint));
     }
     if let Some(zones) = several_zones(members) {
         let message = format!(
@@ -99,12 +100,12 @@ pub(in crate::verify) fn check(members: &Configuration, nodes: &[&Node], finding
         );
         let hint =
             "give each member an address without a zone, or with a name that the interfaces of all machines have";
-        findings.push(Finding::warning("CLUSTER-020", message).hint(hint));
+        findings.push(Finding::warning(FindingId::MemberUnreachable, message).hint(hint));
     }
     if let Some(usual) = ports_of_others(members) {
         let message = format!("{usual}: servers that answer there don't speak raft, and then no vote arrives");
         let hint = "the port of raft is that of --consensus.port, 50050 by default";
-        findings.push(Finding::warning("CLUSTER-021", message).hint(hint));
+        findings.push(Finding::warning(FindingId::PortsOfOtherServers, message).hint(hint));
     }
 }
 

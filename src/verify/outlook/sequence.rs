@@ -4,16 +4,13 @@ use std::fs;
 
 use crate::payload::Head;
 use crate::raft::Index;
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
 use crate::verify::cluster::ahead;
 use crate::verify::heads::highest;
 use crate::verify::history::blocks;
-
-/// The chain went back from the stored head.
-pub(in crate::verify) const WENT_BACK: &str = "PAY-011";
 
 /// Whether the leader sequences.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +111,7 @@ impl Sequence {
                 true => "this client must get to raft's head or to its parent: give it the blocks between, or wait",
                 false => "leave this client as it is, and give the state its head: recover plan --execution-rpc URL",
             };
-            let finding = Finding::new("PAY-010", severity, message).hint(hint);
+            let finding = Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint);
             client.server.iter().fold(finding, |finding, id| finding.in_node(id))
         };
         apart(head, clients).map(finding).collect()
@@ -128,7 +125,7 @@ pub(in crate::verify) fn ahead_of_one(head: &Head, client: &Client) -> Finding {
         head.number, client.latest.number, client.latest.hash
     );
     let hint = "name the other servers' directories too, and this call can tell";
-    let finding = Finding::new("PAY-010", Severity::Note, message).hint(hint);
+    let finding = Finding::note(FindingId::ExecutionClientMismatch, message).hint(hint);
     client.server.iter().fold(finding, |finding, id| finding.in_node(id))
 }
 
@@ -147,7 +144,7 @@ fn apart<'a>(head: &Head, clients: &'a [Client]) -> impl Iterator<Item = &'a Cli
 /// The highest block of a log whose last one is lower, and that last one.
 fn went_back(node: &Node) -> Option<(Head, Head)> {
     let highest = node.head?.head;
-    let steps = node.findings.iter().filter(|finding| finding.id == "PAY-004");
+    let steps = node.findings.iter().filter(|finding| finding.is(FindingId::BlockNumberDecreases));
     let from = Index(steps.filter_map(|step| step.place.first_index).max()?);
     let last = Entries::open(&node.path, from).ok()?.last_block().ok()?;
     last.filter(|last| last.number < highest.number).map(|last| (highest, last))
@@ -161,7 +158,7 @@ pub(in crate::verify) fn check_last(sequence: &Sequence, findings: &mut Vec<Find
         last.number, head.number, last.number
     );
     let hint = "with --execution-rpc URL, this call compares a client with it";
-    findings.push(Finding::error(WENT_BACK, message).hint(hint));
+    findings.push(Finding::error(FindingId::ChainReorged, message).hint(hint));
 }
 
 /// Reports a server that crashed at its first snapshot: raft asks a state machine without a block for one, and op-conductor
@@ -172,7 +169,7 @@ pub(in crate::verify) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
     }
     for (node, name) in nodes.iter().filter_map(|node| Some((node, crashed_snapshot(node)?))) {
         let message = "an unfinished snapshot without a state, beside a log without a block: op-conductor crashed at its first snapshot, and will again";
-        let finding = Finding::error("PAY-009", message).in_node(&node.id);
+        let finding = Finding::error(FindingId::CrashedAtFirstSnapshot, message).in_node(&node.id);
         findings.push(
             finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}")).hint("give the state a head: recover it with one"),
         );

@@ -14,9 +14,9 @@ use crate::cli::verify::place::Known;
 use crate::cli::verify::steps::{ALONE, Step, run, step};
 use crate::durable::{parent, temp_dir};
 use crate::here::{Stage, tell};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, FindingId, Severity};
 use crate::verify::live::{Limits, Live, Local, Member, Place, Silence, info};
-use crate::verify::{NESTED, verify};
+use crate::verify::verify;
 
 /// For systemd, which may hang.
 const LIMIT: Duration = Duration::from_secs(1);
@@ -62,7 +62,7 @@ pub(super) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step
     let Ok(mut report) = verify(&dirs[0], None, &()) else { return Ok(false) };
     let user = local.it.user.as_deref().and_then(|user| values::user(user).ok());
     report.check_start(user.clone(), |_| true);
-    let is_fault = |it: &Finding| it.severity == Severity::Error || it.id == NESTED;
+    let is_fault = |it: &Finding| it.severity == Severity::Error || it.is(FindingId::NestedDirectory);
     if !report.findings.iter().any(|it| is_fault(it) && it.place.node.as_ref().is_none_or(|of| of == id)) {
         return Ok(true);
     }

@@ -7,17 +7,14 @@ use std::sync::Arc;
 use super::{Cluster, Move, ids, is_named_after, named};
 use crate::payload::Release;
 use crate::raft::{Server, StableState, Term};
-use crate::report::Severity;
+use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::Report;
 use crate::verify::advice::{Advice, Newest, Unseen};
 use crate::verify::cluster::{members, rank, recorded_vote, went_on_after};
 use crate::verify::forked::{known, renamed};
 use crate::verify::heads;
-use crate::verify::identity::ALONE;
-use crate::verify::membership::OTHER_CLUSTER;
 use crate::verify::outlook::{Lead, Unreached};
-use crate::verify::quorum::END_OF_LOG;
 
 impl Cluster<'_> {
     /// Advice for directories that have no member's name, and never had, while members have none: they are copies with other names.
@@ -46,7 +43,7 @@ impl Cluster<'_> {
         if nodes.iter().filter(is_waiting).count() >= self.members.quorum() && !self.unfit.is_empty() {
             return Some(Advice::ApplyPlan { servers: self.unfit.clone(), outside: Vec::new() });
         }
-        let strangers = named(self.report, OTHER_CLUSTER);
+        let strangers = named(self.report, FindingId::ConfigurationsDiffer);
         let renamed = if strangers.is_empty() { Vec::new() } else { renamed(nodes) };
         let (others, some): (Vec<&Node>, Vec<&Node>) = nodes.iter().partition(|node| renamed.contains(&node.id));
         // Where one side has run on since, the other one lacks what was confirmed there.
@@ -60,7 +57,7 @@ impl Cluster<'_> {
 
     /// Advice for when nothing here says who the members are.
     fn add_or_save(&self) -> Option<Advice> {
-        let is_alone = self.report.nodes.len() == 1 && !named(self.report, ALONE).is_empty();
+        let is_alone = self.report.nodes.len() == 1 && !named(self.report, FindingId::BootstrappedAlone).is_empty();
         let is_unknown = !self.report.nodes.is_empty() && (self.members.servers.is_empty() || is_alone);
         let (servers, damaged, may_be_new) = (ids(&self.report.nodes), self.damaged(), self.unfit.is_empty());
         is_unknown.then_some(Advice::AddOrSave { servers, damaged, may_be_new })
@@ -90,7 +87,7 @@ impl Cluster<'_> {
         let (recovered, ran): (Vec<&Node>, Vec<&Node>) =
             kin.into_iter().filter(|node| node.is_recovered() || node.has_run()).partition(|node| node.is_recovered());
         let has_gone_on = |ran: &&Node| recovered.iter().any(|recovered| went_on_after(ran, recovered));
-        let is_reported = self.report.findings.iter().any(|it| it.id == "CLUSTER-003");
+        let is_reported = self.report.findings.iter().any(|it| it.is(FindingId::FreshServerInUsedCluster));
         if !is_reported || recovered.is_empty() || ran.is_empty() || ran.iter().any(has_gone_on) {
             return None;
         }
@@ -116,7 +113,7 @@ impl Cluster<'_> {
         }
         let absent = self.absent.iter().filter(|_| !self.never_ran).cloned().collect();
         let unseen = Unseen { servers: absent, others: self.sound.clone() };
-        let is_too_few = findings.iter().any(|it| it.id == "CLUSTER-013");
+        let is_too_few = findings.iter().any(|it| it.is(FindingId::QuorumNotPresent));
         if is_too_few && let Some(server) = self.removed_alone() {
             let ([first, rest, strangers, copied], unseen) =
                 (Default::default(), Unseen { servers: Vec::new(), ..unseen });
@@ -135,9 +132,9 @@ impl Cluster<'_> {
         let (first, rest) = self.order();
         let is_member = |id: &String| self.members.server(id).is_some();
         // Who was only demoted is reached by the leader.
-        let mut removed = named(self.report, "CLUSTER-016");
+        let mut removed = named(self.report, FindingId::MembershipOutdated);
         removed.retain(|id| !is_member(id));
-        let mut copied = named(self.report, "CLUSTER-019");
+        let mut copied = named(self.report, FindingId::DirectoryOfOtherServer);
         copied.retain(is_member);
         let mut strangers = if self.members.servers.is_empty() { Vec::new() } else { ids(nodes) };
         strangers.retain(|id| !is_member(id) && !removed.contains(id) && !self.may_stay(id));
@@ -147,7 +144,9 @@ impl Cluster<'_> {
     /// The servers to start first, and the others: one has entries that a leader elected without it would lack. A quorum with it elects no
     /// other.
     fn order(&self) -> (Vec<String>, Vec<String>) {
-        let Some(holder) = named(self.report, END_OF_LOG).into_iter().next() else { return Default::default() };
+        let Some(holder) = named(self.report, FindingId::LogEndUnderReplicated).into_iter().next() else {
+            return Default::default();
+        };
         let is_voter = |node: &&Node| self.members.voters().any(|voter| voter.id == node.id && voter.id != holder);
         let mut others: Vec<&Node> = self.report.nodes.iter().filter(is_voter).collect();
         others.sort_by_key(|node| (!self.sound.contains(&node.id), Reverse(rank(node))));
@@ -209,9 +208,12 @@ impl Cluster<'_> {
         let (sound, quorum, damaged) = (self.sound.clone(), self.members.quorum(), self.damaged());
         match (servers.is_empty(), sound.len()) {
             (true, _) => Advice::MoveAway { servers: self.unfit.clone() },
-            (_, here) if here >= quorum => {
-                Advice::AddAgain { servers, sound, quorum, shared: named(self.report, "CLUSTER-019") }
-            }
+            (_, here) if here >= quorum => Advice::AddAgain {
+                servers,
+                sound,
+                quorum,
+                shared: named(self.report, FindingId::DirectoryOfOtherServer),
+            },
             (_, 0) => Advice::AddAgainElsewhere { servers, absent: self.absent_voters(), damaged },
             _ => Advice::AddAgainWith { servers, absent: self.absent_voters(), sound, damaged },
         }
@@ -240,7 +242,9 @@ impl Cluster<'_> {
     /// Servers of whose log a part can't be read, where there is something to read. One that never voted, and knows no term of the
     /// newest log's end, has nothing that is newer.
     fn damaged(&self) -> Vec<String> {
-        let is_lost = |node: &&Node| node.known_log().is_none() || node.findings.iter().any(|it| it.id == "RAFT-002");
+        let is_lost = |node: &&Node| {
+            node.known_log().is_none() || node.findings.iter().any(|it| it.is(FindingId::EntryUndecodable))
+        };
         let newest = self.report.nodes.iter().map(|node| node.last().1).max();
         let is_older = |stable: &StableState| {
             stable.vote().is_none() && (Term(1)..newest.unwrap_or_default()).contains(&stable.term())
