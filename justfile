@@ -150,7 +150,7 @@ attack ROUNDS="200":
 release-fixture VERSION:
     #!/usr/bin/env bash
     set -euo pipefail
-    cargo build
+    cargo build --features gate
     cd tests/released
     test -e {{VERSION}}.commands || cp "$(ls -v [0-9]*.commands | tail -1)" {{VERSION}}.commands
     ./make.py "../../${CARGO_TARGET_DIR:-target}/debug/op-conductor-init" {{VERSION}}

@@ -4,6 +4,7 @@ use std::io::Cursor;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::{Duration, SystemTime};
 use std::{env, fs, mem, thread};
 
 use serde_json::{Deserializer, Value};
@@ -13,6 +14,8 @@ use crate::common::state::{Tree, tree};
 use crate::common::temp_dir;
 use crate::handover::World;
 
+#[path = "../released/conductor.rs"]
+mod conductor;
 #[path = "../released/library/mod.rs"]
 #[allow(deprecated, unreachable_pub, reason = "they are as their users wrote them")]
 mod library;
@@ -39,6 +42,19 @@ fn what_was_made_for_each_release_works() {
         played.into_iter().flat_map(|played| played.join().unwrap()).collect()
     });
     assert!(broken.is_empty(), "{} promises are broken:\n{}", broken.len(), broken.join("\n"));
+}
+
+/// The fixtures cannot run `gate`, because it needs Docker. This test checks at least that its arguments are still parsed.
+#[cfg(feature = "gate")]
+#[test]
+fn gate_accepts_the_flags_added_in_0_4_0() {
+    let dir = temp_dir();
+    let released = "gate --sample --rollup-config rollup.json --conductor-settings settings.env --target latest --help";
+    let output = parse_command(TODAY, dir.path(), released).output().unwrap();
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+
+    let output = parse_command(TODAY, dir.path(), "gate --no-such-flag --help").output().unwrap();
+    assert_eq!(output.status.code(), Some(2), "`--help` must not hide an unknown flag");
 }
 
 const TODAY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
@@ -109,11 +125,7 @@ fn run(program: &str, stored: &[u8], line: &str) -> (Done, String) {
         if status != 0 {
             break;
         }
-        let words: Vec<&str> = command.split_whitespace().collect();
-        let variables: Vec<(&str, &str)> = words.iter().map_while(|word| word.split_once('=')).collect();
-        let mut command = Command::new(program);
-        command.current_dir(&dir).env_clear().args(&words[variables.len()..]).envs(variables);
-        let output = command.stdin(Stdio::null()).output().unwrap();
+        let output = parse_command(program, dir.path(), command).output().unwrap();
         let text = |bytes: &[u8]| {
             let text = String::from_utf8_lossy(bytes).replace(dir.path().to_str().unwrap(), "");
             servers.urls.iter().fold(text, |text, (name, url)| text.replace(url, name))
@@ -134,6 +146,30 @@ fn run(program: &str, stored: &[u8], line: &str) -> (Done, String) {
     (Done { status, stdout, files: changed.chain(gone).collect() }, said.lines().next().unwrap_or_default().to_owned())
 }
 
+/// Builds the process for one command of a line: `[NAME=VALUE]... ARGUMENT... [< FILE]`.
+fn parse_command(program: &str, dir: &Path, text: &str) -> Command {
+    let (text, stdin) = match text.split_once(" < ") {
+        Some((text, file)) => (text, Stdio::from(fs::File::open(dir.join(file)).unwrap())),
+        None => (text, Stdio::null()),
+    };
+    let words: Vec<&str> = text.split_whitespace().collect();
+    let variables: Vec<(&str, &str)> = words.iter().map_while(|word| word.split_once('=')).collect();
+    let arguments = words[variables.len()..].iter().map(|word| expand_wildcard(dir, word));
+    let mut command = Command::new(program);
+    command.current_dir(dir).env_clear().args(arguments).envs(variables).stdin(stdin);
+    command
+}
+
+/// Expands a trailing `*` to the last matching name, which for `.replaced-*` is the newest directory.
+fn expand_wildcard(dir: &Path, word: &str) -> String {
+    let Some((parent, prefix)) = word.strip_suffix('*').and_then(|pattern| pattern.rsplit_once('/')) else {
+        return word.to_owned();
+    };
+    let names = fs::read_dir(dir.join(parent)).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let name = names.filter(|name| name.starts_with(prefix)).max().unwrap_or_else(|| panic!("nothing matches {word}"));
+    format!("{parent}/{name}")
+}
+
 /// What answers on loopback for the names that a line has in braces.
 struct Servers {
     urls: Vec<(&'static str, String)>,
@@ -147,6 +183,11 @@ impl Servers {
         if line.contains("{client}") {
             let block = include_str!("../vectors/payload/v3.block.json");
             urls.push(("{client}", client_with(vec![serde_json::from_str(block).unwrap()])));
+        }
+        for (name, chain) in [("{producing}", conductor::Chain::Producing), ("{halted}", conductor::Chain::Halted)] {
+            if line.contains(name) {
+                urls.push((name, conductor::start(chain)));
+            }
         }
         let names = ["{sequencer}", "{op-node}", "{op-conductor}", "{follower}"];
         let world = names.iter().any(|name| line.contains(name)).then(World::new);
@@ -172,12 +213,20 @@ fn timeless(text: &str) -> String {
 
 /// Unpacks the directories that `line` names. Journals know files by their inodes, and these have others now.
 fn unpack(stored: &[u8], place: &Path, line: &str) {
+    let mut replaced_dirs = Vec::new();
     for entry in tar::Archive::new(Cursor::new(stored)).entries_with_seek().unwrap() {
         let mut entry = entry.unwrap();
         let path = entry.path().unwrap().into_owned();
         if line.contains(path.iter().next().unwrap().to_str().unwrap()) {
             entry.unpack_in(place).unwrap();
+            if path.file_name().unwrap().to_str().unwrap().starts_with(".replaced-") {
+                replaced_dirs.push((place.join(&path), entry.header().mtime().unwrap()));
+            }
         }
+    }
+    // Unpacking a file updates the modification time of its directory, and undo compares that time with those of the databases.
+    for (path, seconds) in replaced_dirs {
+        fs::File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
     }
     for line in fs::read_to_string(place.join("interrupted/inodes")).unwrap_or_default().lines() {
         let [journal, number, path] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
