@@ -8,6 +8,7 @@ mod tests;
 
 use std::fmt;
 use std::io::ErrorKind;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::OnceLock;
 use std::time::Duration;
 
@@ -46,6 +47,11 @@ impl PartialEq for Connection {
 }
 
 impl Eq for Connection {}
+
+// `Agent` lacks these traits only because it holds trait objects. Its mutable state is a pool of idle connections behind a
+// mutex, and a connection that is in use during a panic is dropped instead of being returned to the pool.
+impl UnwindSafe for Connection {}
+impl RefUnwindSafe for Connection {}
 
 /// An execution client.
 #[derive(Clone, PartialEq, Eq)]

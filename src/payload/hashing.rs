@@ -1,7 +1,7 @@
 //! The hashes of a log's blocks, computed again on all processors while one thread reads on.
 
 use std::collections::VecDeque;
-use std::sync::{LazyLock, mpsc};
+use std::sync::{LazyLock, Mutex, PoisonError, mpsc};
 use std::{mem, thread};
 
 use super::{Block, BlockHashes, EnvelopeError, RightHash};
@@ -22,7 +22,9 @@ pub(super) struct Hashing {
 }
 
 /// The way to a thread, and back. It ends when they are dropped.
-type Worker = (mpsc::Sender<Batch>, mpsc::Receiver<Batch>);
+///
+/// The mutex is never locked. It keeps the public `PayloadChecker` `Sync`, which a bare `Receiver` is not.
+type Worker = (mpsc::Sender<Batch>, Mutex<mpsc::Receiver<Batch>>);
 
 /// Payloads on the way there, findings on the way back. Its memory is used again.
 #[derive(Debug, Default)]
@@ -59,8 +61,9 @@ impl Hashing {
 
     /// Waits for the oldest batch, and gives its thread.
     fn take_oldest(&mut self) -> Option<Worker> {
-        let worker = self.busy.pop_front()?;
-        self.take(worker.1.recv().expect("it gives each batch back"));
+        let mut worker = self.busy.pop_front()?;
+        let receiver = worker.1.get_mut().unwrap_or_else(PoisonError::into_inner);
+        self.take(receiver.recv().expect("it gives each batch back"));
         Some(worker)
     }
 
@@ -75,7 +78,7 @@ impl Hashing {
 fn start() -> Option<Worker> {
     let ((there, batches), (judged, back)) = (mpsc::channel(), mpsc::channel());
     let work = move || batches.iter().try_for_each(|batch: Batch| judged.send(batch.judge()).ok());
-    thread::Builder::new().spawn(work).ok().map(|_| (there, back))
+    thread::Builder::new().spawn(work).ok().map(|_| (there, Mutex::new(back)))
 }
 
 impl Batch {

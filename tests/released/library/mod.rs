@@ -3,6 +3,8 @@
 
 use std::error::Error;
 
+#[path = "0.3.0/auto_traits.rs"]
+mod auto_traits_0_3_0;
 #[path = "0.1.0/backup.rs"]
 mod backup_0_1_0;
 #[path = "0.2.0/backup.rs"]
@@ -19,6 +21,8 @@ mod generate_0_1_0;
 mod generate_0_2_0;
 #[path = "0.3.0/handover.rs"]
 mod handover_0_3_0;
+#[path = "0.3.0/live_error.rs"]
+mod live_error_0_3_0;
 #[path = "0.1.0/monitor.rs"]
 mod monitor_0_1_0;
 #[path = "0.2.0/monitor.rs"]
@@ -37,7 +41,7 @@ mod transfer_0_1_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 15] = [
+pub(crate) const PROGRAMS: [(&str, Main); 17] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -50,7 +54,9 @@ pub(crate) const PROGRAMS: [(&str, Main); 15] = [
     ("0.2.0/monitor.rs", monitor_0_2_0::main),
     ("0.2.0/page.rs", page_0_2_0::main),
     ("0.2.0/recover.rs", recover_0_2_0::main),
+    ("0.3.0/auto_traits.rs", auto_traits_0_3_0::main),
     ("0.3.0/handover.rs", handover_0_3_0::main),
+    ("0.3.0/live_error.rs", live_error_0_3_0::main),
     ("0.3.0/outlook.rs", outlook_0_3_0::main),
     ("0.3.0/shapes.rs", shapes_0_3_0::main),
 ];
