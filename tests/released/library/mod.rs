@@ -13,6 +13,8 @@ mod backup_0_2_0;
 mod bolt_0_1_0;
 #[path = "0.2.0/bolt.rs"]
 mod bolt_0_2_0;
+#[path = "0.4.0/errors.rs"]
+mod errors_0_4_0;
 #[path = "0.1.0/files.rs"]
 mod files_0_1_0;
 #[path = "0.1.0/generate.rs"]
@@ -21,6 +23,8 @@ mod generate_0_1_0;
 mod generate_0_2_0;
 #[path = "0.3.0/handover.rs"]
 mod handover_0_3_0;
+#[path = "0.4.0/handover_status.rs"]
+mod handover_status_0_4_0;
 #[path = "0.3.0/live_error.rs"]
 mod live_error_0_3_0;
 #[path = "0.1.0/monitor.rs"]
@@ -37,11 +41,13 @@ mod recover_0_2_0;
 mod shapes_0_3_0;
 #[path = "0.1.0/transfer.rs"]
 mod transfer_0_1_0;
+#[path = "0.4.0/undo.rs"]
+mod undo_0_4_0;
 
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 17] = [
+pub(crate) const PROGRAMS: [(&str, Main); 20] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -59,4 +65,7 @@ pub(crate) const PROGRAMS: [(&str, Main); 17] = [
     ("0.3.0/live_error.rs", live_error_0_3_0::main),
     ("0.3.0/outlook.rs", outlook_0_3_0::main),
     ("0.3.0/shapes.rs", shapes_0_3_0::main),
+    ("0.4.0/errors.rs", errors_0_4_0::main),
+    ("0.4.0/handover_status.rs", handover_status_0_4_0::main),
+    ("0.4.0/undo.rs", undo_0_4_0::main),
 ];
