@@ -218,6 +218,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
     fn who_writes_to_a_server_is_found_though_the_files_or_the_directory_are_gone() {
         let state = tempfile::tempdir().unwrap();
         let (server, other) = (state.path().join("n1"), state.path().join("n2"));

@@ -152,13 +152,9 @@ mod tests {
         File::create(&log).unwrap();
         let node = look(dir.path());
         let messages = || check(&node).into_iter().map(|found| found.message).collect::<Vec<_>>();
-        let is_root = fs::metadata(&log).unwrap().uid() == 0;
-        if is_root {
-            assert_eq!(messages(), [""; 0], "root opens all");
+        // Root can write to any file, so the directory must belong to another user.
+        if fs::metadata(&log).unwrap().uid() == 0 {
             chown(dir.path(), Some(1000), Some(1000)).unwrap();
-            let expected =
-                "mode 0644 of 0:0: a server that runs as the directory's owner, 1000:1000, can't open it for writing";
-            assert_eq!(messages(), [expected]);
             chown(&log, Some(1000), Some(1000)).unwrap();
         }
         assert_eq!(messages(), [""; 0]);
@@ -171,6 +167,21 @@ mod tests {
         assert_eq!(place(), None, "the directory itself");
         // It is removed in the end.
         fs::set_permissions(dir.path(), Permissions::from_mode(0o700)).unwrap();
+    }
+
+    #[test]
+    #[ignore = "extended: needs root"]
+    fn a_file_of_root_is_reported_only_in_the_directory_of_another_user() {
+        let dir = tempfile::tempdir().unwrap();
+        File::create(dir.path().join(LOG_FILE)).unwrap();
+        let node = look(dir.path());
+        assert!(check(&node).is_empty(), "root can write to any file");
+
+        chown(dir.path(), Some(1000), Some(1000)).unwrap();
+        let messages: Vec<String> = check(&node).into_iter().map(|finding| finding.message).collect();
+        let expected =
+            "mode 0644 of 0:0: a server that runs as the directory's owner, 1000:1000, can't open it for writing";
+        assert_eq!(messages, [expected]);
     }
 
     #[test]

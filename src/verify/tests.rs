@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::fs::{self, File, Permissions};
 use std::io;
-use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::os::unix::fs::{PermissionsExt, chown};
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -413,25 +413,29 @@ fn only_a_log_without_its_beginning_can_never_follow_another() {
     assert_eq!(found(2), [("CLUSTER-018", Some(2))]);
 }
 
-#[test]
-fn a_stage_without_its_journal_and_one_of_another_user_are_told_apart() {
+/// Returns the findings about a staging directory that has no journal and belongs to `owner`, or else to this user.
+fn findings_of_stage_without_journal(owner: Option<u32>) -> Vec<(&'static str, Severity, String)> {
     let dir = tempfile::tempdir().unwrap();
     let stage = dir.path().join(".op-conductor-init-x");
     fs::create_dir_all(stage.join("old")).unwrap();
     fs::set_permissions(&stage, Permissions::from_mode(0o700)).unwrap();
-    let found = || {
-        let findings = directories::interruptions(dir.path(), &Servers::find_any(dir.path()).unwrap());
-        findings.into_iter().map(|it| (it.id, it.severity, it.message)).collect::<Vec<_>>()
-    };
+    chown(&stage, owner, None).unwrap();
+    let findings = directories::interruptions(dir.path(), &Servers::find_any(dir.path()).unwrap());
+    findings.into_iter().map(|finding| (finding.id, finding.severity, finding.message)).collect()
+}
+
+#[test]
+fn a_stage_without_its_journal_is_an_error() {
     let message = "a replacement was interrupted half-way, and its journal was removed".to_owned();
-    assert_eq!(found(), [("NODE-004", Severity::Error, message)]);
-    // Nobody else may give it to another user.
-    if fs::metadata(&stage).unwrap().uid() == 0 {
-        chown(&stage, Some(1234), None).unwrap();
-        let message =
-            "a command of another user (1234) is running or was interrupted, and its staging directory can't be read";
-        assert_eq!(found(), [("NODE-005", Severity::Warning, message.to_owned())]);
-    }
+    assert_eq!(findings_of_stage_without_journal(None), [("NODE-004", Severity::Error, message)]);
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn a_stage_of_another_user_is_a_warning() {
+    let message =
+        "a command of another user (1234) is running or was interrupted, and its staging directory can't be read";
+    assert_eq!(findings_of_stage_without_journal(Some(1234)), [("NODE-005", Severity::Warning, message.to_owned())]);
 }
 
 /// 1,000 entries of a page each in 999 seconds, which are 14,745,600 bytes an hour; 17,432 are to come until logs are cut off.

@@ -759,6 +759,7 @@ fn names_from_kubernetes_fit_80_columns() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn who_has_the_databases_is_named_and_keeps_another_from_starting() {
     let it = alike(&[(2, noop()), (2, block(100))]);
     // The lock goes with the open file, which only the other process has then.
@@ -790,6 +791,7 @@ fn on_full_volume(it: &Cluster, flags: &str) -> [Value; 2] {
 }
 
 #[test]
+#[ignore = "extended: needs unshare and a mount namespace"]
 fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
     let [copy, own] = on_full_volume(&alike(&[(2, noop()), (2, block(100))]), "");
     assert!(ids(&copy, "note").contains(&"NODE-033 a".to_owned()), "{copy:#}");
@@ -799,6 +801,7 @@ fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
 }
 
 #[test]
+#[ignore = "extended: needs unshare and a mount namespace"]
 fn a_volume_that_is_full_of_free_pages_has_room_and_gets_more() {
     let it = alike(&[(2, noop()), (2, block(100))]);
     for data in [Some(&vec![7; 3 << 20][..]), None, None] {

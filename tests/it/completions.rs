@@ -54,7 +54,8 @@ fn check(shell: &str, script: &mut Command) {
 fn output_of(command: &mut Command) -> String {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();
-    let output = output.unwrap_or_else(|error| panic!("{name} must be installed (tests/run.sh does it): {error}"));
+    let output = output
+        .unwrap_or_else(|error| panic!("{name} must be installed (`tests/run.sh --extended` installs it): {error}"));
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
@@ -77,12 +78,14 @@ fn bash_completes_verbs_and_flags_at_any_depth() {
 }
 
 #[test]
+#[ignore = "extended: needs fish"]
 fn fish_completes_verbs_and_flags_at_any_depth() {
     const SCRIPT: &str = r"source $argv[1]; for line in $argv[2..]; complete -C $line; printf '\0'; end";
     check("fish", Command::new("fish").args(["--no-config", "-c", SCRIPT]));
 }
 
 #[test]
+#[ignore = "extended: needs zsh"]
 fn zsh_completes_verbs_and_flags_at_any_depth() {
     // zsh completes only where somebody types, so the script types in a shell of its own: the line, a tab, ^U. The prompt
     // says that it reads keys.

@@ -178,6 +178,7 @@ fn pasted(lines: &str) -> Result<usize, String> {
 }
 
 #[test]
+#[ignore = "extended: needs zsh"]
 fn every_block_of_the_docs_does_the_same_at_the_prompts_of_bash_and_zsh() {
     let others = ["docs/ci", "deploy/kubernetes", "deploy/systemd", "docker"].map(|it| Path::new(it).join("README.md"));
     for page in pages().into_iter().chain(others) {
@@ -191,6 +192,7 @@ fn every_block_of_the_docs_does_the_same_at_the_prompts_of_bash_and_zsh() {
 }
 
 #[test]
+#[ignore = "extended: needs zsh"]
 fn what_zsh_reads_in_another_way_is_found() {
     assert_eq!(pasted("show '~3' |\nless\n"), Ok(2));
     for line in ["show ~3", "show # a comment", "FLAGS='-a -b'; show $FLAGS", "show *.json"] {

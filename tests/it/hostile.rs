@@ -427,6 +427,7 @@ fn swollen_logs() -> Vec<(&'static str, Vec<u8>)> {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs an enforced ulimit -d")]
 fn small_files_take_no_more_than_64_mib() {
     for (name, log) in swollen_logs() {
         let directory = directory(&log, &stable());

@@ -139,6 +139,7 @@ fn judge(row: &Row, played: &Played, clean: &BTreeMap<&str, Played>) -> Option<S
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs GNU sed and coreutils")]
 fn what_people_type_paste_and_save_is_read_as_it_is_meant_or_refused_with_the_cause() {
     let (place, rows) = (Place::new(), rows());
     let (clean, others): (Vec<Row>, Vec<Row>) = rows.into_iter().partition(|row| row.outcome == "clean");

@@ -41,7 +41,9 @@ fn has_test(text: &str, name: &str) -> bool {
         let is_about_it = |line: &&&str| line.starts_with("#[") || line.starts_with("//");
         let above: Vec<&str> = lines[..at].iter().rev().take_while(is_about_it).copied().collect();
         let has = |attribute: &str| above.iter().any(|line| line.starts_with(attribute));
-        let is_test = (has("#[test]") || has("#[tokio::test")) && !has("#[ignore");
+        // `tests/run.sh --extended` runs the tests that are ignored for this reason.
+        let is_run = !has("#[ignore") || has("#[ignore = \"extended: ");
+        let is_test = (has("#[test]") || has("#[tokio::test")) && is_run;
         is_test && line.trim_start_matches("async ").starts_with(&start)
     })
 }

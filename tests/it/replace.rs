@@ -360,6 +360,7 @@ fn settling_waits_for_the_node_whose_databases_it_moves() {
 }
 
 #[test]
+#[ignore = "extended: needs script from util-linux"]
 fn a_node_that_starts_between_the_plan_and_the_swap_stops_the_call() {
     use std::io::Write;
     let place = Place::new();
@@ -599,6 +600,7 @@ fn a_report_takes_the_place_of_a_link_and_not_of_what_that_leads_to() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn what_was_done_is_said_although_the_answer_can_not_be_written() {
     let place = Place::new();
     let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
@@ -612,6 +614,7 @@ fn what_was_done_is_said_although_the_answer_can_not_be_written() {
 }
 
 #[test]
+#[ignore = "extended: needs script from util-linux"]
 fn a_signal_at_the_prompt_leaves_nothing_behind() {
     use std::io::Write;
     let place = Place::new();
@@ -641,6 +644,7 @@ fn a_signal_at_the_prompt_leaves_nothing_behind() {
 }
 
 #[test]
+#[ignore = "extended: needs GNU tar and zstd"]
 fn an_archive_that_another_tool_packed_is_named_as_what_it_is() {
     let place = Place::new();
     let backup = place.backup(&place.state);

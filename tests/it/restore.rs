@@ -266,6 +266,7 @@ fn on_a_terminal(place: &Place, input: &str, flags: &str) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "extended: needs script from util-linux"]
 fn only_yes_is_yes() {
     let place = Place::new();
     place.put("a", "raft-stable.db", b"Other", b"x");
@@ -327,6 +328,7 @@ fn state_that_never_ran_hinders_no_restore() {
 
 /// They have no locks that anybody could find.
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /proc")]
 fn a_process_that_writes_to_deleted_databases_is_a_guard() {
     let place = Place::new();
     let log = place.state.join("b/raft-log.db");
@@ -727,40 +729,48 @@ fn a_backup_in_what_it_would_replace_is_refused() {
     assert!(stderr.contains("would be replaced"), "{stderr}");
 }
 
+/// Returns the user id, group id and permission bits of a file.
+fn owner_and_mode(path: &Path) -> (u32, u32, u32) {
+    use std::os::unix::fs::MetadataExt;
+    let metadata = fs::metadata(path).unwrap();
+    (metadata.uid(), metadata.gid(), metadata.mode() & 0o7777)
+}
+
+/// Restores `saved` into the new directory `target`, and returns the owner and mode of the log of server a.
+fn restored_owner_and_mode(saved: &Path, target: &Path, flags: &[&str]) -> (u32, u32, u32) {
+    let (code, _, stderr) = restore(saved, target, &[&["--force"], flags].concat());
+    assert_eq!(code, 0, "{stderr}");
+    owner_and_mode(&target.join("a/raft-log.db"))
+}
+
 #[test]
-fn owners_and_modes_are_restored_unless_another_owner_is_given() {
-    use std::os::unix::fs::{MetadataExt, chown};
+fn modes_are_restored() {
     let place = Place::new();
-    let of = |path: &Path| fs::metadata(path).map(|it| (it.uid(), it.gid(), it.mode() & 0o7777)).unwrap();
     let log = place.state.join("a/raft-log.db");
     fs::set_permissions(&log, Permissions::from_mode(0o640)).unwrap();
-    // Nobody else may give files away.
-    let is_root = of(&log).0 == 0;
-    if is_root {
-        chown(&log, Some(1234), Some(4321)).unwrap();
-    }
     let saved = backup(&place.state, &place.dir.path().join("backups"), &[]);
-    let restored = |name: &str, more: &[&str]| {
-        let new = place.dir.path().join(name);
-        let (code, _, stderr) = restore(&saved, &new, &[&["--force"], more].concat());
-        assert_eq!(code, 0, "{stderr}");
-        of(&new.join("a/raft-log.db"))
-    };
-    assert_eq!(restored("as-it-was", &[]), of(&log));
-    if is_root {
-        assert_eq!(restored("given", &["--owner", "5:6"]), (5, 6, 0o640));
-    }
+    assert_eq!(restored_owner_and_mode(&saved, &place.dir.path().join("restored"), &[]), owner_and_mode(&log));
+}
+
+#[test]
+#[ignore = "extended: needs root"]
+fn owners_and_modes_are_restored_unless_another_owner_is_given() {
+    let place = Place::new();
+    let dir = place.dir.path();
+    let log = place.state.join("a/raft-log.db");
+    fs::set_permissions(&log, Permissions::from_mode(0o640)).unwrap();
+    std::os::unix::fs::chown(&log, Some(1234), Some(4321)).unwrap();
+    let saved = backup(&place.state, &dir.join("backups"), &[]);
+    assert_eq!(restored_owner_and_mode(&saved, &dir.join("as-it-was"), &[]), (1234, 4321, 0o640));
+    assert_eq!(restored_owner_and_mode(&saved, &dir.join("given"), &["--owner", "5:6"]), (5, 6, 0o640));
 }
 
 /// op-conductor could not open files of the user who made the backup, or restores it.
 #[test]
+#[ignore = "extended: needs root"]
 fn what_is_restored_belongs_to_whom_it_belonged_before() {
     use std::os::unix::fs::{MetadataExt, chown};
     let place = Place::new();
-    if fs::metadata(&place.state).unwrap().uid() != 0 {
-        // Nobody else may give files away, and what this user restores is this user's.
-        return;
-    }
     let of = |path: &str| fs::metadata(place.state.join(path)).map(|it| (it.uid(), it.gid())).unwrap();
     for entry in ["a", "a/raft-log.db", "a/raft-stable.db"] {
         chown(place.state.join(entry), Some(1000), Some(1001)).unwrap();
@@ -898,6 +908,7 @@ fn a_restore_to_an_older_block_says_one_thing_once_and_ends_with_what_helps() {
 }
 
 #[test]
+#[ignore = "extended: needs script from util-linux"]
 fn the_question_says_from_which_block_to_which() {
     let place = Place::new();
     append(&place.state.join("a/raft-log.db"), 4, 4, LogType::Command, Some(&crate::quorum::block(105).1));

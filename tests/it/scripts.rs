@@ -122,14 +122,11 @@ fn a_list_of_members_can_say_more_than_who_they_are() {
 }
 
 #[test]
+#[ignore = "extended: needs root"]
 fn what_a_backup_says_of_owners_counts_where_all_was_roots() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     let log = state.join("a/raft-log.db");
-    if log.metadata().unwrap().uid() != 0 {
-        // Nobody else may give files away.
-        return;
-    }
     let own = |uid| tree(&state).keys().for_each(|path| chown(state.join(path), Some(uid), Some(uid)).unwrap());
     own(1000);
     assert_eq!(run_in(dir.path(), &["backup", "--state-dir", "state", "--backup-dir", "backups"]).0, 0);
@@ -143,6 +140,7 @@ fn what_a_backup_says_of_owners_counts_where_all_was_roots() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs /dev/full")]
 fn a_report_goes_where_it_is_sent_or_that_is_an_error() {
     let dir = temp_dir();
     cluster(dir.path());

@@ -25,16 +25,25 @@ fn a_plan_is_applied_once_and_again_and_after_the_cluster_went_on() {
 
 /// op-conductor must be able to write to what comes in the place of its own.
 #[test]
+#[ignore = "extended: needs root"]
 fn recovered_servers_belong_to_who_had_them() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let is_root = rustix::process::geteuid().is_root();
-    if is_root {
-        ["a", "b", "c"].iter().for_each(|id| chown(left.path().join(id), Some(1000), None).unwrap());
+    for id in ["a", "b", "c"] {
+        chown(left.path().join(id), Some(1000), None).unwrap();
     }
     apply(&file, Destination::InPlace(left.path()), &ApplyOptions::default()).unwrap();
     let owner = fs::metadata(left.path().join("b").join(LOG_FILE)).unwrap().uid();
-    assert_eq!(owner, if is_root { 1000 } else { rustix::process::geteuid().as_raw() });
+    assert_eq!(owner, 1000);
+}
+
+#[test]
+fn recovered_servers_of_the_current_user_keep_their_owner() {
+    let left = three();
+    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
+    apply(&file, Destination::InPlace(left.path()), &ApplyOptions::default()).unwrap();
+    let owner = fs::metadata(left.path().join("b").join(LOG_FILE)).unwrap().uid();
+    assert_eq!(owner, rustix::process::geteuid().as_raw());
 }
 
 #[test]

@@ -320,6 +320,7 @@ fn a_new_sequencer_that_dies_loses_the_lead_before_the_old_one_goes_on() {
 }
 
 #[test]
+#[cfg_attr(not(target_os = "linux"), ignore = "needs the address 127.0.0.2")]
 fn on_the_way_back_the_old_one_goes_on_only_if_the_new_ones_own_machine_refuses_connections() {
     for (host, fault, goes_on) in
         [("127.0.0.2", Fault::Dies, true), ("127.0.0.1", Fault::Dies, false), ("127.0.0.2", Fault::Hang, false)]
