@@ -14,7 +14,7 @@ if ! command -v go >/dev/null; then
 fi
 
 # For op-conductor and what runs beside it, which is a thousand packages: without inlining and debug information they take a third
-# less work. The sources are upstream's. tests/run.sh has the same flags, so that packages are compiled once.
+# less work. The sources are upstream's. .ci/check-go.sh has the same flags, so that packages are compiled once.
 LIGHT='-gcflags=all=-l -dwarf=false'
 
 # A compiler ends before collecting its garbage is worth the work.

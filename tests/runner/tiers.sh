@@ -1,0 +1,116 @@
+# shellcheck shell=bash
+# Assigns the tests to the tiers of tests/README.md, and runs each part of a tier.
+#
+# No test can fall between the tiers, because each test binary is split into one selection and its complement:
+#
+#   unit tests, tests/it, tests/model   not ignored: tier 1           ignored: tier 3
+#   tests/round_trip.rs                 not ignored: tier 2           ignored: tier 3
+#   tests/oracle                        in ROUND_TRIP_TESTS: tier 2   all others: tier 3
+#
+# The only exceptions are MANUAL_TESTS. Everything is built with the `gate` feature, so that it is compiled only once.
+
+# The tests of tests/oracle that belong to tier 2, as prefixes of their names.
+ROUND_TRIP_TESTS=(
+    # The files are equal to those that Go writes.
+    specs::
+    puts::
+    writers::
+    # Real hashicorp/raft elects the initial leader.
+    raft::
+    # Unmodified op-conductor sequences. The other tests of this module also build older releases.
+    conductor::v0_9_4_
+    conductor::a_client_that_is_one_behind_
+    conductor::five_nodes_
+    conductor::state_that_has_run_
+)
+
+# The tests of tests/it that tier 3 repeats with more random cases.
+LONG_RANDOM_TESTS=(
+    hostile::damaged_files_
+    hostile::damaged_entries_
+    salvage::what_is_in_a_damaged_log_
+    salvage::a_vote_that_may_be_forgotten_
+)
+
+# The ignored tests that no tier runs. tests/README.md gives the reason and the command for each.
+MANUAL_TESTS=(
+    corpus::long_log
+    recover::conductor::v1_19_6_sequences_after_a_recovery
+)
+
+cargo_test() {
+    cargo test --features gate "$@"
+}
+
+# run_tests CARGO_ARGUMENT... -- HARNESS_ARGUMENT...: runs tests to the end, and then lists the slowest ones.
+run_tests() {
+    local status=0
+    # The harness reports times only on nightly Rust. Setting RUSTC_BOOTSTRAP in the runner avoids a rebuild.
+    cargo_test --no-fail-fast --config "target.'cfg(all())'.runner = ['env', 'RUSTC_BOOTSTRAP=1']" \
+        "$@" -Z unstable-options --report-time | tee "$SCRATCH/tests.log" || status=$?
+    echo "    The slowest tests:"
+    sed -n 's/^test \(.*\) \.\.\. ok <\(.*\)s>$/\2 s \1/p' "$SCRATCH/tests.log" | sort -rn | sed -n '1,10s/^/    /p'
+    return "$status"
+}
+
+# select_tests TARGET PREFIX...: sets SELECTED_TESTS to the full names of the tests that start with one of the prefixes.
+# A prefix without a test is an error, so that a renamed test cannot leave its list unnoticed.
+select_tests() {
+    local target=$1 all_tests prefix matches
+    shift
+    all_tests=$(cargo_test --quiet --test "$target" -- --list --format terse | sed -n 's/: test$//p')
+    SELECTED_TESTS=()
+    for prefix in "$@"; do
+        mapfile -t matches < <(grep "^$prefix" <<<"$all_tests")
+        if [ "${#matches[@]}" = 0 ]; then
+            echo "error: tests/runner/tiers.sh lists $prefix, but tests/$target has no such test" >&2
+            return 1
+        fi
+        SELECTED_TESTS+=("${matches[@]}")
+    done
+}
+
+# Prints the Cargo arguments that select the targets of tier 1: all but round_trip and oracle. It finds test binaries
+# the way Cargo does, so a new one needs no entry here.
+tier_1_targets() {
+    local path name
+    printf '%s\n' --lib --bins
+    for path in tests/*.rs tests/*/main.rs; do
+        name=$(basename "${path%/main.rs}" .rs)
+        if [ "$name" != round_trip ] && [ "$name" != oracle ]; then
+            echo "--test=$name"
+        fi
+    done
+}
+
+build_tests() {
+    cargo_test --quiet --lib --bins --tests --no-run
+}
+
+run_tier_1_tests() {
+    local targets
+    mapfile -t targets < <(tier_1_targets)
+    run_tests "${targets[@]}" --
+}
+
+run_round_trip_oracle_tests() {
+    select_tests oracle "${ROUND_TRIP_TESTS[@]}"
+    run_tests --test oracle -- --include-ignored --exact "${SELECTED_TESTS[@]}"
+}
+
+run_remaining_oracle_tests() {
+    select_tests oracle "${ROUND_TRIP_TESTS[@]}"
+    local skipped=("${SELECTED_TESTS[@]}" "${MANUAL_TESTS[@]}")
+    run_tests --test oracle -- --include-ignored --exact "${skipped[@]/#/--skip=}"
+}
+
+run_ignored_tests() {
+    local targets
+    mapfile -t targets < <(tier_1_targets)
+    run_tests "${targets[@]}" --test round_trip -- --ignored --exact "${MANUAL_TESTS[@]/#/--skip=}"
+}
+
+run_long_random_tests() {
+    select_tests it "${LONG_RANDOM_TESTS[@]}"
+    run_tests --test it -- --exact "${SELECTED_TESTS[@]}"
+}
