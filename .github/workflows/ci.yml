@@ -19,9 +19,11 @@ jobs:
           go-version: stable
           cache-dependency-path: oracle/**/go.sum
       - uses: Swatinem/rust-cache@v2
-      - name: Install what the tests use
-        run: sudo apt-get update && sudo apt-get install --yes strace zsh fish tmux supervisor faketime
-      - run: .ci/run
+      # The extended tests need root for mounts, namespaces and file owners. The script installs the programs that they use.
+      - run: sudo env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - name: Give the build directories back to the runner, which caches them
+        if: always()
+        run: sudo chown -R "$(id -u):$(id -g)" . "$HOME"
   # Each change of a pull request, made wrong in one place at a time: the tests notice.
   mutants:
     if: github.event_name == 'pull_request'
@@ -54,13 +56,18 @@ jobs:
       - uses: Swatinem/rust-cache@v2
       - run: cargo build --features gate
       - run: tests/templates.sh
-  macos:
-    runs-on: macos-latest
+  # The first tier as a newcomer runs it: an ordinary user, the default features and no additional programs.
+  cargo-test:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [ubuntu-latest, macos-latest]
+    runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v6
       - uses: Swatinem/rust-cache@v2
-      - run: cargo test --lib --test it
+      - run: cargo test --no-fail-fast
   dependencies:
     runs-on: ubuntu-latest
     steps:
