@@ -6,9 +6,17 @@ default:
 build:
     cargo build --release
 
-# Run all tests, and install or start what they miss where that is possible.
+# Run the tests of `cargo test` and the round trip with real Raft and op-conductor (tests/README.md).
 test:
     ./tests/run.sh
+
+# Run the remaining, slower tests (as root).
+test-extended:
+    ./tests/run.sh --extended
+
+# Run all checks and all tests, as CI does (as root).
+ci:
+    .ci/run
 
 # Build, then generate the state of an example cluster and verify it.
 test-run:

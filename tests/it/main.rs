@@ -1,4 +1,5 @@
-//! Everything that needs neither Docker nor Go: the built command as people use it, and the library on bytes of all kinds.
+//! Integration tests that need neither Docker nor Go. Those that need root or a program outside the base system are
+//! ignored with a reason, and `tests/run.sh --extended` runs them (tests/README.md).
 //!
 //! The tests of one binary are threads of one process, so none of them changes the process: a directory, variables, a umask or
 //! limits are given to the command that a test starts.

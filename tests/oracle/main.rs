@@ -1,6 +1,7 @@
-//! The same against the real code: bbolt, raft-boltdb and hashicorp/raft by the oracle (oracle/build.sh), and raft and
-//! op-conductor in containers. Compiled with the feature `gate`, and then nothing is left out: what a test needs and isn't
-//! there makes it fail with a sentence that says what to start.
+//! Tests against the real Go code: bbolt, raft-boltdb and hashicorp/raft through the oracle (oracle/build.sh), and Raft
+//! and op-conductor in containers. A test fails if something that it needs is missing.
+//!
+//! `tests/run.sh` runs the tests that tests/runner/tiers.sh lists, and `tests/run.sh --extended` runs all others.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
