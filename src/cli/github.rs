@@ -1,5 +1,7 @@
 //! Answers for GitHub Actions: annotations on standard output, and a summary of the job.
 
+use std::cmp::Reverse;
+use std::collections::HashSet;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::PathBuf;
@@ -47,12 +49,30 @@ const MOST: usize = 4;
 /// What GitHub shows beside a job: how, its title, and its message.
 pub(super) type Annotation = (Severity, String, String);
 
-/// Annotations for findings: the worst first, and of these the cluster's before those of one server.
+/// Returns annotations for findings, worst first.
+///
+/// Within a severity, the first finding of each id precedes all repeats, and findings about the
+/// cluster precede those about one server. Kinds of errors that still do not fit are named at the end.
 pub(super) fn annotations(findings: &[Finding]) -> String {
-    let mut findings: Vec<&Finding> = findings.iter().collect();
-    findings.sort_by_key(|finding| (std::cmp::Reverse(finding.severity), finding.place.node.is_some()));
-    let title = |it: &Finding| format!("{} {}", it.id, it.place).trim_end().to_owned();
-    annotations_of(findings.into_iter().map(|it| (it.severity, title(it), with_hint(it))))
+    let mut seen = HashSet::new();
+    let mut ranked: Vec<(bool, &Finding)> =
+        findings.iter().map(|finding| (!seen.insert((finding.id, finding.severity)), finding)).collect();
+    ranked.sort_by_key(|(is_repeat, finding)| (Reverse(finding.severity), *is_repeat, finding.place.node.is_some()));
+
+    let mut text = annotations_of(ranked.iter().map(|(_, finding)| {
+        let title = format!("{} {}", finding.id, finding.place).trim_end().to_owned();
+        (finding.severity, title, with_hint(finding))
+    }));
+    let omitted_errors: Vec<&str> = ranked
+        .iter()
+        .skip(MOST)
+        .filter(|(is_repeat, finding)| !is_repeat && finding.severity == Severity::Error)
+        .map(|(_, finding)| finding.id)
+        .collect();
+    if !omitted_errors.is_empty() {
+        text += &annotation(Severity::Note, "other errors", &omitted_errors.join(", "));
+    }
+    text
 }
 
 /// As many as are shown, and how many more there are.
@@ -153,6 +173,13 @@ mod tests {
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].starts_with("::error title=CLUSTER"), "{text}");
         assert_eq!((lines.len(), lines[4]), (5, "::notice title=and more::13 more in the summary"));
+    }
+
+    #[test]
+    fn every_kind_of_error_is_named() {
+        let ids = ["A-1", "A-2", "A-3", "A-4", "A-5", "A-6"];
+        let text = annotations(&ids.map(|id| Finding::new(id, Severity::Error, "")));
+        assert!(ids.iter().all(|id| text.contains(id)), "{text}");
     }
 
     #[test]

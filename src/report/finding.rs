@@ -8,8 +8,8 @@ use serde::Serialize;
 
 use super::{Category, FindingId};
 
-/// Maximum number of findings of one file that are kept; more are only counted.
-const MOST: usize = 200;
+/// Number of findings of one file that are always kept. See [`Findings`] for what is kept beyond it.
+const MAX_FINDINGS: usize = 200;
 
 /// Severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
@@ -208,43 +208,79 @@ pub(crate) fn judge(findings: &mut [Finding], allow: &[String], refuses: fn(&Fin
     refused
 }
 
-/// Collects findings; puts those of one kind at adjacent indexes together, and keeps memory bounded.
+/// Collects findings in bounded memory, and merges those of one kind at adjacent indexes.
+///
+/// Beyond the limit, most findings are only counted. The first one of each id and severity is always
+/// kept, so that no kind of problem is hidden. So is the last error of each id, because a snapshot
+/// can make the earlier ones harmless.
 #[derive(Debug, Default)]
 pub struct Findings {
     list: Vec<Finding>,
+    /// The ids and severities that occur in `list`.
+    kinds: Vec<(&'static str, Severity)>,
+    /// The last error of each id that did not fit into `list`.
+    last_errors: Vec<Finding>,
     omitted: u64,
+    worst_omitted: Option<Severity>,
 }
 
 impl Findings {
-    /// Extends the last finding of the kind `id` by one index, when it ends right before `index`; whether it did.
+    /// Extends a recent finding with this `id` to `index`, if it ends directly before that index.
+    /// Returns whether there was one.
     #[inline]
     pub fn extend(&mut self, id: &str, index: u64) -> bool {
-        let adjacent = |known: &&mut Finding| index > 0 && known.place.last_index == Some(index - 1) && known.id == id;
-        let from = self.list.len().saturating_sub(8);
-        let Some(known) = self.list[from..].iter_mut().rfind(adjacent) else { return false };
-        known.place.last_index = Some(index);
-        known.count += 1;
+        self.extend_matching(index, |finding| finding.id == id)
+    }
+
+    #[inline]
+    fn extend_matching(&mut self, index: u64, matches: impl Fn(&Finding) -> bool) -> bool {
+        const RECENT_COUNT: usize = 8;
+        let Some(previous) = index.checked_sub(1) else { return false };
+        let mut recent = self.list.iter_mut().rev().take(RECENT_COUNT).chain(&mut self.last_errors);
+        let Some(finding) = recent.find(|finding| finding.place.last_index == Some(previous) && matches(finding))
+        else {
+            return false;
+        };
+        finding.place.last_index = Some(index);
+        finding.count += 1;
         true
     }
 
-    /// Adds one.
+    /// Adds a finding.
     pub fn add(&mut self, finding: Finding) {
-        if finding.place.first_index.is_some_and(|index| self.extend(finding.id, index)) {
+        let kind = (finding.id, finding.severity);
+        if let Some(index) = finding.place.first_index
+            && self.extend_matching(index, |known| (known.id, known.severity) == kind)
+        {
             return;
         }
-        if self.list.len() < MOST {
+
+        if !self.kinds.contains(&kind) {
+            self.kinds.push(kind);
             self.list.push(finding);
+        } else if self.list.len() < MAX_FINDINGS {
+            self.list.push(finding);
+        } else if finding.severity != Severity::Error {
+            self.omit(&finding);
+        } else if let Some(last) = self.last_errors.iter_mut().find(|last| last.id == finding.id) {
+            let earlier = std::mem::replace(last, finding);
+            self.omit(&earlier);
         } else {
-            self.omitted += 1;
+            self.last_errors.push(finding);
         }
     }
 
-    /// All of them; a last one says how many more there were.
+    fn omit(&mut self, finding: &Finding) {
+        self.omitted += finding.count;
+        self.worst_omitted = self.worst_omitted.max(Some(finding.severity));
+    }
+
+    /// Returns the findings that were kept, followed by one that counts the others.
     pub fn finish(mut self) -> Vec<Finding> {
-        if self.omitted > 0 {
-            let worst = self.list.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Error);
-            let more = format!("{} more findings in this file are not shown", self.omitted);
-            self.list.push(Finding::with_severity(FindingId::FindingsOmitted, worst, more));
+        self.list.append(&mut self.last_errors);
+        if let Some(severity) = self.worst_omitted {
+            let message = format!("{} more findings in this file are not shown", self.omitted);
+            self.list.push(Finding::with_severity(FindingId::FindingsOmitted, severity, message));
         }
         self.list
     }
@@ -279,7 +315,17 @@ mod tests {
         let mut findings = Findings::default();
         (0..1000).for_each(|i| findings.add(at("RAFT-002", i * 2)));
         let list = findings.finish();
-        assert_eq!(list.len(), MOST + 1);
-        assert_eq!(list[MOST].message, "800 more findings in this file are not shown");
+        assert_eq!(list.len(), MAX_FINDINGS + 2);
+        assert_eq!(list[MAX_FINDINGS].place.first_index, Some(1998), "the last error is kept");
+        assert_eq!(list[MAX_FINDINGS + 1].message, "799 more findings in this file are not shown");
+    }
+
+    #[test]
+    fn error_is_not_merged_into_an_adjacent_note() {
+        let mut findings = Findings::default();
+        findings.add(Finding::note(FindingId::LogGap, "").at_index(1));
+        findings.add(Finding::error(FindingId::LogGap, "").at_index(2));
+        let severities: Vec<_> = findings.finish().iter().map(|finding| finding.severity).collect();
+        assert_eq!(severities, [Severity::Note, Severity::Error]);
     }
 }

@@ -10,16 +10,20 @@ use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::{damage_finding, describe_damage};
 
-/// Problems that are shown of each database.
-const MOST_SHOWN: usize = 10;
+/// Number of problems that are shown for each database. Beyond it, only the first of each id is shown.
+const MAX_SHOWN: usize = 10;
 
-/// Findings about the damage of a database, as notes where its content is whole.
+/// Returns the problems of a database as findings. Those that leave its content intact are notes.
 pub(super) fn damage(check: &Check) -> Vec<Finding> {
-    let finding = |problem: &Problem| {
+    let mut findings: Vec<Finding> = Vec::new();
+    for problem in &check.problems {
+        if findings.len() >= MAX_SHOWN && findings.iter().any(|shown| shown.is(problem.kind.finding_id())) {
+            continue;
+        }
         let severity = if is_beside_content(problem) { Severity::Note } else { Severity::Warning };
-        damage_finding(problem, severity)
-    };
-    check.problems.iter().take(MOST_SHOWN).map(finding).collect()
+        findings.push(damage_finding(problem, severity));
+    }
+    findings
 }
 
 fn is_beside_content(problem: &Problem) -> bool {

@@ -229,16 +229,21 @@ pub fn read_committed<T>(path: &Path, mut read: impl FnMut(&Database) -> Result<
 /// A database that a node may write to.
 pub type Database = Reader<LiveSource<File>>;
 
-/// The checker's problems as findings.
+/// Converts the problems of a page check to findings. The first error carries the advice.
 fn structure(check: &bolt::Check) -> Vec<Finding> {
-    let severity = |it: &bolt::Problem| if it.kind.is_harmless() { Severity::Warning } else { Severity::Error };
-    let mut findings: Vec<Finding> = check.problems.iter().map(|it| damage_finding(it, severity(it))).collect();
+    let mut findings = Vec::new();
+    for problem in &check.problems {
+        let severity = if problem.kind.is_harmless() { Severity::Warning } else { Severity::Error };
+        findings.push(damage_finding(problem, severity));
+    }
     if let Some(first) = findings.iter_mut().find(|finding| finding.severity == Severity::Error) {
         first.hint = Some(ADD_AGAIN.to_owned());
     }
     if check.omitted > 0 {
+        // Each omitted problem is of a kind that was kept, so none is worse than these.
+        let severity = findings.iter().map(|finding| finding.severity).max().unwrap_or(Severity::Error);
         let message = format!("{} more problems in this file are not shown", check.omitted);
-        findings.push(Finding::error(FindingId::FindingsOmitted, message));
+        findings.push(Finding::with_severity(FindingId::FindingsOmitted, severity, message));
     }
     findings
 }

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 pub(crate) mod command;
+pub(crate) mod corruption;
 pub(crate) mod damage;
 pub(crate) mod puts;
 mod random;

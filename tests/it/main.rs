@@ -24,6 +24,7 @@ mod corpus;
 mod damage;
 mod docs;
 mod elsewhere;
+mod finding_limits;
 mod findings;
 mod handover;
 mod head;

@@ -148,7 +148,7 @@ pub(crate) const CASES: &[Case] = &[
         file.set_u64(top, logs, top.0);
     }),
     ("a tree of 70 levels", &["BOLT-015", "BOLT-018"], |file| file.ladder(70, 1)),
-    ("200^40 ways to one leaf", &["BOLT-018", "BOLT-019"], |file| file.ladder(40, 200)),
+    ("200^40 ways to one leaf", &["BOLT-013", "BOLT-018", "BOLT-019"], |file| file.ladder(40, 200)),
     ("a leaf says that it is another page", &["BOLT-016"], |file| {
         let leaf = file.child(0);
         file.set_header(leaf, |header| header.id = PageId(77));

@@ -1,0 +1,95 @@
+//! Limits on the number of findings never hide a kind of error.
+
+use std::fs;
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+use crate::cases::{ids, verify};
+use crate::common::corruption::{noop_entry, write_log};
+use crate::common::state::{cluster, run_in, snapshot};
+use crate::common::temp_dir;
+
+const UNDECODABLE: [u8; 1] = [0xc1];
+
+/// Returns a directory in which server `state/a` has the entries 1 to 499 that `entry` returns.
+fn server_with(entry: impl Fn(u64) -> Vec<u8>) -> TempDir {
+    let dir = temp_dir();
+    write_log(&cluster(dir.path()).join("a/raft-log.db"), (1..500).map(|index| (index, entry(index))));
+    dir
+}
+
+/// Returns an entry that Raft reads, but whose map header is longer than necessary (RAFT-010).
+fn unusual_entry(index: u64) -> Vec<u8> {
+    [&[0xde, 0, 6], &noop_entry(index)[1..]].concat()
+}
+
+fn errors(report: &Value) -> Vec<String> {
+    let mut errors = ids(report, "error");
+    errors.dedup();
+    errors
+}
+
+#[test]
+fn notes_do_not_hide_a_later_error() {
+    let dir = server_with(|index| match index {
+        491 => UNDECODABLE.to_vec(),
+        _ if index % 2 == 0 => unusual_entry(index),
+        _ => noop_entry(index),
+    });
+    let (code, report) = verify(dir.path(), "state/a", &[]);
+    assert_eq!((code, errors(&report)), (1, vec!["RAFT-002 a".to_owned()]));
+    assert_eq!(run_in(dir.path(), &["backup", "state/a", "backups"]).0, 1);
+}
+
+#[test]
+fn errors_of_one_kind_do_not_hide_another_kind_in_any_format() {
+    let dir = server_with(|index| match index {
+        491 => noop_entry(7),
+        _ if index % 2 == 0 => UNDECODABLE.to_vec(),
+        _ => noop_entry(index),
+    });
+    for format in ["text", "json", "github"] {
+        let (_, stdout, _) = run_in(dir.path(), &["verify", "state/a", "--format", format]);
+        let mut lines = stdout.lines().filter(|line| format != "github" || line.starts_with("::error"));
+        assert!(lines.any(|line| line.contains("RAFT-003")), "{format}: {stdout}");
+    }
+}
+
+#[test]
+fn gaps_that_a_snapshot_covers_do_not_hide_a_later_gap() {
+    let dir = temp_dir();
+    let server = cluster(dir.path()).join("a");
+    let indexes = (1..500).step_by(2).chain([500, 501, 503]);
+    write_log(&server.join("raft-log.db"), indexes.map(|index| (index, noop_entry(index))));
+    snapshot(&server, 500, 2);
+    let (_, report) = verify(dir.path(), "state/a", &[]);
+    assert!(errors(&report).contains(&"RAFT-005 a".to_owned()), "{:?}", errors(&report));
+}
+
+#[test]
+fn page_problems_of_one_kind_do_not_hide_another_kind() {
+    let dir = server_with(noop_entry);
+    let log = dir.path().join("state/a/raft-log.db");
+    let mut bytes = fs::read(&log).unwrap();
+    // Give every entry unknown flags (BOLT-022), and the last leaf an invalid type (BOLT-016).
+    let mut leaves: Vec<&mut [u8]> = Vec::new();
+    for (id, page) in (0_u64..).zip(bytes.chunks_mut(4096)) {
+        if page[..8] == id.to_le_bytes() && page[8] == 2 {
+            leaves.push(page);
+        }
+    }
+    leaves.pop();
+    leaves.pop().unwrap()[8] = 0x40;
+    for leaf in leaves {
+        for element in 0..usize::from(leaf[10]) {
+            leaf[16 + 16 * element] = 4;
+        }
+    }
+    fs::write(&log, bytes).unwrap();
+
+    for command in [&["verify", "state/a"][..], &["salvage", "state/a", "--output-dir", "saved"]] {
+        let (_, stdout, stderr) = run_in(dir.path(), &[command, &["--format", "json"]].concat());
+        assert!(stdout.contains("BOLT-022") && stdout.contains("BOLT-016"), "{command:?}: {stderr}");
+    }
+}
