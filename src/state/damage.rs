@@ -46,6 +46,9 @@ fn meaning(kind: &ProblemKind) -> Option<&'static str> {
         ProblemKind::EmptyLeaf => {
             "its entries are lost, or the next one that bbolt puts there frees the page while the tree still has it"
         }
+        ProblemKind::UncountedElements { .. } => {
+            "the last keys of the bucket are hidden, and the next write destroys them"
+        }
         ProblemKind::KeyAboveParent { .. } => "bbolt frees another page than this one when it merges pages",
         ProblemKind::KeyOrder { .. } | ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveNext { .. } => {
             "searches miss keys that are there, and raft treats their entries as lost"

@@ -867,7 +867,7 @@ fn a_gap_is_an_error_only_behind_the_snapshot() {
 #[test]
 fn the_page_has_all_findings_and_no_others() {
     let here = CASES.iter().map(|(id, ..)| (*id).to_owned());
-    let elsewhere = (1..=28)
+    let elsewhere = (1..=29)
         .map(|number| format!("BOLT-{number:03}"))
         .chain([6, 15, 16, 17, 32, 33].map(|number| format!("NODE-{number:03}")))
         .chain(["PAY-010", "CLUSTER-026"].map(str::to_owned));

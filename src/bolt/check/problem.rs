@@ -88,6 +88,8 @@ pub enum ProblemKind {
     InlineBucketInside { index: usize },
     #[error("element {index}, inline bucket: {inner}")]
     Inline { index: usize, inner: Box<ProblemKind> },
+    #[error("the last leaf counts {count} elements, but its table has {actual}")]
+    UncountedElements { count: usize, actual: usize },
 }
 
 impl ProblemKind {
@@ -127,6 +129,7 @@ impl ProblemKind {
             ProblemKind::MetaPageSize { .. } => FindingId::PageSizeInvalid,
             ProblemKind::LastTxId { .. } => FindingId::TxIdExhausted,
             ProblemKind::EmptyLeaf => FindingId::EmptyLeaf,
+            ProblemKind::UncountedElements { .. } => FindingId::UncountedElements,
         }
     }
 

@@ -86,6 +86,7 @@ finding_ids! {
     PageSizeInvalid = "BOLT-026", BoltContent, UnreadableAndStartFails;
     TxIdExhausted = "BOLT-027", BoltAllocation, Other;
     EmptyLeaf = "BOLT-028", BoltContent, Other;
+    UncountedElements = "BOLT-029", BoltContent, Unreadable;
 
     KeyNotAnIndex = "RAFT-001", RaftStore, Other;
     EntryUndecodable = "RAFT-002", RaftStore, StartFails;

@@ -239,6 +239,12 @@ pub(crate) const CASES: &[Case] = &[
         let leaf = file.child(1);
         file.set_header(leaf, |header| header.count = 0);
     }),
+    ("a last leaf that counts one element too few", &["BOLT-029"], |file| {
+        let branch = file.branch();
+        let last = usize::from(file.header(branch).count) - 1;
+        let leaf = file.child(last);
+        file.set_header(leaf, |header| header.count -= 1);
+    }),
     ("an empty key", &["BOLT-020"], |file| {
         let leaf = file.child(0);
         file.set_u32(leaf, 16 + 8, 0);

@@ -44,7 +44,7 @@ fn each_damage_has_its_findings_and_no_others() {
 #[test]
 fn there_is_a_damage_for_each_finding() {
     let known: BTreeSet<&str> = CASES.iter().flat_map(|case| case.1).copied().collect();
-    let all: BTreeSet<String> = (1..=24).chain(26..=28).map(|number| format!("BOLT-{number:03}")).collect();
+    let all: BTreeSet<String> = (1..=24).chain(26..=29).map(|number| format!("BOLT-{number:03}")).collect();
     assert_eq!(known, all.iter().map(String::as_str).collect());
 }
 
