@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use op_conductor_init::bolt::{self, Reader};
-use op_conductor_init::compact::{Destination, compact};
+use op_conductor_init::compact::{self, Destination, compact};
 use op_conductor_init::raft::codec::decode_log;
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 use op_conductor_init::report::explain;
@@ -113,7 +113,12 @@ pub fn long_log(input: &[u8]) {
         if !problems.is_empty() {
             return;
         }
-        compact(&state, Destination::Directory(&directory.join("out")), LOCK_TIMEOUT, &()).unwrap();
+        let compacted = compact(&state, Destination::Directory(&directory.join("out")), LOCK_TIMEOUT, &());
+        if let Err(compact::Error::MissingEntries { .. }) = compacted {
+            assert!(report.findings.iter().any(|finding| finding.id.starts_with("RAFT-")), "verify finds the gap too");
+            return;
+        }
+        compacted.unwrap();
         let packed = Reader::open(fs::File::open(directory.join("out/state").join(LOG_FILE)).unwrap()).unwrap();
         assert_eq!(packed.check().unwrap().problems, []);
     });

@@ -9,10 +9,10 @@ use super::place::Place;
 use super::snapshot::Snapshot;
 use crate::bolt::{self, ReadAt, Reader};
 use crate::durable::{Committed, Recovery};
-use crate::raft::{Index, LOGS_BUCKET};
+use crate::raft::Index;
 use crate::report::{Finding, FindingId, Progress};
 use crate::state::Destination;
-use crate::state::compact::{copy_pairs, open_sound};
+use crate::state::compact::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use crate::state::dir::LOG_FILE;
 
 /// Ids of the findings that refuse a cut, and can be allowed.
@@ -31,10 +31,14 @@ pub struct Cut {
     pub recovered: Vec<Recovery>,
 }
 
-/// Removes all entries after `after` from the log of the only server in `state_dir`. The log from before is kept beside it.
+/// Removes all entries after `after` from the log of the only server in `state_dir`. The old log is
+/// kept in `.replaced-<time>`.
 ///
-/// Whether an entry was committed is on no single disk, so whatever a snapshot doesn't have may have been: then nothing is removed unless
-/// `is_allowed`.
+/// No single disk shows whether an entry was committed. Entries that no snapshot covers are therefore
+/// removed only if `is_allowed` is set.
+///
+/// # Errors
+/// Fails if a page is corrupt, or if entries up to `after` are missing and no snapshot covers them.
 pub fn cut_log(
     state_dir: &Path,
     after: Index,
@@ -44,17 +48,20 @@ pub fn cut_log(
 ) -> Result<Cut, Error> {
     let mut place = Place::open(state_dir, Destination::InPlace, lock_timeout)?;
     let path = place.dir.log_path();
-    let fail = |source| Error::Bolt { path: path.clone(), source };
-    let reader = open_sound(&path)?;
-    let removed = copy_to(&reader, after, place.create_file(LOG_FILE)?, progress).map_err(fail)?;
+    let original = open_for_rewrite(&path, &place.dir.snapshots_path(), after)?;
+    let removed = copy_to(&original, after, place.create_file(LOG_FILE)?, progress)
+        .map_err(|source| Error::Bolt { path: path.clone(), source })?;
     let Some((first, last)) = removed else { return Ok(Cut { recovered: place.stage.give_up(), ..Cut::default() }) };
-    // A snapshot that raft can't load has nothing.
+
+    // A snapshot that Raft cannot load covers nothing.
     let snapshot = Snapshot::newest(&place.dir).filter(Snapshot::is_whole);
     let covered = snapshot.map_or(Index(0), |snapshot| snapshot.index);
     if last > covered && !is_allowed {
         let refused = Some(guard(first.max(Index(covered.0.saturating_add(1))), last));
         return Ok(Cut { removed, refused, replaced: None, recovered: place.stage.give_up() });
     }
+
+    verify_copy(&path, &original, &place.log()?, after, progress)?;
     let Committed { replaced, recovered } = place.stage.commit()?;
     Ok(Cut { removed, refused: None, replaced, recovered })
 }
@@ -75,7 +82,7 @@ pub(super) fn copy_to<R: ReadAt>(
 ) -> Result<Option<(Index, Index)>, bolt::Error> {
     let mut removed: Option<(Index, Index)> = None;
     copy_pairs(reader, file, progress, &mut |bucket, pair| {
-        let later = Index::from_key(pair.key).ok().filter(|index| bucket == LOGS_BUCKET && *index > last);
+        let later = index_after(bucket, pair.key, last);
         removed = later.map(|index| (removed.map_or(index, |removed| removed.0), index)).or(removed);
         later.is_none()
     })?;

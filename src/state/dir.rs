@@ -12,6 +12,7 @@ use super::damage::describe_damage;
 use super::other_store::OtherStore;
 use crate::bolt;
 use crate::durable::{self, IoError};
+use crate::raft::Index;
 pub use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::report;
 
@@ -78,6 +79,8 @@ pub enum Error {
     Differs { path: PathBuf },
     #[error("{}: {needed} bytes are needed, {free} are free", path.display())]
     NoSpace { path: PathBuf, needed: u64, free: u64 },
+    #[error("{}: entries {first} to {last} are missing, and no snapshot covers them", path.display())]
+    MissingEntries { path: PathBuf, first: Index, last: Index },
 }
 
 fn in_use(by: &str, is_deleted: bool) -> String {
@@ -110,7 +113,7 @@ impl Error {
             }
             Error::InUse { .. } => "stop it first",
             Error::Bolt { .. } => "run `verify` to see what is wrong with the file, and what to do",
-            Error::Damaged { .. } => {
+            Error::Damaged { .. } | Error::MissingEntries { .. } => {
                 "run `verify` to see everything that is wrong with it, and `salvage` to save what can be read"
             }
             Error::NoSpace { .. } => "choose an --output-dir on another disk",
@@ -131,6 +134,7 @@ impl Error {
             | Error::Backup { .. }
             | Error::Existing { .. }
             | Error::Damaged { .. }
+            | Error::MissingEntries { .. }
             | Error::Nested { .. } => true,
             _ => false,
         }

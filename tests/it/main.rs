@@ -21,6 +21,7 @@ mod cli;
 mod client;
 mod completions;
 mod corpus;
+mod corrupt_log;
 mod damage;
 mod docs;
 mod elsewhere;

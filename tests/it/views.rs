@@ -145,6 +145,8 @@ fn entries_that_one_log_lacks_are_no_difference_and_no_whole_export() {
     let dir = node(40, 10);
     fs::create_dir(dir.path().join("holed")).unwrap();
     store(&dir.path().join("holed/raft-log.db"), (1..=10).chain(31..=40), 10);
+    assert_eq!(run(dir.path(), &["log", "diff", "node", "holed"]).status.code(), Some(2), "no snapshot has them");
+    crate::common::state::snapshot(&dir.path().join("holed"), 30, 3);
     for order in [["node", "holed"], ["holed", "node"]] {
         let output = run(dir.path(), &[&["log", "diff"], &order[..]].concat());
         let text = shown(&output);
@@ -153,6 +155,7 @@ fn entries_that_one_log_lacks_are_no_difference_and_no_whole_export() {
             "{text}"
         );
     }
+    fs::remove_dir_all(dir.path().join("holed/snapshots")).unwrap();
     let output = run(dir.path(), &["log", "export", "--state-dir", "holed"]);
     assert_eq!((output.status.code(), output.stdout.iter().filter(|byte| **byte == b'\n').count()), (Some(2), 20));
     assert!(shown(&output).contains("the last of them 11 to 30"), "{}", shown(&output));

@@ -1,9 +1,10 @@
 //! `log export`: entries as lines that `log import` takes.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 
+use super::completeness::{self, ensure_complete};
 use super::{StateDirOption, failure, has_damaged_meta, open};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::output::{Lines, Reader, notice};
@@ -55,13 +56,17 @@ impl Options {
         let payloads = payloads.context("--payloads: making the directory").map_err(Failure::unable)?;
         let mut output = Lines::new();
         let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
-        let (mut last, mut missing): (Option<Index>, Option<(u64, u64)>) = (None, None);
-        while let Some(log) = entries.next_log().map_err(failure)?.filter(|log| log.index <= *range.end()) {
-            let expected = last.map_or(log.index.0, |last| last.0.saturating_add(1));
-            if log.index.0 > expected {
-                missing = Some((expected, log.index.0 - 1));
+        let mut read_count = 0;
+        let mut previous: Option<Index> = None;
+        let mut last_gap = None;
+        while let Some(log) = entries.next_log_up_to(*range.end()).map_err(failure)? {
+            if let Some(previous) = previous
+                && log.index.0 > previous.0.saturating_add(1)
+            {
+                last_gap = Some((previous.0 + 1, log.index.0 - 1));
             }
-            last = Some(log.index);
+            previous = Some(log.index);
+            read_count += 1;
             bar.advance(1);
             let line = Line::new(&log, payloads.as_deref()).context("--payloads: writing").map_err(Failure::unable)?;
             if output.raw_json(&line)? == Reader::Gone {
@@ -69,19 +74,27 @@ impl Options {
             }
         }
         output.end()?;
-        if let Some((first, last)) = missing {
-            let next = last.saturating_add(1);
-            let text = format!(
-                "entries are missing, the last of them {first} to {last}: log import takes only those from {next} on"
-            );
-            let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::unable)?;
-            // A server that was sent a snapshot keeps the entries from before, and gets those after it.
-            if snapshots.listed.first().is_none_or(|newest| newest.index.0 < last) {
-                let hint = "no snapshot has them: `verify` says more";
-                return Err(Failure::unable(anyhow!(text)).hint(hint));
-            }
-            notice(format_args!("warning: {text}. A snapshot has the missing ones"));
+
+        if let Some((first, last)) = last_gap {
+            report_gap(directory, first, last)?;
         }
+        ensure_complete(directory, &range, read_count)?;
         Ok(Verdict::Fine)
     }
+}
+
+/// Reports the last gap in the exported lines, which `log import` would reject. Fails unless a
+/// snapshot reaches its end.
+///
+/// The file itself need not have this gap: a running server can truncate its log ahead of the export.
+fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
+    let next = last.saturating_add(1);
+    let text =
+        format!("entries are missing, the last of them {first} to {last}: log import takes only those from {next} on");
+    let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::unable)?;
+    if snapshots.listed.first().is_none_or(|newest| newest.index.0 < last) {
+        return Err(Failure::unable(anyhow!(text)).hint(completeness::HINT));
+    }
+    notice(format_args!("warning: {text}. A snapshot has the missing ones"));
+    Ok(())
 }

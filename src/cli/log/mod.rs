@@ -1,5 +1,6 @@
 //! `log`: the entries of one server, running or not.
 
+mod completeness;
 mod cut;
 mod diff;
 pub(super) mod entry;

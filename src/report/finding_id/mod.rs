@@ -143,6 +143,47 @@ impl FindingId {
             | Category::Summary => true,
         }
     }
+
+    /// Returns whether an error with this id means that stored bytes are wrong, so that an older
+    /// backup of the same cluster may be better.
+    pub(crate) const fn means_corruption(self) -> bool {
+        self.makes_directory_unusable() || matches!(self.category(), Category::BlockHash)
+    }
+
+    /// Returns whether an error with this id makes `restore` refuse a backup with GUARD-007.
+    pub(crate) const fn blocks_restore(self) -> bool {
+        match self.category() {
+            // State that was generated with `--no-hash-check` must remain restorable.
+            Category::BlockHash | Category::Summary => false,
+            // A log without its beginning has a safety check of its own, GUARD-008.
+            Category::RaftStore => !matches!(self, FindingId::LogStartUncovered),
+            Category::BackupContent
+            | Category::BackupMetadata
+            | Category::BoltContent
+            | Category::BoltAllocation
+            | Category::Snapshot
+            | Category::Chain
+            | Category::ServerDirectory
+            | Category::Host
+            | Category::Expectation
+            | Category::Cluster
+            | Category::Availability
+            | Category::RestoreCheck
+            | Category::RecoveryCheck
+            | Category::RecoveryPlan
+            | Category::Salvage
+            | Category::CutCheck => true,
+        }
+    }
+
+    /// Returns whether a database with this error may hold entries that a reader does not find.
+    ///
+    /// Leaked pages count, because they may be a part of the tree that has been cut off.
+    pub(crate) const fn may_hide_entries(self) -> bool {
+        self.hides_content()
+            || matches!(self.category(), Category::BoltContent)
+            || matches!(self, FindingId::PagesLeaked)
+    }
 }
 
 #[cfg(test)]

@@ -9,16 +9,16 @@ use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rewrite::rewrite;
+use rewrite::{KEEP_ALL, rewrite};
 use serde::Serialize;
 
 use crate::durable::{Committed, IoError, Recovery, Root};
 use crate::report::Progress;
 pub use crate::state::Destination;
 pub use crate::state::dir::Error;
-use crate::state::dir::{LOG_FILE, STABLE_FILE};
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::{Part, Replacement, Servers, Stage, StateDir, Store, snapshots};
-pub(crate) use rewrite::{copy_pairs, open_sound};
+pub(crate) use rewrite::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 
 // Its name up to 0.1.0.
 #[doc(hidden)]
@@ -82,7 +82,8 @@ pub fn compact(
         }
         for file in [LOG_FILE, STABLE_FILE] {
             let to = stage.path(dir.id(), file);
-            let (before, after) = rewrite(&dir.path().join(file), &to, &mut stage.files, progress)?;
+            let (before, after) =
+                rewrite(&dir.path().join(file), &dir.snapshots_path(), &to, &mut stage.files, progress)?;
             files.push(Compacted { id: dir.id().to_owned(), file, before, after });
         }
         if let Destination::Directory(_) = target {
@@ -98,8 +99,9 @@ pub fn compact(
 fn refuse_damaged(servers: &Servers, root: &Root) -> Result<(), Error> {
     for dir in servers.dirs() {
         let within = if root.path() == dir.path() { String::new() } else { format!("{}/", dir.id()) };
+        let snapshots_dir = root.path_after(&format!("{within}{SNAPSHOTS_DIR}"));
         for file in [LOG_FILE, STABLE_FILE] {
-            open_sound(&root.path_after(&format!("{within}{file}")))?;
+            open_for_rewrite(&root.path_after(&format!("{within}{file}")), &snapshots_dir, KEEP_ALL)?;
         }
     }
     Ok(())
@@ -154,7 +156,7 @@ mod tests {
     use std::fs::File;
     use std::os::unix::fs::PermissionsExt;
 
-    use super::rewrite::says_the_same;
+    use super::rewrite::contents_equal;
     use super::*;
     use crate::bolt::{BulkWriter, Db, Reader};
     use crate::durable::open_file;
@@ -187,7 +189,7 @@ mod tests {
         let before = Reader::open(open_file(&directory.join(LOG_FILE)).unwrap()).unwrap();
         let outcome = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap();
         let after = Reader::open(open_file(&directory.join(LOG_FILE)).unwrap()).unwrap();
-        assert!(says_the_same(&before, &after, &()).unwrap());
+        assert!(contents_equal(&before, &after, KEEP_ALL, &()).unwrap());
         assert!(outcome.files.iter().all(|file| file.after * 2 < file.before), "{:?}", outcome.files);
         assert_eq!(fs::read(directory.join("snapshots/1-2-3/state.bin")).unwrap(), b"state");
         assert_eq!(metadata(&directory.join("snapshots")).unwrap().permissions().mode() & 0o777, 0o750);
@@ -207,7 +209,7 @@ mod tests {
             Reader::open(writer.finish().unwrap()).unwrap()
         };
         let one = store(&[(b"a", 1, b"x")]);
-        let same = |other: &[(&[u8], u64, &[u8])]| says_the_same(&one, &store(other), &()).unwrap();
+        let same = |other: &[(&[u8], u64, &[u8])]| contents_equal(&one, &store(other), KEEP_ALL, &()).unwrap();
         assert!(same(&[(b"a", 1, b"x")]));
         assert!(!same(&[(b"a", 1, b"y")]) && !same(&[(b"a", 2, b"x")]) && !same(&[(b"b", 1, b"x")]));
         assert!(!same(&[(b"a", 1, b"x"), (b"b", 1, b"x")]));

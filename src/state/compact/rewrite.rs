@@ -1,4 +1,4 @@
-//! One database, written anew and compared with the old one.
+//! Rewriting one database, and comparing the copy with the original.
 
 use std::fs::File;
 use std::path::Path;
@@ -6,44 +6,70 @@ use std::path::Path;
 use super::{Error, metadata};
 use crate::bolt::{self, BulkWriter, LeafElement, ReadAt, Reader};
 use crate::durable::{IoError, Staging, open_file};
+use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::Progress;
+use crate::state::Scan;
 
-/// Opens a database that has no damage.
-pub(crate) fn open_sound(path: &Path) -> Result<Reader<File>, Error> {
-    let fail = |source| Error::Bolt { path: path.to_owned(), source };
-    let reader = Reader::open(open_file(path).map_err(IoError::when("opening", path))?).map_err(fail)?;
-    let problems = reader.check().map_err(fail)?.problems;
-    match problems.into_iter().find(|problem| !problem.kind.is_harmless()) {
-        Some(problem) => Err(Error::Damaged { path: path.to_owned(), problem: Box::new(problem) }),
-        None => Ok(reader),
-    }
+/// The `last_index` that keeps every entry.
+pub(super) const KEEP_ALL: Index = Index(u64::MAX);
+
+/// Opens a database whose entries up to `last_index` can be rewritten without losing anything.
+pub(crate) fn open_for_rewrite(path: &Path, snapshots_dir: &Path, last_index: Index) -> Result<Reader<File>, Error> {
+    let file = open_file(path).map_err(IoError::when("opening", path))?;
+    let reader = Reader::open(file).map_err(bolt_error(path))?;
+    let scan = Scan::new(&reader, &(Index(0)..=last_index)).map_err(bolt_error(path))?;
+    scan.ensure_rewritable(path, snapshots_dir)?;
+    Ok(reader)
 }
 
-/// Rewrites a database and checks that the copy has the same content; returns the lengths before and after.
+fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
+    move |source| Error::Bolt { path: path.to_owned(), source }
+}
+
+/// Rewrites a database and verifies the copy. Returns the file lengths before and after.
 pub(super) fn rewrite(
     from: &Path,
+    snapshots_dir: &Path,
     to: &Path,
     staging: &mut Staging,
     progress: &dyn Progress,
 ) -> Result<(u64, u64), Error> {
-    let fail = |source| Error::Bolt { path: from.to_owned(), source };
-    let reader = open_sound(from)?;
+    let original = open_for_rewrite(from, snapshots_dir, KEEP_ALL)?;
     let mut nested = None;
-    let copy = copy_pairs(&reader, staging.create_file(to)?, progress, &mut |bucket, pair| {
-        nested = nested.take().or_else(|| pair.is_bucket().then(|| String::from_utf8_lossy(bucket).into_owned()));
+    let copy = copy_pairs(&original, staging.create_file(to)?, progress, &mut |bucket, pair| {
+        if nested.is_none() && pair.is_bucket() {
+            nested = Some(String::from_utf8_lossy(bucket).into_owned());
+        }
         nested.is_none()
     });
     if let Some(bucket) = nested {
         return Err(Error::Nested { path: from.to_owned(), bucket });
     }
-    let written = copy.and_then(Reader::open).map_err(fail)?;
-    let sound = written.check().map_err(fail)?.problems.is_empty();
-    if !(sound && says_the_same(&reader, &written, progress).map_err(fail)?) {
-        return Err(Error::Differs { path: from.to_owned() });
-    }
-    let lengths = (reader.file_len(), written.file_len());
+    let copy = copy.and_then(Reader::open).map_err(bolt_error(from))?;
+    verify_copy(from, &original, &copy, KEEP_ALL, progress)?;
     staging.copy_attributes(to, &metadata(from)?)?;
-    Ok(lengths)
+    Ok((original.file_len(), copy.file_len()))
+}
+
+/// Fails unless `copy` has valid pages and the content of the database at `path`, without the
+/// entries after `last_index`.
+pub(crate) fn verify_copy(
+    path: &Path,
+    original: &Reader<File>,
+    copy: &Reader<File>,
+    last_index: Index,
+    progress: &dyn Progress,
+) -> Result<(), Error> {
+    let has_valid_pages = copy.check().map_err(bolt_error(path))?.problems.is_empty();
+    if has_valid_pages && contents_equal(original, copy, last_index, progress).map_err(bolt_error(path))? {
+        return Ok(());
+    }
+    Err(Error::Differs { path: path.to_owned() })
+}
+
+/// Returns the index of a pair if it is a log entry after `last_index`.
+pub(crate) fn index_after(bucket: &[u8], key: &[u8], last_index: Index) -> Option<Index> {
+    Index::from_key(key).ok().filter(|index| bucket == LOGS_BUCKET && *index > last_index)
 }
 
 /// Packs all buckets into `file`, with the pairs that `keeps` wants of each.
@@ -69,27 +95,45 @@ pub(crate) fn copy_pairs<R: ReadAt>(
     writer.finish()
 }
 
-/// Whether both have the same buckets with the same sequences and pairs.
-pub(super) fn says_the_same(a: &Reader<File>, b: &Reader<File>, progress: &dyn Progress) -> Result<bool, bolt::Error> {
-    let (root_a, root_b) = (a.root(), b.root());
-    let (mut names_a, mut names_b) = (root_a.cursor(), root_b.cursor());
-    loop {
-        let (name_a, name_b) = (names_a.next()?.map(|it| it.key.to_vec()), names_b.next()?.map(|it| it.key.to_vec()));
-        let Some(name) = name_a.as_ref().filter(|_| name_a == name_b) else {
-            return Ok(name_a == name_b);
-        };
-        let (Some(bucket_a), Some(bucket_b)) = (a.bucket(name)?, b.bucket(name)?) else { return Ok(false) };
-        if bucket_a.header().sequence != bucket_b.header().sequence {
+/// Returns whether `copy` has the buckets, sequences and pairs of `original`, without the entries
+/// after `last_index`.
+pub(super) fn contents_equal(
+    original: &Reader<File>,
+    copy: &Reader<File>,
+    last_index: Index,
+    progress: &dyn Progress,
+) -> Result<bool, bolt::Error> {
+    let names = bucket_names(original)?;
+    if names != bucket_names(copy)? {
+        return Ok(false);
+    }
+    for name in &names {
+        let original_bucket = original.needed(name)?;
+        let copied_bucket = copy.needed(name)?;
+        if original_bucket.header().sequence != copied_bucket.header().sequence {
             return Ok(false);
         }
-        let (mut pairs_a, mut pairs_b) = (bucket_a.cursor(), bucket_b.cursor());
-        loop {
-            let (a, b) = (pairs_a.next()?, pairs_b.next()?);
-            if a != b {
+        let mut original_pairs = original_bucket.cursor();
+        let mut copied_pairs = copied_bucket.cursor();
+        while let Some(pair) = original_pairs.next()? {
+            if index_after(name, pair.key, last_index).is_none() && copied_pairs.next()? != Some(pair) {
                 return Ok(false);
             }
-            let Some(pair) = a else { break };
             progress.advance(pair.value.len() as u64);
         }
+        if copied_pairs.next()?.is_some() {
+            return Ok(false);
+        }
     }
+    Ok(true)
+}
+
+fn bucket_names(reader: &Reader<File>) -> Result<Vec<Vec<u8>>, bolt::Error> {
+    let root = reader.root();
+    let mut cursor = root.cursor();
+    let mut names = Vec::new();
+    while let Some(element) = cursor.next()? {
+        names.push(element.key.to_vec());
+    }
+    Ok(names)
 }

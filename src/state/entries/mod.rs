@@ -148,11 +148,22 @@ impl Entries {
         Ok(last)
     }
 
-    /// The next entry, decoded.
+    /// Returns the next entry, decoded.
     pub fn next_log(&mut self) -> Result<Option<Log<'_>>, Error> {
-        let Some(at) = self.advance()? else { return Ok(None) };
-        let fail = |source| Error::Entry { path: self.path.clone(), index: self.chunk.ends[at].0, source };
-        decode_log(self.chunk.entry(at)).map(Some).map_err(fail)
+        self.next_log_up_to(Index(u64::MAX))
+    }
+
+    /// Returns the next entry, decoded, unless it is stored after the index `last`.
+    ///
+    /// The key decides, because the index inside a corrupt entry can be anything.
+    pub(crate) fn next_log_up_to(&mut self, last: Index) -> Result<Option<Log<'_>>, Error> {
+        let Some(position) = self.advance()? else { return Ok(None) };
+        let index = self.chunk.ends[position].0;
+        if index > last {
+            return Ok(None);
+        }
+        let decoded = decode_log(self.chunk.entry(position));
+        decoded.map(Some).map_err(|source| Error::Entry { path: self.path.clone(), index, source })
     }
 
     /// The next entry as it is stored.
