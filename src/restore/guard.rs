@@ -6,8 +6,8 @@ use super::new_names::NewNames;
 use crate::backup::{NodeInfo, Vote};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
-use crate::report::{Finding, FindingId, Severity};
-use crate::state::{Node, dir};
+use crate::report::{Finding, FindingId};
+use crate::state::{Node, Validity, dir};
 
 use super::rename::Rename;
 
@@ -223,18 +223,14 @@ pub(super) fn names(name: &str, id: &str, node: Option<&Node>) -> Option<Finding
     Some(guard(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
 }
 
-/// Finding for a backup that fails verification.
+/// Returns the safety check that refuses a backup with these findings, if any of them blocks a restore.
 pub(super) fn verification(findings: &[Finding]) -> Option<Finding> {
-    let errors = || {
-        findings
-            .iter()
-            .filter(|finding| finding.severity == Severity::Error && !finding.is(FindingId::LogStartUncovered))
-    };
-    let first = errors().next()?;
-    let message = match errors().count() {
-        1 => format!("the backup fails verification: {}", first.id),
-        2 => format!("the backup fails verification: {} and one more error", first.id),
-        count => format!("the backup fails verification: {} and {} more errors", first.id, count - 1),
+    let mut blockers = Validity::new(findings).restore_blockers();
+    let first = blockers.next()?.id;
+    let message = match blockers.count() {
+        0 => format!("the backup fails verification: {first}"),
+        1 => format!("the backup fails verification: {first} and one more error"),
+        more => format!("the backup fails verification: {first} and {more} more errors"),
     };
     Some(guard(FindingId::RestoreBackupInvalid, message, "use another backup, or run `explain ID` for each finding"))
 }
@@ -265,6 +261,7 @@ mod tests {
     use super::*;
     use crate::backup::{HeadInfo, SnapshotInfo};
     use crate::raft::Suffrage;
+    use crate::report::Severity;
 
     fn info(current_term: u64, vote: Option<u64>, last_index: u64, last_term: u64) -> NodeInfo {
         let vote = vote.map(|term| Vote { term, candidate: "a:1".to_owned() });

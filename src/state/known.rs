@@ -5,7 +5,7 @@ use std::io::Read;
 
 use super::dir::{LOG_FILE, STABLE_FILE};
 use super::node::Node;
-use super::store::Store;
+use super::validity::Validity;
 use crate::bolt::is_packed;
 use crate::raft::{Index, LogSummary, StableState, Term};
 use crate::report::{Finding, FindingId};
@@ -28,14 +28,11 @@ impl Node {
         (self.stable_store.file_len.is_some() && self.unreadable(STABLE_FILE).is_none()).then_some(&self.stable)
     }
 
-    /// Whether both stores are there and were read to their end. If not, what they don't say is unknown: a term of 0 may be
-    /// any term.
+    /// Returns whether both databases exist and were read to their end. Otherwise a value that is
+    /// missing is unknown: a term of 0 may be any term.
     pub(crate) fn is_readable(&self) -> bool {
-        let is_there = |store: &Store| store.page_size != 0;
-        let is_incomplete = self.findings.iter().any(|finding| {
-            finding.is_error_that(FindingId::is_about_pages) || finding.is_error_that(FindingId::hides_content)
-        });
-        is_there(&self.log_store) && is_there(&self.stable_store) && !is_incomplete
+        let were_opened = self.log_store.page_size != 0 && self.stable_store.page_size != 0;
+        were_opened && Validity::new(&self.findings).is_fully_read()
     }
 
     /// Index and term of the last entry, when the log is known.

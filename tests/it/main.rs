@@ -15,6 +15,7 @@ mod common;
 
 mod around;
 mod backup;
+mod backup_selection;
 mod cases;
 mod ci;
 mod cli;

@@ -263,7 +263,7 @@ fn what_is_no_input_is_named() {
     assert!(stderr.contains("no raft state"), "{stderr}");
     fs::create_dir(left.dir.path().join("empty/raft-backup-20260101-000000")).unwrap();
     let (_, _, stderr) = left.run(&["recover", "plan", &empty]);
-    assert!(stderr.contains("DIR/empty: not a backup: none of the backups in it verifies"), "{stderr}");
+    assert!(stderr.contains("DIR/empty") && stderr.contains("raft-backup-20260101-000000"), "{stderr}");
     let (code, _, stderr) = left.run(&["recover", "apply", &file, "--state-dir", "."]);
     assert!(code == 2 && stderr.contains("is not a plan"), "{stderr}");
 }

@@ -972,7 +972,7 @@ fn of_a_directory_of_backups_the_newest_that_verifies_is_restored() {
     fs::write(newer.join("b/raft-stable.db"), "").unwrap();
     let output = latest(&["second"]);
     let stderr = String::from_utf8_lossy(&output.stderr);
-    assert!(stderr.contains("is newer, and damaged") && state_of(&dir.join("second")) == old, "{stderr}");
+    assert!(stderr.contains("BACKUP-002") && state_of(&dir.join("second")) == old, "{stderr}");
     assert!(latest(&[]).status.code() == Some(2) && !dir.join("latest").exists(), "no directory is guessed");
     let (code, _, stderr) = run_in(dir, &["restore", "latest", "third", "--force"]);
     assert!(code == 2 && stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR, which is not set"), "{stderr}");

@@ -14,7 +14,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::failure::{ErrorAnswer, Verdict};
-use crate::backup::{self, Listed, NewBackup, Pruned, Verified};
+use crate::backup::{self, Listed, NewBackup, Pruned, SkippedBackup, Verified};
 use crate::cluster::ClusterFile;
 use crate::generate::Generated;
 use crate::handover::{Calls, Done, Step};
@@ -86,8 +86,13 @@ pub(super) fn pruning(dry_run: bool, pruned: &Pruned) -> impl Serialize {
 }
 
 /// `status`: "planned", "restored", "refused" or "declined".
-pub(super) fn restore(status: &'static str, plan: &RestorePlan, replaced: Option<&Path>) -> impl Serialize {
-    object! { status: status, plan: plan, replaced: replaced.map(shown) }
+pub(super) fn restore(
+    status: &'static str,
+    plan: &RestorePlan,
+    skipped: &[SkippedBackup],
+    replaced: Option<&Path>,
+) -> impl Serialize {
+    object! { status: status, plan: plan, skipped: skipped, replaced: replaced.map(shown) }
 }
 
 pub(super) fn compaction(files: &[Compacted], replaced: Option<&Path>) -> impl Serialize {

@@ -121,11 +121,16 @@ impl FindingId {
         }
     }
 
-    /// Returns whether an error with this id means that a server could not use its own directory,
-    /// whatever the other servers hold and whichever blocks are stored.
+    /// Returns whether an error with this id means that a server cannot be started from its directory.
+    ///
+    /// An error about the cluster or about a block does not: the directory is still a faithful
+    /// record of the server, and worth backing up.
     pub(crate) const fn makes_directory_unusable(self) -> bool {
         match self.category() {
-            Category::Cluster | Category::Availability | Category::BlockHash | Category::Chain => false,
+            // A summary adds nothing, because every kind of error that it counts is also listed.
+            Category::Cluster | Category::Availability | Category::BlockHash | Category::Chain | Category::Summary => {
+                false
+            }
             Category::BackupContent
             | Category::BackupMetadata
             | Category::BoltContent
@@ -139,8 +144,7 @@ impl FindingId {
             | Category::RecoveryCheck
             | Category::RecoveryPlan
             | Category::Salvage
-            | Category::CutCheck
-            | Category::Summary => true,
+            | Category::CutCheck => true,
         }
     }
 

@@ -1,0 +1,70 @@
+//! The condition of a backup: the result of verifying it, reduced to what a choice among backups needs.
+
+use std::path::Path;
+
+use super::error::Error;
+use super::open::verify;
+use crate::report::with_sources;
+use crate::state::Validity;
+
+/// How far a backup can be trusted, from worst to best.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Grade {
+    /// The backup differs from its manifest, or Raft cannot start from it.
+    Unusable,
+    /// Raft can start from the backup, but a block in it has a wrong hash.
+    Usable,
+    /// Nothing is corrupt, but there is an error about the cluster that was backed up.
+    Intact,
+    /// The backup passes `backups verify`.
+    Valid,
+}
+
+/// The grade of a backup, and the reason if it is corrupt.
+#[derive(Debug, Clone)]
+pub(super) struct Condition {
+    pub(super) grade: Grade,
+    pub(super) corruption: Option<Corruption>,
+}
+
+/// The first sign of corruption in a backup.
+#[derive(Debug, Clone)]
+pub(super) struct Corruption {
+    /// The id of the finding, or `None` if the backup cannot be opened or unpacked.
+    pub(super) finding: Option<&'static str>,
+    pub(super) description: String,
+}
+
+impl Condition {
+    /// Verifies the backup at `path`.
+    ///
+    /// # Errors
+    /// Fails on an I/O error, which says nothing about the backup itself.
+    pub(super) fn check(path: &Path) -> Result<Condition, Error> {
+        match verify(path, None, &()) {
+            Ok(verified) => Ok(Condition::from_validity(Validity::new(&verified.report.findings))),
+            Err(error) if error.is_damage() => {
+                let corruption = Corruption { finding: None, description: with_sources(&error) };
+                Ok(Condition { grade: Grade::Unusable, corruption: Some(corruption) })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    fn from_validity(validity: Validity<'_>) -> Condition {
+        let grade = if validity.passes() {
+            Grade::Valid
+        } else if validity.is_intact() {
+            Grade::Intact
+        } else if validity.is_usable() {
+            Grade::Usable
+        } else {
+            Grade::Unusable
+        };
+        let corruption = validity.corruption().map(|finding| Corruption {
+            finding: Some(finding.id),
+            description: format!("{} in {}: {}", finding.id, finding.place, finding.message),
+        });
+        Condition { grade, corruption }
+    }
+}

@@ -1,0 +1,246 @@
+//! Which backups `prune` keeps, and which one `restore` and `recover plan` choose, when some are corrupt.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use op_conductor_init::raft::LogType;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::cases::alike;
+use crate::common::corruption::corrupt_block;
+use crate::common::state::run_in;
+use crate::common::temp_dir;
+use crate::findings::members_at;
+use crate::newest::blocks;
+use crate::quorum::{ABC, Cluster};
+use crate::schemas::assert_form;
+
+/// Returns a cluster whose unsafe head is `head`, which is at least 100.
+fn cluster_at(head: usize) -> Cluster {
+    alike(&blocks(head - 100))
+}
+
+/// Gives block 100 a wrong hash on every server.
+fn with_corrupt_block(cluster: Cluster) -> Cluster {
+    let (_, (_, payload)) = &blocks(0)[0];
+    for id in ABC {
+        corrupt_block(&cluster.0.path().join(id).join("raft-log.db"), payload);
+    }
+    cluster
+}
+
+/// Returns a cluster that has an error but no corruption: the others cannot reach `c`.
+fn cluster_with_unreachable_member(head: usize) -> Cluster {
+    let members = members_at(&[("a", "a.example:50050"), ("b", "b.example:50050"), ("c", "0.0.0.0:50050")]);
+    alike(&[vec![(2, (LogType::Configuration, members))], blocks(head - 100)].concat())
+}
+
+/// A working directory with a directory `backups` in it.
+struct Backups {
+    dir: TempDir,
+}
+
+impl Backups {
+    fn new() -> Backups {
+        Backups { dir: temp_dir() }
+    }
+
+    /// Runs a command with JSON output. Returns its exit status, its output and its standard error.
+    fn run(&self, command: &str) -> (i32, Value, String) {
+        let args: Vec<&str> = command.split(' ').chain(["--format", "json"]).collect();
+        let (code, stdout, stderr) = run_in(self.dir.path(), &args);
+        (code, serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{command}: {stderr}")), stderr)
+    }
+
+    /// Backs up a cluster, and returns the relative path of the backup.
+    fn add(&self, cluster: &Cluster) -> String {
+        self.add_directory(cluster.0.path())
+    }
+
+    fn add_directory(&self, state: &Path) -> String {
+        let (code, made, stderr) = self.run(&format!("backup {} backups", state.display()));
+        assert_eq!(code, 0, "{stderr}");
+        format!("backups/{}", name(made["backup"].as_str().unwrap()))
+    }
+
+    fn path(&self, backup: &str, file: &str) -> PathBuf {
+        self.dir.path().join(backup).join(file)
+    }
+
+    fn break_checksum(&self, backup: &str) {
+        let path = self.path(backup, "a/raft-log.db");
+        let mut bytes = fs::read(&path).unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
+
+    fn prune(&self) -> (Value, String) {
+        let (code, output, stderr) = self.run("backups prune backups --keep 1");
+        assert_eq!(code, 0, "{stderr}");
+        (output["pruned"].clone(), stderr)
+    }
+}
+
+fn name(backup: &str) -> &str {
+    backup.rsplit('/').next().unwrap()
+}
+
+fn has_finding(findings: &Value, id: &str) -> bool {
+    findings.as_array().unwrap().iter().any(|finding| finding["id"] == id)
+}
+
+#[test]
+fn prune_keeps_the_newest_backup_that_passes_verification() {
+    for failing in [with_corrupt_block(cluster_at(102)), cluster_with_unreachable_member(102)] {
+        let backups = Backups::new();
+        // Backups of server `a` alone belong to one set, whatever the address of `c` is.
+        let oldest = backups.add_directory(&cluster_at(100).0.path().join("a"));
+        let valid = backups.add_directory(&cluster_at(101).0.path().join("a"));
+        let newest = backups.add_directory(&failing.0.path().join("a"));
+        assert_eq!(backups.run(&format!("backups verify {newest}")).0, 1);
+
+        let (pruned, _) = backups.prune();
+        assert_eq!(pruned["removed"], json!([name(&oldest)]));
+        assert_eq!(pruned["kept"], json!([name(&valid), name(&newest)]));
+        assert_eq!(backups.run(&format!("backups verify {valid}")).0, 0);
+    }
+}
+
+#[test]
+fn prune_removes_old_backups_with_a_warning_if_none_passes() {
+    let backups = Backups::new();
+    let old = backups.add(&with_corrupt_block(cluster_at(100)));
+    let new = backups.add(&with_corrupt_block(cluster_at(101)));
+    let (pruned, stderr) = backups.prune();
+    assert_eq!(pruned["removed"], json!([name(&old)]));
+    assert_eq!(pruned["none_valid"], json!([name(&new)]));
+    assert!(stderr.contains("warning"), "{stderr}");
+}
+
+#[test]
+fn prune_keeps_the_intact_backup_if_all_share_a_cluster_error() {
+    let backups = Backups::new();
+    let oldest = backups.add(&cluster_with_unreachable_member(100));
+    backups.add(&cluster_with_unreachable_member(101));
+    backups.add(&with_corrupt_block(cluster_with_unreachable_member(102)));
+    assert_eq!(backups.prune().0["removed"], json!([name(&oldest)]));
+}
+
+#[test]
+fn backup_reports_a_block_with_a_wrong_hash() {
+    let cluster = with_corrupt_block(cluster_at(101));
+    let (code, made, stderr) = Backups::new().run(&format!("backup {} backups", cluster.0.path().display()));
+    assert_eq!(code, 0, "{stderr}");
+    assert!(has_finding(&made["findings"], "PAY-001") && stderr.contains("warning"), "{made:#}\n{stderr}");
+}
+
+#[test]
+fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
+    let backups = Backups::new();
+    let intact = backups.add(&cluster_at(101));
+    let wrong_hash = backups.add(&with_corrupt_block(cluster_at(104)));
+    let wrong_checksum = backups.add(&cluster_at(108));
+    backups.break_checksum(&wrong_checksum);
+
+    let (code, output, stderr) = backups.run("restore backups new --force");
+    assert_eq!((code, &output["plan"]["backup"]), (0, &json!(intact)), "{stderr}");
+    assert_form("restore", &output);
+    let skipped: Vec<Value> = output["skipped"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|skipped| json!([skipped["backup"], skipped["finding"], skipped["blocks_lost"]]))
+        .collect();
+    assert_eq!(skipped, [json!([wrong_checksum, "BACKUP-002", 7]), json!([wrong_hash, "PAY-001", 3])]);
+    assert!(stderr.contains(&wrong_checksum) && stderr.contains(&wrong_hash), "{stderr}");
+    assert_eq!(backups.run("verify new").0, 0);
+}
+
+#[test]
+fn restore_takes_the_newest_backup_with_a_warning_if_all_have_a_wrong_hash() {
+    let backups = Backups::new();
+    backups.add(&with_corrupt_block(cluster_at(100)));
+    let newest = backups.add(&with_corrupt_block(cluster_at(101)));
+    let (code, output, stderr) = backups.run("restore backups new --force");
+    assert_eq!((code, &output["plan"]["backup"], &output["skipped"]), (0, &json!(newest), &json!([])), "{stderr}");
+    assert!(has_finding(&output["plan"]["findings"], "PAY-001") && stderr.contains("PAY-001"), "{stderr}");
+}
+
+#[test]
+fn restore_does_not_skip_a_backup_for_a_cluster_error() {
+    let backups = Backups::new();
+    backups.add(&cluster_with_unreachable_member(100));
+    let newest = backups.add(&cluster_with_unreachable_member(101));
+    let (_, output, _) = backups.run("restore backups new --dry-run");
+    assert_eq!((&output["plan"]["backup"], &output["skipped"]), (&json!(newest), &json!([])));
+}
+
+#[test]
+fn restore_names_the_only_backup_and_its_failed_checksum() {
+    let backups = Backups::new();
+    let only = backups.add(&cluster_at(100));
+    backups.break_checksum(&only);
+    let (code, _, stderr) = backups.run("restore backups new --force");
+    assert_eq!(code, 1);
+    for expected in [name(&only), "BACKUP-002", "a/raft-log.db"] {
+        assert!(stderr.contains(expected), "{expected}: {stderr}");
+    }
+    assert!(!backups.path("new", "a").exists());
+}
+
+#[test]
+fn restore_does_not_fall_back_to_another_cluster() {
+    let backups = Backups::new();
+    let other = Cluster::new();
+    other.server("x", 2, &["x"], &blocks(0));
+    backups.add(&other);
+    backups.break_checksum(&backups.add(&cluster_at(101)));
+    assert_eq!(backups.run("restore backups new --force").0, 1);
+    assert!(!backups.path("new", "x").exists());
+}
+
+#[test]
+fn restore_of_one_server_reports_a_newer_backup_without_a_readable_manifest() {
+    let backups = Backups::new();
+    let intact = backups.add(&cluster_at(100));
+    let truncated = "backups/raft-backup-20990101-000000";
+    fs::create_dir(backups.path(truncated, "")).unwrap();
+    fs::write(backups.path(truncated, "manifest.json"), "{").unwrap();
+
+    let (_, output, _) = backups.run("restore backups new --node a --dry-run");
+    assert_eq!(output["plan"]["backup"], intact);
+    assert_eq!(
+        (&output["skipped"][0]["backup"], &output["skipped"][0]["blocks_lost"]),
+        (&json!(truncated), &Value::Null)
+    );
+}
+
+#[test]
+fn recover_plan_reports_the_backup_that_it_skips() {
+    let backups = Backups::new();
+    backups.add(&cluster_at(100));
+    let corrupt = backups.add(&cluster_at(105));
+    backups.break_checksum(&corrupt);
+    let (_, _, stderr) = backups.run("recover plan backups --output plan.json");
+    assert!(stderr.contains(&corrupt) && stderr.contains("BACKUP-002"), "{stderr}");
+}
+
+#[test]
+fn checksum_list_may_be_written_by_another_tool() {
+    let backups = Backups::new();
+    let backup = backups.add(&cluster_at(100));
+    let path = backups.path(&backup, "SHA256SUMS");
+    let original = fs::read_to_string(&path).unwrap();
+    let mut rewritten = String::from('\u{feff}');
+    for (hash, file) in original.lines().map(|line| line.split_once("  ").unwrap()) {
+        rewritten += &format!("{} *{file}\r\n", hash.to_uppercase());
+    }
+    let utf16: Vec<u8> = rewritten.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let wrong_name = rewritten.replace("raft-log", "RAFT-LOG");
+
+    for (sums, status) in [(rewritten.as_bytes(), 0), (&utf16, 0), (wrong_name.as_bytes(), 1)] {
+        fs::write(&path, sums).unwrap();
+        assert_eq!(backups.run(&format!("backups verify {backup}")).0, status);
+    }
+}
