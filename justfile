@@ -163,6 +163,21 @@ release-fixture VERSION:
     test -e {{VERSION}}.commands || cp "$(ls -v [0-9]*.commands | tail -1)" {{VERSION}}.commands
     ./make.py "../../${CARGO_TARGET_DIR:-target}/debug/op-conductor-init" {{VERSION}}
 
+# Check that the library is compatible with the last release, or with another revision (needs cargo-semver-checks).
+semver BASELINE="":
+    #!/usr/bin/env bash
+    set -euo pipefail
+    baseline={{quote(BASELINE)}}
+    if [ -z "$baseline" ]; then
+        # The last release is the commit that added the newest version heading to the changelog.
+        heading="$(grep -m 1 -oE '^## [0-9]+\.[0-9]+\.[0-9]+ ' CHANGELOG.md)"
+        baseline="$(git log --format=%H -S "$heading" -- CHANGELOG.md | tail -n 1)"
+    fi
+    # A shared build directory lets both revisions use one build of the dependencies.
+    export CARGO_BUILD_BUILD_DIR="${CARGO_BUILD_BUILD_DIR:-$PWD/target/semver-build}"
+    # Without --release-type, the step from 0.4 to 0.5 counts as a major release, which may break anything.
+    cargo semver-checks --package op-conductor-init --baseline-rev "$baseline" --release-type minor --all-features
+
 # Make the packages of a release in dist/: archives, .deb, bill of materials, checksums (CONTRIBUTING.md has the steps).
 dist *TARGETS:
     deploy/dist.sh {{TARGETS}}

@@ -13,6 +13,8 @@ mod backup_0_2_0;
 mod bolt_0_1_0;
 #[path = "0.2.0/bolt.rs"]
 mod bolt_0_2_0;
+#[path = "0.4.0/discriminants.rs"]
+mod discriminants_0_4_0;
 #[path = "0.4.0/errors.rs"]
 mod errors_0_4_0;
 #[path = "0.1.0/files.rs"]
@@ -47,7 +49,7 @@ mod undo_0_4_0;
 type Main = fn() -> Result<(), Box<dyn Error>>;
 
 /// Each program by its path.
-pub(crate) const PROGRAMS: [(&str, Main); 20] = [
+pub(crate) const PROGRAMS: [(&str, Main); 21] = [
     ("0.1.0/backup.rs", backup_0_1_0::main),
     ("0.1.0/bolt.rs", bolt_0_1_0::main),
     ("0.1.0/files.rs", files_0_1_0::main),
@@ -65,6 +67,7 @@ pub(crate) const PROGRAMS: [(&str, Main); 20] = [
     ("0.3.0/live_error.rs", live_error_0_3_0::main),
     ("0.3.0/outlook.rs", outlook_0_3_0::main),
     ("0.3.0/shapes.rs", shapes_0_3_0::main),
+    ("0.4.0/discriminants.rs", discriminants_0_4_0::main),
     ("0.4.0/errors.rs", errors_0_4_0::main),
     ("0.4.0/handover_status.rs", handover_status_0_4_0::main),
     ("0.4.0/undo.rs", undo_0_4_0::main),
