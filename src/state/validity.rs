@@ -1,4 +1,4 @@
-//! What the findings of a verification mean for each use of a state or a backup.
+//! Predicates that interpret the findings of a verification for each use of a state or a backup.
 //!
 //! Commands do not filter findings themselves. They verify, and then ask one of the predicates
 //! here. Three of them form a scale: state that [passes](Validity::passes) is

@@ -8,7 +8,7 @@ use crate::cli::output::notice;
 use crate::raft::Index;
 use crate::state::{Completeness, StateDir, check_completeness};
 
-/// What to do about a log from which entries are missing.
+/// The hint for a log from which entries are missing.
 pub(super) const HINT: &str =
     "run `verify` for details. `salvage --output-dir` saves the entries that are still in the file";
 
