@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 
 use super::Error;
-use super::compare::{AppliedState, applied_state};
+use super::descent::{AppliedState, applied_state};
 use super::file::{PlanFile, server_files};
 use super::input::Input;
 use crate::cluster::{CLUSTER_FILE, ClusterFile, member_meant};

@@ -94,13 +94,12 @@ pub(super) fn above_everything(inputs: &[Input], base: &Base<'_>) -> Result<(Ind
     Ok((Index(index), Term(term)))
 }
 
-/// The inputs as they are shown and written: the highest last entry first.
+/// Sorts inputs by their last entry, highest first, and drops those that were passed twice.
 pub(super) fn ranked(mut inputs: Vec<Input>) -> Vec<Input> {
-    inputs.sort_by(|a, b| {
-        let by_last = b.facts.rank().cmp(&a.facts.rank());
-        by_last.then_with(|| (&a.facts.id, a.origin as u8, &a.path).cmp(&(&b.facts.id, b.origin as u8, &b.path)))
+    inputs.sort_by_cached_key(|input| {
+        let rank = Reverse(input.facts.rank());
+        (rank, input.facts.id.clone(), input.origin as u8, input.is_origin_unknown, input.path.clone())
     });
-    // One directory that two paths mean.
-    inputs.dedup_by(|a, b| (&a.facts, a.origin) == (&b.facts, b.origin));
+    inputs.dedup_by(|a, b| a.origin == b.origin && a.facts.describes_same_state(&b.facts));
     inputs
 }

@@ -1,8 +1,11 @@
 //! Facts and heads that a plan needs of servers whose directories can't be brought; no log.
 
+use std::path::Path;
+
 use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
+use super::checksums::BackupChecksums;
 use super::error::{Error, FormatError};
 use super::facts::Facts;
 use super::head::WhichHead;
@@ -10,7 +13,6 @@ use super::input::{Heads, Input, Origin};
 use super::witnesses::compare;
 use crate::report::{check_version, decode_text};
 use crate::state::Servers;
-use std::path::Path;
 
 /// The facts about the servers of one machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +30,9 @@ pub struct CollectedFile {
 /// One server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectedServer {
+    /// Whether the facts were read from the server's own directory or from a copy. Releases up to 0.4.0 did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    origin: Option<Origin>,
     /// The facts.
     #[serde(flatten)]
     pub facts: Facts,
@@ -40,19 +45,44 @@ pub struct CollectedServer {
 /// Collects the facts about the servers in `path`: one server's directory, or one of several. Nothing is changed.
 pub fn collect(path: &Path) -> Result<CollectedFile, Error> {
     let servers = Servers::find(path)?;
-    let mut inputs = Input::read_all(&servers)?;
+    let mut inputs = BackupChecksums::default().read_servers(&servers)?;
     compare(&mut inputs)?;
-    let collected = inputs.into_iter().map(|input| {
-        let ssz = |which| Ok::<_, Error>(input.head(which)?.map(hex::encode_prefixed));
-        let last_head_ssz = if input.facts.last_head.is_some() { ssz(WhichHead::Last)? } else { None };
-        Ok(CollectedServer { head_ssz: ssz(WhichHead::Highest)?, last_head_ssz, facts: input.facts })
-    });
     Ok(CollectedFile {
         format: CollectedFile::FORMAT.to_owned(),
         format_version: CollectedFile::VERSION,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-        servers: collected.collect::<Result<_, Error>>()?,
+        servers: inputs.into_iter().map(CollectedServer::from_input).collect::<Result<_, Error>>()?,
     })
+}
+
+impl CollectedServer {
+    fn from_input(input: Input) -> Result<CollectedServer, Error> {
+        let head_ssz = input.head(WhichHead::Highest)?.map(hex::encode_prefixed);
+        let mut last_head_ssz = None;
+        if input.facts.last_head.is_some() {
+            last_head_ssz = input.head(WhichHead::Last)?.map(hex::encode_prefixed);
+        }
+        Ok(CollectedServer { origin: Some(input.origin), facts: input.facts, head_ssz, last_head_ssz })
+    }
+
+    /// Converts the facts to an input of a plan. `path` is the file that held them.
+    fn into_input(self, path: &Path) -> Result<Input, FormatError> {
+        let highest = self.head_ssz.map(hex::decode).transpose().map_err(FormatError::Block)?;
+        let last = self.last_head_ssz.map(hex::decode).transpose().map_err(FormatError::Block)?;
+        let (origin, is_origin_unknown) = match self.origin {
+            Some(Origin::Backup) => (Origin::Backup, false),
+            Some(Origin::Directory) => (Origin::Collected, false),
+            Some(Origin::Collected) | None => (Origin::Collected, true),
+        };
+        Ok(Input {
+            origin,
+            path: path.to_owned(),
+            facts: self.facts,
+            heads: Heads::Collected { highest, last },
+            appended_at: None,
+            is_origin_unknown,
+        })
+    }
 }
 
 impl CollectedFile {
@@ -84,15 +114,7 @@ impl CollectedFile {
 
     /// The servers as inputs of a plan; `path` is the file.
     pub(super) fn inputs(self, path: &Path) -> Result<Vec<Input>, Error> {
-        let decode = |ssz: Option<String>| {
-            let fail = |error| Error::Format { path: path.to_owned(), cause: FormatError::Block(error) };
-            ssz.map(hex::decode).transpose().map_err(fail)
-        };
-        let input = |server: CollectedServer| {
-            let heads = Heads::Collected { highest: decode(server.head_ssz)?, last: decode(server.last_head_ssz)? };
-            let (origin, facts) = (Origin::Collected, server.facts);
-            Ok(Input { origin, path: path.to_owned(), facts, heads, appended_at: None })
-        };
-        self.servers.into_iter().map(input).collect()
+        let inputs = self.servers.into_iter().map(|server| server.into_input(path));
+        inputs.collect::<Result<_, _>>().map_err(|cause| Error::Format { path: path.to_owned(), cause })
     }
 }

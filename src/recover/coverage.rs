@@ -10,11 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::base::Base;
 use super::facts::History;
 use super::input::{Input, Origin};
-use crate::raft::Index;
+use crate::raft::{Index, Term};
 use crate::verify::{Proof, Votes};
-
-/// Reason why a voter without an input doesn't count.
-const ABSENT: &str = "not here";
 
 /// Voters that the inputs cover, and whether they are enough.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,106 +42,153 @@ pub struct Uncounted {
 }
 
 impl Coverage {
-    pub(super) fn of(base: &Base<'_>, inputs: &[Input]) -> Coverage {
+    pub(super) fn new(base: &Base<'_>, inputs: &[Input]) -> Coverage {
         let members = base.input.facts.members().unwrap_or_default();
-        let (mut counted, mut uncounted) = (Vec::new(), Vec::new());
+        let mut counted = Vec::new();
+        let mut uncounted = Vec::new();
         for voter in members.voters() {
-            match reason_not_to_count(&voter.id, base, inputs) {
+            match voter_exclusion(&voter.id, base, inputs) {
                 None => counted.push(voter.id.clone()),
-                Some(reason) => uncounted.push(Uncounted { id: voter.id.clone(), reason }),
+                Some(exclusion) => uncounted.push(Uncounted { id: voter.id.clone(), reason: exclusion.to_string() }),
             }
         }
         let voter_count = members.voters().count();
-        let covered = voter_count > 0 && counted.len() >= members.quorum();
-        let configuration = base.configuration().map_or(Index(0), |at| at.index);
-        let (quorum, sentence) = (if voter_count > 0 { members.quorum() } else { 0 }, String::new());
-        let mut coverage = Coverage { covered, configuration, voter_count, quorum, counted, uncounted, sentence };
-        coverage.sentence = coverage.words(base);
+        let quorum = if voter_count > 0 { members.quorum() } else { 0 };
+        let mut coverage = Coverage {
+            covered: voter_count > 0 && counted.len() >= quorum,
+            configuration: base.configuration().map_or(Index(0), |at| at.index),
+            voter_count,
+            quorum,
+            counted,
+            uncounted,
+            sentence: String::new(),
+        };
+        coverage.sentence = coverage.describe(base, inputs);
         coverage
     }
 
-    fn words(&self, base: &Base<'_>) -> String {
-        let Coverage { voter_count, configuration, counted, uncounted, .. } = self;
-        let ids: Vec<&str> = uncounted.iter().map(|voter| voter.id.as_str()).collect();
-        let ids = ids.join(", ");
+    /// Returns the counted voters that the quorum depends on although their facts may come from a backup.
+    pub(super) fn unconfirmed_voters(&self, base: &Base<'_>, inputs: &[Input]) -> Vec<&str> {
+        let mut unconfirmed = Vec::new();
+        for id in &self.counted {
+            let is_confirmed = inputs.iter().any(|input| {
+                input.facts.id == *id && !input.is_origin_unknown && exclusion(input, base, inputs).is_none()
+            });
+            if !is_confirmed {
+                unconfirmed.push(id.as_str());
+            }
+        }
+        if !self.covered || self.counted.len() - unconfirmed.len() >= self.quorum {
+            return Vec::new();
+        }
+        unconfirmed
+    }
+
+    fn describe(&self, base: &Base<'_>, inputs: &[Input]) -> String {
+        let Coverage { voter_count, quorum, counted, .. } = self;
+        let found = format!("Found usable state for {} of {voter_count} voters ({quorum} required).", counted.len());
         if self.covered {
-            let (count, counted) = (counted.len(), counted.join(", "));
-            let (be, they, alone) = if count == 1 { ("is", "It", "itself") } else { ("are", "They", "themselves") };
-            return format!(
-                "No committed entry can be lost: {counted} {be} {count} of the {voter_count} voters of configuration {configuration}, the base's latest. {they} could have elected this log {alone}."
-            );
+            let unconfirmed = self.unconfirmed_voters(base, inputs).join(", ");
+            if unconfirmed.is_empty() {
+                return format!("No committed entry can be lost. {found}");
+            }
+            return format!("Committed entries are kept unless the facts of {unconfirmed} come from a backup. {found}");
         }
-        let lost = format!("Entries after {} may be lost: ", base.index);
+        let loss = format!("Entries after index {} may be lost.", base.index);
         if *voter_count == 0 {
-            return lost + "the base holds no configuration, so the voters are unknown.";
+            return format!("{loss} The voters are unknown, because {} has no configuration.", base.input.facts.id);
         }
-        let is_absent = |voter: &Uncounted| voter.reason == ABSENT;
-        let here = if uncounted.iter().all(is_absent) { "here" } else { "here and can be counted" };
-        let here = match counted.len() {
-            0 => format!("none of {voter_count} voters is {here}"),
-            1 => format!("only 1 of {voter_count} voters is {here}"),
-            several => format!("only {several} of {voter_count} voters are {here}"),
-        };
-        let elect = match uncounted.len() {
-            1 if self.quorum == 1 => ", and can still elect itself",
-            several if several >= self.quorum => ", and can still elect a leader between them",
-            _ => ", together with one that is here",
-        };
-        format!("{lost}{here}. {ids} may have committed more{elect}.")
+        format!("{loss} {found}")
     }
 }
 
-/// Reason why a voter doesn't count; none when one of its inputs does.
-fn reason_not_to_count(id: &str, base: &Base<'_>, inputs: &[Input]) -> Option<String> {
-    let mut reason = ABSENT.to_owned();
+/// The reason why a server's state does not count toward the quorum.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Exclusion {
+    #[error("no state found")]
+    Missing,
+    #[error("a backup or copy, and the server may have run since it was made")]
+    Copy,
+    #[error("the server is running")]
+    Running,
+    #[error("the state is corrupt")]
+    Corrupt,
+    #[error("the state is corrupt, and was generated again")]
+    CorruptAndGenerated,
+    #[error("the state is empty")]
+    Empty,
+    #[error("the state is freshly generated")]
+    Generated,
+    #[error("the state is freshly recovered, but {source_id} has been used")]
+    RecoveredButUnused { source_id: String },
+    #[error("{source_id} has been recovered, and this server may have run on older state since")]
+    NotRecovered { source_id: String },
+    #[error("the state was rolled back: {evidence}")]
+    RolledBack { evidence: String },
+    #[error("the state was rolled back: {voter} voted for this server in term {term}, but its term is {own_term}")]
+    LostCandidacy { voter: String, term: Term, own_term: Term },
+}
+
+impl Exclusion {
+    /// Returns whether the server may have lost entries or votes that it had acknowledged.
+    pub(super) fn is_rollback(&self) -> bool {
+        match self {
+            Exclusion::CorruptAndGenerated
+            | Exclusion::Generated
+            | Exclusion::RecoveredButUnused { .. }
+            | Exclusion::RolledBack { .. }
+            | Exclusion::LostCandidacy { .. } => true,
+            Exclusion::Missing
+            | Exclusion::Copy
+            | Exclusion::Running
+            | Exclusion::Corrupt
+            | Exclusion::Empty
+            | Exclusion::NotRecovered { .. } => false,
+        }
+    }
+}
+
+/// Returns why a voter does not count, or `None` if any of its inputs counts.
+fn voter_exclusion(id: &str, base: &Base<'_>, inputs: &[Input]) -> Option<Exclusion> {
+    let mut reason = Exclusion::Missing;
     for input in inputs.iter().filter(|input| input.facts.id == id) {
-        reason = doubt(input, base, inputs)?.reason;
+        reason = exclusion(input, base, inputs)?;
     }
     Some(reason)
 }
 
-/// Reason why an input doesn't count.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Doubt {
-    pub(super) reason: String,
-    /// Whether the server may have forgotten what it confirmed.
-    pub(super) has_forgotten: bool,
-}
-
-pub(super) fn doubt(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Option<Doubt> {
-    let (facts, of_base) = (&input.facts, &base.input.facts);
-    let unsure = |reason: &str| Some(Doubt { reason: reason.to_owned(), has_forgotten: false });
-    let forgotten_by = |reason: String| Some(Doubt { reason, has_forgotten: true });
+/// Returns why an input does not count, or `None` if it does.
+pub(super) fn exclusion(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Option<Exclusion> {
+    let facts = &input.facts;
     if input.origin == Origin::Backup {
-        return unsure("a backup: the server may have run since");
+        return Some(Exclusion::Copy);
     }
     if facts.running {
-        return unsure("running: it keeps changing");
+        return Some(Exclusion::Running);
     }
     if !facts.damage.is_empty() {
-        let has_forgotten = facts.history == History::Generated;
-        return Some(Doubt { reason: "damaged: it may have had more".to_owned(), has_forgotten });
-    }
-    match (facts.history, of_base.history) {
-        (History::Empty, _) => return unsure("empty: it has forgotten what it had"),
-        (History::Generated, _) => return forgotten_by("generated: it may have forgotten what it had".to_owned()),
-        (History::Recovered, History::Ran) => {
-            return forgotten_by(format!("recovered, and {} has run: it may have forgotten what it had", of_base.id));
+        if facts.history == History::Generated {
+            return Some(Exclusion::CorruptAndGenerated);
         }
-        (History::Ran, History::Recovered) => {
-            let id = &of_base.id;
-            return unsure(&format!("it has other state than what was recovered for {id}, and may have run since"));
-        }
-        _ => {}
+        return Some(Exclusion::Corrupt);
     }
-    let set_back = facts.set_back.clone().or_else(|| forgotten(input, inputs));
-    set_back.and_then(|why| forgotten_by(format!("restored: {why}")))
+    let source = &base.input.facts;
+    match (facts.history, source.history) {
+        (History::Empty, _) => Some(Exclusion::Empty),
+        (History::Generated, _) => Some(Exclusion::Generated),
+        (History::Recovered, History::Ran) => Some(Exclusion::RecoveredButUnused { source_id: source.id.clone() }),
+        (History::Ran, History::Recovered) => Some(Exclusion::NotRecovered { source_id: source.id.clone() }),
+        _ => match &facts.set_back {
+            Some(evidence) => Some(Exclusion::RolledBack { evidence: evidence.clone() }),
+            None => lost_candidacy(input, inputs),
+        },
+    }
 }
 
-/// The term that the server has forgotten, though another one voted for it then.
-fn forgotten(input: &Input, inputs: &[Input]) -> Option<String> {
+/// Detects that another server voted for this one in a term that it no longer knows.
+fn lost_candidacy(input: &Input, inputs: &[Input]) -> Option<Exclusion> {
     let proofs: Vec<Proof<'_>> = inputs.iter().map(|input| input.facts.proof()).collect();
     let own = input.facts.proof();
     let (term, voters) = Votes::of(&proofs).forgotten(own.id, own.term)?;
-    Some(format!("{} voted for it in term {term}, and its own term is {}", voters.first()?, input.facts.current_term))
+    Some(Exclusion::LostCandidacy { voter: (*voters.first()?).to_owned(), term, own_term: input.facts.current_term })
 }

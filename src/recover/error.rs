@@ -187,6 +187,15 @@ pub enum Difference {
     /// The log did not go on from the plan's first entry.
     #[error("expected the members at index {index} in term {term}, found another entry there")]
     Log { index: Index, term: Term },
+    /// The state was written by, or started from, a different recovery plan.
+    #[error("the state comes from a different recovery plan")]
+    OtherPlan,
+    /// A database or the snapshot is missing or corrupt, so the state cannot be compared.
+    #[error("the state is incomplete or corrupt, so it cannot be compared with the plan")]
+    Unreadable,
+    /// The state is newer than the plan and holds no evidence that it started from it.
+    #[error("the state is newer than the plan, and no longer shows whether it started from it")]
+    Unproven,
 }
 
 impl Error {

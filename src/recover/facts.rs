@@ -106,6 +106,22 @@ impl Facts {
         self.configuration.as_ref().map(|at| at.configuration.as_ref().clone())
     }
 
+    /// Returns whether both describe the same state. Releases word their messages differently, so those are ignored.
+    pub(super) fn describes_same_state(&self, other: &Facts) -> bool {
+        self.without_prose() == other.without_prose()
+    }
+
+    fn without_prose(&self) -> Facts {
+        let mut facts = self.clone();
+        for damage in &mut facts.damage {
+            damage.message.clear();
+        }
+        if let Some(reason) = &mut facts.set_back {
+            reason.clear();
+        }
+        facts
+    }
+
     /// What the server proves about others.
     pub(super) fn proof(&self) -> Proof<'_> {
         let vote = self.vote.as_ref().map(|vote| (vote.term, vote.candidate.as_str()));

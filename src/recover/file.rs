@@ -199,16 +199,23 @@ impl PlanFile {
         self.members.iter().map(|server| server.id.clone()).collect()
     }
 
-    /// Checks that a plan which is made again has the same files.
+    /// Checks that this release would write exactly the files that the plan lists.
+    ///
+    /// The descriptions of entries are for people, and are not compared: the file hashes cover the entries.
     pub(super) fn check(&self, plan: &Plan<'_>) -> Result<(), Error> {
-        let made = planned_servers(plan)?;
-        let (expected, found) = (PlanFile::PAGE_SIZE, self.page_size);
-        Err(Error::Inconsistent(match self.servers.iter().zip(&made).find(|(written, made)| written != made) {
-            Some((written, _)) => Inconsistency::Files { id: written.id.clone() },
-            None if self.servers.len() != made.len() => Inconsistency::Servers,
-            None if found != expected => Inconsistency::PageSize { expected, found },
-            None => return Ok(()),
-        }))
+        let rebuilt = planned_servers(plan)?;
+        for (stored, rebuilt) in self.servers.iter().zip(&rebuilt) {
+            if stored.id != rebuilt.id || stored.role != rebuilt.role || stored.files != rebuilt.files {
+                return Err(Inconsistency::Files { id: stored.id.clone() }.into());
+            }
+        }
+        if self.servers.len() != rebuilt.len() {
+            return Err(Inconsistency::Servers.into());
+        }
+        if self.page_size != PlanFile::PAGE_SIZE {
+            return Err(Inconsistency::PageSize { expected: PlanFile::PAGE_SIZE, found: self.page_size }.into());
+        }
+        Ok(())
     }
 }
 

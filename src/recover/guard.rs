@@ -1,13 +1,13 @@
 //! Guards against an unsafe recovery. Each is a finding that can be allowed, one by one.
 
 use super::base::Base;
-use super::coverage::{Coverage, doubt};
+use super::coverage::{Coverage, Exclusion, exclusion};
 use super::facts::History;
 use super::head::Client;
 use super::input::{Input, Origin};
 use crate::cluster::{ClusterSpec, Unreachable, unreachable};
 use crate::payload::{EnvelopeError, Head, Release};
-use crate::raft::Server;
+use crate::raft::{Index, Server};
 use crate::report::{Finding, FindingId, Severity};
 
 /// Ids of the findings that refuse a plan, and can be allowed.
@@ -22,9 +22,6 @@ pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryServerRunning.code(),
     FindingId::RecoveryForeignInput.code(),
 ];
-
-/// How the hint begins where nothing has to be lost.
-pub(crate) const CATCH_UP: &str = "the clients can get there";
 
 /// Those of the ids that refuse a plan which an answer may propose to allow.
 pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
@@ -88,8 +85,27 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
     unreachable(spec.configuration()).map(finding).collect()
 }
 
+/// Returns the index of the first block after `head`, if the source's log continues beyond it.
+///
+/// The execution clients can then replay those blocks, and the head need not be lowered.
+pub(super) fn replay_start(base: &Base<'_>, head: &Head) -> Option<Index> {
+    if base.input.facts.head.as_ref()?.number <= head.number {
+        return None;
+    }
+    let (index, _) = base.input.block(|block| block.parent_hash == head.hash)?;
+    Some(index)
+}
+
+/// Warns if the quorum depends on facts that may have been collected from a backup.
+pub(super) fn unknown_origin(coverage: &Coverage, base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
+    let message = "the facts were collected by a release that did not record whether they came from a backup";
+    let hint = "run `recover collect` again with this release, on the server's own directory";
+    let finding = Finding::warning(FindingId::RecoveryFactsOriginUnknown, message).hint(hint);
+    coverage.unconfirmed_voters(base, inputs).into_iter().map(|id| finding.clone().in_node(id)).collect()
+}
+
 /// The clients would have to be rolled back.
-pub(super) fn lower_head(base: &Base<'_>, head: &Head) -> Option<Finding> {
+pub(super) fn lower_head(base: &Base<'_>, head: &Head, replay_from: Option<Index>) -> Option<Finding> {
     let (stored, number) = (base.input.facts.head.as_ref()?, head.number);
     let hint = "every execution client must be rolled back to this block or its parent first; to keep the base's head, plan without another one";
     if number >= stored.number {
@@ -98,9 +114,9 @@ pub(super) fn lower_head(base: &Base<'_>, head: &Head) -> Option<Finding> {
         return is_other.then(|| Finding::warning(FindingId::RecoveryChangesHead, message()).hint(hint));
     }
     let back = format!("the head would go back from block {} to {number}", stored.number);
-    Some(if let Some((next, _)) = base.input.block(|block| block.parent_hash == head.hash) {
+    Some(if let Some(next) = replay_from {
         let hint = format!(
-            "{CATCH_UP}: hand the next block to the execution clients, by `log {next} --payload` and admin_postUnsafePayload on each op-node, and so on; op-conductor posts the last one itself"
+            "the clients can get there: hand the next block to the execution clients, by `log {next} --payload` and admin_postUnsafePayload on each op-node, and so on; op-conductor posts the last one itself"
         );
         guard(
             FindingId::RecoveryChangesHead,
@@ -146,9 +162,9 @@ pub(super) fn forgetful(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
         return Vec::new();
     }
     let finding = |input: &Input| {
-        let doubt = doubt(input, base, inputs).filter(|doubt| doubt.has_forgotten)?;
-        let message = format!("{}: it doesn't count as a witness of what was committed", doubt.reason);
-        let hint = "plan without it; or, if it hasn't run since that was replaced, with the state that it had before (.replaced-<time>)";
+        let exclusion = exclusion(input, base, inputs).filter(Exclusion::is_rollback)?;
+        let message = format!("{exclusion}: it doesn't count as a witness of what was committed");
+        let hint = "plan without this server; or, if it has not run since its state was replaced, first undo that with `restore .replaced-<time>`";
         Some(guard(FindingId::RecoveryInputRolledBack, message, hint).in_node(&input.facts.id))
     };
     inputs.iter().filter_map(finding).collect()

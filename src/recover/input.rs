@@ -8,12 +8,13 @@ use serde::{Deserialize, Serialize};
 use super::Error;
 use super::facts::{ContentHash, Damage, Facts, History, Position};
 use super::head::{Replay, WhichHead, read_head};
+use super::provenance::is_copy;
 use crate::durable::{self, Pending, REPLACED_PREFIX, replaced_in};
 use crate::payload::Head;
 use crate::raft::{Index, Log, LogType, Term};
 use crate::report::{FindingId, Severity};
 use crate::state::entries::{Entries, head};
-use crate::state::{Depth, Node, SalvageMark, Servers, StateDir, lock_shared, snapshots};
+use crate::state::{Depth, Node, Servers, StateDir, lock_shared, snapshots};
 
 /// Origin of an input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,9 +22,9 @@ use crate::state::{Depth, Node, SalvageMark, Servers, StateDir, lock_shared, sna
 pub enum Origin {
     /// The server's own directory.
     Directory,
-    /// A backup. Its server may have run since.
+    /// A copy, after which the server may have run: a backup, replaced state or salvaged state, or facts collected from one.
     Backup,
-    /// Facts that were collected on another machine.
+    /// Facts that `recover collect` read from the server's own directory.
     Collected,
 }
 
@@ -39,6 +40,8 @@ pub struct Input {
     pub(super) heads: Heads,
     /// Time at which a leader appended the last entry that its log has.
     pub(super) appended_at: Option<Timestamp>,
+    /// Whether these are facts of a release that did not record if they came from a copy.
+    pub(super) is_origin_unknown: bool,
 }
 
 /// Place of an input's blocks.
@@ -65,9 +68,7 @@ impl Input {
 
     fn read_beside(dir: &StateDir, beside: &Beside) -> Result<Input, Error> {
         let unlocked = lock_shared(dir)?;
-        // Salvaged state is a copy, as a backup is: its server may have run since.
-        let is_salvaged = SalvageMark::read(dir.path()).map_or(true, |mark| mark.is_some());
-        let origin = if is_salvaged || is_left_behind(dir) { Origin::Backup } else { Origin::Directory };
+        let origin = if is_copy(dir) { Origin::Backup } else { Origin::Directory };
         let mut input = Input::read_as(dir, origin, dir.path())?;
         input.facts.running = unlocked.is_none();
         input.facts.damage.extend(interrupted(dir, beside)?);
@@ -87,7 +88,7 @@ impl Input {
         let facts = seen.facts(&node);
         let heads = Heads::Stored { directory: dir.path().to_owned() };
         let appended_at = node.log.times.map(|(_, last)| last);
-        Ok(Input { origin, path: path.to_owned(), facts, heads, appended_at })
+        Ok(Input { origin, path: path.to_owned(), facts, heads, appended_at, is_origin_unknown: false })
     }
 
     /// The bytes of one of its heads; none when it has none.
@@ -240,18 +241,4 @@ fn replaced(dir: &StateDir, beside: &Beside) -> Vec<(String, PathBuf)> {
 
 fn time_replaced(name: &str) -> Option<Timestamp> {
     durable::time_in_name(name.strip_prefix(REPLACED_PREFIX)?)
-}
-
-/// Whether the directory is what a replacement kept, and its server may have run since on what took its place.
-fn is_left_behind(dir: &StateDir) -> bool {
-    let Ok(path) = dir.path().canonicalize() else { return false };
-    let kept = durable::parent(&path);
-    let name = kept.file_name().and_then(|name| name.to_str());
-    let Some(replaced) = name.and_then(time_replaced) else { return false };
-    let now = durable::parent(kept).join(dir.id());
-    match Node::look(&StateDir::new(now), Depth::Content) {
-        Ok(node) if node.is_readable() => node.log.times.is_some_and(|(_, last)| last > replaced),
-        // Who can't be asked may have.
-        _ => true,
-    }
 }

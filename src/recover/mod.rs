@@ -14,9 +14,11 @@
 
 mod apply;
 mod base;
+mod checksums;
 mod collect;
 mod compare;
 mod coverage;
+mod descent;
 mod error;
 mod facts;
 mod file;
@@ -25,6 +27,7 @@ mod head;
 mod input;
 mod members;
 mod planning;
+mod provenance;
 mod sources;
 #[cfg(test)]
 mod tests;
@@ -35,18 +38,19 @@ pub use apply::{Applied, ApplyOptions, Change, Destination, apply};
 pub use base::Base;
 pub use collect::{CollectedFile, collect};
 pub use compare::compare;
-#[doc(hidden)]
-pub use compare::{AppliedState, applied_state};
 pub use coverage::{Coverage, Uncounted};
+#[doc(hidden)]
+pub use descent::{AppliedState, applied_state};
 pub use error::{Difference, Error, FormatError, Inconsistency};
 pub use facts::{Damage, Facts, History, Position};
 pub use file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
 #[doc(hidden)]
 pub use guard::GUARDS;
-pub(crate) use guard::{CATCH_UP, never_sequences, proposed};
+pub(crate) use guard::{never_sequences, proposed};
 pub use head::{Client, HeadChoice, WhichHead};
 pub use input::{Input, Origin};
 pub use members::{MemberChanges, Members};
+pub(crate) use planning::{Assessment, assess};
 pub use planning::{PlanOptions, Planned, plan};
 pub use sources::{Inputs, read_inputs};
 

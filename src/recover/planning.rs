@@ -2,7 +2,7 @@
 
 use super::Error;
 use super::base::{Base, above_everything, ranked};
-use super::coverage::{Coverage, doubt};
+use super::coverage::{Coverage, exclusion};
 use super::facts::{Facts, History};
 use super::file::{Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, planned_servers};
 use super::guard;
@@ -56,12 +56,25 @@ pub struct Planned {
 /// # Errors
 /// Fails if no plan is possible. What only speaks against one is in [`Planned::findings`].
 pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Planned, Error> {
+    Ok(assess(inputs, options)?.planned)
+}
+
+/// A plan, with the details that the command line needs to choose a next step.
+#[derive(Debug)]
+pub(crate) struct Assessment {
+    pub(crate) planned: Planned,
+    /// Index of the first block that execution clients can replay, if the plan would lower the head needlessly.
+    pub(crate) replay_from: Option<Index>,
+}
+
+/// Plans a recovery as [`plan()`] does.
+pub(crate) fn assess(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Assessment, Error> {
     let inputs = ranked(inputs);
     let base = Base::find(&inputs)?;
-    let of_sound = base.sound(&inputs).map(|base| (Coverage::of(&base, &inputs), base));
+    let of_sound = base.sound(&inputs).map(|base| (Coverage::new(&base, &inputs), base));
     let (coverage, base) = match of_sound {
         Some((coverage, sound)) if coverage.covered || base.was_left_behind(&sound) => (coverage, sound),
-        _ => (Coverage::of(&base, &inputs), base),
+        _ => (Coverage::new(&base, &inputs), base),
     };
     let strangers = strangers(&inputs, &base)?;
     let (index, term) = above_everything(&inputs, &base)?;
@@ -69,11 +82,12 @@ pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Planned, Er
     let chosen = choose_head(&base, &inputs, options.head)?;
     let head = &chosen.head;
     let is_unsure = !coverage.covered && matches!(options.head, HeadChoice::Base(_));
+    let replay_from = guard::replay_start(&base, head);
     let single = [
         guard::coverage(&coverage, &base),
         guard::reachable(&coverage, &base, &inputs, &spec),
         guard::absent_leader(&inputs, &spec),
-        guard::lower_head(&base, head),
+        guard::lower_head(&base, head, replay_from),
         guard::higher_elsewhere(&base, head, &inputs).filter(|_| is_unsure),
         guard::unreadable(head, options.release),
         options.client.and_then(|client| guard::client(head, client)),
@@ -83,6 +97,7 @@ pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Planned, Er
         guard::forgetful(&base, &inputs),
         guard::damage(&base, &inputs),
         guard::running(&inputs),
+        guard::unknown_origin(&coverage, &base, &inputs),
     ];
     let mut findings: Vec<Finding> = single.into_iter().flatten().chain(several.concat()).collect();
     findings.extend(chosen.wrong_hash.as_ref().map(|error| guard::wrong_hash(&base, error)));
@@ -108,7 +123,7 @@ pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Planned, Er
         overrides: allowed.map(|it| Override { id: it.id.to_owned(), message: it.message.clone() }).collect(),
         servers: planned_servers(&Plan::recovered(&spec, index, &chosen.bytes)?)?,
     };
-    Ok(Planned { file, findings, refused_by })
+    Ok(Assessment { planned: Planned { file, findings, refused_by }, replay_from })
 }
 
 /// Inputs that may be of another cluster than the base's, of which backups and collected facts say less than directories do. A
@@ -199,6 +214,10 @@ fn clear_head(facts: &Facts) -> Result<WhichHead, Error> {
 }
 
 fn planned_input(input: &Input, base: &Base<'_>, inputs: &[Input]) -> PlannedInput {
-    let (path, uncounted) = (input.path.display().to_string(), doubt(input, base, inputs).map(|doubt| doubt.reason));
-    PlannedInput { origin: input.origin, path, uncounted, facts: input.facts.clone() }
+    PlannedInput {
+        origin: input.origin,
+        path: input.path.display().to_string(),
+        uncounted: exclusion(input, base, inputs).map(|exclusion| exclusion.to_string()),
+        facts: input.facts.clone(),
+    }
 }

@@ -1,6 +1,7 @@
 //! Plans of what is left of made-up clusters.
 
 mod applying;
+mod descent;
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown, symlink};
@@ -8,6 +9,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
+use super::coverage::Exclusion;
 use super::*;
 use crate::bolt::Db;
 use crate::cluster::CLUSTER_FILE;
@@ -136,6 +138,18 @@ fn plan_of(inputs: Vec<Input>) -> Planned {
     planned(inputs, |_| {}).unwrap()
 }
 
+/// Returns the counted voters, the other voters, and the quorum.
+fn counts(coverage: &Coverage) -> (Vec<&str>, Vec<&str>, usize) {
+    let counted = coverage.counted.iter().map(String::as_str).collect();
+    let uncounted = coverage.uncounted.iter().map(|voter| voter.id.as_str()).collect();
+    (counted, uncounted, coverage.quorum)
+}
+
+/// Returns why the input at `position` does not count toward the quorum.
+fn exclusion_at(inputs: &[Input], position: usize) -> Option<Exclusion> {
+    coverage::exclusion(&inputs[position], &Base::find(inputs).unwrap(), inputs)
+}
+
 #[test]
 fn the_base_has_the_highest_last_term_and_not_the_highest_index() {
     let left = three();
@@ -182,20 +196,14 @@ fn servers_that_went_on_without_a_recovery_are_known_by_their_first_entry() {
 fn a_majority_of_the_bases_own_configuration_covers() {
     let Planned { file, refused_by, .. } = plan_of(three().inputs(&["a", "c"]));
     assert!(file.coverage.covered && refused_by.is_empty(), "{refused_by:?}");
-    assert_eq!(
-        file.coverage.sentence,
-        "No committed entry can be lost: a, c are 2 of the 3 voters of configuration 1, the base's latest. They could have elected this log themselves."
-    );
+    assert_eq!(counts(&file.coverage), (vec!["a", "c"], vec!["b"], 2));
 }
 
 #[test]
 fn one_of_three_does_not_cover_and_says_who_may_have_more() {
     let Planned { file, refused_by, .. } = plan_of(three().inputs(&["a"]));
     assert_eq!(refused_by, ["RECOVER-001", "RECOVER-002"]);
-    assert_eq!(
-        file.coverage.sentence,
-        "Entries after 3 may be lost: only 1 of 3 voters is here. b, c may have committed more, and can still elect a leader between them."
-    );
+    assert_eq!(counts(&file.coverage), (vec!["a"], vec!["b", "c"], 2));
 }
 
 #[test]
@@ -204,29 +212,20 @@ fn half_of_four_voters_does_not_cover() {
     let log = || vec![configuration(1, 1, &["a", "b", "c", "d"]), block(2, 1, BLOCK_100)];
     left.server("a", log(), 1, None).server("b", log(), 1, None);
     let file = plan_of(left.inputs(&["a", "b"])).file;
-    assert_eq!(
-        file.coverage.sentence,
-        "Entries after 2 may be lost: only 2 of 4 voters are here. c, d may have committed more, together with one that is here."
-    );
+    assert!(!file.coverage.covered);
+    assert_eq!(counts(&file.coverage), (vec!["a", "b"], vec!["c", "d"], 3));
 }
 
 #[test]
-fn a_voter_that_is_missing_may_go_on_alone_or_with_one_that_is_here() {
-    let sentence = |ids: &[&str], running| {
+fn a_running_sole_voter_or_one_of_two_voters_does_not_cover() {
+    for (ids, running, uncounted) in [(&["a"][..], true, "a"), (&["a", "b"], false, "b")] {
         let left = Left::new();
         left.server("a", vec![configuration(1, 1, ids), block(2, 1, BLOCK_100)], 1, None);
         let mut inputs = left.inputs(&["a"]);
         inputs[0].facts.running = running;
-        plan_of(inputs).file.coverage.sentence
-    };
-    assert_eq!(
-        sentence(&["a"], true),
-        "Entries after 2 may be lost: none of 1 voters is here and can be counted. a may have committed more, and can still elect itself."
-    );
-    assert_eq!(
-        sentence(&["a", "b"], false),
-        "Entries after 2 may be lost: only 1 of 2 voters is here. b may have committed more, together with one that is here."
-    );
+        let coverage = plan_of(inputs).file.coverage;
+        assert_eq!((coverage.covered, counts(&coverage).1), (false, vec![uncounted]));
+    }
 }
 
 /// A removal that the base has not heard of was committed by others; one that it has heard of counts at once.
@@ -263,10 +262,10 @@ fn generated_state_is_neither_a_witness_nor_the_base() {
 fn a_server_that_forgot_its_own_candidacy_was_set_back() {
     let left = three();
     left.server("b", vec![configuration(1, 1, &["a", "b", "c"]), block(2, 1, BLOCK_100)], 2, None);
-    let Planned { file, refused_by, .. } = plan_of(left.inputs(&["a", "b", "c"]));
-    let reason = file.coverage.uncounted.iter().find(|it| it.id == "b").unwrap().reason.clone();
-    assert_eq!(reason, "restored: c voted for it in term 6, and its own term is 2");
-    assert!(refused_by.contains(&"RECOVER-004"));
+    let inputs = left.inputs(&["a", "b", "c"]);
+    let expected = Exclusion::LostCandidacy { voter: "c".to_owned(), term: Term(6), own_term: Term(2) };
+    assert_eq!(exclusion_at(&inputs, 1), Some(expected));
+    assert!(plan_of(inputs).refused_by.contains(&"RECOVER-004"));
 }
 
 #[test]
@@ -373,7 +372,7 @@ fn only_votes_of_servers_that_ran_show_what_was_forgotten() {
     for (history, is_forgotten) in [(History::Ran, true), (History::Generated, false), (History::Recovered, false)] {
         inputs[2].facts.history = history;
         let base = Base::find(&inputs).unwrap();
-        assert_eq!(coverage::doubt(&inputs[0], &base, &inputs).is_some(), is_forgotten, "{history:?}");
+        assert_eq!(coverage::exclusion(&inputs[0], &base, &inputs).is_some(), is_forgotten, "{history:?}");
     }
 }
 
@@ -510,12 +509,10 @@ fn each_refusal_can_be_allowed_and_is_a_warning_then() {
 fn the_log_shows_whether_a_lower_head_is_behind_or_on_another_branch() {
     let (left, members, other) = (Left::new(), as_they_are(), other_block_100());
     left.server("a", vec![configuration(1, 1, &["a"]), block(2, 2, BLOCK_100), block(3, 2, BLOCK_101)], 2, None);
-    for (bytes, said) in
-        [(BLOCK_100, "the blocks between, from entry 3 on"), (&other, "on another branch: entry 2 has")]
-    {
+    for (bytes, replay_from) in [(BLOCK_100, Some(Index(3))), (&other, None)] {
         let head = HeadChoice::Given { bytes: bytes.to_vec(), source: "a file".to_owned() };
-        let found = plan(left.inputs(&["a"]), &PlanOptions::new(&members, &head)).unwrap().findings.remove(0);
-        assert!(found.message.contains(said) && !found.hint.as_ref().unwrap().contains("rolled back"), "{found:?}");
+        let assessment = assess(left.inputs(&["a"]), &PlanOptions::new(&members, &head)).unwrap();
+        assert_eq!((assessment.replay_from, assessment.planned.refused_by), (replay_from, vec!["RECOVER-003"]));
     }
 }
 
@@ -666,46 +663,6 @@ fn changes(applied: &Applied) -> Vec<Change> {
     applied.servers.iter().map(|(_, change)| *change).collect()
 }
 
-/// Its numbers are above the plan's, and its log is cut above the plan's entries: the members' index is what is left to tell.
-#[test]
-fn old_state_that_went_on_elsewhere_is_not_the_plans() {
-    let (left, file) = recovered();
-    let mut node = left.node("a");
-    node.log.count = 0;
-    node.snapshots.listed[0].index = Index(100);
-    assert_eq!(applied_state(&file, &node).unwrap(), AppliedState::GoneOn);
-    let newest = node.snapshots.listed[0].clone();
-    node.snapshots.listed[0].configuration_index = Index(1);
-    assert!(matches!(applied_state(&file, &node).unwrap(), AppliedState::Other(_)));
-    // Another one at the same index, one of an older term, and one with an older entry.
-    for (index, term) in [(file.index, newest.term), (Index(100), Term(1)), (Index(1), newest.term)] {
-        node.snapshots.listed[0] = crate::raft::SnapshotMeta { index, term, crc: vec![9; 8], ..newest.clone() };
-        let found = applied_state(&file, &node).unwrap();
-        assert!(matches!(found, AppliedState::Other(Difference::Snapshot { .. })), "{term}/{index}");
-    }
-}
-
-#[test]
-fn a_log_that_does_not_go_on_from_the_plans_first_entry_is_another_one() {
-    let (left, file) = recovered();
-    let (Index(first), _) = left.node("a").log.first.unwrap();
-    let term = file.term.0 + 4;
-    let has_gone_on = |entries| {
-        left.server("a", entries, term, None);
-        applied_state(&file, &left.node("a")).unwrap() == AppliedState::GoneOn
-    };
-    assert!(has_gone_on(Vec::new()) && has_gone_on(vec![noop(first - 1, 1)]), "a leader sent the snapshot alone");
-    assert!(!has_gone_on(vec![noop(first + 1, term)]), "nothing is known of the first entry");
-    assert!(!has_gone_on(vec![noop(first, term)]), "another entry is in its place");
-    let mut node = left.node("a");
-    node.snapshots.listed[0].index = Index(first + 9);
-    assert!(matches!(applied_state(&file, &node).unwrap(), AppliedState::Other(_)), "whatever was cut off later");
-    node.stable.current_term = Some(Term(file.term.0 - 1));
-    node.snapshots.listed[0].index = file.index;
-    let found = applied_state(&file, &node).unwrap();
-    assert!(matches!(found, AppliedState::Other(Difference::Term { .. })), "{found:?}");
-}
-
 #[test]
 fn planned_state_has_the_planned_entries() {
     let (left, file) = recovered();
@@ -784,7 +741,7 @@ fn a_candidate_that_knows_its_vote_has_not_forgotten_the_term() {
     left.server("b", vec![configuration(1, 1, &["a", "b", "c"]), noop(2, 5), block(3, 5, BLOCK_100)], 6, Some("c"));
     put(&left.path().join("c").join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &5_u64.to_be_bytes());
     let inputs = left.inputs(&["a", "b", "c"]);
-    assert_eq!(coverage::doubt(&inputs[2], &Base::find(&inputs).unwrap(), &inputs), None);
+    assert_eq!(coverage::exclusion(&inputs[2], &Base::find(&inputs).unwrap(), &inputs), None);
     let report = crate::verify::verify(left.path(), None, &()).unwrap();
     let found =
         report.findings.iter().filter(|finding| finding.severity > Severity::Note && !finding.id.starts_with("PAY-"));
@@ -850,7 +807,9 @@ fn recovered_state_beside_a_server_that_has_run_since_has_forgotten() {
     assert!(!covered());
     let Planned { file, refused_by, .. } = plan_of(left.inputs(&["a", "c"]));
     assert_eq!(refused_by, ["RECOVER-001", "RECOVER-002", "RECOVER-004"]);
-    assert_eq!(file.coverage.uncounted[1].reason, "recovered, and a has run: it may have forgotten what it had");
+    assert_eq!(file.coverage.counted, ["a"]);
+    let expected = Exclusion::RecoveredButUnused { source_id: "a".to_owned() };
+    assert_eq!(exclusion_at(&left.inputs(&["a", "c"]), 1), Some(expected));
     let report = crate::verify::verify(left.path(), None, &()).unwrap();
     let forgot = report.findings.iter().filter(|finding| finding.id == "CLUSTER-003");
     let forgot: Vec<_> = forgot.filter_map(|finding| finding.place.node.as_deref()).collect();
@@ -905,11 +864,10 @@ fn facts_of_servers_that_lack_a_term_of_a_majority_prove_nothing() {
     let of = |ids: &[&str]| {
         let files: Vec<_> = ids.iter().map(|id| collected(id)).collect();
         let coverage = plan_of(read_inputs(&files).unwrap().list).file.coverage;
-        (coverage.counted, coverage.uncounted.into_iter().map(|voter| voter.reason).collect::<Vec<_>>())
+        (coverage.counted, coverage.uncounted.into_iter().map(|voter| voter.id).collect::<Vec<_>>())
     };
     assert_eq!(of(&["a", "c"]).0, ["a", "c"], "one server may well have been down");
-    let reason = "restored: a majority had term 9, which it lacks (CLUSTER-014)";
-    assert_eq!(of(&["a", "b", "c"]), (vec!["c".to_owned()], vec![reason.to_owned(); 2]));
+    assert_eq!(of(&["a", "b", "c"]), (vec!["c".to_owned()], vec!["a".to_owned(), "b".to_owned()]));
 }
 
 /// State that was generated or restored on purpose, and has run since, is the server's present state.
@@ -929,11 +887,11 @@ fn state_that_was_replaced_counts_until_its_cluster_began_anew() {
         let origin = Input::read(&StateDir::new(&old)).unwrap().origin;
         (left.inputs(&["a"])[0].facts.set_back.is_some(), origin)
     };
-    assert_eq!(put_back(before), (true, Origin::Directory), "an older state that never ran again");
+    assert_eq!(put_back(before), (true, Origin::Backup), "an older state that never ran again");
     assert_eq!(put_back(after), (true, Origin::Backup), "it may have helped to elect a leader without what it forgot");
     ["b", "c"].iter().for_each(|id| fs::create_dir(old.with_file_name(id)).unwrap());
     assert_eq!(put_back(after), (false, Origin::Backup), "the cluster began anew on purpose");
-    assert_eq!(put_back(before), (true, Origin::Directory));
+    assert_eq!(put_back(before), (true, Origin::Backup));
     fs::remove_dir_all(left.path().join("a")).unwrap();
     assert_eq!(Input::read(&StateDir::new(&old)).unwrap().origin, Origin::Backup, "nobody can tell");
 }
@@ -1107,8 +1065,8 @@ fn a_head_from_a_server_has_its_hash_checked_and_one_that_is_given_has_not() {
 fn one_voter_is_a_majority_of_one() {
     let left = Left::new();
     left.server("a", vec![configuration(1, 1, &["a"]), block(2, 2, BLOCK_100)], 2, None);
-    let sentence = "No committed entry can be lost: a is 1 of the 1 voters of configuration 1, the base's latest. It could have elected this log itself.";
-    assert_eq!(plan_of(left.inputs(&["a"])).file.coverage.sentence, sentence);
+    let coverage = plan_of(left.inputs(&["a"])).file.coverage;
+    assert_eq!((coverage.covered, counts(&coverage)), (true, (vec!["a"], vec![], 1)));
 }
 
 #[test]
@@ -1153,8 +1111,8 @@ fn a_higher_block_elsewhere_may_have_been_committed() {
 fn a_server_without_anything_has_forgotten_what_it_had() {
     let mut inputs = three().inputs(&["a", "b"]);
     inputs[1].facts.history = History::Empty;
-    let doubt = coverage::doubt(&inputs[1], &Base::find(&inputs).unwrap(), &inputs).unwrap();
-    assert_eq!((doubt.reason.as_str(), doubt.has_forgotten), ("empty: it has forgotten what it had", false));
+    assert_eq!(exclusion_at(&inputs, 1), Some(Exclusion::Empty));
+    assert!(!Exclusion::Empty.is_rollback());
 }
 
 /// The recovery's snapshot ends in term 1006.

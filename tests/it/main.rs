@@ -46,6 +46,7 @@ mod prune;
 mod puts;
 mod quorum;
 mod recover;
+mod recover_evidence;
 mod released;
 mod replace;
 mod restore;

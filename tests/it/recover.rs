@@ -64,6 +64,12 @@ impl Left {
     }
 }
 
+/// Runs a command with `--format json`, and returns its exit status and output.
+fn run_json(args: &[&str]) -> (i32, Value) {
+    let (code, stdout, stderr) = run(&[args, &["--format", "json"]].concat());
+    (code, serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}")))
+}
+
 #[test]
 fn help_alone_leads_through_a_lost_quorum() {
     insta::assert_snapshot!(run(&["recover", "--help"]).1);
@@ -141,12 +147,12 @@ fn a_salvaged_server_is_no_witness_of_what_was_committed() {
     let salvaged = run(&["salvage", "--state-dir", &left.server("c"), "--output-dir", &out]);
     assert_eq!(salvaged.0, 0, "nothing was lost: {salvaged:?}");
     let inputs = [&left.server("a"), &left.path("out/c")];
-    let (code, stdout, _) = left.run(&["recover", "plan", inputs[0], inputs[1], "--output", &plan]);
-    assert!(code == 1 && stdout.contains("only 1 of 3 voters is here and can be counted"), "{stdout}");
-    // Nor is one whose mark can't be read.
+    // A mark that cannot be read has the same effect.
     fs::write(left.state.join("b/salvage.json"), "{").unwrap();
-    let (code, stdout, _) = left.run(&["recover", "plan", inputs[0], &left.server("b"), "--output", &plan]);
-    assert!(code == 1 && stdout.contains("only 1 of 3 voters is here and can be counted"), "{stdout}");
+    for salvaged in [inputs[1], &left.server("b")] {
+        let (code, answer) = run_json(&["recover", "plan", inputs[0], salvaged, "--output", &plan]);
+        assert_eq!((code, &answer["plan"]["coverage"]["counted"]), (1, &serde_json::json!(["a"])));
+    }
 }
 
 #[test]

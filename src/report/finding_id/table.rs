@@ -225,6 +225,7 @@ finding_ids! {
     RecoveryForeignInput = "RECOVER-012", RecoveryCheck, Other;
     PlannedLeaderHasNoState = "RECOVER-013", RecoveryPlan, Other;
     ClusterAdvancedAfterPlan = "RECOVER-014", RecoveryPlan, Other;
+    RecoveryFactsOriginUnknown = "RECOVER-015", RecoveryPlan, Other;
 
     SalvageLastStateUnknown = "SALVAGE-001", Salvage, Other;
     SalvageNewerMetaLost = "SALVAGE-002", Salvage, Other;

@@ -1,0 +1,66 @@
+//! Compares servers inside a backup with its manifest, and records each mismatch as damage of that server.
+
+use std::collections::hash_map::{Entry, HashMap};
+use std::path::{Path, PathBuf};
+
+use super::error::Error;
+use super::facts::Damage;
+use super::input::{Input, Origin};
+use super::provenance::real_locations;
+use crate::backup::{Backup, Content};
+use crate::durable::parent;
+use crate::report::{Finding, FindingId, Severity};
+use crate::state::dir::SNAPSHOTS_DIR;
+use crate::state::{Servers, StateDir};
+
+/// Results of comparing backups with their manifests, so that each backup is hashed only once.
+#[derive(Debug, Default)]
+pub(super) struct BackupChecksums {
+    findings_by_backup: HashMap<PathBuf, Vec<Finding>>,
+}
+
+impl BackupChecksums {
+    /// Reads server directories. Those that are part of a backup are also checked against its manifest.
+    pub(super) fn read_servers(&mut self, servers: &Servers) -> Result<Vec<Input>, Error> {
+        let mut inputs = Input::read_all(servers)?;
+        for input in inputs.iter_mut().filter(|input| input.origin == Origin::Backup) {
+            for location in real_locations(&StateDir::new(&input.path)) {
+                let id = location.file_name().unwrap_or_default().to_string_lossy();
+                let findings = self.findings(parent(&location))?;
+                input.facts.damage.splice(0..0, backup_damage(findings, &id));
+            }
+        }
+        Ok(inputs)
+    }
+
+    /// Returns the checksum findings of the backup in `root`, or none if it has no readable manifest.
+    fn findings(&mut self, root: &Path) -> Result<&[Finding], Error> {
+        let findings = match self.findings_by_backup.entry(root.to_owned()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(unknown) => unknown.insert(match Backup::open(root) {
+                Ok(backup) if !backup.by_go_tool() => Content::read(&backup, "recover", &())?.findings,
+                _ => Vec::new(),
+            }),
+        };
+        Ok(findings)
+    }
+}
+
+/// Returns those of a backup's findings that concern the server `id`.
+pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
+    findings
+        .iter()
+        .filter(|finding| concerns(finding, id))
+        .map(|finding| Damage { id: finding.id.to_owned(), message: format!("{}: {}", finding.place, finding.message) })
+        .collect()
+}
+
+/// Returns whether a finding about a backup affects this server: one of its files is changed or missing, its snapshots
+/// include a file that the manifest does not list, or the manifest is changed.
+fn concerns(finding: &Finding, id: &str) -> bool {
+    let file = finding.place.file.as_deref().unwrap_or_default();
+    match file.strip_prefix(id).and_then(|rest| rest.strip_prefix('/')) {
+        Some(inside) => finding.severity == Severity::Error || Path::new(inside).starts_with(SNAPSHOTS_DIR),
+        None => finding.is(FindingId::BackupSumsMismatch) && finding.severity == Severity::Error,
+    }
+}

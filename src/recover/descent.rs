@@ -1,0 +1,277 @@
+//! Decides whether a server's state is a plan's state, descends from it, or is unrelated to it.
+//!
+//! Two plans for one cluster often have the same index and term, and the state of a later recovery
+//! has higher ones, so numbers alone prove nothing. State descends from a plan only if everything
+//! that it still holds of a recovery agrees with this plan, and the server has been used since.
+
+use super::error::{Difference, Error};
+use super::file::PlanFile;
+use crate::durable::read_file;
+use crate::payload::Head;
+use crate::plan::{NodePlan, Plan, Snapshot};
+use crate::raft::{Index, Log, LogType, STATE_FILE, SnapshotMeta, Term};
+use crate::state::entries::{self, Entries};
+use crate::state::{Node, StateDir};
+
+/// State of a server compared with a plan.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AppliedState {
+    /// The server has exactly the planned state.
+    Planned,
+    /// The server started from the planned state, or received it from the leader, and has been used since.
+    GoneOn,
+    /// The server has other state, or state whose origin cannot be established.
+    Other(Difference),
+}
+
+/// Compares one server's state with a plan.
+pub fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error> {
+    let spec = file.cluster()?;
+    let head_bytes = file.head.bytes()?;
+    let plan = Plan::recovered(&spec, file.index, &head_bytes)?;
+    let Some(server) = plan.nodes().find(|planned| planned.server.id == node.id) else {
+        return Ok(AppliedState::Other(Difference::Server { id: node.id.clone() }));
+    };
+    let snapshot = plan.snapshot().expect("a recovery plan has a snapshot");
+    let head = Head::peek(&head_bytes).expect("PlannedHead::bytes has decoded the head");
+    let expected = Expected { plan: &plan, server, snapshot, head };
+
+    let kind = match expected.classify_snapshot(node) {
+        Ok(kind) => kind,
+        Err(difference) => return Ok(AppliedState::Other(difference)),
+    };
+    if node.known_log().is_none() || node.known_stable().is_none() {
+        return Ok(AppliedState::Other(Difference::Unreadable));
+    }
+    let log = match LogStart::read(node, file.index, kind) {
+        Ok(log) => log,
+        Err(entries::Error::Entry { .. }) => return Ok(AppliedState::Other(Difference::Unreadable)),
+        Err(error) => return Err(error.into()),
+    };
+    if kind != SnapshotKind::Later && expected.has_planned_stores(node, &log) {
+        if expected.has_planned_head(node) {
+            return Ok(AppliedState::Planned);
+        }
+        return Ok(AppliedState::Other(Difference::Unreadable));
+    }
+    Ok(match expected.check_descent(node, kind, &log) {
+        Ok(()) => AppliedState::GoneOn,
+        Err(difference) => AppliedState::Other(difference),
+    })
+}
+
+/// How a server's newest snapshot relates to the planned one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum SnapshotKind {
+    /// The planned snapshot, as `recover apply` wrote it.
+    Applied,
+    /// The planned snapshot, received from a leader. Raft stores it under a new name.
+    Received,
+    /// A snapshot that a running cluster took at a higher index.
+    Later,
+}
+
+/// The part of a log entry that Raft replicates unchanged and a plan determines.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct EntryContent {
+    term: Term,
+    kind: LogType,
+    data: Option<Vec<u8>>,
+}
+
+impl From<&Log<'_>> for EntryContent {
+    fn from(log: &Log<'_>) -> EntryContent {
+        EntryContent { term: log.term, kind: log.kind, data: log.data.as_deref().map(<[u8]>::to_vec) }
+    }
+}
+
+/// The entries that directly follow the index S of the planned snapshot.
+#[derive(Debug, Default)]
+struct LogStart {
+    /// Entry S+1, which holds the planned members.
+    first: Option<EntryContent>,
+    /// Entry S+2, which decides the first election.
+    second: Option<EntryContent>,
+    /// The first block after these entries. It is read only if a later snapshot has replaced the planned head.
+    first_block: Option<Head>,
+}
+
+impl LogStart {
+    fn read(node: &Node, snapshot_index: Index, kind: SnapshotKind) -> Result<LogStart, entries::Error> {
+        let mut start = LogStart::default();
+        if node.log.count == 0 {
+            return Ok(start);
+        }
+        let first_index = snapshot_index.0.saturating_add(1);
+        let mut entries = Entries::open(&node.path, Index(first_index))?.few();
+        while let Some(log) = entries.next_log()? {
+            match log.index.0.saturating_sub(first_index) {
+                0 => start.first = Some(EntryContent::from(&log)),
+                1 => start.second = Some(EntryContent::from(&log)),
+                _ if kind != SnapshotKind::Later || start.second.is_none() => break,
+                _ => start.first_block = entries::head(&log),
+            }
+            if start.first_block.is_some() {
+                break;
+            }
+        }
+        Ok(start)
+    }
+}
+
+/// The state that a plan prescribes for one server.
+struct Expected<'a> {
+    plan: &'a Plan<'a>,
+    server: NodePlan<'a>,
+    snapshot: Snapshot<'a>,
+    head: Head,
+}
+
+impl Expected<'_> {
+    /// Returns the index of the planned entry at `offset` after the snapshot.
+    fn index_at(&self, offset: u64) -> Index {
+        Index(self.snapshot.meta.index.0.saturating_add(offset))
+    }
+
+    fn planned_entry(&self, position: usize) -> Option<EntryContent> {
+        self.server.entries.get(position).map(EntryContent::from)
+    }
+
+    fn classify_snapshot(&self, node: &Node) -> Result<SnapshotKind, Difference> {
+        let planned = &self.snapshot.meta;
+        let Some(newest) = node.snapshots.listed.first() else {
+            return Err(Difference::NoSnapshot { expected: planned.id.clone() });
+        };
+        if (newest.index, newest.term) == (planned.index, planned.term) {
+            if newest.crc != planned.crc || newest.configuration != planned.configuration {
+                return Err(Difference::OtherPlan);
+            }
+            if newest.id == planned.id {
+                return Ok(SnapshotKind::Applied);
+            }
+            return Ok(SnapshotKind::Received);
+        }
+        // Old state that kept running also reaches higher numbers, but its members predate the plan.
+        let is_later =
+            newest.index > planned.index && newest.term >= planned.term && newest.configuration_index > planned.index;
+        if !is_later {
+            return Err(Difference::Snapshot { expected: planned.id.clone(), found: newest.id.clone() });
+        }
+        if is_recovery_snapshot(newest) {
+            return Err(Difference::OtherPlan);
+        }
+        Ok(SnapshotKind::Later)
+    }
+
+    /// Returns whether the log, the term and the vote are exactly as planned.
+    fn has_planned_stores(&self, node: &Node, log: &LogStart) -> bool {
+        node.stable == self.server.stable_state()
+            && node.log.count == self.server.entries.len() as u64
+            && node.log.dated == 0
+            && log.first == self.planned_entry(0)
+            && log.second == self.planned_entry(1)
+    }
+
+    /// Returns whether the newest snapshot's state file holds the planned head, byte for byte.
+    fn has_planned_head(&self, node: &Node) -> bool {
+        let Some(newest) = node.snapshots.listed.first() else { return false };
+        let path = StateDir::new(&node.path).snapshots_path().join(&newest.directory).join(STATE_FILE);
+        let planned = self.snapshot.state;
+        read_file(&path, planned.len() as u64).is_ok_and(|stored| stored == planned)
+    }
+
+    fn check_descent(&self, node: &Node, kind: SnapshotKind, log: &LogStart) -> Result<(), Difference> {
+        let planned_term = self.plan.final_term();
+        if node.stable.term() < planned_term {
+            return Err(Difference::Term { expected: planned_term, found: node.stable.term() });
+        }
+        self.check_vote(node)?;
+        self.check_entries(node, kind, log)?;
+        if kind == SnapshotKind::Later {
+            self.check_later_snapshot(node, log)?;
+        }
+        // The first election is held in the term after the planned one, and only a leader dates entries.
+        let has_been_used = node.seen_term() > Some(planned_term) || node.log.dated > 0;
+        if !has_been_used {
+            return Err(Difference::OtherPlan);
+        }
+        Ok(())
+    }
+
+    /// Checks that neither the planned vote nor a vote in the first election names another leader.
+    fn check_vote(&self, node: &Node) -> Result<(), Difference> {
+        let Some((term, candidate)) = node.stable.vote() else { return Ok(()) };
+        let spec = self.plan.spec();
+        if candidate == spec.leader().address {
+            return Ok(());
+        }
+        let planned_term = self.plan.final_term();
+        // A real vote holds the address as resolved, so an unknown address may be the leader's.
+        let is_other_member = spec.configuration().servers.iter().any(|server| server.address == candidate);
+        let is_first_election = term.0 == planned_term.0.saturating_add(1);
+        if term == planned_term || (is_first_election && is_other_member) {
+            return Err(Difference::OtherPlan);
+        }
+        Ok(())
+    }
+
+    /// Checks the two entries that follow the planned snapshot.
+    fn check_entries(&self, node: &Node, kind: SnapshotKind, log: &LogStart) -> Result<(), Difference> {
+        let last_index = node.log.last.map(|(index, _)| index);
+        let first_matches = match (&log.first, kind) {
+            (Some(_), _) => log.first == self.planned_entry(0),
+            // Raft removes entries only up to its newest snapshot.
+            (None, SnapshotKind::Applied) => false,
+            // A server that has just received the snapshot has nothing after it yet.
+            (None, SnapshotKind::Received) => last_index < Some(self.index_at(1)),
+            (None, SnapshotKind::Later) => true,
+        };
+        if !first_matches {
+            return Err(Difference::Log { index: self.index_at(1), term: self.snapshot.meta.term });
+        }
+        if log.second.is_none() || log.second == self.planned_entry(1) {
+            return Ok(());
+        }
+        // The leader overwrites every other server's second entry with its own.
+        let leaders_entry = EntryContent { term: self.plan.final_term(), kind: LogType::Noop, data: None };
+        if log.second != Some(leaders_entry) {
+            return Err(Difference::OtherPlan);
+        }
+        // A log that ends with the leader's entry is also what another plan writes for its own leader.
+        let leader_address = &self.plan.spec().leader().address;
+        let voted_for_leader = node.stable.vote().is_some_and(|(_, candidate)| candidate == *leader_address);
+        let ends_here = last_index == Some(self.index_at(2));
+        if ends_here && kind == SnapshotKind::Applied && !voted_for_leader {
+            return Err(Difference::OtherPlan);
+        }
+        Ok(())
+    }
+
+    /// Checks what remains of the plan after a later snapshot has replaced the planned one.
+    fn check_later_snapshot(&self, node: &Node, log: &LogStart) -> Result<(), Difference> {
+        if log.first_block.is_some_and(|block| !block.sequences_on(&self.head)) {
+            return Err(Difference::OtherPlan);
+        }
+        if log.first.is_some() {
+            return Ok(());
+        }
+        // The planned entries are compacted, so the snapshot's members and the head are the only evidence.
+        let has_planned_members = node.snapshots.listed.first().is_some_and(|newest| {
+            newest.configuration_index == self.index_at(1) && newest.configuration == self.snapshot.meta.configuration
+        });
+        let has_reached_head =
+            node.head.is_some_and(|stored| stored.head.number > self.head.number || stored.head.hash == self.head.hash);
+        if !has_planned_members || !has_reached_head {
+            return Err(Difference::Unproven);
+        }
+        Ok(())
+    }
+}
+
+/// Returns whether a recovery wrote this snapshot.
+///
+/// A snapshot that op-conductor takes never ends at a configuration entry, because Raft does not
+/// pass those to its state machine. (hashicorp/raft fsm.go runFSM)
+fn is_recovery_snapshot(meta: &SnapshotMeta) -> bool {
+    meta.configuration_index == meta.index
+}
