@@ -14,17 +14,17 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
         let finding = match applied_state(plan, node)? {
             AppliedState::Planned => continue,
             AppliedState::GoneOn => {
-                Finding::note(FindingId::StateUsedSincePlan, "it started from the planned state and has run since")
+                Finding::note(FindingId::StateUsedSincePlan, "the server started from the planned state and has been used since")
             }
             // The directory's name alone is wrong, which NODE-002 reports.
             AppliedState::Other(Difference::Server { .. }) if is_of_another_name(plan, node)? => continue,
             AppliedState::Other(_) if is_newer(plan, node) => {
                 let ((index, term), PlannedBase { index: end, term: end_term, .. }) = (node.last(), &plan.base);
                 let message = format!(
-                    "it has entry {index} of term {term}, and the plan was made from a log that ends with entry {end} of term {end_term}: it went on after that"
+                    "the log has advanced to index {index} in term {term}, but the plan was created from a log that ends at index {end} in term {end_term}"
                 );
                 Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
-                    .hint("don't apply the plan any more: what was confirmed since would be lost")
+                    .hint("do not apply the plan, because that would discard newer blocks")
             }
             AppliedState::Other(difference @ Difference::Unproven) => {
                 Finding::error(FindingId::ClusterAdvancedAfterPlan, difference.to_string()).hint(
@@ -33,10 +33,10 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
             }
             AppliedState::Other(difference @ Difference::Server { .. }) => {
                 Finding::error(FindingId::ServerNotInPlan, difference.to_string())
-                    .hint("don't start it on this directory: the recovered cluster doesn't know it")
+                    .hint("do not start this server, because it is not a member of the recovered cluster")
             }
             AppliedState::Other(difference) => Finding::error(FindingId::PlanNotApplied, difference.to_string()).hint(
-                "stop the server and apply the plan to it; if it ran again after it was planned, make a new plan",
+                "stop the server and apply the plan to it. If its state has changed since the plan was created, create a new plan",
             ),
         };
         found.push(finding.in_node(&node.id));

@@ -86,7 +86,7 @@ impl Coverage {
 
     fn describe(&self, base: &Base<'_>, inputs: &[Input]) -> String {
         let Coverage { voter_count, quorum, counted, .. } = self;
-        let found = format!("Found usable state for {} of {voter_count} voters ({quorum} required).", counted.len());
+        let found = format!("Usable state: {} of {voter_count} voters, {quorum} required.", counted.len());
         if self.covered {
             let unconfirmed = self.unconfirmed_voters(base, inputs).join(", ");
             if unconfirmed.is_empty() {

@@ -39,75 +39,75 @@ pub enum Error {
     #[error(transparent)]
     File(#[from] ReadError),
     /// A path that is not one of the kinds that a plan reads.
-    #[error("{}: expected the directory of a server or of several, a backup, or a file that `recover collect` wrote", path.display())]
+    #[error("{}: expected a server directory, a storage directory, a backup, or a file written by `recover collect`", path.display())]
     Unknown { path: PathBuf },
     /// A JSON file is not what it should be.
-    #[error("{}: not a file of this kind: {cause}", path.display())]
+    #[error("{}: invalid file: {cause}", path.display())]
     Format { path: PathBuf, cause: FormatError },
     /// No input at all has an entry or a snapshot.
-    #[error("no entry and no snapshot in any input: nothing can be recovered")]
+    #[error("nothing can be recovered, because no input has a log entry or a snapshot")]
     NoEntries,
     /// One of the inputs is of another cluster than the others.
     #[error("{id}: {reason}")]
     TwoClusters { id: String, reason: String },
     /// The base says nothing of the members.
-    #[error("the base holds no configuration, so the members are unknown")]
+    #[error("the members are unknown, because the source server has no configuration")]
     NoConfiguration,
     /// The stored numbers are too close to 2^64.
-    #[error("{id} has stored index {index} and term {term}: too close to 2^64 for a cluster to continue")]
+    #[error("{id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue")]
     NoRoom { id: String, index: Index, term: Term },
     /// The plan's index leaves no room.
     #[error(transparent)]
     Plan(#[from] plan::Error),
     /// A change names somebody who isn't a member.
-    #[error("{id:?} is not a member: the members are {}", known.join(", "))]
+    #[error("{id:?} is not a member (members: {})", known.join(", "))]
     UnknownMember { id: String, known: Vec<String> },
     /// Two changes of one member.
-    #[error("{id:?} is to be changed twice: name each member once to set or remove it")]
+    #[error("{id:?} is named more than once in --set and --remove")]
     ChangedTwice { id: String },
     /// The members can't be those of a cluster.
     #[error("{0}")]
     Members(SpecErrors),
     /// The base's server won't be a voter, and no leader was named.
-    #[error("the base's server {base:?} will not be a voter: name the leader")]
+    #[error("an initial leader is required, because the source server {base:?} will not be a voter")]
     NoLeader { base: String },
     /// The base has no block, and none was given.
-    #[error("no block is stored in the base, and none was given: no server could sequence")]
+    #[error("no unsafe head: the source server has stored no block, and none was given")]
     NoHead,
     /// The last block isn't the highest.
-    #[error("the block that was stored last ({last}) is not the highest ({highest})")]
+    #[error("the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the highest")]
     UnclearHead { highest: u64, last: u64 },
     /// A head that is not a block of op-conductor.
-    #[error("the head of {from}: {source}")]
+    #[error("invalid unsafe head from {from}: {source}")]
     Head { from: String, source: EnvelopeError },
     /// A plan that doesn't agree with itself.
-    #[error("the plan contradicts itself: {0}")]
+    #[error("the plan is inconsistent: {0}")]
     Inconsistent(#[from] Inconsistency),
     /// The plan has no such server.
-    #[error("{id:?} is not in the plan: its servers are {}", known.join(", "))]
+    #[error("{id:?} is not in the plan (servers: {})", known.join(", "))]
     UnknownServer { id: String, known: Vec<String> },
     /// A server's directory was named, and the plan has several servers.
-    #[error("{} is the directory of one server, and the plan has {servers}", path.display())]
+    #[error("{} is the directory of one server, but the plan has {servers} servers", path.display())]
     OneDirectory { path: PathBuf, servers: usize },
     /// The target's state is not the one that was planned for.
-    #[error("{id}: the state in {} is not the one that the plan was made from: it ran again, is damaged, or is another server's", path.display())]
+    #[error("{id}: the state in {} has changed since the plan was created (the server has run, another plan was applied, or the files are corrupt or belong to another server)", path.display())]
     RanAgain { id: String, path: PathBuf },
     /// A server without state, beside one that has run on the recovered state.
     #[error(
-        "{id} has no state, and {other} has run since the plan was applied: if {id} ran too, it has forgotten what it confirmed"
+        "{id} has no state, but {other} has run since the plan was applied, so {id} may have lost entries that it acknowledged"
     )]
     Forgotten { id: String, other: String },
     /// The target has state that the plan doesn't know.
-    #[error("{id}: {} has state, and the plan was made without it", path.display())]
+    #[error("{id}: {} has state that was not an input of the plan", path.display())]
     Unseen { id: String, path: PathBuf },
     /// The directory for new state has other state.
-    #[error("{} has other state", path.display())]
+    #[error("{} already holds other state", path.display())]
     Existing { path: PathBuf },
     /// The staged state differs from the planned one.
-    #[error("{id}: what was written is not what was planned: {difference}")]
+    #[error("{id}: the written state differs from the plan: {difference}")]
     Staged { id: String, difference: Difference },
     /// The stores of a server can't be made.
-    #[error("making the stores of {id:?}")]
+    #[error("creating the databases of {id:?}")]
     Bolt { id: String, source: bolt::Error },
 }
 
@@ -120,7 +120,7 @@ pub enum FormatError {
     #[error(transparent)]
     Json(#[from] serde_json::Error),
     /// The file ends within the JSON.
-    #[error("the file was cut off: copy it again")]
+    #[error("the file is truncated; copy it again")]
     CutOff,
     /// Not text.
     #[error(transparent)]
@@ -132,7 +132,7 @@ pub enum FormatError {
     #[error(transparent)]
     Newer(#[from] Newer),
     /// A block that isn't written in digits.
-    #[error("a block: {0}")]
+    #[error("invalid block: {0}")]
     Block(FromHexError),
 }
 
@@ -142,19 +142,19 @@ pub enum FormatError {
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum Inconsistency {
     /// The head isn't written in digits.
-    #[error("head: {0}")]
+    #[error("the unsafe head is not hexadecimal: {0}")]
     Digits(#[from] FromHexError),
     /// The head's bytes are not a block.
-    #[error("head: {0}")]
+    #[error("invalid unsafe head: {0}")]
     Head(#[from] EnvelopeError),
     /// The head's bytes are another block than the plan says.
-    #[error("head: expected block {number} {hash}, found {found}")]
+    #[error("expected the unsafe head to be block {number} {hash}, found {found}")]
     OtherHead { number: u64, hash: String, found: Head },
     /// The plan's decisions lead to other files than it lists.
-    #[error("other files would be made for {id:?}")]
+    #[error("the file hashes of {id:?} do not match the planned state")]
     Files { id: String },
     /// The listed servers are not the members.
-    #[error("its servers are not its members")]
+    #[error("the list of servers does not match the list of members")]
     Servers,
     /// Stores with other pages.
     #[error("expected pages of {expected} bytes, found {found}")]
@@ -185,7 +185,7 @@ pub enum Difference {
     #[error("expected a term of at least {expected}, found {found}")]
     Term { expected: Term, found: Term },
     /// The log did not go on from the plan's first entry.
-    #[error("expected the members at index {index} in term {term}, found another entry there")]
+    #[error("the log does not have the planned configuration at index {index} in term {term}")]
     Log { index: Index, term: Term },
     /// The state was written by, or started from, a different recovery plan.
     #[error("the state comes from a different recovery plan")]
@@ -202,32 +202,32 @@ impl Error {
     /// The user's next step, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
-            Error::NoHead => "give the head of an execution client with --execution-rpc, or a file with --unsafe-head",
+            Error::NoHead => "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE",
             Error::NoEntries => {
-                "the execution clients have the chain: move the directories away, and `generate` with --execution-rpc"
+                "move the directories away, and run `generate` with --execution-rpc to continue from an execution client's latest block"
             }
             Error::UnclearHead { .. } => {
-                "pass --head highest, which op-conductor uses, or --head last, which it uses with reorg recovery; or take the execution client's head with --execution-rpc"
+                "pass --head highest (op-conductor's default), --head last (if reorg recovery is enabled), or --execution-rpc URL"
             }
             Error::NoLeader { .. } => {
-                "--initial-leader ID names a voter that will start; without one, make this server the only member: --server-ids ID --nodes HOST:PORT"
+                "pass --initial-leader ID with a voter that can start. If there is none, make this server the only member with --server-ids ID --nodes HOST:PORT"
             }
-            Error::NoConfiguration => "name all members with --members, or with --server-ids and --nodes",
-            Error::TwoClusters { .. } => {
-                "plan with what is left of one cluster only: name its directories, as in `recover plan DIR/a DIR/b`"
-            }
+            Error::NoConfiguration => "list all members with --members, or with --server-ids and --nodes",
+            Error::TwoClusters { .. } => "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`",
             Error::Forgotten { .. } => {
-                "add it again with an empty directory while the others run; only if it never ran since the plan, write it alone with --only ID"
+                "remove the server and re-add it with an empty directory. If it has not run since the plan was created, apply the plan to it with --only ID"
             }
             Error::RanAgain { .. } => {
-                "plan again with this directory as it is now, and apply that plan to all servers; or move it away if it must not count"
+                "create a new plan that includes this directory, and apply it to all servers. To discard this state instead, move it away"
             }
             Error::Unseen { .. } => {
-                "it may have more than the plan knows: plan again with this directory, or move it away if it must not count"
+                "this state may have newer blocks, so create a new plan that includes it. To discard it instead, move it away"
             }
-            Error::Existing { .. } => "name a new directory, or --state-dir to replace what the plan was made from",
-            Error::OneDirectory { .. } => "--only ID says which of them it is",
-            Error::Read(state::Error::Bolt { .. }) => "run `verify` to see what is wrong with the file, and what to do",
+            Error::Existing { .. } => {
+                "pass a new directory, or use --state-dir to replace the state that the plan was created from"
+            }
+            Error::OneDirectory { .. } => "select the server with --only ID",
+            Error::Read(state::Error::Bolt { .. }) => "run `verify` to diagnose the file",
             Error::State(error) => return error.hint(),
             Error::Durable(error) => return error.hint(),
             _ => return None,

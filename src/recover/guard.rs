@@ -1,14 +1,14 @@
-//! Guards against an unsafe recovery. Each is a finding that can be allowed, one by one.
+//! The safety checks of a recovery plan. Each reports a finding, and each error can be overridden by its id.
 
 use super::base::Base;
 use super::coverage::{Coverage, Exclusion, exclusion};
 use super::facts::History;
 use super::head::Client;
 use super::input::{Input, Origin};
-use crate::cluster::{ClusterSpec, Unreachable, unreachable};
+use crate::cluster::{ClusterSpec, unreachable};
 use crate::payload::{EnvelopeError, Head, Release};
-use crate::raft::{Index, Server};
-use crate::report::{Finding, FindingId, Severity};
+use crate::raft::Index;
+use crate::report::{Finding, FindingId};
 
 /// Ids of the findings that refuse a plan, and can be allowed.
 pub const GUARDS: [&str; 9] = [
@@ -23,66 +23,84 @@ pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryForeignInput.code(),
 ];
 
-/// Those of the ids that refuse a plan which an answer may propose to allow.
+/// Returns the ids that output may suggest overriding. The check for a running server is never among them.
 pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
     refused_by.iter().copied().filter(|id| *id != FindingId::RecoveryServerRunning.code()).collect()
 }
 
-fn guard(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-    Finding::error(id, message).hint(hint)
-}
-
-/// Committed entries may be lost.
+/// Refuses a plan whose inputs are not a quorum, because committed entries may be lost.
 pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> {
-    let never_ran = base.input.facts.history == History::Generated;
-    let hint = if never_ran { "no server here has run: `generate` makes a cluster that never ran" } else { MISSING };
-    (!coverage.covered).then(|| guard(FindingId::RecoveryMayLoseEntries, coverage.sentence.clone(), hint))
+    if coverage.covered {
+        return None;
+    }
+    let uncounted: Vec<&str> = coverage.uncounted.iter().map(|voter| voter.id.as_str()).collect();
+    let voters = if uncounted.is_empty() { "other servers".to_owned() } else { uncounted.join(", ") };
+    let message = match &base.input.facts.head {
+        Some(head) => format!("blocks after {} may have been committed by {voters}", head.number),
+        None => format!("entries after index {} may have been committed by {voters}", base.index),
+    };
+    let hint = if base.input.facts.history == History::Generated {
+        "none of this state has been used. To create a new cluster, run `generate` instead"
+    } else {
+        "add the current state of these servers to this command, as directories or with `recover collect`. If it is lost, pass --execution-rpc URL to continue from an execution client's latest block"
+    };
+    Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
-const MISSING: &str = "find the missing servers' directories, or `recover collect` there, and plan with them too; if they are gone, plan with --execution-rpc URL, so that the head is one that the execution clients have";
-
-/// Servers that are not here know an address of the recovered cluster, and could still reach it.
+/// Refuses a plan that keeps addresses which lost servers know. Raft does not authenticate the sender of entries.
 pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
     if coverage.covered {
         return None;
     }
+    let mut lost = Vec::new();
+    let mut kept_addresses = Vec::new();
     let before = base.input.facts.members().unwrap_or_default();
-    let is_lost = |id: &str| !inputs.iter().any(|input| input.facts.id == id && input.origin != Origin::Backup);
-    let lost: Vec<&str> = before.servers.iter().map(|server| server.id.as_str()).filter(|id| is_lost(id)).collect();
-    let kept = spec.configuration().servers.iter().map(|server| server.address.as_str());
-    let kept: Vec<&str> = kept.filter(|address| before.servers.iter().any(|it| it.address == *address)).collect();
-    if lost.is_empty() || kept.is_empty() {
+    for server in &before.servers {
+        if !inputs.iter().any(|input| input.facts.id == server.id && input.origin != Origin::Backup) {
+            lost.push(server.id.as_str());
+        }
+        if spec.configuration().servers.iter().any(|member| member.address == server.address) {
+            kept_addresses.push(server.address.as_str());
+        }
+    }
+    if lost.is_empty() || kept_addresses.is_empty() {
         return None;
     }
-    let (are, lost, kept) = (if kept.len() == 1 { "is" } else { "are" }, lost.join(", "), kept.join(", "));
     let message = format!(
-        "{lost} may still run with old state, and {kept} {are} known to them: raft doesn't check who sends entries, so they can overwrite what the recovered cluster has acknowledged, or lead beside it"
+        "old state on {} can form a second cluster, or overwrite the recovered log at {}",
+        lost.join(", "),
+        kept_addresses.join(", ")
     );
-    let hint = "destroy the lost servers' state, or give every member a new address that they can't reach";
-    Some(guard(FindingId::RecoveryRisksSplitBrain, message, hint))
+    let hint = "wipe or isolate the lost servers, or give every member a new address that they cannot reach";
+    Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
-/// The named leader has no state here, and others have: if its machine is lost too, nobody ever leads.
+/// Warns if the initial leader has no state while another voter has, because its host may be lost too.
 pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
     let leader = &spec.leader().id;
-    let is_here = |id: &str| inputs.iter().any(|input| input.facts.id == id);
-    let other = spec.configuration().voters().find(|voter| is_here(&voter.id))?;
-    let message = format!(
-        "{leader} must lead first, and its state is not here: if its machine is lost, nobody ever leads; the state of {} is here",
-        other.id
-    );
-    let hint = format!("--initial-leader {}, unless {leader} is sure to start", other.id);
-    (!is_here(leader)).then(|| Finding::warning(FindingId::PlannedLeaderHasNoState, message).hint(hint))
+    if has_input(inputs, leader) {
+        return None;
+    }
+    let survivor = spec.configuration().voters().find(|voter| has_input(inputs, &voter.id))?;
+    let message =
+        format!("no state was found for the initial leader {leader}. If it cannot start, no leader can be elected");
+    let hint = format!("unless {leader} is certain to start, pass --initial-leader {}", survivor.id);
+    Some(Finding::warning(FindingId::PlannedLeaderHasNoState, message).hint(hint))
 }
 
-/// Members whose addresses were not changed, though the others can't reach them there.
+fn has_input(inputs: &[Input], id: &str) -> bool {
+    inputs.iter().any(|input| input.facts.id == id)
+}
+
+/// Warns about members that keep an address at which the other members cannot reach them.
 pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
-    let finding = |(server, why): (&Server, Unreachable<'_>)| {
-        let message = format!("its address is {:?}: {why}", server.address);
-        let hint = format!("--set {}=HOST:PORT gives it one at which all other members reach it", server.id);
-        Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint)
-    };
-    unreachable(spec.configuration()).map(finding).collect()
+    let mut findings = Vec::new();
+    for (server, reason) in unreachable(spec.configuration()) {
+        let message = format!("the address {:?} is unreachable: {reason}", server.address);
+        let hint = format!("pass --set {}=HOST:PORT with an address that all other members can reach", server.id);
+        findings.push(Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint));
+    }
+    findings
 }
 
 /// Returns the index of the first block after `head`, if the source's log continues beyond it.
@@ -104,142 +122,150 @@ pub(super) fn unknown_origin(coverage: &Coverage, base: &Base<'_>, inputs: &[Inp
     coverage.unconfirmed_voters(base, inputs).into_iter().map(|id| finding.clone().in_node(id)).collect()
 }
 
-/// The clients would have to be rolled back.
+/// Refuses a head below the source's head, and warns about a different block at the same height.
 pub(super) fn lower_head(base: &Base<'_>, head: &Head, replay_from: Option<Index>) -> Option<Finding> {
-    let (stored, number) = (base.input.facts.head.as_ref()?, head.number);
-    let hint = "every execution client must be rolled back to this block or its parent first; to keep the base's head, plan without another one";
-    if number >= stored.number {
-        let is_other = number == stored.number && head.hash.to_string() != stored.hash;
-        let message = || format!("block {number} would be {}, and the base has {}", head.hash, stored.hash);
-        return is_other.then(|| Finding::warning(FindingId::RecoveryChangesHead, message()).hint(hint));
+    const ID: FindingId = FindingId::RecoveryChangesHead;
+    const ROLL_BACK: &str = "first roll back every execution client to the planned block or its parent. To keep the source server's head, do not pass another head";
+    let stored = base.input.facts.head.as_ref()?;
+    let number = head.number;
+    if number > stored.number || (number == stored.number && head.hash.to_string() == stored.hash) {
+        return None;
     }
-    let back = format!("the head would go back from block {} to {number}", stored.number);
-    Some(if let Some(next) = replay_from {
+    if number == stored.number {
+        let message = format!("the planned block {number} is {}, but the source server has {}", head.hash, stored.hash);
+        return Some(Finding::warning(ID, message).hint(ROLL_BACK));
+    }
+
+    let rollback = format!("the unsafe head would be rolled back from block {} to {number}", stored.number);
+    if let Some(index) = replay_from {
+        let message = format!("{rollback}, although the log has the missing blocks from index {index}");
         let hint = format!(
-            "the clients can get there: hand the next block to the execution clients, by `log {next} --payload` and admin_postUnsafePayload on each op-node, and so on; op-conductor posts the last one itself"
+            "replay the blocks: read each with `log {index} --payload` and so on, and send it to every op-node with admin_postUnsafePayload. op-conductor sends the last block itself"
         );
-        guard(
-            FindingId::RecoveryChangesHead,
-            format!("{back}, and the log has the blocks between, from entry {next} on"),
-            hint,
-        )
-    } else if let Some((index, other)) = base.input.block(|block| block.number == number && block.hash != head.hash) {
+        return Some(Finding::error(ID, message).hint(hint));
+    }
+    if let Some((index, other)) = base.input.block(|block| block.number == number && block.hash != head.hash) {
         let message =
-            format!("{back}, on another branch: entry {index} has {} as block {number}, not {}", other.hash, head.hash);
-        let hint = "clients on that branch never get to raft's head. If it is the chain, as after a reorg or a new beginning, raft's blocks are void: allow this";
-        guard(FindingId::RecoveryChangesHead, message, hint)
-    } else {
-        guard(FindingId::RecoveryChangesHead, back, hint)
-    })
+            format!("{rollback} on another fork: block {number} at index {index} is {}, not {}", other.hash, head.hash);
+        let hint = "execution clients on that fork cannot reach the stored head. If that fork is canonical, such as after a reorg, allow this check to discard the stored blocks";
+        return Some(Finding::error(ID, message).hint(hint));
+    }
+    Some(Finding::error(ID, rollback).hint(ROLL_BACK))
 }
 
-/// Another input has a higher block, and whether that was committed isn't known.
+/// Refuses a head below another input's block, for plans that cannot tell whether that block was committed.
 pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -> Option<Finding> {
-    let number = |input: &&Input| input.facts.head.as_ref().map(|head| head.number);
-    let others = inputs.iter().filter(|input| !std::ptr::eq(*input, base.input));
-    let highest = others.max_by_key(number).filter(|input| number(input) > Some(head.number))?;
-    let (own, id, other) = (head.number, &highest.facts.id, number(&highest)?);
-    let message = format!("the head would be block {own}, and {id} has block {other}, which may have been committed");
-    let hint =
-        "compare with the execution clients: plan with --execution-rpc URL, so that the head is one that they have";
-    Some(guard(FindingId::RecoveryChangesHead, message, hint))
+    let (id, highest) = inputs
+        .iter()
+        .filter(|input| !std::ptr::eq(*input, base.input))
+        .filter_map(|input| Some((&input.facts.id, input.facts.head.as_ref()?.number)))
+        .max_by_key(|(_, number)| *number)?;
+    if highest <= head.number {
+        return None;
+    }
+    let message = format!(
+        "the planned head is block {}, but {id} has block {highest}, which may have been committed",
+        head.number
+    );
+    let hint = "pass --execution-rpc URL to continue from an execution client's latest block";
+    Some(Finding::error(FindingId::RecoveryChangesHead, message).hint(hint))
 }
 
-/// The base and another input have no member in common.
-pub(super) fn stranger(base: &Base<'_>, input: &Input) -> Finding {
+/// Refuses an input that has no member in common with the source server.
+pub(super) fn foreign_input(base: &Base<'_>, input: &Input) -> Finding {
     let message = format!(
-        "it has no member in common with {}, the base (same id and address): it may be of another cluster",
+        "this server may belong to another cluster, because it has no member (id and address) in common with {}",
         base.input.facts.id
     );
-    let hint = "plan without what is of another cluster; allow this only if all addresses have changed, and the base has the new ones";
-    guard(FindingId::RecoveryForeignInput, message, hint).in_node(&input.facts.id)
+    let hint = "remove inputs of other clusters. Allow this check only if all addresses have changed and the source server has the new ones";
+    Finding::error(FindingId::RecoveryForeignInput, message).hint(hint).in_node(&input.facts.id)
 }
 
-/// Servers that have forgotten what they had.
-pub(super) fn forgetful(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
-    let has_run = |input: &&Input| matches!(input.facts.history, History::Ran | History::Recovered);
-    if !inputs.iter().any(|input| has_run(&input)) {
-        return Vec::new();
+/// Refuses inputs that may have lost entries or votes which their servers had acknowledged.
+pub(super) fn rolled_back(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if !inputs.iter().any(|input| matches!(input.facts.history, History::Ran | History::Recovered)) {
+        return findings;
     }
-    let finding = |input: &Input| {
-        let exclusion = exclusion(input, base, inputs).filter(Exclusion::is_rollback)?;
-        let message = format!("{exclusion}: it doesn't count as a witness of what was committed");
-        let hint = "plan without this server; or, if it has not run since its state was replaced, first undo that with `restore .replaced-<time>`";
-        Some(guard(FindingId::RecoveryInputRolledBack, message, hint).in_node(&input.facts.id))
-    };
-    inputs.iter().filter_map(finding).collect()
-}
-
-/// Findings about damage of the base, and of others.
-pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
-    let finding = |input: &Input| {
-        let first = input.facts.damage.first()?;
-        let (severity, what, hint) = match std::ptr::eq(input, base.input) {
-            true => (
-                Severity::Error,
-                "the base is damaged, and may have had more, or another head",
-                "plan without it, if the other servers here are a majority of the voters or there is another backup; or use the execution client's head",
-            ),
-            false => (
-                Severity::Warning,
-                "damaged: it may have had a higher index, term or entry than was read",
-                "this does no harm if the other servers here are a majority of the voters without it",
-            ),
-        };
-        let message = format!("{what}: {} ({})", first.message, first.id);
-        Some(
-            Finding::with_severity(FindingId::RecoverySourceCorrupt, severity, message)
-                .in_node(&input.facts.id)
-                .hint(hint),
-        )
-    };
-    inputs.iter().filter_map(finding).collect()
-}
-
-/// A head whose content isn't the block that it claims to be.
-pub(super) fn wrong_hash(base: &Base<'_>, error: &EnvelopeError) -> Finding {
-    let hint = "use the head of an execution client";
-    guard(FindingId::RecoverySourceCorrupt, format!("the base's head: {error}"), hint).in_node(&base.input.facts.id)
-}
-
-/// op-conductor would stop at its start.
-pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Finding> {
-    let form = head.version;
-    let message = match release {
-        Some(it) if !it.can_read(form) => {
-            format!("op-conductor {} can't decode a block of form {form}, and stops at its start", it.name)
+    for input in inputs {
+        if let Some(exclusion) = exclusion(input, base, inputs).filter(Exclusion::is_rollback) {
+            let message = format!("this server may have lost entries that it acknowledged, because {exclusion}");
+            let hint = "plan without this server. If it has not run since its state was replaced, you can instead undo that with `restore .replaced-<time>`";
+            let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
+            findings.push(finding.in_node(&input.facts.id));
         }
-        None if Release::first_that_reads(form).is_none() => format!("no known release decodes a block of form {form}"),
+    }
+    findings
+}
+
+/// Refuses a corrupt source server, and warns about other corrupt inputs.
+pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
+    const ID: FindingId = FindingId::RecoverySourceCorrupt;
+    let mut findings = Vec::new();
+    for input in inputs {
+        let Some(first) = input.facts.damage.first() else { continue };
+        let cause = format!("{} ({})", first.message, first.id);
+        let finding = if std::ptr::eq(input, base.input) {
+            Finding::error(ID, format!("the source server is corrupt, and may have had newer blocks: {cause}")).hint(
+                "if the other inputs are a quorum, or another backup exists, plan without this input. Otherwise pass --execution-rpc URL",
+            )
+        } else {
+            Finding::warning(ID, format!("the state is corrupt, and may have had newer entries: {cause}"))
+                .hint("no action is needed if the other inputs are a quorum")
+        };
+        findings.push(finding.in_node(&input.facts.id));
+    }
+    findings
+}
+
+/// Refuses a stored head whose content does not match its block hash.
+pub(super) fn wrong_hash(base: &Base<'_>, error: &EnvelopeError) -> Finding {
+    Finding::error(FindingId::RecoverySourceCorrupt, format!("the stored unsafe head is corrupt: {error}"))
+        .hint("pass --execution-rpc URL to continue from an execution client's latest block")
+        .in_node(&base.input.facts.id)
+}
+
+/// Refuses a head that op-conductor cannot decode, because it would exit at startup.
+pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Finding> {
+    let version = head.version;
+    let message = match release {
+        Some(release) if !release.can_read(version) => {
+            format!("op-conductor {} cannot decode a {version} payload, and would exit at startup", release.name)
+        }
+        None if Release::first_that_reads(version).is_none() => {
+            format!("no known op-conductor release can decode a {version} payload")
+        }
         _ => return None,
     };
-    Some(guard(
-        FindingId::RecoveryHeadUnreadableByRelease,
-        message,
-        format!("releases that read {form}: {}", Release::that_read(form)),
+    let hint = format!("use a release that supports {version}: {}", Release::that_read(version));
+    Some(Finding::error(FindingId::RecoveryHeadUnreadableByRelease, message).hint(hint))
+}
+
+/// Refuses a head on which op-conductor could not start sequencing with this execution client.
+pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
+    let message = never_sequences(head, &client.head, "the planned head")?;
+    let hint = "stop sequencing, and use the execution client's latest block as the head";
+    Some(Finding::error(FindingId::RecoveryExecutionClientMismatch, message).hint(hint))
+}
+
+/// Explains why op-conductor cannot sequence on `head` with an execution client at `latest`, or returns `None` if it can.
+///
+/// `head_name` is how the message refers to the head.
+pub(crate) fn never_sequences(head: &Head, latest: &Head, head_name: &str) -> Option<String> {
+    if head.sequences_on(latest) {
+        return None;
+    }
+    let Head { number, hash, parent_hash, .. } = head;
+    Some(format!(
+        "the execution client is at block {} ({}), which is neither {head_name}, block {number} ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
+        latest.number, latest.hash
     ))
 }
 
-/// op-conductor would lead and never sequence.
-pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
-    let hint = "stop sequencing, and plan with the client's head: --execution-rpc alone";
-    Some(guard(FindingId::RecoveryExecutionClientMismatch, never_sequences(head, &client.head, "the head")?, hint))
-}
-
-/// The reason why nobody would sequence on a head, which is `called` so, with a client at the block `latest`.
-pub(crate) fn never_sequences(head: &Head, latest: &Head, called: &str) -> Option<String> {
-    let Head { number, hash, parent_hash, .. } = head;
-    let is_at = format!("the execution client is at block {} ({})", latest.number, latest.hash);
-    (!head.sequences_on(latest)).then(|| {
-        format!("{is_at}, which is neither {called}, block {number} ({hash}), nor its parent ({parent_hash}): op-conductor would lead and never sequence")
-    })
-}
-
-/// Servers that are running.
+/// Refuses inputs whose servers are running.
 pub(super) fn running(inputs: &[Input]) -> Vec<Finding> {
-    let finding = |input: &Input| {
-        let hint = "stop every op-conductor, and keep it stopped until its new directory is in place";
-        guard(FindingId::RecoveryServerRunning, "it runs, and keeps changing after it was read", hint)
-            .in_node(&input.facts.id)
-    };
-    inputs.iter().filter(|input| input.facts.running).map(finding).collect()
+    let finding =
+        Finding::error(FindingId::RecoveryServerRunning, "the server is running, so its state can still change")
+            .hint("stop every op-conductor, and keep it stopped until the plan is applied");
+    inputs.iter().filter(|input| input.facts.running).map(|input| finding.clone().in_node(&input.facts.id)).collect()
 }

@@ -190,7 +190,7 @@ fn interrupted(dir: &StateDir, beside: &Beside) -> Result<Option<Damage>, Error>
         || durable::pending(dir.path())?.iter().any(Pending::may_be_half);
     Ok(concerned.then(|| Damage {
         id: FindingId::ReplacementInterrupted.code().to_owned(),
-        message: "a replacement of this directory was interrupted: run that command again first".to_owned(),
+        message: "a command that was replacing this directory was interrupted, and must be run again".to_owned(),
     }))
 }
 
@@ -205,7 +205,7 @@ fn set_back(dir: &StateDir, beside: &Beside, now: &Input) -> Option<String> {
             let Some(last) = last_entry(&node) else { continue };
             let forgot = node.seen_term() > Some(now.facts.current_term) || !has_entry(dir, now, last);
             if forgot && !is_given_up(&name, &path, now) {
-                return Some(format!("{name}/{} had a term or entries that it lacks", dir.id()));
+                return Some(format!("{name}/{} has a higher term or additional entries", dir.id()));
             }
         }
     }

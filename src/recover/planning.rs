@@ -94,14 +94,14 @@ pub(crate) fn assess(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<As
     ];
     let several = [
         guard::unreached(&spec),
-        guard::forgetful(&base, &inputs),
+        guard::rolled_back(&base, &inputs),
         guard::damage(&base, &inputs),
         guard::running(&inputs),
         guard::unknown_origin(&coverage, &base, &inputs),
     ];
     let mut findings: Vec<Finding> = single.into_iter().flatten().chain(several.concat()).collect();
     findings.extend(chosen.wrong_hash.as_ref().map(|error| guard::wrong_hash(&base, error)));
-    findings.extend(strangers.into_iter().map(|input| guard::stranger(&base, input)));
+    findings.extend(strangers.into_iter().map(|input| guard::foreign_input(&base, input)));
     let refused_by = judge(&mut findings, options.allow, |finding| finding.severity == Severity::Error);
     let allowed = findings.iter().filter(|finding| options.allow.iter().any(|id| id.eq_ignore_ascii_case(finding.id)));
     let (id, path) = (base.input.facts.id.clone(), base.input.path.display().to_string());
@@ -142,8 +142,9 @@ fn strangers<'a>(inputs: &'a [Input], base: &Base<'_>) -> Result<Vec<&'a Input>,
         let Some((index, others)) = known(input) else { continue };
         if (index, first) == (Index(1), Index(1)) && !others.has_same_members(&members) {
             let (id, here, there) = (&base.input.facts.id, input.path.display(), base.input.path.display());
-            let reason =
-                format!("the members in entry 1 of {here} are not those of {id} in {there}: these are two clusters");
+            let reason = format!(
+                "{here} belongs to another cluster than {id} in {there}, because the members in their first log entries differ"
+            );
             return Err(Error::TwoClusters { id: input.facts.id.clone(), reason });
         }
         if !have_common_member(&others, &members) {
@@ -167,11 +168,14 @@ fn choose_head(base: &Base<'_>, inputs: &[Input], choice: &HeadChoice) -> Result
     let (bytes, source, is_given) = match choice {
         HeadChoice::Given { bytes, source } => (bytes.clone(), source.clone(), true),
         HeadChoice::Client { bytes, source } => match child_in(base, bytes)? {
-            Some(child) => (child, format!("the highest block of {id}, the next one after that of {source}"), false),
+            Some(child) => {
+                (child, format!("the highest block of {id}, which is the child of the latest block of {source}"), false)
+            }
             None => (bytes.clone(), source.clone(), true),
         },
         HeadChoice::Base(None) if let Some(higher) = higher_than_damaged(base, inputs) => {
-            let from = format!("the highest block of {}: {id} is damaged, and has a lower one", higher.facts.id);
+            let from =
+                format!("the highest block of {}, because {id} is corrupt and has a lower block", higher.facts.id);
             (higher.head(WhichHead::Highest)?.ok_or(Error::NoHead)?, from, false)
         }
         HeadChoice::Base(which) => {

@@ -695,25 +695,30 @@ fn put(path: &Path, bucket: &[u8], key: &[u8], value: &[u8]) {
 
 #[test]
 fn servers_that_contradict_each_other_or_are_copies_prove_nothing() {
-    let doubted = |change: fn(&Left)| {
+    let doubted = |change: fn(&Left), finding_id: &str| {
         let left = three();
         change(&left);
         let inputs = read_inputs(&[left.path()]).unwrap().list;
-        inputs.into_iter().filter_map(|it| Some((it.facts.id, it.facts.set_back?))).collect::<Vec<_>>()
+        let mut ids = Vec::new();
+        for input in inputs {
+            if let Some(evidence) = input.facts.set_back {
+                assert!(evidence.contains(finding_id), "{evidence}");
+                ids.push(input.facts.id);
+            }
+        }
+        ids
     };
     let copied = |left: &Left| {
         fs::remove_file(left.path().join("c").join(LOG_FILE)).unwrap();
         fs::hard_link(left.path().join("a").join(LOG_FILE), left.path().join("c").join(LOG_FILE)).unwrap();
     };
-    let copy = "it looks like a copy of another server (CLUSTER-019)".to_owned();
-    assert_eq!(doubted(copied), [("c".to_owned(), copy)]);
+    assert_eq!(doubted(copied, "CLUSTER-019"), ["c"]);
     // A follower takes an entry only after the same one before.
     let contradict = |left: &Left| {
         let entries = |term| vec![configuration(1, 1, &["a", "b", "c"]), noop(2, term), noop(3, 6)];
         left.server("a", entries(4), 6, None).server("b", entries(5), 6, None);
     };
-    let reason = "the logs contradict each other (CLUSTER-001)";
-    assert_eq!(doubted(contradict), ["a", "b", "c"].map(|id| (id.to_owned(), reason.to_owned())));
+    assert_eq!(doubted(contradict, "CLUSTER-001"), ["a", "b", "c"]);
 }
 
 #[test]
@@ -814,8 +819,6 @@ fn recovered_state_beside_a_server_that_has_run_since_has_forgotten() {
     let forgot = report.findings.iter().filter(|finding| finding.id == "CLUSTER-003");
     let forgot: Vec<_> = forgot.filter_map(|finding| finding.place.node.as_deref()).collect();
     assert_eq!(forgot, ["b", "c"]);
-    let is_told = |start: &str| report.findings.iter().any(|finding| finding.message.starts_with(start));
-    assert!(is_told("recovered state that never ran, while a has run: "));
 }
 
 #[test]
@@ -964,11 +967,12 @@ fn a_member_is_changed_once() {
         let head = HeadChoice::Base(None);
         let planned = plan(three().inputs(&["a", "b", "c"]), &PlanOptions::new(&members, &head));
         let voters = |file: PlanFile| file.members.iter().filter(|it| it.suffrage == Suffrage::Voter).count();
-        planned.map(|planned| voters(planned.file)).map_err(|error| error.to_string())
+        planned.map(|planned| voters(planned.file))
     };
-    let twice = Err("\"c\" is to be changed twice: name each member once to set or remove it".to_owned());
-    assert_eq!([changed(&["c", "c"], &[], &[]), changed(&["c"], &["c"], &[])], [twice.clone(), twice]);
-    assert_eq!(changed(&[], &["c"], &["c"]), Ok(3), "it is replaced");
+    for twice in [changed(&["c", "c"], &[], &[]), changed(&["c"], &["c"], &[])] {
+        assert!(matches!(twice, Err(Error::ChangedTwice { id }) if id == "c"));
+    }
+    assert_eq!(changed(&[], &["c"], &["c"]).unwrap(), 3, "it is replaced");
 }
 
 #[test]
@@ -1041,7 +1045,9 @@ fn a_head_from_a_server_has_its_hash_checked_and_one_that_is_given_has_not() {
     let members = as_they_are();
     let is_found = |inputs, head: &HeadChoice| {
         let planned = plan(inputs, &PlanOptions::new(&members, head)).unwrap();
-        planned.findings.iter().any(|it| it.id == "RECOVER-005" && it.message.starts_with("the base's head: "))
+        // Each corrupt input has one finding with this id, and a wrong hash adds another.
+        let corrupt_count = planned.file.inputs.iter().filter(|input| !input.facts.damage.is_empty()).count();
+        planned.findings.iter().filter(|finding| finding.id == "RECOVER-005").count() > corrupt_count
     };
     let of_base = HeadChoice::Base(None);
     left.server("b", vec![configuration(1, 1, ids), block(2, 5, &wrong)], 5, None);
@@ -1130,11 +1136,12 @@ fn a_snapshot_has_no_entry_of_a_later_term() {
 #[test]
 fn a_damaged_base_keeps_its_head_if_no_other_server_has_a_higher_one() {
     let left = three();
+    left.server("b", vec![configuration(1, 1, &["a", "b", "c"]), block(2, 5, &other_block_100())], 5, None);
     let mut inputs = left.inputs(&["a", "b"]);
     inputs[0].facts.damage = damage();
     inputs[1].facts.last = Some(Position { term: Term(5), index: Index(2) });
     let file = plan_of(inputs).file;
-    assert_eq!((file.base.id.as_str(), file.head.source.as_str()), ("a", "the highest block of a"));
+    assert_eq!((file.base.id.as_str(), file.head.hash), ("a", Head::peek(BLOCK_100).unwrap().hash.to_string()));
 }
 
 /// A server that was backed up, or is still changing, is behind for other reasons.

@@ -68,7 +68,7 @@ fn too_many(
 ) -> Option<Vec<(String, String)>> {
     let members = newest.members()?;
     let lacks = |id: &&String| whole(inputs).filter(|it| it.id == **id).map(&has).max() == Some(false);
-    let reason = |id: &String| (id.clone(), format!("a majority had {what}, which it lacks (CLUSTER-014)"));
+    let reason = |id: &String| (id.clone(), format!("this server lacks {what}, which a majority had (CLUSTER-014)"));
     let behind: Vec<_> = members.voters().map(|voter| &voter.id).filter(lacks).map(reason).collect();
     (behind.len() > members.voters().count().saturating_sub(members.quorum())).then_some(behind)
 }

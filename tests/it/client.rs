@@ -149,7 +149,7 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
     let state = state.to_str().unwrap();
     for (block, verdict, guard) in [
         (BLOCK_101, "give it the blocks between", "`log 4 --payload`"),
-        (OTHER_101, "give the state its head", "on another branch: entry 3 has"),
+        (OTHER_101, "give the state its head", first.head().hash.to_string().as_str()),
     ] {
         let url = client_at(block);
         let (_, stdout, _) = run(&["verify", "--state-dir", state, "--format", "json", "--execution-rpc", &url]);

@@ -8,7 +8,7 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{StateDir, lock};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::common::state::{append, cluster, put, run, tree};
 use crate::common::temp_dir;
@@ -91,16 +91,26 @@ fn two_servers_of_three_are_planned_applied_and_verified() {
     fs::remove_dir_all(left.server("b")).unwrap();
     let state = left.state.to_str().unwrap();
     for id in ["a", "b", "c"] {
-        let (code, stdout, stderr) = run(&["recover", "apply", &plan, "--state-dir", state, "--only", id]);
-        assert_eq!(code, 0, "{stderr}");
-        assert!(stdout.contains("written"), "{stdout}");
+        let (code, answer) = run_json(&["recover", "apply", &plan, "--state-dir", state, "--only", id]);
+        assert_eq!((code, &answer["servers"]), (0, &json!([{"id": id, "change": "written"}])));
     }
     let (code, stdout, _) = left.run(&["verify", "--state-dir", state, "--expect", &plan, "--fail-on", "warning"]);
     assert_eq!(code, 0, "{stdout}");
     insta::assert_snapshot!(stdout);
     insta::assert_snapshot!(info());
-    let again = run(&["recover", "apply", &plan, "--state-dir", state]);
-    assert!(again.0 == 0 && again.1.matches("unchanged").count() == 3, "{again:?}");
+    let (code, answer) = run_json(&["recover", "apply", &plan, "--state-dir", state]);
+    let unchanged = ["a", "b", "c"].map(|id| json!({"id": id, "change": "unchanged"}));
+    assert_eq!((code, &answer["servers"]), (0, &json!(unchanged)));
+}
+
+#[test]
+fn collect_and_apply_print_their_result_first() {
+    let left = Left::new();
+    let (facts, plan, output) = (left.path("b.json"), left.path("plan.json"), left.path("new"));
+    let collected = left.run(&["recover", "collect", &left.server("b"), "--output", &facts]).1;
+    left.plan(&[left.server("a"), facts]);
+    let apply = ["recover", "apply", &plan, "--output-dir", &output];
+    insta::assert_snapshot!([collected, left.run(&apply).1, left.run(&apply).1].join("--\n"));
 }
 
 #[test]
@@ -121,7 +131,7 @@ fn a_server_can_be_named_by_its_databases() {
     let left = Left::new();
     let files = [LOG_FILE, STABLE_FILE].map(|name| format!("{}/{name}", left.server("b")));
     let (code, stdout, stderr) = left.run(&["recover", "plan", &left.server("a"), &files[0], &files[1]]);
-    assert!(code == 0 && !stderr.contains("left out"), "{stdout}{stderr}");
+    assert!(code == 0 && stderr.is_empty(), "{stdout}{stderr}");
 }
 
 #[test]
@@ -135,9 +145,9 @@ fn servers_that_keep_their_old_state_beside_a_recovered_one_are_named() {
     fs::remove_dir_all(left.server("c")).unwrap();
     let apply = |id: &str| run(&["recover", "apply", &plan, "--state-dir", left.state.to_str().unwrap(), "--only", id]);
     let (code, _, stderr) = apply("a");
-    assert!(code == 0 && stderr.contains("still with state from before the recovery: b."), "{stderr}");
+    assert!(code == 0 && stderr.starts_with("warning:") && stderr.contains(" b."), "{stderr}");
     let (code, _, stderr) = apply("b");
-    assert!(code == 0 && !stderr.contains("still with"), "{stderr}");
+    assert!(code == 0 && !stderr.contains("warning:"), "{stderr}");
 }
 
 #[test]
@@ -151,7 +161,7 @@ fn a_salvaged_server_is_no_witness_of_what_was_committed() {
     fs::write(left.state.join("b/salvage.json"), "{").unwrap();
     for salvaged in [inputs[1], &left.server("b")] {
         let (code, answer) = run_json(&["recover", "plan", inputs[0], salvaged, "--output", &plan]);
-        assert_eq!((code, &answer["plan"]["coverage"]["counted"]), (1, &serde_json::json!(["a"])));
+        assert_eq!((code, &answer["plan"]["coverage"]["counted"]), (1, &json!(["a"])));
     }
 }
 
@@ -192,8 +202,10 @@ fn another_plan_is_never_written_over() {
     left.plan(&[left.server("a"), left.server("b")]);
     left.plan(&[left.server("b"), left.server("a")]);
     let plan = left.path("plan.json");
+    let before = fs::read(&plan).unwrap();
     let (code, _, stderr) = run(&["recover", "plan", &left.server("a"), &left.server("c"), "--output", &plan]);
-    assert!(code == 1 && stderr.contains("already exists with other content"), "{stderr}");
+    assert!(code == 1 && stderr.contains(&plan), "{stderr}");
+    assert_eq!(fs::read(&plan).unwrap(), before);
 }
 
 #[test]
@@ -204,7 +216,7 @@ fn a_server_that_ran_again_is_told_to_plan_anew() {
     let before = tree(&left.state);
     let (plan, state) = (left.path("plan.json"), left.state.to_str().unwrap());
     let (code, _, stderr) = run(&["recover", "apply", &plan, "--state-dir", state, "--only", "b"]);
-    assert!(code == 1 && stderr.contains("it ran again") && stderr.contains("Plan again"), "{stderr}");
+    assert!(code == 1 && stderr.contains("op-conductor-init recover plan "), "{stderr}");
     assert_eq!(tree(&left.state), before);
     let (code, stdout, _) = run(&["verify", "--state-dir", state, "--expect", &plan]);
     assert!(code == 1 && stdout.contains("RECOVER-009"), "{stdout}");
@@ -237,7 +249,7 @@ fn collected_facts_and_backups_are_inputs_too() {
     let left = Left::new();
     let facts = left.path("b.json");
     let (code, stdout, stderr) = left.run(&["recover", "collect", &left.server("b"), "--output", &facts]);
-    assert_eq!((code, stdout.as_str()), (0, "Collected the facts about 1 server in DIR/b.json\n"), "{stderr}");
+    assert_eq!(code, 0, "{stdout}{stderr}");
     let backups = left.path("backups");
     run(&["backup", "--state-dir", &left.server("c"), "--backup-dir", &backups, "--archive"]);
     let backup = fs::read_dir(&backups).unwrap().next().unwrap().unwrap().path();
@@ -252,7 +264,7 @@ fn collected_facts_and_backups_are_inputs_too() {
     let plan = left.plan(&[left.server("a"), facts, backup.to_str().unwrap().to_owned()]);
     let origins: Vec<_> = plan["inputs"].as_array().unwrap().iter().map(|it| it["origin"].as_str().unwrap()).collect();
     assert_eq!(origins, ["directory", "collected", "backup"]);
-    assert_eq!(plan["coverage"]["counted"], serde_json::json!(["a", "b"]));
+    assert_eq!(plan["coverage"]["counted"], json!(["a", "b"]));
     assert_eq!(plan["head"]["number"], 101);
 }
 
@@ -265,13 +277,13 @@ fn what_is_no_input_is_named() {
     assert!(code == 2 && stderr.contains("DIR/file"), "{stderr}");
     let empty = left.path("empty");
     fs::create_dir(&empty).unwrap();
-    let (_, _, stderr) = left.run(&["recover", "plan", &empty]);
-    assert!(stderr.contains("no raft state"), "{stderr}");
+    let (code, _, stderr) = left.run(&["recover", "plan", &empty]);
+    assert!(code == 2 && stderr.contains("DIR/empty"), "{stderr}");
     fs::create_dir(left.dir.path().join("empty/raft-backup-20260101-000000")).unwrap();
     let (_, _, stderr) = left.run(&["recover", "plan", &empty]);
     assert!(stderr.contains("DIR/empty") && stderr.contains("raft-backup-20260101-000000"), "{stderr}");
     let (code, _, stderr) = left.run(&["recover", "apply", &file, "--state-dir", "."]);
-    assert!(code == 2 && stderr.contains("is not a plan"), "{stderr}");
+    assert!(code == 2 && stderr.contains("DIR/file"), "{stderr}");
 }
 
 #[test]
@@ -279,13 +291,13 @@ fn a_server_that_runs_and_a_damaged_base_have_guards_of_their_own() {
     let left = Left::new();
     let servers = ["a", "b"].map(|id| left.server(id));
     let refused = || {
-        let (code, stdout, stderr) = left.run(&["recover", "plan", &servers[0], &servers[1]]);
-        assert_eq!(code, 1, "{stdout}{stderr}");
-        stderr.split_once("refused by ").unwrap().1.split(':').next().unwrap().to_owned()
+        let (code, answer) = run_json(&["recover", "plan", &servers[0], &servers[1]]);
+        assert_eq!(code, 1, "{answer}");
+        answer["refused_by"].clone()
     };
     let running = lock(&[StateDir::new(&servers[0])], Duration::ZERO).unwrap();
     // Nor does it count as a witness.
-    assert_eq!(refused(), "RECOVER-001, RECOVER-002, RECOVER-008");
+    assert_eq!(refused(), json!(["RECOVER-001", "RECOVER-002", "RECOVER-008"]));
     drop(running);
     let mut block = Envelope::decode(BLOCK_100).unwrap().child().unwrap().child().unwrap().encode();
     // The root of its state, behind the parent beacon block's root, the parent's hash and the fee's recipient.
@@ -293,7 +305,7 @@ fn a_server_that_runs_and_a_damaged_base_have_guards_of_their_own() {
     servers
         .iter()
         .for_each(|server| append(&Path::new(server).join(LOG_FILE), 6, 1005, LogType::Command, Some(&block)));
-    assert_eq!(refused(), "RECOVER-005");
+    assert_eq!(refused(), json!(["RECOVER-005"]));
 }
 
 #[test]
@@ -333,8 +345,7 @@ fn a_cluster_that_never_ran_is_to_be_generated_again() {
     let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
     let (code, stdout, stderr) = run(&["recover", "plan", state.join("a").to_str().unwrap(), "--unsafe-head", head]);
     assert_eq!(code, 1, "{stderr}");
-    let text = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(text.contains("no server here has run: `generate` makes a cluster that never ran"), "{stdout}");
+    assert!(stdout.contains("RECOVER-001") && stdout.contains("`generate`"), "{stdout}");
 }
 
 /// The call is killed at any moment: each server is as it was, or as planned, and the next call finishes it for all.

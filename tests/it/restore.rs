@@ -993,11 +993,15 @@ fn backups_of_each_machine_are_never_put_in_place_together() {
         assert!(stderr.ends_with(&last), "{stderr}");
     }
     let (_, _, stderr) = restore(&each, &dir.join("new"), &["--force"]);
-    let allow = ["--allow", "RECOVER-001,RECOVER-002"];
-    let (code, stdout, stderr) = follow(dir, &stderr, &allow);
-    assert!(code == 0 && stdout.contains("Base: a, which ends with entry 4"), "{stdout}{stderr}");
-    let of_all = run_in(dir, &[&["recover", "plan", "each"][..], &allow].concat()).1;
-    assert!(of_all.contains("Base: a, which ends with entry 4") && of_all.contains("--output plan-2.json"), "{of_all}");
+    let allow = ["--allow", "RECOVER-001,RECOVER-002", "--format", "json"];
+    let of_all = [&["recover", "plan", "each"][..], &allow].concat();
+    for (code, stdout, stderr) in [follow(dir, &stderr, &allow), run_in(dir, &of_all)] {
+        let answer: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+        let base = &answer["plan"]["base"];
+        assert!(code == 0 && base["id"] == "a" && base["index"] == 4, "{stdout}{stderr}");
+    }
+    let text = run_in(dir, &["recover", "plan", "each", allow[0], allow[1]]).1;
+    assert!(text.contains("recover apply plan-2.json"), "{text}");
 }
 
 #[test]
@@ -1192,7 +1196,7 @@ fn a_members_own_directory_is_not_replaced_while_the_others_have_a_leader() {
     assert_eq!(asked.load(Ordering::SeqCst), 0, "nobody is asked about a copy, or about state that stays");
 
     let (code, said) = on_a("recover plan state --output plan.json --allow RECOVER-001");
-    assert!(code == 0 && said.starts_with("warning  GUARD-013\n  b leads the cluster now"), "{said}");
+    assert!(code == 0 && said.starts_with("WARNING") && said.contains("GUARD-013"), "{said}");
     let before = tree(&dir.join("state"));
     let (restore, apply) = ("restore backups state --force", "recover apply plan.json --state-dir state --only a");
     for line in [restore, apply] {

@@ -1,4 +1,4 @@
-//! A file that is written once.
+//! Writes plans and collected facts without overwriting an existing file.
 
 use std::fs;
 use std::io::{self, Write};
@@ -10,14 +10,18 @@ use anyhow::{Context, anyhow};
 
 use super::super::failure::Failure;
 
-/// Writes a new file: all of it, or nothing. The same bytes that are there already are fine, other ones are refused.
+/// Creates a file atomically. An existing file is accepted only if it has the same content.
 pub(super) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let fail = || format!("--output: writing {}", path.display());
     match write(path, bytes) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match read_file(path, bytes.len() as u64) {
             Ok(there) if there == bytes => Ok(()),
-            _ => Err(Failure::refused(anyhow!("--output: {} already exists with other content", path.display()))
-                .hint(format!("--output {}: servers may have been recovered by the existing file", free_plan()))),
+            _ => Err(Failure::refused(anyhow!("--output: {} already exists with other content", path.display())).hint(
+                format!(
+                    "keep the existing file, because it may be in use, and pass another name, such as --output {}",
+                    free_plan()
+                ),
+            )),
         },
         written => written.with_context(fail).map_err(Failure::unable),
     }

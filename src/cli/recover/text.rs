@@ -1,129 +1,227 @@
-//! A plan for people.
+//! The text output of `recover plan`.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::findings::findings_text;
 use crate::cli::output_file::free_plan;
-use crate::cli::text::{narrow_table, or_dash, path_word, word, wrapped};
-use crate::raft::{Configuration, Server};
-use crate::recover::{Facts, History, Origin, PlanFile, Planned, PlannedHead, PlannedInput, PlannedServer};
+use crate::cli::text::{filled, listed, narrow_table, or_dash, path_word, word};
+use crate::raft::{Server, Suffrage};
+use crate::recover::{Origin, PlanFile, Planned, PlannedHead, PlannedInput};
+use crate::report::{Finding, Severity};
 
-/// The whole answer of `recover plan`.
+/// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster and the next steps.
 pub(super) fn plan(planned: &Planned, output: Option<&Path>) -> String {
     let file = &planned.file;
-    let header = ["SERVER", "FROM", "TERM", "LAST INDEX", "LAST TERM", "BLOCK", "COUNTS"];
-    let inputs = narrow_table(&header, file.inputs.iter().map(input_row));
-    let base = wrapped(&base(file)) + &wrapped(&file.coverage.sentence);
-    let members = narrow_table(&["SERVER", "BEFORE", "AFTER"], member_rows(file));
+    let mut text = paragraph(&result_line(planned, output));
+    text += &paragraph(&file.coverage.sentence);
+    text += &paragraph(&source_line(file));
+    text += "\n";
+    text += &inputs_table(file);
+    text += "\n";
+    if !planned.refused_by.is_empty() {
+        return text + &findings_text(&planned.findings);
+    }
     let PlannedHead { number, hash, form, source, .. } = &file.head;
-    let head = wrapped(&format!("Head: block {number} {hash} ({form}), from {source}."));
-    let snapshot = format!("{}-{}-0", file.term, file.index);
-    let row = |it: &PlannedServer| vec![it.id.clone(), it.role.clone(), snapshot.clone(), it.entries.join(", ")];
-    let servers = narrow_table(&["SERVER", "ROLE", "SNAPSHOT", "ENTRIES (INDEX/TERM)"], file.servers.iter().map(row));
-    let findings = findings_text(&planned.findings);
-    let steps = if planned.refused_by.is_empty() { steps(file, output) } else { String::new() };
-    format!(
-        "What is left, the highest last entry first:\n{inputs}\n{base}\nMembers:\n{members}\n{head}\nWhat each server starts from:\n{servers}\n{findings}{steps}"
-    )
+    text += &filled("", 2, &format!("Planned unsafe head: block {number} ({form}), from {source}"));
+    text += &format!("  {hash}\n\n");
+    text += &members_table(file);
+    text += "\n";
+    text += &findings_text(&planned.findings);
+    text + &next_steps(&plan_steps(file, output))
+}
+
+/// Wraps unindented text to the width of the terminal output.
+pub(super) fn paragraph(text: &str) -> String {
+    filled("", 0, text)
+}
+
+/// One instruction for the operator, and the commands that carry it out.
+pub(super) struct Step {
+    instruction: String,
+    commands: Vec<String>,
+}
+
+impl Step {
+    pub(super) fn new(instruction: impl Into<String>) -> Step {
+        Step { instruction: instruction.into(), commands: Vec::new() }
+    }
+
+    pub(super) fn with_command(mut self, command: String) -> Step {
+        self.commands.push(command);
+        self
+    }
+}
+
+/// Renders steps as a numbered list. Commands are not wrapped, so that they can be pasted.
+pub(super) fn next_steps(steps: &[Step]) -> String {
+    let mut text = "Next steps:\n".to_owned();
+    for (number, step) in (1..).zip(steps) {
+        text += &filled(&format!("  {number}. "), 5, &step.instruction);
+        for command in &step.commands {
+            text += &format!("       {command}\n");
+        }
+    }
+    text
+}
+
+fn result_line(planned: &Planned, output: Option<&Path>) -> String {
+    if !planned.refused_by.is_empty() {
+        if planned.file.coverage.covered {
+            return "REFUSED: the plan failed a safety check".to_owned();
+        }
+        return "REFUSED: blocks may be lost".to_owned();
+    }
+    let result = if planned.findings.iter().any(is_warning) { "WARNING" } else { "OK" };
+    match output {
+        Some(path) => format!("{result}: wrote the recovery plan to {}", path.display()),
+        None => format!("{result}: the cluster can be recovered (preview, no plan was written)"),
+    }
+}
+
+fn is_warning(finding: &Finding) -> bool {
+    finding.severity >= Severity::Warning
+}
+
+/// Names the source server and the missing members, and explains if a more recent log was passed over.
+fn source_line(file: &PlanFile) -> String {
+    let source = &file.base;
+    let mut line = format!("Source: {} (last index {} in term {}).", source.id, source.index, source.term);
+    let missing = missing_members(file, &file.members_before);
+    if !missing.is_empty() {
+        line += &format!(" Missing: {}.", listed(&missing));
+    }
+    if let Some(newer) = file.inputs.iter().find(|input| input.facts.rank() > Some((source.term, source.index))) {
+        let reason = newer.uncounted.as_deref().unwrap_or("the state has never been used");
+        line += &format!(" {} has a more recent log, which is not used ({reason}).", newer.facts.id);
+    }
+    line
+}
+
+/// Returns the ids of those of `members` that were in the old cluster and have no input.
+fn missing_members<'a>(file: &PlanFile, members: &'a [Arc<Server>]) -> Vec<&'a str> {
+    members
+        .iter()
+        .map(|server| server.id.as_str())
+        .filter(|id| find(&file.members_before, id).is_some())
+        .filter(|id| file.inputs.iter().all(|input| input.facts.id != *id))
+        .collect()
+}
+
+fn inputs_table(file: &PlanFile) -> String {
+    let header = ["SERVER", "INPUT", "TERM", "LAST INDEX", "LAST TERM", "UNSAFE HEAD", "USABLE"];
+    narrow_table(&header, file.inputs.iter().map(input_row))
 }
 
 fn input_row(input: &PlannedInput) -> Vec<String> {
-    let Facts { id, current_term, last, head, history, .. } = &input.facts;
-    let from = match input.origin {
+    let facts = &input.facts;
+    let origin = match input.origin {
         Origin::Directory => "directory",
         Origin::Backup => "backup",
         Origin::Collected => "collected",
     };
-    let counts = match &input.uncounted {
-        Some(reason) => format!("no: {reason}"),
-        None if *history == History::Recovered => "yes: recovered, and has not run".to_owned(),
+    let usable = match &input.uncounted {
+        Some(reason) => format!("no ({reason})"),
         None => "yes".to_owned(),
     };
-    let [index, term] = [last.map(|last| last.index.0), last.map(|last| last.term.0)].map(or_dash);
-    let block = or_dash(head.as_ref().map(|head| head.number));
-    vec![id.clone(), from.to_owned(), current_term.to_string(), index, term, block, counts]
+    vec![
+        facts.id.clone(),
+        origin.to_owned(),
+        facts.current_term.to_string(),
+        or_dash(facts.last.map(|last| last.index)),
+        or_dash(facts.last.map(|last| last.term)),
+        or_dash(facts.head.as_ref().map(|head| head.number)),
+        usable,
+    ]
 }
 
-fn base(file: &PlanFile) -> String {
-    let base = &file.base;
-    let why = match file.inputs.iter().find(|input| input.facts.rank() > Some((base.term, base.index))) {
-        None => "No other server's log ends with a higher term, or with the same term and a higher index.".to_owned(),
-        Some(PlannedInput { facts, uncounted, .. }) => {
-            format!("{} ends higher, but isn't used: {}.", facts.id, uncounted.as_deref().unwrap_or("it never ran"))
-        }
+fn find<'a>(servers: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
+    servers.iter().find(|server| server.id == id)
+}
+
+fn members_table(file: &PlanFile) -> String {
+    let mut rows = Vec::new();
+    for server in &file.members {
+        let role = if server.id == file.leader {
+            "initial leader"
+        } else if server.suffrage == Suffrage::Voter {
+            "follower"
+        } else {
+            "nonvoter"
+        };
+        let change = match find(&file.members_before, &server.id) {
+            None => "added".to_owned(),
+            Some(before) if before == server => "none".to_owned(),
+            Some(before) => format!("was {} at {}", before.suffrage.to_string().to_lowercase(), before.address),
+        };
+        rows.push(vec![server.id.clone(), role.to_owned(), server.address.clone(), change]);
+    }
+    for server in file.members_before.iter().filter(|server| find(&file.members, &server.id).is_none()) {
+        rows.push(vec![server.id.clone(), "-".to_owned(), server.address.clone(), "removed".to_owned()]);
+    }
+    narrow_table(&["MEMBER", "ROLE", "ADDRESS", "CHANGE"], rows)
+}
+
+fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
+    let plan_path = output.map_or_else(free_plan, path_word);
+    let mut steps = Vec::new();
+    if output.is_none() {
+        steps.push(Step::new(format!("To write the plan, run this command again with --output {plan_path}.")));
+    }
+    steps.push(Step::new("Stop sequencing and stop every op-conductor. Never start a server on its old state again."));
+    if !file.coverage.covered {
+        steps.push(Step::new(
+            "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from every address in this plan.",
+        ));
+    }
+    let missing = missing_members(file, &file.members);
+    if !missing.is_empty() {
+        steps.push(Step::new(format!(
+            "Provide a host for each member that has no state ({}). To continue without them, plan again with --remove {}.",
+            missing.join(", "),
+            word(&missing.join(","))
+        )));
+    }
+    steps.push(execution_client_step(file));
+
+    let mut apply = Step::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
+    for server in &file.members {
+        let id = word(&server.id);
+        apply = apply.with_command(format!("op-conductor-init recover apply {plan_path} --state-dir DIR --only {id}"));
+    }
+    steps.push(apply);
+    steps.push(
+        Step::new("Check the state on every host.")
+            .with_command(format!("op-conductor-init verify DIR --expect {plan_path}")),
+    );
+    steps.push(start_step(file));
+    if file.members.len() < file.members_before.len().min(3) {
+        steps.push(Step::new(
+            "Re-add the other servers. Start each on an empty directory with --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader.",
+        ));
+    }
+    steps
+}
+
+fn execution_client_step(file: &PlanFile) -> Step {
+    let number = file.head.number;
+    let source = file.inputs.iter().find(|input| input.facts.id == file.base.id);
+    let stored_head = source.and_then(|input| input.facts.head.as_ref());
+    let consequence = if stored_head.is_some_and(|stored| stored.number > number) {
+        "Roll back any client that is ahead."
+    } else {
+        "If a client is ahead, its op-conductor cannot sequence."
     };
-    format!("Base: {}, which ends with entry {} of term {}. {why}", base.id, base.index, base.term)
+    Step::new(format!("Check that every execution client is at block {number} or at its parent. {consequence}"))
 }
 
-fn find<'a>(list: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
-    list.iter().find(|server| server.id == id)
-}
-
-fn member_rows(file: &PlanFile) -> Vec<Vec<String>> {
-    let words = |server: Option<&Arc<Server>>| or_dash(server.map(|it| format!("{} {}", it.address, it.suffrage)));
-    let removed = file.members_before.iter().filter(|server| find(&file.members, &server.id).is_none());
-    let row = |server: &Arc<Server>| {
-        let (before, after) = (find(&file.members_before, &server.id), find(&file.members, &server.id));
-        vec![server.id.clone(), words(before), if before == after { "the same".to_owned() } else { words(after) }]
-    };
-    file.members.iter().chain(removed).map(row).collect()
-}
-
-/// The steps for operators, in their order: each in words, and its commands below.
-fn steps(file: &PlanFile, output: Option<&Path>) -> String {
-    let plan = output.map_or_else(free_plan, path_word);
-    let apply =
-        |it: &Arc<Server>| format!("\nop-conductor-init recover apply {plan} --state-dir DIR --only {}", word(&it.id));
-    let lost = " Destroy the state of the lost servers, or make sure that they can't reach any address of this plan. They may also still sequence: stop them.";
-    let steps = [
-        output.is_none().then(|| format!("Write the plan: the same command with --output {plan}.")),
-        Some("Stop sequencing and every op-conductor first, and keep each stopped until its new directory is in place.".to_owned()),
-        Some(format!("Never start an old directory again.{}", if file.coverage.covered { "" } else { lost })),
-        absent(file),
-        Some(clients(file)),
-        Some("Apply the plan on each machine, for its own server. DIR is op-conductor's --raft.storage.dir. Replace all directories, or none:".to_owned() + &file.members.iter().map(apply).collect::<String>()),
-        Some(format!("Check each machine:\nop-conductor-init verify DIR --expect {plan}")),
-        Some(start(&file.leader, Configuration { servers: file.members.clone() }.voters().count())),
-        (file.members.len() < file.members_before.len().min(3)).then(|| ADD_AGAIN.to_owned()),
-    ];
-    let numbered = (1..).zip(steps.into_iter().flatten()).map(|(number, step)| {
-        let (text, commands) = step.split_at(step.find("\nop-conductor-init ").unwrap_or(step.len()));
-        wrapped(&format!("{number}. {text}"))
-            + &commands.lines().skip(1).map(|it| format!("     {it}\n")).collect::<String>()
-    });
-    "What to do, in this order:\n".to_owned() + &numbered.collect::<String>()
-}
-
-const ADD_AGAIN: &str = "Now add the others again: start each on an empty directory with --raft.bootstrap=false, and call conductor_addServerAsVoter with its id and address on the leader.";
-
-/// Members that keep their place in the cluster, and of which nothing is left.
-fn absent(file: &PlanFile) -> Option<String> {
-    let is_absent =
-        |id: &&str| find(&file.members_before, id).is_some() && file.inputs.iter().all(|it| it.facts.id != *id);
-    let ids: Vec<&str> = file.members.iter().map(|server| server.id.as_str()).filter(is_absent).collect();
-    let (names, list) = (ids.join(", "), word(&ids.join(",")));
-    (!ids.is_empty()).then(|| {
-        format!("Nothing of {names} is here. A member whose machine is gone needs a new one at its address. To go on without it, plan with --remove {list}.")
-    })
-}
-
-fn clients(file: &PlanFile) -> String {
-    let PlannedHead { number, hash, .. } = &file.head;
-    let below = file.inputs.iter().find(|input| input.facts.id == file.base.id).and_then(|it| it.facts.head.as_ref());
-    let is_lower = below.is_some_and(|stored| stored.number > *number);
-    let roll_back = if is_lower { " Roll those back to it first that are ahead." } else { "" };
-    format!(
-        "Every execution client must be at block {number} ({hash}) or at its parent.{roll_back} If a client is ahead, op-conductor leads but never sequences."
-    )
-}
-
-fn start(leader: &str, voters: usize) -> String {
-    let when = match voters {
-        1 => ". With one voter, op-conductor stops for good when its op-node loses its only peer: until there are three again, run op-node alone, without --conductor.enabled and --sequencer.stopped".to_owned(),
-        _ => format!(", once {} of the {voters} voters run", voters / 2 + 1),
-    };
-    format!(
-        "Start every op-conductor with --raft.bootstrap=false. {leader} leads first{when}. If it doesn't start, nobody leads: start it, or plan again from the recovered directories, for all, with another --initial-leader."
-    )
+fn start_step(file: &PlanFile) -> Step {
+    let leader = &file.leader;
+    let mut instruction = format!(
+        "Start every op-conductor with --raft.bootstrap=false. {leader} must be running for the first election. If {leader} cannot start, plan again from the recovered directories with another --initial-leader."
+    );
+    if file.members.iter().filter(|server| server.suffrage == Suffrage::Voter).count() == 1 {
+        instruction += " A single op-conductor stops permanently when its op-node loses its only peer. Until there are three servers again, run op-node without --conductor.enabled and --sequencer.stopped.";
+    }
+    Step::new(instruction)
 }

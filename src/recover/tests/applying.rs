@@ -205,8 +205,8 @@ fn a_recovery_is_finished_when_no_old_quorum_can_be_left() {
     apply("a");
     assert_eq!(others(), ["b", "c"]);
     let found = crate::verify::verify(left.path(), None, &()).unwrap().findings;
-    let start = "recovered state that never ran, and b still has other state: ";
-    assert!(found.iter().any(|finding| finding.message.starts_with(start)), "{found:?}");
+    let finding = found.iter().find(|finding| finding.id == "CLUSTER-003").unwrap();
+    assert_eq!((finding.severity, finding.place.node.as_deref()), (Severity::Error, Some("a")));
     let away = left.path().join("away");
     fs::create_dir(&away).unwrap();
     fs::rename(left.path().join("c"), away.join("c")).unwrap();
