@@ -71,6 +71,15 @@ pub(super) struct Peer {
     addresses: Option<Vec<String>>,
 }
 
+/// The reason why an op-node would not start its sequencer.
+#[derive(Debug, Clone)]
+pub(super) struct StartObstacle {
+    /// The error of the attempt, for messages.
+    pub reason: String,
+    /// Whether op-node refused because its op-conductor is not the leader.
+    pub is_not_leader: bool,
+}
+
 /// Asks, and again while a gateway answers "later".
 fn ask<T: DeserializeOwned>(endpoint: &Endpoint, method: &str, params: &Value) -> Result<T, RpcError> {
     let end = Instant::now() + PATIENCE;
@@ -160,11 +169,19 @@ impl OpNode {
         self.calls.place().0.to_socket_addrs().is_ok_and(|mut found| found.all(|found| is_own(found.ip())))
     }
 
-    /// Why it would not start, by a start that has no effect: no block has this hash. None if it would, or isn't op-node: others,
-    /// such as some releases of kona-node, start whatever the hash is.
-    pub(super) fn obstacle(&self) -> Option<String> {
-        let start = || self.start(Hash([0; 32])).err();
-        has_methods(&self.questions, "admin").then(start)?.and_then(|error| unlike(&error, OTHER_HASH))
+    /// Returns why the sequencer would not start, by requesting a start on a hash that no block has.
+    ///
+    /// Returns `None` if it would start, or if the server is not op-node: some releases of kona-node start on any hash.
+    pub(super) fn obstacle(&self) -> Option<StartObstacle> {
+        if !has_methods(&self.questions, "admin") {
+            return None;
+        }
+        let error = self.start(Hash([0; 32])).err()?;
+        let refusal = error.refusal().unwrap_or_default();
+        if refusal.contains(OTHER_HASH) {
+            return None;
+        }
+        Some(StartObstacle { reason: error.to_string(), is_not_leader: refusal.contains(NOT_LEADER) })
     }
 
     pub(super) fn is_active(&self) -> Result<bool, RpcError> {

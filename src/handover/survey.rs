@@ -1,6 +1,6 @@
 //! Answers of both sides before anything changes, and what follows from them.
 
-use super::nodes::{Block, Chain, Conductor, NOT_LEADER, OpNode, Peer};
+use super::nodes::{Block, Chain, Conductor, OpNode, Peer, StartObstacle};
 use super::{Error, Nodes};
 use crate::head::RpcError;
 use crate::raft::Configuration;
@@ -19,7 +19,7 @@ pub(super) struct Side {
     /// Whether its machine can say that it has ended.
     pub is_direct: bool,
     /// Why it would not start: asked of one that is to, and of both if both sequence.
-    pub obstacle: Option<String>,
+    pub obstacle: Option<StartObstacle>,
 }
 
 /// An op-conductor, as it answers.
@@ -136,7 +136,9 @@ impl Survey {
             return Err(Error::NoClient { cause });
         }
         match &to.obstacle {
-            Some(cause) if task != Task::Finish => Err(Error::NoStart { url: to.url.clone(), cause: cause.clone() }),
+            Some(obstacle) if task != Task::Finish => {
+                Err(Error::NoStart { url: to.url.clone(), cause: obstacle.reason.clone() })
+            }
             _ => Ok(task),
         }
     }
@@ -151,7 +153,7 @@ impl Survey {
         let Survey { from, to, .. } = self;
         let is_led = self.conductors.first().is_some_and(|it| it.leads);
         let is_idle = |side: &Side, other: &Side| {
-            let is_refused = side.obstacle.as_ref().is_some_and(|it| it.contains(NOT_LEADER));
+            let is_refused = side.obstacle.as_ref().is_some_and(|obstacle| obstacle.is_not_leader);
             is_refused || is_led && other.has_conductor && !side.has_conductor
         };
         match (is_idle(from, to), is_idle(to, from)) {

@@ -197,9 +197,12 @@ impl Endpoint {
     /// Whether nothing runs there, as an error of a question shows it: the machine refuses the connection, or nobody has its
     /// name. An answer of a proxy, a firewall or another server shows nothing, nor does a network or a name server that is down.
     pub(crate) fn is_nobody(error: &RpcError) -> bool {
-        let text = error.to_string();
-        let is_direct = matches!(error, RpcError::Exchange { cause: ExchangeError::Http(_), proxy: None, .. });
-        error.is_refused() || is_direct && NO_SUCH_NAME.iter().any(|reason| text.ends_with(reason))
+        let RpcError::Exchange { cause: ExchangeError::Http(ureq::Error::Io(cause)), proxy: None, .. } = error else {
+            return false;
+        };
+        // The standard library has no error kind for an unknown name, only the C library's text.
+        let system_message = cause.to_string();
+        error.is_refused() || NO_SUCH_NAME.iter().any(|reason| system_message.ends_with(reason))
     }
 
     /// Calls a method without parameters; the answer as it came, which may be JSON-RPC's error.
