@@ -99,14 +99,14 @@ impl Failure {
         Failure { error: self.error.context(place.into()), ..self }
     }
 
-    /// Adds --lock-timeout to the advice to wait for a lock, for a verb that `has_flag`.
-    pub(crate) fn waiting_longer(self, has_flag: bool) -> Failure {
-        match self.hint.as_deref() {
-            Some(wait @ "wait until it has ended") if has_flag => {
-                Failure { hint: Some(format!("{wait}, or give a longer --lock-timeout")), ..self }
-            }
-            _ => self,
+    /// Adds `--lock-timeout` to the hint if another command holds the lock of the directory.
+    pub(crate) fn suggest_lock_timeout(mut self) -> Failure {
+        if let Some(durable::Error::Locked { .. }) = durable_cause(&self.error)
+            && let Some(hint) = &mut self.hint
+        {
+            hint.push_str(", or give a longer --lock-timeout");
         }
+        self
     }
 
     /// Says what was done although the answer could not be written.
@@ -136,6 +136,14 @@ impl Failure {
         self.hint.clone().or(denied)
     }
 
+    /// Returns the message, followed by the hint on a line of its own.
+    pub(crate) fn message_and_hint(&self) -> String {
+        match self.next_step() {
+            Some(hint) => format!("{:#}\nhint: {hint}", self.error),
+            None => format!("{:#}", self.error),
+        }
+    }
+
     /// Title of the page and the summary that report it.
     pub(crate) fn title(&self) -> &'static str {
         if self.exit_code == REFUSED { "refused" } else { "no answer" }
@@ -156,6 +164,26 @@ impl Failure {
     }
 }
 
+/// Returns the error of the `durable` module that an operation failed with, if any.
+///
+/// The operations wrap it in transparent variants, so it does not appear in the chain of sources.
+fn durable_cause(error: &anyhow::Error) -> Option<&durable::Error> {
+    macro_rules! find_in {
+        ($($operation:ident),*) => {$(
+            if let Some($operation::Error::Durable(cause) | $operation::Error::State(dir::Error::Durable(cause))) =
+                error.downcast_ref()
+            {
+                return Some(cause);
+            }
+        )*};
+    }
+    find_in!(backup, generate, recover, restore);
+    match error.downcast_ref() {
+        Some(dir::Error::Durable(cause)) => Some(cause),
+        _ => error.downcast_ref(),
+    }
+}
+
 /// The failure of a command line that can't be understood.
 pub(crate) fn of_usage(error: &clap::Error) -> Failure {
     let text = error.render().to_string();
@@ -169,7 +197,6 @@ pub(crate) fn of_usage(error: &clap::Error) -> Failure {
 
 impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {:#}", self.error)?;
-        self.next_step().map_or(Ok(()), |hint| write!(f, "\nhint: {hint}"))
+        write!(f, "error: {}", self.message_and_hint())
     }
 }

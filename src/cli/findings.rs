@@ -26,18 +26,15 @@ pub(super) fn finding_text(finding: &Finding) -> String {
     let mut text = head.trim_end().to_owned() + "\n";
     text += &wrapped(&finding.message);
     if let Some(hint) = &finding.hint {
-        let flags =
-            finding.kind().and_then(|id| flags(id, hint)).map_or_else(String::new, |flags| format!(" ({flags})"));
+        let flags = finding.kind().and_then(flags).map_or_else(String::new, |flags| format!(" ({flags})"));
         text += &wrapped(&format!("hint: {hint}{flags}"));
     }
     text + "\n"
 }
 
 /// The flags that do what a finding's hint says: the library knows of none.
-fn flags(id: FindingId, hint: &str) -> Option<&'static str> {
+fn flags(id: FindingId) -> Option<&'static str> {
     match id {
-        // State that has run has no such flags.
-        FindingId::NoUnsafeHead if hint.ends_with("with its last block") => Some("--execution-rpc"),
         FindingId::RecoveryRisksSplitBrain => Some("--set ID=HOST:PORT"),
         FindingId::RecoveryExecutionClientMismatch => Some("--execution-rpc alone"),
         FindingId::RestoreDirectoryNameMismatch => Some("--state-dir"),

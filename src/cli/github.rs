@@ -87,8 +87,7 @@ pub(super) fn annotations_of(all: impl IntoIterator<Item = Annotation>) -> Strin
 
 /// Why a verb gave no answer, as an annotation and in the summary.
 pub(super) fn add_failure(failure: &Failure) {
-    let message = failure.to_string();
-    let message = message.strip_prefix("error: ").unwrap_or(&message);
+    let message = &failure.message_and_hint();
     // The log says it too, and why these can't be written would hide why the verb failed.
     _ = print_commands(&annotation(Severity::Error, "op-conductor-init", message));
     _ = add_summary(&format!("## op-conductor-init: {}\n\n{}\n", failure.title(), cell_text(message)));

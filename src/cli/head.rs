@@ -1,7 +1,6 @@
 //! The options that say where the unsafe head comes from.
 
 use std::borrow::Cow;
-use std::fmt;
 use std::os::unix::fs::FileTypeExt;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +9,7 @@ use anyhow::anyhow;
 
 use super::failure::Failure;
 use super::output::notice;
-use super::secret;
+use super::secret::{self, Secret};
 use crate::head::{BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, load};
 use crate::payload::{EnvelopeError, Head, RightHash};
 
@@ -90,9 +89,9 @@ impl ClientsOptions {
     pub(super) fn latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
         let ask = |given: &Secret| {
             // A URL can have an equals sign too, after its scheme.
-            let named = given.0.split_once('=').filter(|(id, _)| !id.contains(':'));
-            let (id, url) = named.map_or((None, given.0.as_str()), |(id, url)| (Some(id.to_owned()), url));
-            Ok((id, latest(&Secret(url.to_owned()), &self.rpc_header)?))
+            let named = given.expose().split_once('=').filter(|(id, _)| !id.contains(':'));
+            let (id, url) = named.map_or((None, given.expose()), |(id, url)| (Some(id.to_owned()), url));
+            Ok((id, latest(&Secret::from(url.to_owned()), &self.rpc_header)?))
         };
         self.execution_rpc.iter().map(ask).collect()
     }
@@ -106,30 +105,15 @@ fn latest(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
 
 /// The server at the URL that this flag gave, and headers; no message repeats them.
 pub(super) fn endpoint_of(flag: &'static str, url: &Secret, headers: &[Secret]) -> Result<Endpoint, Failure> {
-    let url = secret::line(flag, &url.0)?;
-    let headers: Result<Vec<_>, _> = headers.iter().map(|header| secret::lines("--rpc-header", &header.0)).collect();
+    let url = secret::line(flag, url.expose())?;
+    let headers: Result<Vec<_>, _> =
+        headers.iter().map(|header| secret::lines("--rpc-header", header.expose())).collect();
     Endpoint::new(&url, headers?.iter().flatten().map(Cow::as_ref)).map_err(|error| {
         let flag = if matches!(error, RpcError::Header { .. }) { "--rpc-header" } else { flag };
         let hint = matches!(error, RpcError::EncodedPassword)
             .then_some("give --rpc-header 'Authorization: Basic <base64 of name:password>' instead");
         Failure::unable(error).at(flag).with_hint(hint)
     })
-}
-
-/// Text that is never shown in a message.
-#[derive(Clone)]
-pub(super) struct Secret(String);
-
-impl From<String> for Secret {
-    fn from(text: String) -> Secret {
-        Secret(text)
-    }
-}
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("...")
-    }
 }
 
 impl HeadOptions {

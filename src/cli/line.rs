@@ -12,6 +12,19 @@ use super::failure::Failure;
 
 /// Flags whose directories can be typed without them.
 const DIRECTORIES: [&str; 2] = ["state_dir", "backup_dir"];
+/// Flags whose values begin with a server id, and may therefore begin with a dash.
+const SERVER_ID_FLAGS: [&str; 10] = [
+    "only",
+    "initial-leader",
+    "server-ids",
+    "nonvoters",
+    "nodes",
+    "set",
+    "add",
+    "remove",
+    "rename-server",
+    "rename-address",
+];
 /// Words that ask for help or the version.
 const HELP: [&str; 4] = ["-h", "--help", "-V", "--version"];
 /// Flags of the Go tool of this name that mean nothing here. The first two take the next word. As they aren't declared, they are never in
@@ -106,8 +119,7 @@ impl<'a> Line<'a> {
 
     /// Whether the word after `arg` is the next flag. An id such as -n1 or --n1 is a value, though it begins as a flag does.
     fn is_flag(&self, word: &OsStr, arg: &Arg) -> bool {
-        let is_id =
-            ["ID", "LIST", "OLD="].iter().any(|it| arg.get_value_names().unwrap_or_default().join("").starts_with(it));
+        let is_id = arg.get_long().is_some_and(|long| SERVER_ID_FLAGS.contains(&long));
         let name = OsStr::from_bytes(word.as_bytes().split(|byte| *byte == b'=').next().unwrap_or_default());
         word.as_bytes().starts_with(b"--") && !is_id
             || word == "--"
@@ -261,6 +273,14 @@ mod tests {
         ] {
             assert_eq!(placed(line, "state_dir"), Ok(line.to_owned()));
         }
+    }
+
+    #[test]
+    fn placeholders_in_help_do_not_affect_parsing() {
+        let command = super::super::command()
+            .mut_subcommand("generate", |generate| generate.mut_arg("only", |arg| arg.value_name("SERVER")));
+        let line = Line::new(&command, &["x", "generate", "--only", "--n1"].map(OsString::from));
+        assert_eq!(line.words()[2..], ["--only=--n1"]);
     }
 
     #[test]

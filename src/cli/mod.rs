@@ -176,7 +176,8 @@ fn run(args: &[OsString]) -> ExitCode {
         }
         Err(failure) => {
             output::end_quietly(true, false);
-            unanswered::end(&failure.waiting_longer(line.flag("--lock-timeout").is_some()), &words)
+            let failure = if line.flag("--lock-timeout").is_some() { failure.suggest_lock_timeout() } else { failure };
+            unanswered::end(&failure, &words)
         }
     }
 }

@@ -10,11 +10,8 @@ use clap::Arg;
 
 use super::failure::Failure;
 use super::line::{Line, is_path};
+use super::secret::is_secret;
 use crate::report::{is_invisible, items, plain, remember, unfilled};
-
-/// Values that are taken whatever they hold, by the names that help gives them: those that can have a secret, which no message
-/// repeats, and lines of somebody's log.
-const ANY_TEXT: [&str; 3] = ["URL", "HEADER", "ID|WORDS"];
 
 /// Makes the values of a line what is meant by them.
 pub(super) fn clean(line: &mut Line<'_>) -> Result<(), Failure> {
@@ -75,8 +72,10 @@ pub(super) fn several<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     if is_list { words } else { vec![plain(text)] }
 }
 
+/// Returns whether an argument is accepted without any check: a secret, which no message may repeat, or the log lines that
+/// `explain` looks up.
 fn is_any_text(arg: &Arg) -> bool {
-    arg.get_value_names().unwrap_or_default().iter().any(|name| ANY_TEXT.contains(&name.as_str()))
+    is_secret(arg) || arg.get_id() == "words"
 }
 
 fn exists(path: &str) -> bool {

@@ -34,7 +34,7 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
             true => {
                 "`explain 'no unsafe head'` has the calls that start it. This state has run, so it must not be generated again"
             }
-            false => "generate again with its last block",
+            false => "generate again with its last block (--execution-rpc)",
         };
         let hint = format!("if the chain runs elsewhere, move it here with `handover`; if it stands still, {stands}");
         Finding::warning(FindingId::NoUnsafeHead, message).hint(hint)

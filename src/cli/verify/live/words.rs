@@ -93,9 +93,11 @@ fn rows(live: &Live, room: usize) -> String {
     let width = live.members.iter().map(|it| id(it).chars().count()).max().unwrap_or_default();
     let row = |it: &Member| {
         let here = if live.at(it.id()).is_some() { '*' } else { ' ' };
-        let text = words(live, it).join(", ");
-        let line = format!("{here} {:<width$}  {text}", id(it)).trim_end().to_owned();
-        (["follows", "leads"].contains(&text.as_str()), line.chars().take(COLUMNS).collect::<String>() + "\n")
+        let remarks = remarks(live, it);
+        let is_usual = remarks.is_empty() && !it.is_down && live.leader.is_some();
+        let cells: Vec<String> = role(live, it).map(str::to_owned).into_iter().chain(remarks).collect();
+        let line = format!("{here} {:<width$}  {}", id(it), cells.join(", ")).trim_end().to_owned();
+        (is_usual, line.chars().take(COLUMNS).collect::<String>() + "\n")
     };
     let mut rows: Vec<(bool, String)> = live.members.iter().map(row).collect();
     if rows.len() > room {
@@ -109,17 +111,25 @@ fn rows(live: &Live, room: usize) -> String {
     lines.concat()
 }
 
-fn words(live: &Live, it: &Member) -> Vec<String> {
+/// Returns the role of a server, or `None` if the server did not respond and is not known to be the leader.
+fn role(live: &Live, server: &Member) -> Option<&'static str> {
+    if server.is_down {
+        Some("doesn't run")
+    } else if live.leader.as_deref() == Some(server.id()) {
+        Some("leads")
+    } else if server.answer.is_none() {
+        None
+    } else if live.leader.is_some() {
+        Some("follows")
+    } else {
+        Some("runs")
+    }
+}
+
+/// Returns everything that is unusual about a server.
+fn remarks(live: &Live, it: &Member) -> Vec<String> {
     let is = |method| it.is(method) == Some(true);
-    let is_leader = live.leader.as_deref() == Some(it.id());
-    let state = match it.answer {
-        _ if it.is_down => "doesn't run",
-        _ if is_leader => "leads",
-        Some(_) if live.leader.is_some() => "follows",
-        Some(_) => "runs",
-        None => "",
-    };
-    let mut words = vec![state.to_owned()];
+    let mut words = Vec::new();
     let silence = it.reason.map(|reason| reason.to_string()).unwrap_or_default();
     words.push(if it.is_silent() { silence } else { String::new() });
     let marks = [
