@@ -1,7 +1,8 @@
 //! Findings, for people.
 
+use super::output::set_quiet_summary;
 use super::text::{listed, wrapped};
-use crate::report::{Finding, FindingId, one_line};
+use crate::report::{Finding, FindingId, Severity, one_line};
 
 /// Findings, of which those that differ in their servers alone are one.
 pub(super) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
@@ -17,6 +18,21 @@ pub(super) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>)
         finding_text(&if nodes.is_empty() { finding } else { finding.in_node(&listed(&nodes)) })
     };
     all.into_iter().map(text).collect()
+}
+
+/// Returns the errors, or the warnings if there is no error.
+pub(super) fn most_severe<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Finding> {
+    let problems: Vec<&Finding> = findings.into_iter().filter(|finding| finding.severity > Severity::Note).collect();
+    let worst = problems.iter().map(|finding| finding.severity).max();
+    problems.into_iter().filter(|finding| Some(finding.severity) == worst).cloned().collect()
+}
+
+/// Chooses what `--quiet` prints if the command fails: the most severe findings, followed by `verdict_line`.
+pub(super) fn summarize_for_quiet<'a>(findings: impl IntoIterator<Item = &'a Finding>, verdict_line: &str) {
+    let worst = most_severe(findings);
+    if !worst.is_empty() {
+        set_quiet_summary(findings_text(&worst) + verdict_line);
+    }
 }
 
 pub(super) fn finding_text(finding: &Finding) -> String {

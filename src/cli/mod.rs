@@ -171,11 +171,13 @@ fn run(args: &[OsString]) -> ExitCode {
     guess.iter().map(|guess| &guess.line).chain(&warnings).for_each(notice);
     match answer(cli.verb).and_then(|verdict| guess.map_or(Ok(verdict), |guess| guess.limit(verdict))) {
         Ok(verdict) => {
-            output::end_quietly(verdict != Verdict::Fine, true);
+            if verdict != Verdict::Fine {
+                output::print_quiet_verdict();
+            }
             ExitCode::from(verdict.exit_code())
         }
         Err(failure) => {
-            output::end_quietly(true, false);
+            output::print_quiet_summary();
             let failure = if line.flag("--lock-timeout").is_some() { failure.suggest_lock_timeout() } else { failure };
             unanswered::end(&failure, &words)
         }

@@ -11,13 +11,22 @@ use serde::Serialize;
 use super::failure::Failure;
 use crate::report::printable;
 
-/// With --quiet, the answer that is held back.
-static HELD_BACK: Mutex<Option<String>> = Mutex::new(None);
+/// The output that `--quiet` holds back. It is `None` without that flag.
+static HELD_BACK: Mutex<Option<HeldBack>> = Mutex::new(None);
 /// Beginnings of the lines that are bold on a terminal.
 const BOLD: [&str; 3] = ["Verdict:", "What to do", "THE CHAIN"];
 
 /// Version of the answers of all verbs. Keys are only ever added while it is 1.
 const FORMAT_VERSION: u32 = 1;
+
+/// The output of a quiet run, which is printed only if the run fails.
+#[derive(Debug, Clone, Default)]
+struct HeldBack {
+    /// Everything that the command would have written to stdout.
+    report: String,
+    /// The most severe findings and the verdict, if the command has any errors or warnings.
+    summary: Option<String>,
+}
 
 /// An answer with the version of its form in front.
 #[derive(Serialize)]
@@ -35,10 +44,10 @@ impl<T> Versioned<'_, T> {
 
 /// From now on only errors are written, and what a question is about.
 pub(super) fn set_quiet(quiet: bool) {
-    *held_back() = quiet.then(String::new);
+    *held_back() = quiet.then(HeldBack::default);
 }
 
-fn held_back() -> MutexGuard<'static, Option<String>> {
+fn held_back() -> MutexGuard<'static, Option<HeldBack>> {
     HELD_BACK.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -46,25 +55,35 @@ fn is_quiet() -> bool {
     held_back().is_some()
 }
 
-/// After a quiet call that `failed`, writes the worst findings and the verdict of its answer to stderr. Where it `is_all` that is said,
-/// an answer without findings is written whole.
-pub(super) fn end_quietly(failed: bool, is_all: bool) {
-    let Some(text) = held_back().clone().filter(|_| failed) else { return };
-    let starts = |start: &str| text.split("\n\n").filter(|part| part.starts_with(start)).collect::<Vec<_>>();
-    match ["error  ", "warning  "].map(starts).into_iter().find(|findings| !findings.is_empty()) {
-        Some(findings) => {
-            let verdict = text.find("\nVerdict:").and_then(|at| text[at + 1..].split("\n\n").next());
-            findings.into_iter().chain(verdict).for_each(|part| error(part.trim_end()));
-        }
-        None if is_all && text.is_empty() => error("Verdict: NOT fine. The same without --quiet says why."),
-        None if is_all => error(text.trim_end()),
-        None => {}
+/// Sets the text that a quiet run prints instead of its whole report if it fails.
+pub(super) fn set_quiet_summary(summary: String) {
+    if let Some(held) = held_back().as_mut() {
+        held.summary = Some(summary);
+    }
+}
+
+/// Prints the summary of a quiet run to stderr, if there is one. The caller prints an error after it.
+pub(super) fn print_quiet_summary() {
+    let held = held_back().clone();
+    if let Some(summary) = held.and_then(|held| held.summary) {
+        error(summary.trim_end());
+    }
+}
+
+/// Prints to stderr why a quiet run ends with a bad verdict: its summary, or else its whole report.
+pub(super) fn print_quiet_verdict() {
+    let Some(held) = held_back().clone() else { return };
+    let text = held.summary.unwrap_or(held.report);
+    if text.is_empty() {
+        error("FAILED: run the command again without --quiet to see why");
+    } else {
+        error(text.trim_end());
     }
 }
 
 /// Writes an answer for people to stdout.
 pub(super) fn print(text: &str) -> Result<(), Failure> {
-    let held = held_back().as_mut().map(|held| held.push_str(text));
+    let held = held_back().as_mut().map(|held| held.report.push_str(text));
     held.map_or_else(|| print_before_question(text), Ok)
 }
 

@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use super::outlook;
 use crate::cli::failure::Verdict;
-use crate::cli::findings::finding_text;
+use crate::cli::findings::{finding_text, most_severe};
+use crate::cli::output::set_quiet_summary;
 use crate::cli::shell::COLUMNS;
 use crate::cli::text::{bytes, count, filled, index_range, known, table};
 use crate::durable::parent;
@@ -70,6 +71,14 @@ pub(super) fn text(report: &Report, volumes: Option<&[VolumeForecast]>, ignored:
         text += &format!("Left out by --ignore: {}.\n", count(ignored as u64, "finding", "findings"));
     }
     text
+}
+
+/// Chooses what `--quiet` prints if the verdict is bad: the most severe findings, and the verdict.
+pub(super) fn summarize_for_quiet(report: &Report, verdict: Verdict) {
+    let worst = most_severe(&report.findings);
+    if !worst.is_empty() {
+        set_quiet_summary(findings_text(&worst) + &verdict_text(report, verdict));
+    }
 }
 
 /// The payloads that a release reads, and whether it was ever tried itself.
