@@ -34,6 +34,7 @@ mod hostile;
 mod if_absent;
 mod inputs;
 mod layers;
+mod log_diff;
 mod look;
 mod lost;
 mod members;
