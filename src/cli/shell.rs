@@ -10,8 +10,8 @@ use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::{durable::parent, state::StateDir};
 
 pub(super) const COLUMNS: usize = 80;
-/// Lines with servers' addresses in a command; who has more repeats it.
-const PLACE_LINES: usize = 4;
+/// Maximum number of addresses that a loop lists. A corrupt configuration can have thousands of members, and a command for each.
+const MAX_LISTED_ADDRESSES: usize = 32;
 
 /// Gives a directory another name beside it.
 pub(super) fn rename(dir: &Path, name: &str) -> String {
@@ -67,41 +67,67 @@ pub(super) fn folded(command: &str, indent: usize) -> String {
     text
 }
 
-/// A call of op-conductor or op-node, at one place or at each.
-pub(super) fn curl(places: &[String], method: &str, params: &[Value]) -> String {
+/// Returns a command that sends one RPC call to each of `addresses`.
+///
+/// The loop continues after a failure, because some of the servers are expected to be down or to refuse the call.
+pub(super) fn curl(addresses: &[String], method: &str, params: &[Value]) -> String {
     let curl = "curl -sSm30 -H content-type:application/json";
-    let all = places.iter().map(word).collect::<Vec<_>>().join(" ");
-    let options = textwrap::Options::new(COLUMNS - 12).word_splitter(textwrap::WordSplitter::NoHyphenation);
-    let mut lines =
-        textwrap::wrap(&all, options.break_words(false).word_separator(textwrap::WordSeparator::AsciiSpace));
-    lines.truncate(PLACE_LINES);
-    let (call, end) = match places {
-        [_] => (format!("{curl} {all}"), ""),
-        _ => (format!("for c in {}\ndo {curl} $c", lines.join(" ")), "; done"),
-    };
-    // JSON may go on in the next line, and so may quotes.
+    let data = format!("-d '{{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"{method}\"{}}}'", params_member(params));
+    if let [address] = addresses {
+        return format!("{curl} {} \\\n  {data}", address_word(address));
+    }
+    format!("{}\ndo {curl} $c \\\n  {data}; done", loop_header(addresses))
+}
+
+/// Returns the head of a `for` loop over `addresses`.
+///
+/// No address is omitted silently. A very long list is replaced by a variable, and the shell refuses to run the loop until the
+/// operator has set that variable.
+fn loop_header(addresses: &[String]) -> String {
+    let count = addresses.len();
+    if count > MAX_LISTED_ADDRESSES {
+        // zsh splits the output of a command into words, but not the value of a variable.
+        return format!(
+            ": \"${{RPC:?set it to the RPC addresses of all {count} servers}}\" &&\nfor c in $(echo \"$RPC\")"
+        );
+    }
+    let words: Vec<String> = addresses.iter().map(|address| address_word(address)).collect();
+    format!("for c in {}", words.join(" "))
+}
+
+/// Returns an address as an argument of curl, which must not be mistaken for a flag.
+fn address_word(address: &str) -> String {
+    if address.starts_with('-') { word(&format!("http://{address}")) } else { word(address) }
+}
+
+/// Returns the `params` member of a request, with its leading comma, for use inside single quotes.
+fn params_member(params: &[Value]) -> String {
     let params: Vec<String> = params.iter().map(|param| param.to_string().replace('\'', r"'\''")).collect();
-    let params = match params.concat().len() {
+    match params.concat().len() {
         0 => String::new(),
         1..50 => format!(",\n  \"params\":[{}]", params.join(",")),
         _ => format!(",\n  \"params\":[\n{}]", params.join(",\n")),
-    };
-    format!("{call} \\\n  -d '{{\"jsonrpc\":\"2.0\",\"id\":1,\"method\":\"{method}\"{params}}}'{end}")
+    }
 }
 
-/// Gives the op-node at `node` the blocks from `first` on that the log in `dir` has.
+/// Returns a command that replays the blocks of the log in `dir`, from block `first` on, to the op-node at `node`.
+///
+/// Each block goes through a pipe, because Linux limits an argument to 128 KiB. The command stops with a non-zero status at the
+/// first block that op-node does not accept.
 pub(super) fn give_back(dir: &str, first: u64, node: &str) -> String {
+    let node = address_word(node);
     format!(
         r#"op-conductor-init log --state-dir {dir} --block {first}.. --payload --format json |
-jq -c '{{jsonrpc:"2.0",id:1,
-  method:"admin_postUnsafePayload",params:[.payload]}}' |
-while read -r b; do curl -sS -H content-type:application/json -d "$b" {node}; done"#
+(while read -r b; do printf %s "$b" | jq -c '{{jsonrpc:"2.0",id:1,
+  method:"admin_postUnsafePayload",params:[.payload // error]}}' |
+curl -sSm30 -H content-type:application/json -d @- {node} |
+jq -n 'input | select(has("result") | not) | error' || exit; done)"#
     )
 }
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
+    use std::process::{Command, Output};
 
     use serde_json::json;
 
@@ -125,5 +151,73 @@ mod tests {
         let (place, body) = printed.split_once("\n-d\n").unwrap();
         assert!(place.ends_with(&format!("\n{host}")), "{command}");
         assert_eq!(serde_json::from_str::<Value>(body).unwrap()["params"], json!(params));
+    }
+
+    /// Runs a command as it is printed, after `setup` has replaced some programs by shell functions.
+    fn run_printed(setup: &str, command: &str, dir: &Path) -> Output {
+        let script = format!("{setup}\n{}", folded(command, 7));
+        Command::new("bash").args(["-c", &script]).current_dir(dir).env_remove("RPC").output().unwrap()
+    }
+
+    fn pod_addresses(count: usize) -> Vec<String> {
+        (0..count)
+            .map(|number| format!("op-conductor-{number}.op-conductor.sequencers.svc.cluster.local:8547"))
+            .collect()
+    }
+
+    /// A replacement for curl that prints the address it is given.
+    const PRINT_ADDRESS: &str = r#"curl() { echo "$4"; }"#;
+
+    #[test]
+    fn a_loop_calls_every_server() {
+        for count in [2, 7, MAX_LISTED_ADDRESSES] {
+            let addresses = pod_addresses(count);
+            let output = run_printed(PRINT_ADDRESS, &curl(&addresses, "conductor_pause", &[]), Path::new("/"));
+            assert_eq!(String::from_utf8(output.stdout).unwrap().lines().collect::<Vec<_>>(), addresses);
+        }
+    }
+
+    #[test]
+    fn a_loop_over_very_many_servers_runs_only_with_their_addresses() {
+        let command = curl(&pod_addresses(MAX_LISTED_ADDRESSES + 1), "conductor_pause", &[]);
+        let unset = run_printed(PRINT_ADDRESS, &command, Path::new("/"));
+        assert!(!unset.status.success() && unset.stdout.is_empty(), "{unset:?}");
+        let set = run_printed(&format!("{PRINT_ADDRESS}; RPC='a:1 b:1'"), &command, Path::new("/"));
+        assert_eq!(set.stdout, b"a:1\nb:1\n");
+    }
+
+    #[test]
+    fn an_address_with_a_leading_dash_is_not_a_flag_of_curl() {
+        let output = run_printed(PRINT_ADDRESS, &curl(&["-o:8547".to_owned()], "conductor_pause", &[]), Path::new("/"));
+        assert_eq!(output.stdout, b"http://-o:8547\n");
+    }
+
+    /// Replays three blocks of 200 kB to an op-node that sends `response`. Returns the requests, and whether the command succeeded.
+    fn replay(response: &str) -> (Vec<Value>, bool) {
+        let dir = tempfile::tempdir().unwrap();
+        let entries = (1..=3).map(|number| json!({"payload": {"number": number, "data": "f".repeat(200_000)}}));
+        std::fs::write(dir.path().join("log"), entries.map(|entry| format!("{entry}\n")).collect::<String>()).unwrap();
+        std::fs::write(dir.path().join("response"), response).unwrap();
+        // `env` makes the arguments pass through exec, where their length is limited.
+        let setup = r#"op-conductor-init() { cat log; }; curl() { env true "$@" && cat >>requests && cat response; }"#;
+        let output = run_printed(setup, &give_back("state", 1, "127.0.0.1:9545"), dir.path());
+        let requests = std::fs::read_to_string(dir.path().join("requests")).unwrap_or_default();
+        (requests.lines().map(|line| serde_json::from_str(line).unwrap()).collect(), output.status.success())
+    }
+
+    #[test]
+    fn replay_sends_blocks_that_are_larger_than_an_argument() {
+        let (requests, succeeded) = replay(r#"{"jsonrpc":"2.0","id":1,"result":null}"#);
+        let numbers: Vec<&Value> = requests.iter().map(|request| &request["params"][0]["number"]).collect();
+        assert_eq!(numbers, [1, 2, 3]);
+        assert!(succeeded);
+    }
+
+    #[test]
+    fn replay_stops_at_the_first_failure() {
+        for response in [r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"bad"}}"#, "<html>", ""] {
+            let (requests, succeeded) = replay(response);
+            assert_eq!((requests.len(), succeeded), (1, false), "{response}");
+        }
     }
 }

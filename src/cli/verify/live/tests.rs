@@ -170,11 +170,13 @@ fn reply(mut stream: TcpStream, state: &Mutex<State>, server: usize, network: &s
     _ = stream.write_all((head + &body).as_bytes());
 }
 
-/// At most 15 lines of 80 columns, and a shell takes the command.
+/// At most 15 lines of 80 columns, and a shell takes the command. Only a command for many servers may need more lines.
 fn assert_fits(answer: &Answer) {
     let text = &answer.text;
-    assert!(text.lines().count() <= 15 && text.lines().all(|line| line.chars().count() <= 80), "{text}");
     let command = answer.step.as_ref().map(|step| step.command(2)).unwrap_or_default();
+    let has_many_servers = answer.live.as_ref().is_some_and(|live| live.members.len() > 7);
+    let extra_lines = if has_many_servers { command.lines().count() } else { 0 };
+    assert!(text.lines().count() <= 15 + extra_lines && text.lines().all(|line| line.chars().count() <= 80), "{text}");
     let output = Command::new("sh").args(["-nc", &command]).output().unwrap();
     assert!(output.status.success() && text.contains(&command), "{text}{}", String::from_utf8_lossy(&output.stderr));
 }
