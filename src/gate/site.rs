@@ -121,7 +121,7 @@ impl Drop for Site {
         let (name, asked_for) = (self.name.clone(), locked(&self.asked_for).clone());
         // A thread and a client of its own: the runtime that we are dropped in may be ending. When it fails, nobody is left
         // to report it to; `docker ps` with the label shows what remains.
-        let swept = std::thread::spawn(move || {
+        let swept = std::thread::Builder::new().spawn(move || {
             let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
             let _ = runtime.block_on(async {
                 let docker = client().await?;
@@ -129,7 +129,7 @@ impl Drop for Site {
                 sweep(&docker, &name).await
             });
         });
-        let _ = swept.join();
+        let _ = swept.map(std::thread::JoinHandle::join);
     }
 }
 

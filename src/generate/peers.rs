@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use super::{Error, indented, unfit};
 use crate::cluster::{MembersFile, canonical_address, have_common_member};
 use crate::head::Endpoint;
+use crate::here::threads;
 use crate::raft::Configuration;
 use crate::state::Node;
 
@@ -64,15 +65,14 @@ impl Peers {
         let end = Instant::now() + ELECTION;
         loop {
             let mut peers = Peers::default();
-            std::thread::scope(|scope| {
-                for asked in endpoints.iter().map(|endpoint| scope.spawn(|| ask(endpoint))).collect::<Vec<_>>() {
-                    match asked.join().unwrap_or_else(|_| Err(("asking a server failed".to_owned(), false))) {
-                        Ok(answer) => peers.answers.push(answer),
-                        Err((reason, true)) => peers.silent.push(reason),
-                        Err((reason, false)) => peers.unasked.push(reason),
-                    }
+            for result in threads::map_concurrently(endpoints, ask) {
+                match result {
+                    Ok(Ok(answer)) => peers.answers.push(answer),
+                    Ok(Err((reason, true))) => peers.silent.push(reason),
+                    Ok(Err((reason, false))) => peers.unasked.push(reason),
+                    Err(panicked) => peers.unasked.push(panicked.to_string()),
                 }
-            });
+            }
             let elects = !peers.answers.is_empty() && peers.leader().is_none();
             let is_unclear = peers.answers.iter().any(|answer| answer.leader.is_err());
             if !(elects && (may_wait || is_unclear)) || Instant::now() > end {
@@ -161,10 +161,10 @@ impl Peers {
 /// The reason for a missing answer, and whether it is that nothing runs there.
 fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
     let endpoint = &endpoint.clone().with_timeout(TIMEOUT);
-    let (members, leader) = std::thread::scope(|scope| {
-        let leader = scope.spawn(|| endpoint.result::<Option<Leader>>("conductor_leaderWithID", &json!([])));
-        (endpoint.call("conductor_clusterMembership"), leader.join())
-    });
+    let (leader, members) = threads::join(
+        || endpoint.result::<Option<Leader>>("conductor_leaderWithID", &json!([])),
+        || endpoint.call("conductor_clusterMembership"),
+    );
     let members = members.map_err(|error| (error.to_string(), Endpoint::is_nobody(&error)))?;
     if is_without_members(&members) {
         return Err((format!("{endpoint} runs without state: it knows of no cluster"), true));
@@ -172,7 +172,7 @@ fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
     let members = MembersFile::parse(&String::from_utf8_lossy(&members)).and_then(|file| file.list_of(&[]).cloned());
     let members = members.map_err(|error| (format!("asking {endpoint} for the members: {error}"), false))?;
     let members = Configuration { servers: members.servers };
-    let leader = leader.map_err(|_| "asking it failed".to_owned()).and_then(|it| it.map_err(|error| error.to_string()));
+    let leader = leader.map_err(|panicked| panicked.to_string()).and_then(|it| it.map_err(|error| error.to_string()));
     // The id is empty while nobody leads. While leadership is overridden, it is some words. (op-conductor conductor/service.go
     // LeaderWithID)
     let leader = leader.map(|leader| leader.map(|leader| leader.id).filter(|id| members.server(id).is_some()));

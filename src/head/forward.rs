@@ -7,9 +7,10 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use ureq::config::Config;
 use ureq::http::{Uri, header};
-use ureq::unversioned::resolver::DefaultResolver;
 use ureq::unversioned::transport::{Buffers, ConnectionDetails, Connector, DefaultConnector, NextTimeout, Transport};
 use ureq::{Agent, Error, Proxy};
+
+use super::resolver::SystemResolver;
 
 /// A question for `proxy`, as the library is asked it.
 pub(super) struct Forwarded {
@@ -35,7 +36,7 @@ impl Forwarded {
         let asked = format!("{scheme}://{}:{}{path}", proxy.host(), proxy.port());
         let connector = DefaultConnector::new().chain(WholeUrl { origin: format!("http://{host}") });
         Ok(Forwarded {
-            agent: Agent::with_parts(config, connector, DefaultResolver::default()),
+            agent: Agent::with_parts(config, connector, SystemResolver),
             uri: asked.parse().map_err(|_| Error::InvalidProxyUrl)?,
             headers,
         })

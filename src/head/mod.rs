@@ -4,6 +4,7 @@ mod block_id;
 mod forward;
 mod json;
 mod proxy;
+mod resolver;
 mod rpc;
 mod transaction;
 mod trust;
@@ -20,6 +21,7 @@ use crate::payload::{Envelope, EnvelopeError, Head, RightHash};
 use crate::report::{TextError, decode_text, plain};
 pub use block_id::{BlockId, BlockIdError};
 pub use json::JsonError;
+pub(crate) use resolver::new_agent;
 pub use rpc::{Endpoint, ExchangeError, RpcError};
 
 /// More bytes than this aren't read. The largest blocks have a few MiB, and as JSON ten times as many.

@@ -24,6 +24,7 @@ use ureq::{Agent, Body, Proxy, RequestBuilder, Timeout};
 use super::forward::Forwarded;
 use super::json::{self, JsonError, first_words};
 use super::proxy::{Proxies, port_of};
+use super::resolver::new_agent;
 use super::{BlockId, Error, MAX_LEN, trust};
 use crate::payload::{Envelope, Hash};
 
@@ -293,7 +294,7 @@ impl Endpoint {
                 let config = config.proxy(proxy.cloned());
                 // Reading the certificates takes some milliseconds.
                 let tls = is_https.then(|| TlsConfig::builder().root_certs(trust::roots()).build());
-                config.tls_config(tls.unwrap_or_default()).build().new_agent()
+                new_agent(config.tls_config(tls.unwrap_or_default()).build())
             });
             return Ok(agent.post(&self.uri));
         };

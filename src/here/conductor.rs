@@ -68,8 +68,10 @@ impl Processes {
     /// The same, and those that would be started by this environment or by systemd.
     pub(crate) fn conductors(&self) -> Vec<Conductor> {
         let mut found = self.running();
-        let own: Vec<(String, String)> =
-            std::env::vars().filter(|(name, _)| name.starts_with("OP_CONDUCTOR_")).collect();
+        let own: Vec<(String, String)> = std::env::vars_os()
+            .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
+            .filter(|(name, _)| name.starts_with("OP_CONDUCTOR_"))
+            .collect();
         let own = Settings::new([], own.iter().map(|(name, value)| (name.as_str(), value.as_str())));
         let stopped = |settings| self.of_settings(settings, None, Some(Path::new("/")));
         let services =

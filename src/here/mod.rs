@@ -4,6 +4,7 @@
 mod conductor;
 mod settings;
 mod tell;
+pub(crate) mod threads;
 
 use std::fmt;
 use std::fs;

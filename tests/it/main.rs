@@ -26,6 +26,7 @@ mod corrupt_log;
 mod damage;
 mod docs;
 mod elsewhere;
+mod environment;
 mod finding_limits;
 mod findings;
 mod handover;

@@ -170,9 +170,21 @@ pub(super) fn adapt(arg: clap::Arg) -> clap::Arg {
 /// More bytes than this aren't read of a file with settings.
 const MAX_LEN: u64 = 16 << 20;
 
+/// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a thread, so that is checked first.
+fn start_runtime() -> Result<Runtime, Failure> {
+    let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
+    // The spinner and tokio's pool for blocking work need one thread each.
+    crate::here::threads::check_available(worker_count + 2).map_err(|error| {
+        Failure::unable(error)
+            .at("cannot start a thread")
+            .hint("raise the process limit (ulimit -u, or the container's pids limit)")
+    })?;
+    Runtime::new().map_err(Failure::unable)
+}
+
 impl Gate {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let runtime = Runtime::new().map_err(Failure::unable)?;
+        let runtime = start_runtime()?;
         let _in_runtime = runtime.enter();
         if self.clean {
             return runtime.block_on(clean::clean()).map(|()| Verdict::Fine);

@@ -11,6 +11,7 @@ use ureq::http::Uri;
 use ureq::{Agent, Error};
 
 use super::names::Names;
+use crate::head::new_agent;
 
 /// All methods that are ever sent, by [`Questions`]. Each list goes in one exchange.
 pub(crate) const METHODS: [&[&str]; 3] = [
@@ -168,7 +169,7 @@ pub(super) fn ask(names: &Names, place: &Place, questions: Questions, limit: Dur
     };
     let config =
         Agent::config_builder().timeout_global(Some(limit)).proxy(None).max_redirects(0).http_status_as_error(false);
-    let request = Agent::from(config.build()).post(url).header("host", format!("{}:{}", place.host, place.port));
+    let request = new_agent(config.build()).post(url).header("host", format!("{}:{}", place.host, place.port));
     let silence = |error| if matches!(error, Error::Timeout(_)) { Silence::Late } else { Silence::Unasked };
     let mut response = request.header("content-type", "application/json").send(body).map_err(silence)?;
     let date = response.headers().get("date").and_then(|date| date.to_str().ok());

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::net::IpAddr;
 use std::path::Path;
-use std::thread::{scope, sleep};
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -24,7 +24,7 @@ pub(crate) use member::{Listed, Member};
 use names::Names;
 
 use super::Report;
-use crate::here::{Conductor, Mute, Stage, tell};
+use crate::here::{Conductor, Mute, Stage, tell, threads};
 use crate::report::Severity;
 
 /// The longest time between two blocks of any chain, where nobody says what it is.
@@ -113,6 +113,19 @@ pub(crate) struct Live {
     is_young: bool,
     rises: bool,
     stands: bool,
+}
+
+/// The results of one round of requests to a member.
+struct Probe {
+    is_raft_port_open: Option<bool>,
+    conductor: Result<Answers, Silence>,
+    /// The responses of its op-node and its execution client, through op-conductor.
+    proxied: Result<Answers, Silence>,
+}
+
+impl Probe {
+    const UNKNOWN: Probe =
+        Probe { is_raft_port_open: None, conductor: Err(Silence::Unasked), proxied: Err(Silence::Unasked) };
 }
 
 impl Local {
@@ -247,27 +260,15 @@ impl Live {
     /// Asks all at once.
     fn look(&mut self, limit: Duration) {
         let listed: Vec<Listed> = self.members.iter().map(|it| it.listed.clone()).collect();
-        let (names, is_among_them) = (&self.names, self.is_among_them);
-        let nodes =
-            self.here.iter().filter_map(|it| Some((it.it.id.clone(), Place::of_url(it.it.settings.get("node.rpc")?)?)));
-        self.nodes = scope(|scope| {
-            let nodes: Vec<_> =
-                nodes.map(|(id, at)| (id, scope.spawn(move || ask(names, &at, Questions::Node, limit)))).collect();
-            for member in &mut self.members {
-                let listed = &listed;
-                scope.spawn(move || {
-                    let (is_open, answer, passed) = std::thread::scope(|scope| {
-                        let open =
-                            scope.spawn(|| is_open(names, member.listed.place(), limit).filter(|_| is_among_them));
-                        let answer = scope.spawn(|| ask(names, &member.rpc, Questions::Conductor, limit));
-                        let passed = ask(names, &member.rpc, Questions::PassedOn, limit);
-                        (open.join().unwrap_or_default(), answer.join().unwrap_or(Err(Silence::Unasked)), passed)
-                    });
-                    member.hear(is_open, answer, passed, listed);
-                });
-            }
-            nodes.into_iter().filter_map(|(id, told)| Some((id, told.join().ok()?.ok()?))).collect()
-        });
+        let (node_answers, probes) = threads::join(
+            || self.query_local_nodes(limit),
+            || threads::map_concurrently(&self.members, |member| self.probe(member, limit)),
+        );
+        self.nodes = node_answers.unwrap_or_default();
+        for (member, probe) in self.members.iter_mut().zip(probes) {
+            let probe = probe.unwrap_or(Probe::UNKNOWN);
+            member.hear(probe.is_raft_port_open, probe.conductor, probe.proxied, &listed);
+        }
         // Those of this machine, and the leader's, to which its op-conductor passes questions on.
         for member in &self.members {
             if let Some(passed) = &member.passed {
@@ -277,6 +278,34 @@ impl Live {
         self.find_leader();
         self.find_head();
         self.conclude();
+    }
+
+    /// Returns the responses of the op-nodes that local op-conductors use, by server id.
+    fn query_local_nodes(&self, limit: Duration) -> BTreeMap<String, Answers> {
+        let responses = threads::map_concurrently(&self.here, |local| {
+            let url = Place::of_url(local.it.settings.get("node.rpc")?)?;
+            let answers = ask(&self.names, &url, Questions::Node, limit).ok()?;
+            Some((local.it.id.clone(), answers))
+        });
+        responses.into_iter().filter_map(|response| response.ok().flatten()).collect()
+    }
+
+    /// Checks the Raft port of a member and queries its op-conductor, concurrently.
+    fn probe(&self, member: &Member, limit: Duration) -> Probe {
+        let (is_open, (conductor, proxied)) = threads::join(
+            || is_open(&self.names, member.listed.place(), limit),
+            || {
+                threads::join(
+                    || ask(&self.names, &member.rpc, Questions::Conductor, limit),
+                    || ask(&self.names, &member.rpc, Questions::PassedOn, limit),
+                )
+            },
+        );
+        Probe {
+            is_raft_port_open: if self.is_among_them { is_open.unwrap_or_default() } else { None },
+            conductor: conductor.unwrap_or(Err(Silence::Unasked)),
+            proxied,
+        }
     }
 
     fn find_leader(&mut self) {

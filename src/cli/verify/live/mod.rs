@@ -6,14 +6,16 @@ mod steps;
 mod tests;
 mod words;
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::net::UdpSocket;
 use std::thread;
 
-use super::steps::{Step, run};
+use super::steps::{Step, run, step};
 use crate::cli::failure::Verdict;
 use crate::cli::text::path_word;
 use crate::here::Conductor;
+use crate::here::threads::map_concurrently;
 use crate::verify::live::{Limits, Live, Local, Place, Silence};
 use words::{page, said};
 
@@ -33,18 +35,30 @@ pub(super) struct Answer {
 
 /// The answers for these op-conductors of a machine, the worst first. `own` is the network of this process.
 pub(super) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -> Vec<Answer> {
-    let networks: BTreeSet<Option<u64>> = conductors.iter().map(|it| it.network).collect();
-    let mut answers: Vec<Answer> = at_once(networks, |network| {
-        let conductors: Vec<Conductor> = conductors.iter().filter(|it| it.network == network).cloned().collect();
-        let apart = conductors.first().and_then(|it| it.pid).filter(|_| network != own);
-        // The thread that asks is in its network, and so are the threads that it starts.
-        match network == own || conductors.first().is_some_and(Conductor::enter) {
-            true => {
-                at_once(clusters(at_once(conductors, |it| [Local::new(it, limits)])), |it| [judge(it, apart, limits)])
+    let mut by_network: BTreeMap<Option<u64>, Vec<Conductor>> = BTreeMap::new();
+    for conductor in conductors {
+        by_network.entry(conductor.network).or_default().push(conductor.clone());
+    }
+    let groups: Vec<Vec<Conductor>> = by_network.into_values().collect();
+    let caller = thread::current().id();
+    let mut answers = answer_each(
+        &groups,
+        |group| name(&group[0]),
+        |group| {
+            let first = &group[0];
+            if first.network == own {
+                return check_clusters(group, None, limits);
             }
-            false => conductors.iter().map(out_of_reach).collect(),
-        }
-    });
+            // A thread stays in the namespace that it enters, and so do the threads that it starts. The caller must not enter one.
+            if thread::current().id() == caller {
+                vec![unchecked(name(first), "no thread could be started to enter its network namespace")]
+            } else if first.enter() {
+                check_clusters(group, first.pid, limits)
+            } else {
+                group.iter().map(out_of_reach).collect()
+            }
+        },
+    );
     answers.sort_by_key(|answer| match answer.verdict {
         Verdict::Bad => 0,
         Verdict::Inconclusive => 1,
@@ -68,15 +82,45 @@ pub(super) fn text(answers: &[Answer], has_steps: bool) -> String {
     answers.iter().filter_map(one).collect::<Vec<_>>().join("\n")
 }
 
-/// All that `work` gives for each item, each in a thread of its own.
-fn at_once<T: Send, R: IntoIterator + Send>(
-    items: impl IntoIterator<Item = T>,
-    work: impl Fn(T) -> R + Sync,
-) -> Vec<R::Item> {
-    thread::scope(|scope| {
-        let threads: Vec<_> = items.into_iter().map(|item| scope.spawn(|| work(item))).collect();
-        threads.into_iter().filter_map(|it| it.join().ok()).flatten().collect()
-    })
+/// Returns one answer per cluster for op-conductors of one network namespace. `apart` is as for [`of_live`].
+fn check_clusters(conductors: &[Conductor], apart: Option<u32>, limits: Limits) -> Vec<Answer> {
+    let mut answers = Vec::new();
+    let mut locals = Vec::new();
+    let results = map_concurrently(conductors, |conductor| Local::new(conductor.clone(), limits));
+    for (conductor, result) in conductors.iter().zip(results) {
+        match result {
+            Ok(local) => locals.push(local),
+            Err(panicked) => answers.push(unchecked(name(conductor), panicked)),
+        }
+    }
+    answers.extend(answer_each(
+        &clusters(locals),
+        |cluster| name(&cluster[0].it),
+        |cluster| vec![judge(cluster.clone(), apart, limits)],
+    ));
+    answers
+}
+
+/// Runs `check` for all items concurrently. An item whose check panics gets an inconclusive answer, so it counts in the verdict.
+fn answer_each<T: Sync>(
+    items: &[T],
+    name_of: impl Fn(&T) -> String,
+    check: impl Fn(&T) -> Vec<Answer> + Sync,
+) -> Vec<Answer> {
+    let mut answers = Vec::new();
+    for (item, result) in items.iter().zip(map_concurrently(items, check)) {
+        match result {
+            Ok(found) => answers.extend(found),
+            Err(panicked) => answers.push(unchecked(name_of(item), panicked)),
+        }
+    }
+    answers
+}
+
+/// Returns the inconclusive answer for an op-conductor that could not be checked.
+fn unchecked(name: String, reason: impl Display) -> Answer {
+    let text = format!("UNKNOWN: could not check {name}: {reason}");
+    step_alone(name, step(text), Verdict::Inconclusive)
 }
 
 /// One cluster has a member in common, by id and address, and the same chain.

@@ -261,3 +261,10 @@ fn many_servers_with_long_names_have_room() {
     World::new(&ids, paused).answer();
     World::new(&ids[..3], paused).answer();
 }
+
+#[test]
+fn a_cluster_whose_check_panics_is_inconclusive() {
+    let answers = answer_each(&["state/n1"], ToString::to_string, |_| panic!("a bug in the check"));
+    let verdicts: Vec<_> = answers.iter().map(|answer| (answer.name.as_str(), answer.verdict)).collect();
+    assert_eq!(verdicts, [("state/n1", Verdict::Inconclusive)]);
+}
