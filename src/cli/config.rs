@@ -13,12 +13,12 @@
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use toml::{Table, Value};
 
 use super::failure::Failure;
 use crate::durable::read_given;
-use crate::report::{TextError, decode_text, plain};
+use crate::report::{TextError, decode_text, describe_toml_error, plain};
 
 /// More than anybody would write.
 const MAX_LEN: u64 = 1 << 20;
@@ -41,7 +41,7 @@ pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Failure> {
             text => text?,
         };
         let mut values = Vec::new();
-        add("", &text.parse().context("not TOML")?, &mut values)?;
+        add("", &text.parse().map_err(|error| anyhow!("not TOML: {}", describe_toml_error(&error)))?, &mut values)?;
         anyhow::Ok(values)
     };
     values().with_context(|| format!("the configuration file {}", path.display())).map_err(Failure::unable)

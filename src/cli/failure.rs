@@ -109,6 +109,13 @@ impl Failure {
         self
     }
 
+    /// Passes the message and the hint through `redact`. The causes of the error are reduced to their text.
+    pub(crate) fn redacted(self, redact: impl Fn(&str) -> String) -> Failure {
+        let hint = self.next_step().as_deref().map(&redact);
+        let error = anyhow::Error::msg(redact(&format!("{:#}", self.error)));
+        Failure { error, hint, ..self }
+    }
+
     /// Says what was done although the answer could not be written.
     pub(crate) fn after(self, done: &str) -> Failure {
         self.at(format!("{done}, but the answer could not be written"))

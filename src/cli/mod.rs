@@ -34,6 +34,7 @@ mod pages;
 mod progress;
 mod prompt;
 mod recover;
+mod redact;
 mod replaced;
 mod restore;
 mod salvage;
@@ -59,6 +60,7 @@ use crate::here::Processes;
 use failure::{Failure, Verdict};
 use line::Line;
 use output::notice;
+use redact::{redact_arguments, refuse_unquoted_header};
 use variables::Environment;
 
 const EXIT_STATUS: &str = "\
@@ -144,11 +146,11 @@ fn outlive_size_limit() {
 
 /// Runs the command and says how it ended.
 fn run(args: &[OsString]) -> ExitCode {
-    if let Some(failure) = op_cdtr::answer(args) {
-        return unanswered::end(&failure, args);
-    }
     let declared = command();
     let (mut line, mut warnings) = (Line::new(&declared, args), op_cdtr::warnings(std::env::vars_os()));
+    if let Some(failure) = op_cdtr::answer(args) {
+        return unanswered::end(failure, &line);
+    }
     let guess = match line.is_help {
         // Help is there whatever variables and files say.
         true => line.place_directories(|_| true).and_then(|()| words::clean(&mut line)).map(|()| None),
@@ -157,7 +159,7 @@ fn run(args: &[OsString]) -> ExitCode {
     let words = line.words();
     let guess = match guess {
         Ok(guess) => guess,
-        Err(failure) => return unanswered::end(&failure, &words),
+        Err(failure) => return unanswered::end(failure, &line),
     };
     let parse = |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
     // The answer of a quiet call that fails is for people.
@@ -179,7 +181,7 @@ fn run(args: &[OsString]) -> ExitCode {
         Err(failure) => {
             output::print_quiet_summary();
             let failure = if line.flag("--lock-timeout").is_some() { failure.suggest_lock_timeout() } else { failure };
-            unanswered::end(&failure, &words)
+            unanswered::end(failure, &line)
         }
     }
 }
@@ -189,7 +191,9 @@ fn complete(line: &mut Line<'_>, warnings: &mut Vec<String>) -> Result<Option<gu
     let (mut environment, verbs) = (Environment::new(std::env::vars_os()), line.verbs.clone());
     let files = environment.read_files(verbs[0]);
     let is_set = |arg: &clap::Arg| environment.has(&verbs, arg);
-    let placed = restore::place_backup(line, is_set).and_then(|()| line.place_directories(is_set));
+    let placed = refuse_unquoted_header(line)
+        .and_then(|()| restore::place_backup(line, is_set))
+        .and_then(|()| line.place_directories(is_set));
     warnings.extend(environment.warnings(verbs[0]));
     // Also before a failure: a variable may ask for it as JSON.
     warnings.extend(environment.apply(line));
@@ -206,9 +210,9 @@ fn not_understood(error: &clap::Error, line: &Line<'_>, warnings: &[String]) -> 
     }
     if error.use_stderr() {
         warnings.iter().for_each(notice);
-        unanswered::report(&failure::of_usage(error), &line.words());
+        unanswered::report(&failure::of_usage(error).redacted(|text| redact_arguments(text, line)), line);
     }
-    output::print_usage(error);
+    output::print_clap_text(error, &redact_arguments(&error.render().to_string(), line));
     // As `--flag <VALUE>`, or `--flag[=<BOOL>]`.
     let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
     let wrong = shown.split([' ', '[', '=']).next().and_then(|flag| line.flag(flag));

@@ -146,13 +146,18 @@ pub(super) fn error(line: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{}", plain_text(&line.to_string()));
 }
 
-/// Writes why the call can't be understood, or help, in colours where there is no name in it that must be changed.
+/// Prints clap's help or version text.
 pub(super) fn print_usage(text: &clap::Error) {
-    let shown = text.render().to_string();
-    match plain_text(&shown) == shown {
+    print_clap_text(text, &text.render().to_string());
+}
+
+/// Prints `shown`, the text of a clap error after any redaction. It keeps clap's colours if nothing had to be changed.
+pub(super) fn print_clap_text(original: &clap::Error, shown: &str) {
+    if plain_text(shown) == original.render().to_string() {
         // There is no way to report that the terminal is gone.
-        true => _ = text.print(),
-        false => error(shown.trim_end()),
+        _ = original.print();
+    } else {
+        error(shown.trim_end());
     }
 }
 

@@ -6,8 +6,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use super::failure::Failure;
+use super::line::Line;
 use super::output::{self, print_error};
 use super::output_file::{is_one_file, write_report};
+use super::redact::redact_arguments;
 use super::{github, html, junit};
 use crate::payload::Release;
 
@@ -15,14 +17,16 @@ use crate::payload::Release;
 const REPORTING: [&str; 2] = ["verify", "gate"];
 
 /// Says why there is no answer.
-pub(super) fn end(failure: &Failure, words: &[OsString]) -> ExitCode {
-    report(failure, words);
-    output::error(failure);
+pub(super) fn end(failure: Failure, line: &Line<'_>) -> ExitCode {
+    let failure = failure.redacted(|text| redact_arguments(text, line));
+    report(&failure, line);
+    output::error(&failure);
     ExitCode::from(failure.exit_code())
 }
 
 /// The same for programs, and in the reports, but not on standard error.
-pub(super) fn report(failure: &Failure, words: &[OsString]) {
+pub(super) fn report(failure: &Failure, line: &Line<'_>) {
+    let words = &line.words();
     let wants = |format: &str| values(words, "--format").any(|value| value == format);
     if wants("github") {
         github::add_failure(failure);
@@ -34,7 +38,7 @@ pub(super) fn report(failure: &Failure, words: &[OsString]) {
     let verb = words.iter().skip(1).find(|word| !word.as_bytes().starts_with(b"-"));
     let Some(verb) = REPORTING.into_iter().find(|name| verb.is_some_and(|verb| verb == name)) else { return };
     if verb == "gate" && wants("github") {
-        _ = github::add_output(&[("verdict", answer.message), ("failed", asked_for(words))]);
+        _ = github::add_output(&[("verdict", answer.message), ("failed", redact_arguments(&asked_for(words), line))]);
     }
     // That one can't be written is less than why there is nothing to write.
     let junit: Vec<&Path> = values(words, "--junit").map(Path::new).collect();

@@ -11,7 +11,7 @@ use clap::Arg;
 use super::failure::Failure;
 use super::line::{Line, is_path};
 use super::secret::is_secret;
-use crate::report::{is_invisible, items, plain, remember, unfilled};
+use crate::report::{is_invisible, items, plain, redact_url, remember, unfilled};
 
 /// Makes the values of a line what is meant by them.
 pub(super) fn clean(line: &mut Line<'_>) -> Result<(), Failure> {
@@ -44,8 +44,8 @@ fn value(arg: &Arg, text: &str, has_members: bool) -> Result<String, String> {
     if is_path(arg) {
         return Ok(words.into_iter().map(one_path).collect::<Result<Vec<_>, _>>()?.join(","));
     }
-    if let Some(found) = words.iter().find_map(|word| unfilled(word)).filter(|_| !has_members) {
-        return Err(never_replaced(found));
+    if !has_members {
+        words.iter().copied().try_for_each(refuse_placeholder)?;
     }
     let choices = arg.get_possible_values();
     let choice = |word: &str| {
@@ -101,9 +101,7 @@ fn path(text: &str) -> Result<&str, String> {
     let path = plain(text);
     // As a browser or a file manager copies it.
     let path = path.strip_prefix("file://").filter(|path| path.starts_with('/')).unwrap_or(path);
-    if let Some(found) = unfilled(path) {
-        return Err(never_replaced(found));
-    }
+    refuse_placeholder(path)?;
     if path == "~" || path.starts_with("~/") {
         return Err(format!(
             "{path:?} begins with ~, which a shell expands to the home directory only at the beginning of a word: write $HOME, or ./~ for a directory of that name"
@@ -116,8 +114,14 @@ fn path(text: &str) -> Result<&str, String> {
     }
 }
 
-fn never_replaced(found: &str) -> String {
-    format!("{found:?} was never replaced by a value: no shell or template has expanded this variable or placeholder")
+/// Refuses a value that still contains a variable or a placeholder.
+fn refuse_placeholder(text: &str) -> Result<(), String> {
+    let Some(found) = unfilled(text) else { return Ok(()) };
+    // What looks like a variable may be part of a password.
+    let shown = if redact_url(text).contains(found) { format!("{found:?}") } else { "a part of the URL".to_owned() };
+    Err(format!(
+        "{shown} was never replaced by a value: no shell or template has expanded this variable or placeholder"
+    ))
 }
 
 #[cfg(test)]

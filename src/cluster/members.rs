@@ -105,7 +105,7 @@ const MEMBERS_FORMATS: &str =
 pub enum MembersError {
     #[error("expected {MEMBERS_FORMATS}: {0}")]
     Json(serde_json::Error),
-    #[error("expected {MEMBERS_FORMATS}: {}", .0.to_string().trim_end())]
+    #[error("expected {MEMBERS_FORMATS}: {}", crate::report::describe_toml_error(.0))]
     Toml(toml::de::Error),
     #[error("expected {MEMBERS_FORMATS}, found {found}")]
     Form { found: &'static str },

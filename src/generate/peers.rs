@@ -170,7 +170,9 @@ fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
         return Err((format!("{endpoint} runs without state: it knows of no cluster"), true));
     }
     let members = MembersFile::parse(&String::from_utf8_lossy(&members)).and_then(|file| file.list_of(&[]).cloned());
-    let members = members.map_err(|error| (format!("asking {endpoint} for the members: {error}"), false))?;
+    let members = members.map_err(|error| {
+        (format!("asking {endpoint} for the members: {}", endpoint.redact(&error.to_string())), false)
+    })?;
     let members = Configuration { servers: members.servers };
     let leader = leader.map_err(|panicked| panicked.to_string()).and_then(|it| it.map_err(|error| error.to_string()));
     // The id is empty while nobody leads. While leadership is overridden, it is some words. (op-conductor conductor/service.go

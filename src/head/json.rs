@@ -118,10 +118,11 @@ pub(super) fn refusal(json: &[u8]) -> Option<JsonError> {
     Document::parse(json).ok()?.error.map(answer_of)
 }
 
+/// Decodes a JSON-RPC error. The message is complete: the caller removes secrets from it, and then shortens it.
 fn answer_of(error: &RawValue) -> JsonError {
     let Refusal { code, message } =
         serde_json::from_str(error.get()).unwrap_or_else(|_| Refusal { code: 0, message: error.get().to_owned() });
-    JsonError::Answer { code, message: first_words(&message) }
+    JsonError::Answer { code, message }
 }
 
 /// The first line, cut when it is long.

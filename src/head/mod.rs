@@ -6,6 +6,7 @@ mod json;
 mod proxy;
 mod resolver;
 mod rpc;
+mod secrets;
 mod transaction;
 mod trust;
 
@@ -89,7 +90,12 @@ fn decode(bytes: &[u8]) -> Result<Envelope, Error> {
         text => text?,
     };
     match plain(answer_in(&text)) {
-        text if text.starts_with(['{', '[']) => json::envelope(text.as_bytes()),
+        text if text.starts_with(['{', '[']) => json::envelope(text.as_bytes()).map_err(|error| match error {
+            Error::Json(JsonError::Answer { code, message }) => {
+                JsonError::Answer { code, message: first_words(&message) }.into()
+            }
+            other => other,
+        }),
         text if text.starts_with("0x") || text.starts_with("0X") || is_hex(text) => {
             Ok(Envelope::decode(&const_hex::decode(joined(text).to_ascii_lowercase()).map_err(JsonError::Hex)?)?)
         }

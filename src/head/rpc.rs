@@ -12,10 +12,9 @@ use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, Error as _};
 use serde_json::{Value, json};
 use ureq::http::header::LOCATION;
-use ureq::http::uri::PathAndQuery;
 use ureq::http::{HeaderName, HeaderValue, Response, Uri};
 use ureq::tls::TlsConfig;
 use ureq::typestate::WithBody;
@@ -25,13 +24,13 @@ use super::forward::Forwarded;
 use super::json::{self, JsonError, first_words};
 use super::proxy::{Proxies, port_of};
 use super::resolver::new_agent;
+use super::secrets::Secrets;
 use super::{BlockId, Error, MAX_LEN, trust};
 use crate::payload::{Envelope, Hash};
+use crate::report::{REDACTED, redact_urls};
 
 /// For the whole exchange.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// Shorter parts of URLs and headers are words, such as Bearer, and not keys.
-const MIN_SECRET_LEN: usize = 8;
 /// What the C libraries of Linux (two) and macOS answer for a name that nobody has. Whatever else is wrong with a name is an error
 /// of the same kind. (getaddrinfo(3) EAI_NONAME)
 const NO_SUCH_NAME: [&str; 3] =
@@ -85,7 +84,7 @@ pub enum RpcError {
     /// The environment has a proxy for it that can't be used. It isn't repeated.
     #[error("asking {url}: the environment's proxy is not a URL that can be used: expected http://host:port")]
     Proxy { url: String },
-    /// The port is not valid.
+    /// The port is not valid. It is `...` if it may be part of a password.
     #[error("expected a port from 1 to 65535 in the URL, found {port:?}")]
     Port { port: String },
     /// The server redirects to another one. That would get the headers too, so it isn't followed.
@@ -170,7 +169,9 @@ impl Endpoint {
         let port =
             uri.authority().and_then(|it| it.as_str().rsplit('@').next()?.strip_prefix(it.host())?.strip_prefix(':'));
         if let Some(port) = port.filter(|_| uri.port_u16().is_none_or(|port| port == 0)) {
-            return Err(RpcError::Port { port: port.to_owned() });
+            // In `http://name:pass/word@host`, the parser takes the start of the password for the port.
+            let is_number = port.bytes().all(|byte| byte.is_ascii_digit()) && !path_has_at_sign(&uri);
+            return Err(RpcError::Port { port: if is_number { port } else { REDACTED }.to_owned() });
         }
         let userinfo = uri.authority().and_then(|authority| authority.as_str().rsplit_once('@'));
         if userinfo.is_some_and(|(userinfo, _)| userinfo.contains('%')) {
@@ -254,7 +255,7 @@ impl Endpoint {
             status => Err(match json::refusal(&body) {
                 Some(error) => self.answer(error),
                 None => {
-                    let body = self.without_secrets(&first_words(&String::from_utf8_lossy(&body)));
+                    let body = self.quote(&String::from_utf8_lossy(&body));
                     let url = format!("{self}{}", through(proxy.as_ref().map(|proxy| shown(proxy.uri())).as_deref()));
                     RpcError::Status { url, status, body }
                 }
@@ -264,21 +265,33 @@ impl Endpoint {
 
     fn answer(&self, error: JsonError) -> RpcError {
         let error = match error {
-            JsonError::Answer { code, message } => JsonError::Answer { code, message: self.without_secrets(&message) },
+            JsonError::Answer { code, message } => JsonError::Answer { code, message: self.quote(&message) },
+            // serde quotes a string that it found in place of another type.
+            JsonError::Part { part, cause } => {
+                JsonError::Part { part, cause: serde_json::Error::custom(self.redact(&cause.to_string())) }
+            }
             other => other,
         };
         RpcError::Answer { url: self.to_string(), error }
     }
 
-    /// Text of a server without secrets: it may repeat the key that it doesn't know.
-    fn without_secrets(&self, text: &str) -> String {
-        let headers = self.headers.iter().filter_map(|(_, value)| value.to_str().ok());
-        let authority = self.uri.authority().and_then(|authority| authority.as_str().rsplit_once('@'));
-        let userinfo = authority.map(|(userinfo, _)| userinfo);
-        let path = self.uri.path_and_query().map(PathAndQuery::as_str);
-        let parts = headers.chain(userinfo).chain(path).flat_map(|secret| secret.split([' ', ':', '/', '?', '&', '=']));
-        let secrets = parts.filter(|part| part.len() >= MIN_SECRET_LEN);
-        secrets.fold(text.to_owned(), |text, secret| text.replace(secret, "..."))
+    /// Returns the beginning of a server's text for use in a message.
+    fn quote(&self, text: &str) -> String {
+        first_words(&self.redact(text.lines().next().unwrap_or_default()))
+    }
+
+    /// Returns a server's text without the secrets of this endpoint and of its proxy.
+    pub(crate) fn redact(&self, text: &str) -> String {
+        let mut secrets = Secrets::default();
+        secrets.add_url(&self.uri);
+        if let Ok(Some(proxy)) = self.proxies.of(&self.uri) {
+            secrets.add_url(proxy.uri());
+        }
+        for (name, value) in &self.headers {
+            secrets.add_header(name, value);
+        }
+        // An op-conductor repeats the URL of its execution client when it cannot reach it.
+        redact_urls(&secrets.redact(text))
     }
 
     /// A request to the server, or to the proxy that forwards it.
@@ -347,9 +360,17 @@ fn header(text: &str) -> Option<(HeaderName, HeaderValue)> {
     Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
 }
 
+/// Returns whether the URL may have a password with a slash in it, so that its apparent host and port are secret.
+fn path_has_at_sign(uri: &Uri) -> bool {
+    uri.path_and_query().is_some_and(|path| path.as_str().contains('@'))
+}
+
 /// A URL without what may be secret in it.
 fn shown(uri: &Uri) -> String {
     let scheme = uri.scheme_str().unwrap_or("http");
+    if path_has_at_sign(uri) {
+        return format!("{scheme}://{REDACTED}");
+    }
     let host = uri.host().unwrap_or_default();
     let port = uri.port().map(|port| format!(":{port}")).unwrap_or_default();
     let more = if uri.path_and_query().is_none_or(|path| path == "/") { "" } else { "/..." };

@@ -7,6 +7,7 @@ mod json;
 pub(crate) mod junit;
 #[doc(hidden)]
 pub mod progress;
+mod redact;
 mod shown;
 #[doc(hidden)]
 pub mod symptoms;
@@ -19,6 +20,7 @@ pub(crate) use finding::{judge, worst_first};
 pub(crate) use finding_id::{Category, FindingId};
 pub(crate) use json::{Json, Keys};
 pub use progress::Progress;
+pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
 pub(crate) use shown::{is_invisible, name, one_line, printable, remember, shortened};
 pub use text::TextError;
 #[doc(hidden)]
@@ -26,7 +28,7 @@ pub use text::decode_text;
 pub(crate) use text::utf8_of;
 pub use version::Newer;
 pub(crate) use version::check_version;
-pub(crate) use words::{items, look_alike, plain, unfilled};
+pub(crate) use words::{items, look_alike, percent_decode, plain, unfilled};
 
 /// Serializes a path as people see it: what isn't UTF-8 is shown as U+FFFD, and is no error.
 pub(crate) fn lossy_path<S: serde::Serializer>(path: &std::path::Path, serializer: S) -> Result<S::Ok, S::Error> {

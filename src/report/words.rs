@@ -79,6 +79,25 @@ pub(crate) fn unfilled(text: &str) -> Option<&str> {
     pairs.into_iter().find_map(in_pair).or_else(|| of_shell(text)).or_else(|| of_windows(text))
 }
 
+/// Decodes the `%XX` escapes of a URL. A percent sign without two hexadecimal digits stays as it is.
+pub(crate) fn percent_decode(text: &str) -> Vec<u8> {
+    let mut pieces = text.split('%');
+    let mut decoded = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for piece in pieces {
+        match piece.get(..2).map(const_hex::decode).as_ref().map(|bytes| bytes.as_deref()) {
+            Some(Ok(&[byte])) => {
+                decoded.push(byte);
+                decoded.extend(piece[2..].bytes());
+            }
+            _ => {
+                decoded.push(b'%');
+                decoded.extend(piece.bytes());
+            }
+        }
+    }
+    decoded
+}
+
 /// `$NAME`.
 fn of_shell(text: &str) -> Option<&str> {
     let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';

@@ -55,5 +55,6 @@ mod restore;
 mod salvage;
 mod schemas;
 mod scripts;
+mod secrets;
 mod views;
 mod words;

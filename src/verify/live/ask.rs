@@ -91,7 +91,10 @@ impl Place {
         let is_https = uri.scheme_str()? == "https";
         let authority = uri.authority()?.as_str();
         let user = authority.rfind('@').map_or("", |at| &authority[..=at]);
-        let port = uri.port_u16().unwrap_or(if is_https { 443 } else { 80 });
+        // The parser ignores an invalid port, which may also be the start of a password that contains a slash.
+        let has_port = authority[user.len()..] != *uri.host()?;
+        let default_port = if is_https { 443 } else { 80 };
+        let port = if has_port { uri.port_u16()? } else { default_port };
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let secrets = (user.to_owned(), path.to_owned());
         let is_http = is_https || uri.scheme_str() == Some("http");
