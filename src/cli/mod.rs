@@ -31,6 +31,7 @@ mod op_cdtr;
 mod output;
 mod output_file;
 mod pages;
+mod path_url;
 mod progress;
 mod prompt;
 mod recover;

@@ -10,32 +10,72 @@ use clap::Arg;
 
 use super::failure::Failure;
 use super::line::{Line, is_path};
+use super::path_url::local_path;
 use super::secret::is_secret;
 use crate::report::{is_invisible, items, plain, redact_url, remember, unfilled};
+use crate::verify::live::Place as RpcUrl;
 
-/// Makes the values of a line what is meant by them.
+/// Normalizes all values of a line.
+///
+/// # Errors
+/// Returns the error of the first invalid value. The other values are still normalized, because the failure is written to the
+/// reports that they name. An invalid path is removed, so that no report is written there.
 pub(super) fn clean(line: &mut Line<'_>) -> Result<(), Failure> {
     // These name members that are there, whose ids can be anything.
     let has_members = ["plan", "apply", "restore"].contains(&line.verb().get_name());
+    let state_dir_count = line.parts.iter().filter(|part| part.arg.is_some_and(is_state_dir)).count();
+    let accepts_url = line.verbs.get(1).is_some_and(|verb| verb.get_name() == "verify") && state_dir_count == 1;
+    let mut first_failure = None;
     for part in &mut line.parts {
         let (Some(arg), Some(text)) = (part.arg, part.text.as_ref().and_then(|text| text.to_str())) else { continue };
-        let meant = value(arg, text, has_members).map_err(|reason| {
-            let name = arg.get_long().map_or_else(|| arg.get_id().as_str().to_uppercase(), |long| format!("--{long}"));
-            let from = part.from.as_ref().map(|from| format!("the value comes from {from}"));
-            Failure::unable(anyhow!("{name}: {reason}")).with_hint(from)
-        })?;
-        // Messages repeat it.
-        remember(&meant);
-        part.text = Some(meant.into());
+        let cleaned =
+            if accepts_url && is_state_dir(arg) { path_or_rpc_url(text) } else { value(arg, text, has_members) };
+        match cleaned {
+            Ok(cleaned) => {
+                // Messages repeat it.
+                remember(&cleaned);
+                part.text = Some(cleaned.into());
+            }
+            Err(reason) => {
+                first_failure.get_or_insert_with(|| invalid_value(arg, &reason, part.from.as_deref()));
+                if is_path(arg) && redact_url(text) == text {
+                    part.text = None;
+                }
+            }
+        }
     }
-    Ok(())
+    first_failure.map_or(Ok(()), Err)
+}
+
+fn is_state_dir(arg: &Arg) -> bool {
+    arg.get_id() == "state_dir"
+}
+
+/// Returns the failure for a value of `arg`. `origin` is the environment variable or the configuration key that set it.
+fn invalid_value(arg: &Arg, reason: &str, origin: Option<&str>) -> Failure {
+    let name = arg.get_long().map_or_else(|| arg.get_id().as_str().to_uppercase(), |long| format!("--{long}"));
+    let hint = origin.map(|origin| format!("the value comes from {origin}"));
+    Failure::unable(anyhow!("{name}: {reason}")).with_hint(hint)
+}
+
+/// Normalizes the argument of `verify`, which is a path or the URL of an op-conductor.
+fn path_or_rpc_url(text: &str) -> Result<String, String> {
+    let url = plain(text);
+    if !url.contains("://") || url.to_ascii_lowercase().starts_with("file:") {
+        return path(text);
+    }
+    refuse_placeholder(url)?;
+    match RpcUrl::of_url(url) {
+        Some(_) => Ok(url.to_owned()),
+        None => Err("expected a directory, or a URL of the form http://host:port or https://host".to_owned()),
+    }
 }
 
 /// One value of `arg`, or several with commas between them.
 fn value(arg: &Arg, text: &str, has_members: bool) -> Result<String, String> {
     let words = match arg.get_value_delimiter() {
         Some(_) => several(arg, text),
-        None if is_path(arg) => return path(text).map(str::to_owned),
+        None if is_path(arg) => return path(text),
         None => vec![plain(text)],
     };
     if is_any_text(arg) {
@@ -83,7 +123,7 @@ fn exists(path: &str) -> bool {
 }
 
 /// One path of several that are there already.
-fn one_path(text: &str) -> Result<&str, String> {
+fn one_path(text: &str) -> Result<String, String> {
     match text.contains('*') && !exists(text) {
         true => Err(format!(
             "nothing is called {text:?}: a shell replaces * by names only where it has no quotes, and not in a variable's value"
@@ -92,15 +132,14 @@ fn one_path(text: &str) -> Result<&str, String> {
     }
 }
 
-/// A path. One that exists is meant, whatever it is called.
-fn path(text: &str) -> Result<&str, String> {
-    if text.is_empty() || exists(text) {
+/// Normalizes a path. A path that exists is taken as it is, unless it is also a URL.
+fn path(text: &str) -> Result<String, String> {
+    let from_url = local_path(plain(text))?;
+    if from_url.is_none() && (text.is_empty() || exists(text)) {
         remember(text);
-        return Ok(text);
+        return Ok(text.to_owned());
     }
-    let path = plain(text);
-    // As a browser or a file manager copies it.
-    let path = path.strip_prefix("file://").filter(|path| path.starts_with('/')).unwrap_or(path);
+    let path = from_url.as_deref().unwrap_or(plain(text));
     refuse_placeholder(path)?;
     if path == "~" || path.starts_with("~/") {
         return Err(format!(
@@ -110,7 +149,7 @@ fn path(text: &str) -> Result<&str, String> {
     match path.chars().find(|letter| *letter == '"' || letter.is_control() || is_invisible(*letter)) {
         Some('"') => Err(format!("{path:?} has a quote in it")),
         Some(found) => Err(format!("{path:?} has the control or invisible character {found:?} in it")),
-        None => Ok(path),
+        None => Ok(path.to_owned()),
     }
 }
 
@@ -200,7 +239,7 @@ mod tests {
         for name in ["\"raft\"", "$HOME", "a\nb", "raft "] {
             let path = dir.path().join(name);
             std::fs::create_dir(&path).unwrap();
-            assert_eq!(super::path(path.to_str().unwrap()), Ok(path.to_str().unwrap()));
+            assert_eq!(super::path(path.to_str().unwrap()), Ok(path.to_str().unwrap().to_owned()));
         }
     }
 

@@ -41,6 +41,7 @@ mod lost;
 mod members;
 mod newest;
 mod other_stores;
+mod path_urls;
 mod picture;
 mod preflight;
 mod promises;
