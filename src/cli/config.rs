@@ -31,20 +31,50 @@ pub(super) fn paths(list: &OsStr) -> Vec<PathBuf> {
     std::env::split_paths(&meant(list)).map(|path| meant(path.as_os_str()).into()).collect()
 }
 
-/// Keys with the names of their tables, as in `gate.target`, and their values.
-pub(super) fn read(path: &Path) -> Result<Vec<(String, String)>, Failure> {
-    let values = || {
-        let bytes = read_given(path, MAX_LEN)?;
-        let text = match decode_text(&bytes) {
-            // It sets nothing.
-            Err(TextError::Empty) => return Ok(Vec::new()),
-            text => text?,
-        };
-        let mut values = Vec::new();
-        add("", &text.parse().map_err(|error| anyhow!("not TOML: {}", describe_toml_error(&error)))?, &mut values)?;
-        anyhow::Ok(values)
+/// The contents of a configuration file.
+pub(super) struct ConfigFile {
+    /// Keys with the names of their tables, as in `gate.target`, and their values.
+    pub values: Vec<(String, String)>,
+    /// The first error. The values are then incomplete, and only serve to find the reports in which to record the failure.
+    pub failure: Option<Failure>,
+}
+
+/// Reads a configuration file, or as much of it as is valid.
+pub(super) fn read(path: &Path) -> ConfigFile {
+    let mut values = Vec::new();
+    let result = read_into(path, &mut values).with_context(|| format!("the configuration file {}", path.display()));
+    ConfigFile { values, failure: result.err().map(Failure::unable) }
+}
+
+fn read_into(path: &Path, values: &mut Vec<(String, String)>) -> anyhow::Result<()> {
+    let bytes = read_given(path, MAX_LEN)?;
+    let text = match decode_text(&bytes) {
+        // An empty file sets nothing.
+        Err(TextError::Empty) => return Ok(()),
+        text => text?,
     };
-    values().with_context(|| format!("the configuration file {}", path.display())).map_err(Failure::unable)
+    let result = match text.parse() {
+        Ok(table) => add("", &table, values),
+        Err(error) => Err(anyhow!("not TOML: {}", describe_toml_error(&error))),
+    };
+    if result.is_err() {
+        *values = values_of_valid_lines(&text);
+    }
+    result
+}
+
+/// Returns the values of the lines that are valid on their own, in a file that is not valid as a whole.
+fn values_of_valid_lines(text: &str) -> Vec<(String, String)> {
+    let mut values = Vec::new();
+    let mut table_header = "";
+    for line in text.lines() {
+        if line.trim_start().starts_with('[') {
+            table_header = line;
+        } else if let Ok(table) = format!("{table_header}\n{line}").parse() {
+            _ = add("", &table, &mut values);
+        }
+    }
+    values
 }
 
 fn add(above: &str, table: &Table, values: &mut Vec<(String, String)>) -> anyhow::Result<()> {
@@ -90,7 +120,8 @@ mod tests {
         assert_eq!(paths(&quoted), [path.clone(), "b.toml".into()]);
         for (bytes, keys) in [(text.as_bytes(), 1), (&utf16, 1), (b"", 0), (b"\n", 0)] {
             std::fs::write(&path, bytes).unwrap();
-            assert_eq!(read(&path).unwrap().len(), keys);
+            let file = read(&path);
+            assert_eq!((file.values.len(), file.failure.is_none()), (keys, true));
         }
     }
 

@@ -20,7 +20,12 @@ pub(super) fn page(verb: &str, title: &str, body: &str) -> String {
 
 /// The page of a call that had no answer, and why.
 pub(super) fn failure(verb: &str, failure: &Failure) -> String {
-    page(verb, failure.title(), &format!("</header>\n<main>\n<pre>{}</pre>\n", escape(&failure.to_string())))
+    text_page(verb, failure.title(), &failure.to_string())
+}
+
+/// Returns a page that shows plain text.
+pub(super) fn text_page(verb: &str, title: &str, text: &str) -> String {
+    page(verb, title, &format!("</header>\n<main>\n<pre>{}</pre>\n", escape(text)))
 }
 
 /// A table of cells that are markup.

@@ -9,7 +9,7 @@ use crate::verify::Report as Verified;
 use anyhow::Context;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 
-use super::failure::{Failure, REFUSED};
+use super::failure::{Failure, REFUSED, Verdict};
 use super::github::with_hint;
 use super::output_file::write_report;
 
@@ -50,14 +50,28 @@ fn of_finding(finding: &Finding, name: &str, fails_from: Severity) -> TestCase {
 
 /// A suite whose only case says why nothing was looked at: a failure when that speaks against the state.
 pub(super) fn failed(name: &str, failure: &Failure) -> TestSuite {
-    let kind = if failure.exit_code() == REFUSED { NonSuccessKind::Failure } else { NonSuccessKind::Error };
+    let verdict = if failure.exit_code() == REFUSED { Verdict::Bad } else { Verdict::Inconclusive };
+    of_verdict(name, "state", verdict, &failure.to_string())
+}
+
+/// Returns a suite with a single case, for a result that has no findings.
+pub(super) fn of_verdict(name: &str, case_name: &str, verdict: Verdict, text: &str) -> TestSuite {
+    let status = match verdict {
+        Verdict::Fine => TestCaseStatus::success(),
+        Verdict::Bad => TestCaseStatus::non_success(NonSuccessKind::Failure),
+        Verdict::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
+    };
     let mut suite = TestSuite::new(name);
-    suite.add_test_case(case(name, "state", TestCaseStatus::non_success(kind), &failure.to_string()));
+    suite.add_test_case(case(name, case_name, status, text));
     suite
+}
+
+/// Returns the XML of a report with one suite.
+pub(super) fn render(suite: TestSuite) -> anyhow::Result<String> {
+    xml("op-conductor-init", [suite]).context("--junit")
 }
 
 /// Writes a report of one suite.
 pub(super) fn write(file: &Path, suite: TestSuite) -> Result<(), Failure> {
-    let text = xml("op-conductor-init", [suite]).context("--junit").map_err(Failure::unable)?;
-    write_report("--junit", file, &text)
+    write_report("--junit", file, &render(suite).map_err(Failure::unable)?)
 }

@@ -37,6 +37,8 @@ pub(super) struct Line<'a> {
     pub(super) verbs: Vec<&'a Command>,
     pub(super) parts: Vec<Part<'a>>,
     pub(super) is_help: bool,
+    /// The flags that are not valid where they were typed, each with the word that may be its value.
+    unknown_flags: Vec<(OsString, OsString)>,
 }
 
 /// A flag with its value, or one word.
@@ -57,7 +59,7 @@ impl<'a> Line<'a> {
     pub(super) fn new(command: &'a Command, words: &[OsString]) -> Line<'a> {
         let mut words = words.iter().cloned().peekable();
         let parts = vec![Part { text: words.next(), ..Part::default() }];
-        let mut line = Line { verbs: vec![command], parts, is_help: false };
+        let mut line = Line { verbs: vec![command], parts, is_help: false, unknown_flags: Vec::new() };
         let (mut position, mut has_flags) = (0, true);
         while let Some(word) = words.next() {
             let mut part = Part { text: Some(word.clone()), ..Part::default() };
@@ -79,6 +81,8 @@ impl<'a> Line<'a> {
                 {
                     // It takes its directories as arguments, and others take them by this flag.
                     part = Part { arg: Some(arg), text: value.or_else(|| words.next()), ..part };
+                } else if let Some(value) = value.or_else(|| words.peek().cloned()) {
+                    line.unknown_flags.push((name.to_owned(), value));
                 }
             } else if line.parts.len() == 1 && word == "raft" {
                 // The Go tool has all verbs below this one.
@@ -129,6 +133,21 @@ impl<'a> Line<'a> {
 
     pub(super) fn has(&self, arg: &Arg) -> bool {
         self.parts.iter().any(|part| part.arg.is_some_and(|given| given.get_id() == arg.get_id()))
+    }
+
+    /// Returns whether a boolean flag is given, and not as `--flag=false`.
+    pub(super) fn is_enabled(&self, arg: &Arg) -> bool {
+        let mut given = self.parts.iter().filter(|part| part.arg.is_some_and(|given| given.get_id() == arg.get_id()));
+        given.any(|part| part.text.as_ref().is_none_or(|text| text != "false" && text != "0"))
+    }
+
+    /// Returns the values of a flag. This also works for a line that clap rejects, and for a flag that the subcommand lacks.
+    pub(super) fn values_of(&self, flag: &str) -> Vec<OsString> {
+        let long = flag.strip_prefix("--");
+        let known = self.parts.iter().filter(|part| part.arg.is_some_and(|arg| arg.get_long() == long));
+        let unknown =
+            self.unknown_flags.iter().filter(|(name, value)| name == flag && !value.as_bytes().starts_with(b"-"));
+        known.filter_map(|part| part.text.clone()).chain(unknown.map(|(_, value)| value.clone())).collect()
     }
 
     /// Adds a value, before the words that can't be flags.

@@ -37,6 +37,7 @@ mod prompt;
 mod recover;
 mod redact;
 mod replaced;
+mod report_files;
 mod restore;
 mod salvage;
 mod secret;
@@ -170,6 +171,7 @@ fn run(args: &[OsString]) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return not_understood(&error, &line, &warnings),
     };
+    report_files::invalidate(&line);
     output::set_quiet(cli.quiet);
     guess.iter().map(|guess| &guess.line).chain(&warnings).for_each(notice);
     match answer(cli.verb).and_then(|verdict| guess.map_or(Ok(verdict), |guess| guess.limit(verdict))) {
@@ -198,7 +200,8 @@ fn complete(line: &mut Line<'_>, warnings: &mut Vec<String>) -> Result<Option<gu
     warnings.extend(environment.warnings(verbs[0]));
     // Also before a failure: a variable may ask for it as JSON.
     warnings.extend(environment.apply(line));
-    files.and(placed).and_then(|()| words::clean(line))?;
+    let cleaned = words::clean(line);
+    files.and(placed).and(cleaned)?;
     guess::directory(line, &Processes::here(), "./raft-state".as_ref())
 }
 

@@ -66,7 +66,7 @@ pub(super) fn is_one_file(one: &Path, other: &Path) -> bool {
 }
 
 /// Whether a report is written into what is there: a pipe, a terminal, or standard output or error, also where these are files.
-fn is_stream(path: &Path) -> bool {
+pub(super) fn is_stream(path: &Path) -> bool {
     let is_stream = |kind: fs::FileType| kind.is_fifo() || kind.is_char_device();
     standard(path).is_some() || path.metadata().is_ok_and(|metadata| is_stream(metadata.file_type()))
 }

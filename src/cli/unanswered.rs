@@ -1,22 +1,15 @@
-//! Calls that end without an answer: why, wherever their words ask for an answer, also when they can't be understood.
+//! Reports a failure in every format that the command line asks for, even if that line could not be parsed.
 
-use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
 use std::process::ExitCode;
 
 use super::failure::Failure;
 use super::line::Line;
 use super::output::{self, print_error};
-use super::output_file::{is_one_file, write_report};
 use super::redact::redact_arguments;
-use super::{github, html, junit};
+use super::{github, report_files};
 use crate::payload::Release;
 
-/// Commands that write reports.
-const REPORTING: [&str; 2] = ["verify", "gate"];
-
-/// Says why there is no answer.
+/// Reports a failure everywhere, and returns its exit status.
 pub(super) fn end(failure: Failure, line: &Line<'_>) -> ExitCode {
     let failure = failure.redacted(|text| redact_arguments(text, line));
     report(&failure, line);
@@ -24,60 +17,60 @@ pub(super) fn end(failure: Failure, line: &Line<'_>) -> ExitCode {
     ExitCode::from(failure.exit_code())
 }
 
-/// The same for programs, and in the reports, but not on standard error.
+/// Reports a failure to programs: as JSON, to GitHub, and in the report files. Nothing is written to stderr.
 pub(super) fn report(failure: &Failure, line: &Line<'_>) {
-    let words = &line.words();
-    let wants = |format: &str| values(words, "--format").any(|value| value == format);
-    if wants("github") {
+    let formats = line.values_of("--format");
+    let wants_github = formats.iter().any(|format| format == "github");
+    let is_gate = report_files::subcommand(line) == "gate";
+    if wants_github {
         github::add_failure(failure);
     }
-    let Some(answer) = failure.answer() else { return };
-    if wants("json") {
+    let answer = failure.answer();
+    // If gate fails after it has a result, only printing that result has failed, and its reports are correct.
+    if answer.is_some() || !is_gate {
+        report_files::write_failure(line, failure);
+    }
+    let Some(answer) = answer else { return };
+    if formats.iter().any(|format| format == "json") {
         print_error(&answer);
     }
-    let verb = words.iter().skip(1).find(|word| !word.as_bytes().starts_with(b"-"));
-    let Some(verb) = REPORTING.into_iter().find(|name| verb.is_some_and(|verb| verb == name)) else { return };
-    if verb == "gate" && wants("github") {
-        _ = github::add_output(&[("verdict", answer.message), ("failed", redact_arguments(&asked_for(words), line))]);
+    if is_gate && wants_github {
+        let failed = redact_arguments(&gate_targets(line), line);
+        _ = github::add_output(&[("verdict", answer.message), ("failed", failed)]);
     }
-    // That one can't be written is less than why there is nothing to write.
-    let junit: Vec<&Path> = values(words, "--junit").map(Path::new).collect();
-    junit.iter().for_each(|file| _ = junit::write(file, junit::failed(verb, failure)));
-    let html = values(words, "--html").map(Path::new).filter(|file| !junit.iter().any(|it| is_one_file(it, file)));
-    html.for_each(|file| _ = write_report("--html", file, &html::failure(verb, failure)));
 }
 
-/// What `gate` was to boot, with commas, by the names that its answers have.
-fn asked_for(words: &[OsString]) -> String {
-    let target = |word: &str| match word.parse::<Release>() {
-        Ok(release) if !word.contains([':', '/', '@']) => format!("op-conductor:{}", release.name),
-        _ => word.to_owned(),
-    };
-    let named = |word: &str| word.split("..").map(target).collect::<Vec<_>>().join("..");
-    let all = ["--target", "--image", "--upgrade"].into_iter().flat_map(|flag| values(words, flag));
-    let all: Vec<String> = all.flat_map(|it| it.to_string_lossy().split(',').map(named).collect::<Vec<_>>()).collect();
-    if all.is_empty() { named(Release::newest().name) } else { all.join(",") }
+/// Returns the targets that `gate` was asked to test, separated by commas, with the names that its results use.
+fn gate_targets(line: &Line<'_>) -> String {
+    let mut targets = Vec::new();
+    for value in ["--target", "--image", "--upgrade"].into_iter().flat_map(|flag| line.values_of(flag)) {
+        for item in value.to_string_lossy().split(',') {
+            targets.push(item.split("..").map(target_name).collect::<Vec<_>>().join(".."));
+        }
+    }
+    if targets.is_empty() { target_name(Release::newest().name) } else { targets.join(",") }
 }
 
-/// The values of a flag, as `--flag value` and `--flag=value`.
-fn values<'a>(words: &'a [OsString], flag: &'a str) -> impl Iterator<Item = &'a OsStr> {
-    words.iter().enumerate().filter_map(move |(at, word)| match word.as_bytes().strip_prefix(flag.as_bytes())? {
-        [] => words.get(at + 1).map(OsString::as_os_str).filter(|next| !next.as_bytes().starts_with(b"-")),
-        [b'=', value @ ..] => Some(OsStr::from_bytes(value)),
-        _ => None,
-    })
+fn target_name(text: &str) -> String {
+    match text.parse::<Release>() {
+        Ok(release) if !text.contains([':', '/', '@']) => format!("op-conductor:{}", release.name),
+        _ => text.to_owned(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::ffi::OsString;
+
     use super::*;
 
     #[test]
-    fn values_are_found_in_words_that_make_no_sense() {
+    fn values_are_found_in_a_line_that_clap_rejects() {
         let words = ["x", "gate", "--nope", "--target", "latest", "--html", "--target=v1,v0.9.4", "--targets=v3"];
-        let words = words.map(OsString::from);
-        assert_eq!(values(&words, "--target").collect::<Vec<_>>(), ["latest", "v1,v0.9.4"]);
-        assert_eq!(values(&words, "--html").count(), 0, "a flag is no file");
-        assert_eq!(asked_for(&words), "latest,v1,op-conductor:v0.9.4");
+        let command = super::super::command();
+        let line = Line::new(&command, &words.map(OsString::from));
+        assert_eq!(line.values_of("--target"), ["latest", "v1,v0.9.4"]);
+        assert!(line.values_of("--html").is_empty(), "a flag is not a file");
+        assert_eq!(gate_targets(&line), "latest,v1,op-conductor:v0.9.4");
     }
 }

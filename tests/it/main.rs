@@ -57,5 +57,6 @@ mod salvage;
 mod schemas;
 mod scripts;
 mod secrets;
+mod stale_reports;
 mod views;
 mod words;

@@ -65,28 +65,31 @@ impl Environment {
     /// Reads the files of flags that a variable names, with colons between them.
     ///
     /// # Errors
-    /// Also when a key sets no flag: the command would do something else than the file says.
+    /// Returns the first error, which includes a key that sets no flag. The valid keys of all files are still read, because they
+    /// may name the reports in which the failure must be recorded.
     pub(super) fn read_files(&mut self, command: &Command) -> Result<(), Failure> {
         let Some(paths) = self.sources[0].remove(&format!("{PREFIX}CONFIG")) else { return Ok(()) };
         let keys: Vec<String> = all_flags(command).into_iter().flat_map(|flag| flag.keys).collect();
+        let mut first_failure = None;
         for path in config::paths(&paths.text).into_iter().filter(|path| !path.as_os_str().is_empty()) {
+            let file = config::read(&path);
+            first_failure = first_failure.or(file.failure);
             let mut values = Values::new();
-            for (key, text) in config::read(&path)? {
+            for (key, text) in file.values {
                 let name = names::upper(&key);
                 // A build without the gate can share the file of one with it.
                 let is_known = keys.iter().any(|known| names::upper(known) == name);
                 if !is_known && (cfg!(feature = "gate") || !name.starts_with("GATE_")) {
                     let error = anyhow::anyhow!("{}: no flag is set by the key {key}", path.display());
-                    return Err(Failure::unable(error).with_hint(nearest_key(&key, &keys)));
-                }
-                if !text.trim().is_empty() {
+                    first_failure.get_or_insert_with(|| Failure::unable(error).with_hint(nearest_key(&key, &keys)));
+                } else if !text.trim().is_empty() {
                     let from = format!("{key} in {}", path.display());
                     values.insert(format!("{PREFIX}{name}"), Value { text: text.trim().into(), from });
                 }
             }
             self.sources.push(values);
         }
-        Ok(())
+        first_failure.map_or(Ok(()), Err)
     }
 
     /// Whether a variable or a file has the value of a flag.

@@ -1,6 +1,7 @@
 //! `verify` on what runs: an answer of at most 15 lines for each cluster that has an op-conductor on this machine.
 
 mod json;
+mod reports;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -20,6 +21,7 @@ use crate::verify::live::{Limits, Live, Local, Place, Silence};
 use words::{page, said};
 
 pub(super) use json::json;
+pub(super) use reports::{print_for_github, write_reports};
 
 /// What is said of a cluster.
 #[derive(Debug)]
