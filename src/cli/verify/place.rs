@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::steps::{Step, call, only_if, run};
+use super::steps::{Purpose, Step, call, only_if, run};
 use crate::cli::shell::{move_away, rename};
 use crate::cli::text::{listed, path_word};
 use crate::raft::{Configuration, Server, Suffrage};
@@ -71,7 +71,7 @@ impl<'a> Place<'a> {
     }
 
     pub(super) fn look_again(self) -> Step {
-        run("Look again:", self.verify(&self.known.flags))
+        run("Look again:", self.verify(&self.known.flags)).with_purpose(Purpose::VerifyAgain)
     }
 
     /// The directories as inputs of a recovery.

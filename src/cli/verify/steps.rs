@@ -42,6 +42,19 @@ struct Does {
     /// Ids of the servers whose op-conductor runs from now on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     start: Vec<String>,
+    #[serde(skip)]
+    purpose: Purpose,
+}
+
+/// The purpose of a step's command, for the code that selects steps.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Purpose {
+    #[default]
+    Other,
+    /// The command sends RPC calls, so it must run in the network of the cluster.
+    SendRpc,
+    /// The command runs `verify` again, and changes nothing.
+    VerifyAgain,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -93,6 +106,17 @@ impl Step {
     pub(super) fn and_start(mut self, ids: &[String]) -> Step {
         self.does.start = ids.to_vec();
         self
+    }
+
+    /// Returns the step with the given purpose. Call this before adding a condition.
+    pub(super) fn with_purpose(mut self, purpose: Purpose) -> Step {
+        self.does.purpose = purpose;
+        self
+    }
+
+    pub(super) fn purpose(&self) -> Purpose {
+        let does = self.only_if.as_ref().map_or(&self.does, |only_if| &only_if.does);
+        if does.rpc.is_some() { Purpose::SendRpc } else { does.purpose }
     }
 
     /// Whether this server runs after it.

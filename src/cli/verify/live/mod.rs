@@ -12,7 +12,7 @@ use std::fmt::Display;
 use std::net::UdpSocket;
 use std::thread;
 
-use super::steps::{Step, run, step};
+use super::steps::{Purpose, Step, run, step};
 use crate::cli::failure::Verdict;
 use crate::cli::text::path_word;
 use crate::here::Conductor;
@@ -190,7 +190,10 @@ fn step_alone(name: String, step: Step, verdict: Verdict) -> Answer {
 /// `apart` is a process in the cluster's network, if that isn't ours: here its addresses may be another chain's.
 fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
     let mut steps = steps::all(&live);
-    if let Some((step, pid)) = steps.first_mut().filter(|step| step.command(0).contains("curl ")).zip(apart) {
+    if let Some(pid) = apart
+        && let Some(step) = steps.first_mut()
+        && step.purpose() == Purpose::SendRpc
+    {
         *step = run("It is in another network. Open a shell there, and look again:", format!("nsenter -n -t {pid}"));
     }
     let verdict = match live.goes_on {

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use super::words::{few, span};
 use crate::cli::shell::{curl, give_back};
-use crate::cli::text::path_word;
+use crate::cli::text::{path_word, word};
 use crate::cli::values;
 use crate::cli::verify::advice::{read, what_to_do};
 use crate::cli::verify::place::Known;
-use crate::cli::verify::steps::{ALONE, Step, run, step};
+use crate::cli::verify::steps::{ALONE, Purpose, Step, run, step};
 use crate::durable::{parent, temp_dir};
 use crate::here::{Stage, tell};
 use crate::report::{Finding, FindingId, Severity};
@@ -26,7 +26,7 @@ pub(super) fn all(live: &Live) -> Vec<Step> {
     let mut steps: Vec<Step> = live.here.iter().filter_map(|it| rescue(live, it)).collect();
     let awake: Vec<&Member> = live.answers().filter(|it| it.is("conductor_paused") != Some(true)).collect();
     if live.is_elsewhere && !awake.is_empty() {
-        steps.push(run("Pause op-conductor, or the chain may fork:", call(&awake, "conductor_pause")));
+        steps.push(send("Pause op-conductor, or the chain may fork:", call(&awake, "conductor_pause")));
     } else if live.is_elsewhere {
         let text = "Leave op-conductor paused, or the chain forks. To move the sequencer here:";
         steps.push(run(text, "op-conductor-init handover --help"));
@@ -35,6 +35,11 @@ pub(super) fn all(live: &Live) -> Vec<Step> {
         steps.extend(common_block(live, &awake).map_or_else(|| lead(live), |step| vec![step]));
     }
     steps
+}
+
+/// Returns a step whose command sends RPC calls.
+fn send(text: impl Into<String>, command: String) -> Step {
+    run(text, command).with_purpose(Purpose::SendRpc)
 }
 
 fn call(members: &[&Member], method: &str) -> String {
@@ -71,7 +76,7 @@ pub(super) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step
         what_to_do(&report, &read(&report), &Known { dirs: &dirs, user: user.as_ref(), leader, ..Known::default() });
     let why = format!("The files of {id}: {} ", advice.situation);
     Err(Box::new(match advice.steps.as_slice() {
-        [only, last] if last.text.starts_with("Look again") => only.clone().after(&why),
+        [only, last] if last.purpose() == Purpose::VerifyAgain => only.clone().after(&why),
         _ => run(why + "The steps:", format!("op-conductor-init verify {}", path_word(&dirs[0]))),
     }))
 }
@@ -139,7 +144,7 @@ fn restart(pid: u32) -> (&'static str, Option<String>) {
         shown.is_ok_and(|shown| shown.trim_end() == format!("MainPID={pid}"))
     };
     match unit.filter(is_main) {
-        Some(unit) => ("", Some(format!("systemctl start {unit}"))),
+        Some(unit) => ("", Some(format!("systemctl start {}", word(unit)))),
         None => ("; then start op-conductor as you do", None),
     }
 }
@@ -157,7 +162,8 @@ fn start(live: &Live) -> Vec<Step> {
             Stage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
                 |step| *step,
                 |is_sound| {
-                    let service = it.service.as_ref().map(|name| run("Start it:", format!("systemctl start {name}")));
+                    let service =
+                        it.service.as_ref().map(|name| run("Start it:", format!("systemctl start {}", word(name))));
                     let why =
                         format!("{id} doesn't run here{}. ", if is_sound { ", and its state is sound" } else { "" });
                     alone(live, &why, service.unwrap_or_else(|| step("Start op-conductor as you do.")))
@@ -197,7 +203,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
     let (node, next) = (node.unwrap_or_else(|| "OP-NODE".to_owned()), head.number.saturating_add(1));
     let why = match newest {
         Some(newest) if newest > next => {
-            let step = run(
+            let step = send(
                 "This gives them back; do it on each machine:",
                 give_back(&path_word(it.dir.as_ref()?), next, &node),
             );
@@ -209,7 +215,7 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
     };
     // An unhealthy leader gives the lead away each second. It stays where it is once all are paused.
     if !awake.is_empty() {
-        return Some(run(why + "First pause all:", call(awake, "conductor_pause")));
+        return Some(send(why + "First pause all:", call(awake, "conductor_pause")));
     }
     let member = |id: &str| live.answers().find(|it| it.id() == id);
     let (leader, own) = (member(live.leader.as_deref()?)?, member(&it.id)?);
@@ -217,12 +223,12 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
         return Some(alone(
             live,
             &why,
-            run("Start it here:", curl(&[node], "admin_startSequencer", &[head.hash.as_str().into()])),
+            send("Start it here:", curl(&[node], "admin_startSequencer", &[head.hash.as_str().into()])),
         ));
     }
     let params = [own.id(), &own.listed.address].map(Into::into);
     let command = curl(&[leader.rpc.to_string()], "conductor_transferLeaderToServer", &params);
-    Some(run(why + "Move the lead to this machine:", command))
+    Some(send(why + "Move the lead to this machine:", command))
 }
 
 /// Who runs, and couldn't lead.
@@ -236,7 +242,7 @@ fn lead(live: &Live) -> Vec<Step> {
             all if all == live.members.len() => ("All are".to_owned(), "Wake them:"),
             _ => (format!("{} are", few(&names)), "Wake them:"),
         };
-        steps.push(alone(live, &format!("{who} paused. "), run(wake, call(&paused, "conductor_resume"))));
+        steps.push(alone(live, &format!("{who} paused. "), send(wake, call(&paused, "conductor_resume"))));
     }
     for it in live.answers().filter(|_| live.goes_on.is_some()) {
         if let Some(lacks) = it.lacks {
