@@ -113,7 +113,8 @@ pub(super) fn known(value: Option<impl std::fmt::Display>) -> String {
 
 /// A path as a word of a command, which is never taken for a flag.
 pub(super) fn path_word(path: &Path) -> String {
-    if path.as_os_str().as_bytes().starts_with(b"-") && path != "-" {
+    let is_stdin = path == "-" && !path.is_dir();
+    if path.as_os_str().as_bytes().starts_with(b"-") && !is_stdin {
         word(&Path::new(".").join(path))
     } else {
         word(path)

@@ -8,7 +8,7 @@ use super::input::{Input, Origin};
 use crate::cluster::{ClusterSpec, unreachable};
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::raft::Index;
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, flag_with_value};
 
 /// Ids of the findings that refuse a plan, and can be allowed.
 pub const GUARDS: [&str; 9] = [
@@ -84,7 +84,8 @@ pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Find
     let survivor = spec.configuration().voters().find(|voter| has_input(inputs, &voter.id))?;
     let message =
         format!("no state was found for the initial leader {leader}. If it cannot start, no leader can be elected");
-    let hint = format!("unless {leader} is certain to start, pass --initial-leader {}", survivor.id);
+    let hint =
+        format!("unless {leader} is certain to start, pass {}", flag_with_value("--initial-leader", &survivor.id));
     Some(Finding::warning(FindingId::PlannedLeaderHasNoState, message).hint(hint))
 }
 
@@ -97,7 +98,10 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (server, reason) in unreachable(spec.configuration()) {
         let message = format!("the address {:?} is unreachable: {reason}", server.address);
-        let hint = format!("pass --set {}=HOST:PORT with an address that all other members can reach", server.id);
+        let hint = format!(
+            "pass {}=HOST:PORT with an address that all other members can reach",
+            flag_with_value("--set", &server.id)
+        );
         findings.push(Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint));
     }
     findings

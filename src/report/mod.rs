@@ -28,7 +28,7 @@ pub use text::decode_text;
 pub(crate) use text::utf8_of;
 pub use version::Newer;
 pub(crate) use version::check_version;
-pub(crate) use words::{items, look_alike, percent_decode, plain, unfilled};
+pub(crate) use words::{flag_with_value, items, look_alike, percent_decode, plain, unfilled};
 
 /// Serializes a path as people see it: what isn't UTF-8 is shown as U+FFFD, and is no error.
 pub(crate) fn lossy_path<S: serde::Serializer>(path: &std::path::Path, serializer: S) -> Result<S::Ok, S::Error> {

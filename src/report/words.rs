@@ -79,6 +79,15 @@ pub(crate) fn unfilled(text: &str) -> Option<&str> {
     pairs.into_iter().find_map(in_pair).or_else(|| of_shell(text)).or_else(|| of_windows(text))
 }
 
+/// Joins a flag and its value, which is already quoted for a shell, for a command that is printed.
+///
+/// A value that begins with a dash, such as the server id `-q`, is attached with `=` so that it is not read as a flag.
+pub(crate) fn flag_with_value(flag: &str, quoted_value: &str) -> String {
+    let begins_with_dash = quoted_value.trim_start_matches(['$', '\'']).starts_with('-');
+    let separator = if begins_with_dash { '=' } else { ' ' };
+    format!("{flag}{separator}{quoted_value}")
+}
+
 /// Decodes the `%XX` escapes of a URL. A percent sign without two hexadecimal digits stays as it is.
 pub(crate) fn percent_decode(text: &str) -> Vec<u8> {
     let mut pieces = text.split('%');

@@ -24,6 +24,7 @@ mod completions;
 mod corpus;
 mod corrupt_log;
 mod damage;
+mod dash_ids;
 mod docs;
 mod elsewhere;
 mod environment;

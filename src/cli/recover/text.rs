@@ -8,7 +8,7 @@ use crate::cli::output_file::free_plan;
 use crate::cli::text::{filled, listed, narrow_table, or_dash, path_word, word};
 use crate::raft::{Server, Suffrage};
 use crate::recover::{Origin, PlanFile, Planned, PlannedHead, PlannedInput};
-use crate::report::{Finding, Severity};
+use crate::report::{Finding, Severity, flag_with_value};
 
 /// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster and the next steps.
 pub(super) fn plan(planned: &Planned, output: Option<&Path>) -> String {
@@ -177,17 +177,17 @@ fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
     let missing = missing_members(file, &file.members);
     if !missing.is_empty() {
         steps.push(Step::new(format!(
-            "Provide a host for each member that has no state ({}). To continue without them, plan again with --remove {}.",
+            "Provide a host for each member that has no state ({}). To continue without them, plan again with {}.",
             missing.join(", "),
-            word(&missing.join(","))
+            flag_with_value("--remove", &word(&missing.join(",")))
         )));
     }
     steps.push(execution_client_step(file));
 
     let mut apply = Step::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
     for server in &file.members {
-        let id = word(&server.id);
-        apply = apply.with_command(format!("op-conductor-init recover apply {plan_path} --state-dir DIR --only {id}"));
+        let only = flag_with_value("--only", &word(&server.id));
+        apply = apply.with_command(format!("op-conductor-init recover apply {plan_path} --state-dir DIR {only}"));
     }
     steps.push(apply);
     steps.push(
