@@ -45,3 +45,22 @@ fn the_commands_of_a_recovery_plan_apply_it_to_every_server() {
 
     assert!(IDS.iter().all(|id| dir.path().join("DIR").join(id).join("raft-log.db").is_file()));
 }
+
+#[test]
+fn verify_prints_a_working_command_for_a_server_that_lacks_the_plan() {
+    let dir = temp_dir();
+    generate(dir.path());
+    plan(dir.path());
+    paste(dir.path(), "op-conductor-init recover apply plan.json --state-dir state --only=--force");
+    let verify = ["verify", "state", "--expect", "plan.json"];
+
+    let (_, stdout, _) = run_in(dir.path(), &[&verify[..], &["--format", "json"]].concat());
+    let report: serde_json::Value = serde_json::from_str(&stdout).unwrap();
+    for step in report["what_to_do"]["steps"].as_array().unwrap() {
+        if let Some(command) = step["command"].as_str() {
+            paste(dir.path(), command);
+        }
+    }
+
+    assert_eq!(run_in(dir.path(), &verify).0, 0, "{report:#}");
+}

@@ -9,7 +9,7 @@ use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{HeadOf, members_flags};
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
-use crate::report::{FindingId, Severity, one_line};
+use crate::report::{FindingId, Severity, flag_with_value, one_line};
 use crate::state::Node;
 use crate::state::dir::is_backup;
 use crate::verify::{Advice, Cause, Report, Sequence, is_named_after, is_read_only};
@@ -282,7 +282,10 @@ fn name_by_id(directories: &[String], members: &[String], place: Place<'_>) -> W
 fn apply_plan(servers: &[String], outside: &[String], place: Place<'_>) -> WhatToDo {
     let (plan, dir) = (place.known.expected.map_or_else(|| "plan.json".to_owned(), path_word), place.word());
     let apply = |id: &String| {
-        let command = format!("op-conductor-init recover apply {plan} --state-dir {dir} --only {}", word(id));
+        let command = format!(
+            "op-conductor-init recover apply {plan} --state-dir {dir} {}",
+            flag_with_value("--only", &word(id))
+        );
         // The plan was made from another directory than a broken one, or another server's.
         let is_other =
             |node: &Node| node.is_recovered() || node.findings.iter().any(|it| it.severity == Severity::Error);

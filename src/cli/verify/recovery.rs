@@ -11,6 +11,7 @@ use crate::cli::shell::give_back;
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
 use crate::raft::{Configuration, Server};
+use crate::report::flag_with_value;
 use crate::state::{Node, SalvageMark};
 use crate::verify::Unreached;
 
@@ -87,7 +88,7 @@ pub(super) fn plan(inputs: &str, flags: &str) -> String {
 pub(super) fn generate(flags: &str, place: Place<'_>) -> String {
     let around = place.only().map_or_else(|| place.word(), |node| path_word(parent(&node.path)));
     let only = if let ([_], [node]) = (place.dirs, place.nodes) {
-        format!(" --only {}", word(&node.id))
+        format!(" {}", flag_with_value("--only", &word(&node.id)))
     } else {
         String::new()
     };
@@ -154,10 +155,13 @@ pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>
     // One server's own directory takes the state of that alone.
     let (text, only) = match place.only().map(|node| &node.id) {
         None => ("Apply the plan to all servers, each on its machine or all here.", String::new()),
-        Some(id) if ids == [id.clone()] => ("Apply the plan.", format!(" --only {}", word(id))),
+        Some(id) if ids == [id.clone()] => ("Apply the plan.", format!(" {}", flag_with_value("--only", &word(id)))),
         Some(id) => {
             let id = if ids.is_empty() || ids.contains(id) { word(id) } else { "ID".to_owned() };
-            ("Apply the plan to all servers, each on its machine with its own id.", format!(" --only {id}"))
+            (
+                "Apply the plan to all servers, each on its machine with its own id.",
+                format!(" {}", flag_with_value("--only", &id)),
+            )
         }
     };
     steps.push(run(text, format!("op-conductor-init recover apply {file} --state-dir {}{only}", place.word())));

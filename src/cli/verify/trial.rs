@@ -9,7 +9,7 @@ use crate::cluster::{CLUSTER_FILE, MembersFile, check_address};
 use crate::durable::{parent, read_file};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead};
-use crate::report::{decode_text, with_sources};
+use crate::report::{decode_text, flag_with_value, with_sources};
 use crate::verify::Unreached;
 
 /// Placeholder for an address that only the operator knows.
@@ -128,10 +128,10 @@ pub(super) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, S
         let Some(new) = unreached.or_else(|| check_address(address).err().map(|_| NEW_ADDRESS.to_owned())) else {
             continue;
         };
-        flags += &format!(" --set {}", list(&[format!("{id}={new}")]));
+        flags += &format!(" {}", flag_with_value("--set", &list(&[format!("{id}={new}")])));
         changes.set.push((id.clone(), if new == NEW_ADDRESS { format!("{id}.invalid:50050") } else { new }));
     }
-    flags.extend((!removed.is_empty()).then(|| format!(" --remove {}", list(removed))));
+    flags.extend((!removed.is_empty()).then(|| format!(" {}", flag_with_value("--remove", &list(removed)))));
     (changes, flags)
 }
 
@@ -155,8 +155,14 @@ pub(super) fn members_flags(servers: &[Arc<Server>], leader: &str) -> String {
         |part: fn(&Server) -> Option<&String>| servers.iter().filter_map(|it| part(it)).cloned().collect::<Vec<_>>();
     let (ids, nodes) = (list(&all(|it| Some(&it.id))), list(&all(|it| Some(&it.address))));
     let nonvoters = all(|it| Some(&it.id).filter(|_| it.suffrage != Suffrage::Voter));
-    let nonvoters = if nonvoters.is_empty() { String::new() } else { format!(" --nonvoters {}", list(&nonvoters)) };
-    format!("--server-ids {ids} --nodes {nodes} --initial-leader {}{nonvoters}", word(leader))
+    let nonvoters = if nonvoters.is_empty() {
+        String::new()
+    } else {
+        format!(" {}", flag_with_value("--nonvoters", &list(&nonvoters)))
+    };
+    let ids = flag_with_value("--server-ids", &ids);
+    let leader = flag_with_value("--initial-leader", &word(leader));
+    format!("{ids} --nodes {nodes} {leader}{nonvoters}")
 }
 
 fn newest(inputs: &[Input]) -> Option<&Input> {
