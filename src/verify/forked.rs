@@ -77,7 +77,7 @@ const END: u64 = 1000;
 
 /// The servers that were restored with new names: they have the members under other names than the first one, in an entry that both have, and the same blocks.
 pub(super) fn renamed(nodes: &[Node]) -> Vec<String> {
-    let Some((first, others)) = nodes.split_first() else { return Vec::new() };
+    let Some(first) = nodes.iter().find(|node| known(node).next().is_some()) else { return Vec::new() };
     let is_renamed = |node: &&Node| {
         let pairs = known(first).flat_map(|one| known(node).map(move |other| (one, other)));
         let mut pairs = pairs.filter(|((index, _), (other, _))| index == other);
@@ -85,7 +85,7 @@ pub(super) fn renamed(nodes: &[Node]) -> Vec<String> {
             are_renamed(one, other) && has_its_blocks(first, node, has_same_ids(one, other))
         })
     };
-    others.iter().filter(is_renamed).map(|node| node.id.clone()).collect()
+    nodes.iter().filter(|node| node.id != first.id).filter(is_renamed).map(|node| node.id.clone()).collect()
 }
 
 /// The members that a server knows of, each with the index of their entry.

@@ -1,8 +1,10 @@
 //! Whether op-conductor could sequence on what the servers hold, and whether they hold the same.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 
-use crate::payload::{Head, Release};
+use super::majority::reference;
+use crate::payload::{Hash, Head, Release};
+use crate::raft::{Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -63,37 +65,53 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
     }
 }
 
-/// Whether the highest blocks of two servers have one number and different hashes.
+/// Reports servers whose highest block has the number of another server's, but not its hash.
 pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
-    let heads = || nodes.iter().filter_map(|node| Some((node, node.head?.head)));
-    let Some((first, head)) = heads().next() else { return };
-    for (node, other) in heads().filter(|(_, other)| other.number == head.number && other.hash != head.hash) {
-        let message = format!(
-            "the highest stored block is {} ({}), but {} has another block with this number ({}): one of them was never committed",
-            other.number, other.hash, first.id, head.hash
-        );
-        findings.push(Finding::warning(FindingId::HeadsConflict, message).in_node(&node.id));
+    let mut by_number: BTreeMap<u64, Vec<(&Node, [u8; 32])>> = BTreeMap::new();
+    for node in nodes {
+        if let Some(stored) = node.head {
+            by_number.entry(stored.head.number).or_default().push((node, stored.head.hash.0));
+        }
+    }
+    for (number, claims) in by_number {
+        let Some(position) = reference(&claims) else { continue };
+        let (usual, usual_hash) = claims[position];
+        for (node, hash) in claims.iter().filter(|(_, hash)| *hash != usual_hash) {
+            let message = format!(
+                "the highest stored block is {number} ({}), but {} has another block with this number ({}): one of them was never committed",
+                Hash(*hash),
+                usual.id,
+                Hash(usual_hash)
+            );
+            findings.push(Finding::warning(FindingId::HeadsConflict, message).in_node(&node.id));
+        }
     }
 }
 
-/// Whether two servers' snapshots of one entry hold different states: entries are applied in one order, so they can't.
+/// Reports snapshots that hold another state than other snapshots of the same entry. All servers
+/// apply entries in the same order, so their states must be equal.
 pub(super) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
-    let mut known: HashMap<_, (&str, &[u8])> = HashMap::new();
+    let mut by_entry: BTreeMap<(Index, Term), Vec<(&Node, &SnapshotMeta)>> = BTreeMap::new();
     for node in nodes {
         for meta in &node.snapshots.listed {
-            let (first, crc) = *known.entry((meta.index, meta.term)).or_insert((&node.id, &meta.crc));
-            if crc != meta.crc {
-                let message = format!(
-                    "the snapshot of entry {} (term {}) holds another state than that of {first}: the state machines have diverged",
-                    meta.index, meta.term
-                );
-                findings.push(
-                    Finding::error(FindingId::SnapshotsConflict, message)
-                        .in_node(&node.id)
-                        .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
-                        .hint("compare the block that `snapshot show` prints with the chain"),
-                );
-            }
+            by_entry.entry((meta.index, meta.term)).or_default().push((node, meta));
+        }
+    }
+    for ((index, term), snapshots) in by_entry {
+        let checksums: Vec<(&Node, &[u8])> = snapshots.iter().map(|(node, meta)| (*node, &meta.crc[..])).collect();
+        let Some(position) = reference(&checksums) else { continue };
+        let (usual, usual_crc) = checksums[position];
+        for (node, meta) in snapshots.iter().filter(|(_, meta)| meta.crc != usual_crc) {
+            let message = format!(
+                "the snapshot of entry {index} (term {term}) holds another state than that of {}: the state machines have diverged",
+                usual.id
+            );
+            findings.push(
+                Finding::error(FindingId::SnapshotsConflict, message)
+                    .in_node(&node.id)
+                    .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
+                    .hint("compare the block that `snapshot show` prints with the chain"),
+            );
         }
     }
 }

@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 use foldhash::quality::RandomState;
 
 use super::history::{History, joined_at};
+use super::majority::reference;
 use crate::raft::codec::decode_configuration;
 use crate::raft::{ConfigurationAt, Index, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
@@ -130,7 +131,7 @@ pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Er
     }
     different.truncate(MOST);
     let mut known = HashSet::new();
-    let odd = different.into_iter().flat_map(|difference| odd_ones(nodes, difference));
+    let odd = different.into_iter().flat_map(|difference| odd_ones(nodes, histories, difference));
     Ok(odd.filter(|odd| known.insert((odd.index, odd.term, odd.node))).collect())
 }
 
@@ -146,20 +147,29 @@ pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -
     Ok(())
 }
 
-/// Servers whose entry at `index` differs from that of most, each with one that has the usual entry; of two that
-/// differ, the second when no more can be said.
-fn odd_ones(nodes: &[Node], Difference { index, term, nodes: (first, second) }: Difference) -> Vec<Odd> {
-    let contents: Vec<Option<u64>> = nodes.iter().map(|node| content_at(node, index, term)).collect();
-    let mut counts: HashMap<u64, usize> = HashMap::new();
-    contents.iter().flatten().for_each(|content| *counts.entry(*content).or_default() += 1);
-    let count = |content: Option<u64>| content.and_then(|content| counts.get(&content)).copied().unwrap_or_default();
-    let Some(usual) = (0..nodes.len()).rev().max_by_key(|at| count(contents[*at])) else { return Vec::new() };
-    let odd = |node, usual, is_overruled| Odd { node, usual, index, term, is_overruled };
-    if count(contents[usual]) * 2 <= contents.iter().flatten().count() || contents[first] == contents[second] {
-        return vec![odd(second, first, false)];
+/// Returns the servers that differ from the others in the entry of `difference`, or else in the term
+/// of the entry before it.
+fn odd_ones(nodes: &[Node], histories: &[History], difference: Difference) -> Vec<Odd> {
+    let Difference { index, term, nodes: (first, second) } = difference;
+    let mut values: Vec<Option<u64>> = nodes.iter().map(|node| content_at(node, index, term)).collect();
+    if values[first] == values[second] {
+        for (value, history) in values.iter_mut().zip(histories) {
+            let previous_term = history.term_at(Index(index.saturating_sub(1)));
+            *value = value.and(previous_term).map(|term| term.0);
+        }
     }
-    let is_odd = |at: &usize| contents[*at].is_some() && contents[*at] != contents[usual];
-    (0..nodes.len()).filter(is_odd).map(|at| odd(at, usual, true)).collect()
+    if values[first].is_none() || values[second].is_none() || values[first] == values[second] {
+        // The difference cannot be read again, as when a running server has replaced the entry.
+        return vec![Odd { node: second, usual: first, index, term, is_overruled: false }];
+    }
+
+    let holders: Vec<usize> = (0..nodes.len()).filter(|&position| values[position].is_some()).collect();
+    let claims: Vec<(&Node, Option<u64>)> =
+        holders.iter().map(|&position| (&nodes[position], values[position])).collect();
+    let Some(usual) = reference(&claims).map(|claim| holders[claim]) else { return Vec::new() };
+    let odd: Vec<usize> = holders.iter().copied().filter(|&position| values[position] != values[usual]).collect();
+    let is_overruled = odd.len() * 2 < holders.len();
+    odd.into_iter().map(|node| Odd { node, usual, index, term, is_overruled }).collect()
 }
 
 /// A hash of what the entry says, when the server has it in this term.

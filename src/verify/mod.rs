@@ -15,6 +15,7 @@ mod leaders;
 pub(crate) mod live;
 mod log_matching;
 mod looked;
+mod majority;
 mod members;
 mod membership;
 mod outlook;
@@ -277,7 +278,9 @@ fn verify_servers(
             return Err(Error::NoState { path: path.to_owned() });
         }
     }
-    let dirs: Vec<StateDir> = found.iter().flat_map(|(_, servers)| servers.dirs()).cloned().collect();
+    let mut dirs: Vec<StateDir> = found.iter().flat_map(|(_, servers)| servers.dirs()).cloned().collect();
+    // The order of the arguments must not decide which of two equal servers is reported.
+    dirs.sort_by(|a, b| a.id().cmp(b.id()));
     for dir in &dirs {
         progress.expect(dir.log_path().metadata().map_or(0, |metadata| metadata.len()));
     }

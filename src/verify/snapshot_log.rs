@@ -1,7 +1,7 @@
 //! Snapshots against logs: what a snapshot says of an entry must be what the logs say of it.
 
 use super::history::{History, blocks};
-use crate::payload::StoredHead;
+use crate::payload::{Head, StoredHead};
 use crate::raft::{Index, SnapshotMeta};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
@@ -11,6 +11,8 @@ use crate::state::dir::SNAPSHOTS_DIR;
 const CLOCKS: i64 = 60_000;
 /// In milliseconds since 1970: 2001, before there was raft.
 const FIRST_TIME: i64 = 1_000_000_000_000;
+/// Maximum number of logs that one snapshot is compared with. Each is read from its start.
+const MAX_COMPARED_LOGS: usize = 5;
 
 /// Compares the newest snapshot of each server with its own log and with those of the others.
 pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
@@ -85,26 +87,56 @@ fn members(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findin
     differs.then(|| Finding::error(FindingId::SnapshotMembersDifferFromLog, message))
 }
 
-/// Whether a log that has the snapshot's entry leads to the block in it: the highest, or the last, since releases differ in
-/// what they keep when numbers go back. A log that begins later doesn't have a higher block from before.
+/// Reports a snapshot whose block none of the longest logs that have its entry leads to.
+///
+/// One matching log is enough, because the fault is then in the other logs.
 fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]) -> Option<Finding> {
     let StoredHead { head: stored, .. } = node.head_of_snapshot()?;
-    let first = |at: usize| nodes[at].known_log().and_then(|log| log.first).map(|(first, _)| first);
-    let has_end = |at: &usize| first(*at).is_some() && histories[*at].term_at(meta.index) == Some(meta.term);
-    let at = (0..nodes.len()).filter(has_end).min_by_key(|at| first(*at))?;
-    let is_whole = nodes[at].findings.iter().all(|it| !it.is(FindingId::EntryUndecodable));
-    let heads = blocks(&nodes[at].path, Index(1)).take_while(|(_, (index, _))| is_whole && *index <= meta.index);
-    let heads = heads.map(|(head, _)| (head, head));
-    let (highest, last) =
-        heads.reduce(|(top, _), (head, _)| (if head.number >= top.number { head } else { top }, head))?;
-    let may_be_earlier = first(at) > Some(Index(1)) && stored.number > highest.number;
-    if may_be_earlier || [highest, last].iter().any(|head| head.hash == stored.hash) {
-        return None;
+    let mut logs: Vec<(Index, &Node)> = Vec::new();
+    for (other, history) in nodes.iter().zip(histories) {
+        if let Some((first, _)) = other.known_log().and_then(|log| log.first)
+            && history.term_at(meta.index) == Some(meta.term)
+        {
+            logs.push((first, other));
+        }
     }
-    let whose = if nodes[at].id == node.id { "its own log".to_owned() } else { format!("the log of {}", nodes[at].id) };
+    let earliest = logs.iter().map(|(first, _)| *first).min()?;
+    logs.retain(|(first, _)| *first == earliest);
+    logs.sort_by_key(|(_, other)| other.id != node.id);
+
+    let mut mismatch = None;
+    for (_, other) in logs.into_iter().take(MAX_COMPARED_LOGS) {
+        let Some((highest, last)) = highest_and_last_block(other, meta.index) else { continue };
+        // A log that begins later lacks any higher block from before its start.
+        let may_be_earlier = earliest > Index(1) && stored.number > highest.number;
+        // Releases differ in which block they keep when the numbers go back.
+        if may_be_earlier || stored.hash == highest.hash || stored.hash == last.hash {
+            return None;
+        }
+        mismatch.get_or_insert((other, highest));
+    }
+    let (other, highest) = mismatch?;
+    let whose = if other.id == node.id { "its own log".to_owned() } else { format!("the log of {}", other.id) };
     let message = format!(
         "it holds block {} ({}), but {whose} up to entry {} leads to block {} ({})",
         stored.number, stored.hash, meta.index, highest.number, highest.hash
     );
     Some(Finding::error(FindingId::SnapshotHeadDiffersFromLog, message))
+}
+
+/// Returns the highest and the last block of the log up to `end`, if all entries can be decoded.
+fn highest_and_last_block(node: &Node, end: Index) -> Option<(Head, Head)> {
+    if node.findings.iter().any(|finding| finding.is(FindingId::EntryUndecodable)) {
+        return None;
+    }
+    let mut heads = blocks(&node.path, Index(1)).take_while(|(_, (index, _))| *index <= end).map(|(head, _)| head);
+    let mut highest = heads.next()?;
+    let mut last = highest;
+    for head in heads {
+        if head.number >= highest.number {
+            highest = head;
+        }
+        last = head;
+    }
+    Some((highest, last))
 }

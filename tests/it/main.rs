@@ -52,5 +52,6 @@ mod restore;
 mod salvage;
 mod schemas;
 mod scripts;
+mod verify_server_order;
 mod views;
 mod words;
