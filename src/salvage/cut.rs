@@ -70,7 +70,7 @@ fn guard(first: Index, last: Index) -> Finding {
     let message =
         "these entries may be committed: if this server has confirmed them, it could elect a leader without them";
     let finding = Finding::error(FindingId::CutMayLoseEntries, message).in_file(LOG_FILE).at_indexes(first.0, last.0);
-    finding.hint("while a quorum of the other servers is sound, add this one again with an empty directory")
+    finding.hint("run `verify` on all servers first. If this server has the only copy of the log, keep its directory")
 }
 
 /// Copies the entries up to `last` to `file`; returns the first and the last of the others.

@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::cluster::{begins_alike, behind, went_on_after};
-use super::files::IS_TEXT;
+use super::files::is_text_instead;
 use super::looked::of_one_cluster;
 use crate::bolt::{PageHeader, PageKind};
 use crate::raft::StableState;
@@ -54,14 +54,11 @@ pub(super) fn find(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
             .iter()
             .any(|it| it.is_any(ids) && it.place.node.as_ref() == Some(&node.id) && it.severity == Severity::Error)
     };
-    let is_text = |node: &Node| {
-        let is_instead = |it: &Finding| it.is(FindingId::DatabaseCopiedAsText) && it.message.starts_with(IS_TEXT);
-        findings.iter().any(|it| is_instead(it) && it.place.node.as_ref() == Some(&node.id))
-    };
-    let instead = ids(&is_text);
-    let as_text = ids(&|node| !is_text(node) && has(node, &[FindingId::DatabaseCopiedAsText]));
-    let in_part =
-        ids(&|node| !is_text(node) && !as_text.contains(&node.id) && (has(node, &OF_PARTS) || node.is_compressed()));
+    let instead = ids(&|node| has_text_instead(node, findings));
+    let as_text = ids(&|node| !instead.contains(&node.id) && has(node, &[FindingId::DatabaseCopiedAsText]));
+    let in_part = ids(&|node| {
+        !instead.contains(&node.id) && !as_text.contains(&node.id) && (has(node, &OF_PARTS) || node.is_compressed())
+    });
     let elsewhere = run_elsewhere(nodes, findings);
     let of_other_chain = ids(&|node| has(node, &[FindingId::ConfigurationsDiffer]));
     let set_back = if nodes.len() > 1 { set_back(nodes, findings) } else { BTreeSet::new() };
@@ -100,6 +97,15 @@ impl Cause {
         | Cause::RunElsewhere { servers }) = self;
         servers
     }
+}
+
+/// Returns whether a text that never was a database is in the place of one of the server's databases.
+fn has_text_instead(node: &Node, findings: &[Finding]) -> bool {
+    findings
+        .iter()
+        .filter(|finding| finding.is(FindingId::DatabaseCopiedAsText) && finding.place.node.as_ref() == Some(&node.id))
+        .filter_map(|finding| finding.place.file.as_ref())
+        .any(|file| is_text_instead(&node.path.join(file)))
 }
 
 /// Whether the log differs from the others in entries before its last one, which others have too.

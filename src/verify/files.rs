@@ -8,8 +8,6 @@ use crate::report::{Finding, FindingId};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{Node, Store, is_damage};
 
-/// Change of a copy to a system that ends lines in this way.
-const RETURNS: &str = "each line feed has a carriage return before it";
 /// Every page size is a multiple of this.
 const LEAST_PAGE: u64 = 1024;
 /// Bytes from the start of a file that show whether it is text.
@@ -18,9 +16,6 @@ const SAMPLE: u64 = 1 << 20;
 const MOST_SPARE: u64 = 1 << 30;
 /// Linux maps no longer files for a process: the system refuses, or bbolt does. (bbolt internal/common maxMapSize)
 const LONGEST_MAPPED: u64 = 90 << 40;
-/// Beginning of what that says of a text that was never a database.
-pub(super) const IS_TEXT: &str = "it is ";
-
 /// The file by which other programs with hashicorp/raft recover a cluster.
 const PEERS_FILE: &str = "peers.json";
 
@@ -44,14 +39,38 @@ pub(super) fn check(nodes: &[Node]) -> Vec<Finding> {
     found
 }
 
+/// The change that a transfer in text mode made to a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum TextChange {
+    /// A carriage return was inserted before each line feed.
+    CarriageReturns,
+    /// Bytes that are not UTF-8 were replaced.
+    Reencoded,
+}
+
+/// Returns whether the file is a text that never was a database, such as a git-lfs pointer.
+pub(super) fn is_text_instead(path: &Path) -> bool {
+    read_sample(path).is_some_and(|sample| text_instead(&sample).is_some())
+}
+
+fn read_sample(path: &Path) -> Option<Vec<u8>> {
+    let mut sample = Vec::new();
+    File::open(path).ok()?.take(SAMPLE).read_to_end(&mut sample).ok()?;
+    Some(sample)
+}
+
+/// Reports a corrupt database that is a text, or was copied as one.
 fn as_text(path: &Path) -> Option<Finding> {
-    let mut bytes = Vec::new();
-    File::open(path).ok()?.take(SAMPLE).read_to_end(&mut bytes).ok()?;
-    if let Some((what, hint)) = text_instead(&bytes) {
-        let message = format!("{IS_TEXT}{what}, and no database");
+    let sample = read_sample(path)?;
+    if let Some((what, hint)) = text_instead(&sample) {
+        let message = format!("it is {what}, and no database");
         return Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint(hint));
     }
-    let change = text_change(&bytes).filter(|change| *change != RETURNS || has_grown_by_returns(path))?;
+    let change = match text_change(&sample)? {
+        TextChange::CarriageReturns if !has_grown_by_returns(path) => return None,
+        TextChange::CarriageReturns => "each line feed has a carriage return before it",
+        TextChange::Reencoded => "all of it is UTF-8, which no database is",
+    };
     let message =
         format!("{change}: the file was copied as text, so nothing in it is where it should be; the original is sound");
     Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint("copy it again in binary mode"))
@@ -103,14 +122,14 @@ fn has_grown_by_returns(path: &Path) -> bool {
 }
 
 /// The change that a copy as text made to a database; none when it made none.
-fn text_change(bytes: &[u8]) -> Option<&'static str> {
+fn text_change(bytes: &[u8]) -> Option<TextChange> {
     let feeds = bytes.iter().filter(|byte| **byte == b'\n').count();
     let returned = bytes.windows(2).filter(|pair| pair == b"\r\n").count();
     if feeds > 0 && feeds == returned {
-        return Some(RETURNS);
+        return Some(TextChange::CarriageReturns);
     }
     // Each has bytes that are no text, such as its magic number.
-    text_of(bytes).filter(|text| text.bytes().any(|byte| byte != 0)).map(|_| "all of it is UTF-8, which no database is")
+    text_of(bytes).filter(|text| text.bytes().any(|byte| byte != 0)).map(|_| TextChange::Reencoded)
 }
 
 fn too_long(store: &Store) -> Option<Finding> {
@@ -141,8 +160,8 @@ mod tests {
         let with = |rest: &[u8]| [&magic, rest].concat();
         assert_eq!(text_change(&with(b"a\nb\r\nc")), None, "a sound one has both");
         assert_eq!(text_change(&with(b"abc")), None);
-        assert!(text_change(&with(b"a\r\nb\r\n")).is_some_and(|it| it.contains("carriage return")));
-        assert!(text_change("a\u{fffd}\n".as_bytes()).is_some_and(|it| it.contains("UTF-8")));
+        assert_eq!(text_change(&with(b"a\r\nb\r\n")), Some(TextChange::CarriageReturns));
+        assert_eq!(text_change("a\u{fffd}\n".as_bytes()), Some(TextChange::Reencoded));
         assert_eq!((text_change(&[0; 9]), text_change(b"")), (None, None), "a page of zeros was not copied as text");
     }
 

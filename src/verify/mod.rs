@@ -8,10 +8,12 @@ mod described;
 mod directories;
 mod files;
 mod forked;
+mod go_tool;
 mod heads;
 mod history;
 mod identity;
 mod leaders;
+mod leftover;
 pub(crate) mod live;
 mod log_matching;
 mod looked;
@@ -38,11 +40,12 @@ use crate::report::{Finding, FindingId, Progress, Severity, worst_first};
 use crate::state::dir::is_backup;
 use crate::state::{Depth, Error, Node, Servers, StateDir};
 use looked::{Looked, of_one_cluster, steady_look, strangers};
+use outlook::PendingChange;
 
 pub use access::User;
 pub(crate) use access::owner_of;
-pub(crate) use advice::is_named_after;
 pub use advice::{Advice, Newest, Unseen};
+pub(crate) use advice::{Continuation, Prerequisite, RecoveryHead, Remediation, is_named_after};
 pub use causes::Cause;
 pub(crate) use cluster::members_of;
 pub(crate) use directories::replaced_state;
@@ -52,8 +55,9 @@ pub use looked::Course;
 #[doc(hidden)]
 #[expect(deprecated, reason = "who uses it is warned")]
 pub use members::{Expected, compare_members};
+pub(crate) use outlook::VolumeFault;
 pub use outlook::{Client, Lead, Needed, OneLost, OnlyOn, Outlook, Sequence, Start, Unreached};
-pub(crate) use preflight::is_read_only;
+pub(crate) use preflight::Objection;
 pub use preflight::{Site, VolumeForecast};
 pub(crate) use witness::{Proof, Votes};
 
@@ -135,7 +139,35 @@ impl Report {
 
     /// Advice from all findings and servers together.
     pub fn advice(&self) -> Advice {
-        advice::advise(self)
+        self.remediation().advice
+    }
+
+    /// Returns the advice, with the repairs that it depends on and the errors that it leaves.
+    pub(crate) fn remediation(&self) -> Remediation {
+        advice::remediate(self)
+    }
+
+    /// Returns where a recovery from `nodes` must take its unsafe head from.
+    pub(crate) fn recovery_head(&self, nodes: &[Node]) -> RecoveryHead {
+        advice::recovery_head(self, nodes)
+    }
+
+    /// Returns how `nodes`, which belong to one of several checked clusters, can continue.
+    pub(crate) fn continuation(&self, nodes: &[Node]) -> Continuation {
+        advice::continuation(self, nodes)
+    }
+
+    /// Returns whether the checked servers can commit entries without any other server.
+    pub(crate) fn has_local_quorum(&self) -> bool {
+        advice::has_local_quorum(self)
+    }
+
+    /// Forecasts the election again, after servers turned out to be unable to start.
+    fn update_election(&mut self) {
+        self.outlook.update_lead(&self.nodes);
+        if let Some(winners) = &mut self.winners {
+            *winners = self.outlook.lead.candidates();
+        }
     }
 
     /// Whether something is to be done soon, though there may be no error.
@@ -169,6 +201,7 @@ impl Report {
         let mut found: Vec<Finding> =
             ahead.into_iter().filter_map(|client| Some(outlook::ahead_of_one(&head?, client))).collect();
         self.outlook.sequence = self.outlook.sequence.clone().with_clients(clients, can_lead);
+        self.outlook.set_clients(clients);
         if !matches!(self.outlook.sequence, Sequence::WentBack { .. }) {
             self.findings.retain(|finding| !finding.is(FindingId::ChainReorged));
         }
@@ -179,12 +212,17 @@ impl Report {
         self.add(found);
     }
 
-    /// A server whose log has the blocks that execution clients lack, and the number of the first.
+    /// Returns a server whose log has the blocks that the execution clients lack, and the number of
+    /// the first missing block. The log of a server with an error is not used.
     pub(crate) fn blocks_for_clients(&self) -> Option<(&Node, u64)> {
         let Sequence::Apart { clients, .. } = &self.outlook.sequence else { return None };
         let lowest = clients.iter().map(|client| client.latest).min_by_key(|latest| latest.number)?;
-        let newest = cluster::ahead(&self.nodes).filter(|_| outlook::is_in_log(&self.nodes, &lowest) == Some(true))?;
-        Some((newest, lowest.number.saturating_add(1)))
+        let faulty = advice::faulty_servers(self);
+        let source = cluster::ahead(self.nodes.iter().filter(|node| !faulty.contains(&node.id)))?;
+        if outlook::is_in_log(std::slice::from_ref(source), &lowest) != Some(true) {
+            return None;
+        }
+        Some((source, lowest.number.saturating_add(1)))
     }
 
     /// Reasons for the findings that are no faults of the servers.
@@ -214,7 +252,9 @@ pub fn verify_all(
     let find = |path: &'_ Path| Ok((path.to_owned(), Servers::find_any(path)?));
     let found = paths.iter().map(|path| find(path.as_ref())).collect::<Result<Vec<_>, Error>>()?;
     let mut report = verify_servers(&found, Depth::Structure, false, release, progress)?;
-    report.add(quorum::too_few(&report.kin(), report.outlook.is_of_one));
+    // Beside leftover copies, the newest server is as alone as on any host of a running cluster.
+    let has_leftovers = report.findings.iter().any(|finding| finding.is(FindingId::LeftoverCopy));
+    report.add(quorum::too_few(&report.kin(), report.outlook.is_of_one || has_leftovers));
     report.add(identity::bootstrapped(&report.nodes));
     Ok(report)
 }
@@ -298,24 +338,30 @@ fn verify_servers(
     identity::check_ids(&nodes, &members, &mut findings);
     outlook::check_addresses(&members, &kin, &mut findings);
     leaders::votes_for_own_machine(&nodes, &members, &mut findings);
+    between.extend(of_snapshots);
     let mut outlook = Outlook::of(&kin, &nodes, &histories, &between);
+    // These are about starting servers where they are, which is not done with a backup.
+    if !are_copies {
+        findings.extend(outlook.pending_change.as_ref().map(PendingChange::finding));
+        findings.extend(leftover::check(&nodes, &histories));
+        findings.extend(nodes.iter().filter_map(go_tool::check));
+    }
     let courses = looked::courses(&nodes, &histories, &kin);
     drop(histories);
     let winners = (nodes.len() > 1).then(|| outlook.lead.candidates());
     // Who has its log in another store may win, for all that is known.
     let is_elsewhere = |node: &Node| node.findings.iter().any(|finding| finding.is(FindingId::UnsupportedStore));
     if nodes.len() > 1 && outlook.lead == Lead::Nobody && !nodes.iter().any(is_elsewhere) {
-        let message = "no server can win an election: none is a voter that can start and has a log at least as up-to-date as those of a quorum";
+        let message = "no leader can be elected and commit entries. That needs a voter with an up-to-date log, and a quorum of voters that can start, append and be reached";
         findings.push(Finding::error(FindingId::NoElectableServer, message));
     }
     findings.extend(between);
-    findings.extend(of_snapshots);
     heads::check(&nodes, release, &mut findings);
     for finding in findings
         .iter()
         .filter(|finding| finding.is(FindingId::PayloadUnreadableByRelease) && finding.place.file.is_some())
     {
-        outlook.hinder(finding.place.node.as_slice(), finding);
+        outlook.block_start(finding.place.node.as_slice(), finding);
     }
     if let Some(head) = outlook.sequence.head().filter(|head| release.is_some_and(|it| !it.can_read(head.version))) {
         outlook.sequence = Sequence::Unread { head };
@@ -324,7 +370,7 @@ fn verify_servers(
     outlook::check_last(&outlook.sequence, &mut findings);
     for finding in files::check(&nodes) {
         if finding.is(FindingId::FileTooLong) && finding.severity == Severity::Error {
-            outlook.hinder(finding.place.node.as_slice(), &finding);
+            outlook.block_start(finding.place.node.as_slice(), &finding);
         }
         findings.push(finding);
     }
@@ -336,9 +382,11 @@ fn verify_servers(
     }
     deduplicate(&mut findings);
     let mut report = Report { nodes, findings: Vec::new(), winners, courses, release, outlook };
+    report.update_election();
     report.add(findings);
     Ok(report)
 }
+
 /// Keeps one of several findings that say the same about the cluster.
 fn deduplicate(findings: &mut Vec<Finding>) {
     let mut seen = HashSet::new();

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use super::Report;
 use super::access::{self, User};
+use super::outlook::VolumeFault;
 use crate::durable::{IoError, Volume, free_files, linux_version};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
@@ -18,12 +19,31 @@ const NEXT_WRITES: u64 = 1 << 20;
 /// A snapshot is a directory with two files.
 const FILES_OF_SNAPSHOT: u64 = 3;
 
-/// End of what is said of volumes that nobody can write to.
-const READ_ONLY: &str = "is mounted read-only: op-conductor doesn't start on it";
+/// Something on the host that speaks against starting some servers.
+pub(crate) struct Objection {
+    /// Ids of the servers that it concerns.
+    servers: Vec<String>,
+    finding: Finding,
+    /// Set if the finding is about a volume that cannot be written to, or soon will be.
+    volume_fault: Option<VolumeFault>,
+}
 
-/// Whether a finding is about such a volume.
-pub(crate) fn is_read_only(finding: &Finding) -> bool {
-    finding.is(FindingId::VolumeFullOrReadOnly) && finding.message.ends_with(READ_ONLY)
+impl Objection {
+    /// Returns an objection that concerns `servers`. If that is one server, the finding names it.
+    fn new(servers: &[String], finding: Finding, volume_fault: Option<VolumeFault>) -> Objection {
+        let finding = if let [only] = servers { finding.in_node(only) } else { finding };
+        Objection { servers: servers.to_vec(), finding, volume_fault }
+    }
+
+    /// Returns whether the objection is a volume that is mounted read-only.
+    pub(crate) fn is_read_only(&self) -> bool {
+        self.volume_fault == Some(VolumeFault::ReadOnly)
+    }
+}
+
+/// Returns what is wrong with a volume that lacks writable space.
+fn volume_fault(volume: &Volume) -> VolumeFault {
+    if volume.is_read_only { VolumeFault::ReadOnly } else { VolumeFault::Full }
 }
 
 /// The machine on which servers will start.
@@ -76,21 +96,30 @@ impl Site {
         found
     }
 
-    /// What speaks against a start of `nodes`, each with the servers that it concerns.
-    fn objections(&self, nodes: &[Node]) -> Vec<(Vec<String>, Finding)> {
-        let closed = |node: &Node| match self.user.clone().or_else(|| access::owner_of(node)) {
-            Some(user) => access::check_for(&user, node),
-            None => access::against_parent(node).into_iter().collect(),
-        };
-        let mut found = Vec::new();
-        for it in self.forecast(nodes) {
-            let all =
-                [room(&it), file_system(&it.volume), fast_commits(&it.volume, &self.kernel)].into_iter().flatten();
-            let place = |finding: Finding| if let [only] = &it.nodes[..] { finding.in_node(only) } else { finding };
-            found.extend(all.map(|finding| (it.nodes.clone(), place(finding))));
+    /// Returns what speaks against starting `nodes` on this host.
+    fn objections(&self, nodes: &[Node]) -> Vec<Objection> {
+        let mut objections = Vec::new();
+        for forecast in self.forecast(nodes) {
+            let VolumeForecast { volume, nodes: servers, .. } = &forecast;
+            if let Some(finding) = room(&forecast) {
+                objections.push(Objection::new(servers, finding, Some(volume_fault(volume))));
+            }
+            for finding in [file_system(volume), fast_commits(volume, &self.kernel)].into_iter().flatten() {
+                objections.push(Objection::new(servers, finding, None));
+            }
         }
-        let own = nodes.iter().flat_map(apart).chain(nodes.iter().flat_map(closed));
-        found.into_iter().chain(own.map(|finding| (finding.place.node.as_slice().to_vec(), finding))).collect()
+        for node in nodes {
+            let servers = std::slice::from_ref(&node.id);
+            for (finding, fault) in check_parts(node) {
+                objections.push(Objection::new(servers, finding, Some(fault)));
+            }
+            let inaccessible = match self.user.clone().or_else(|| access::owner_of(node)) {
+                Some(user) => access::check_for(&user, node),
+                None => access::against_parent(node).into_iter().collect(),
+            };
+            objections.extend(inaccessible.into_iter().map(|finding| Objection::new(servers, finding, None)));
+        }
+        objections
     }
 }
 
@@ -99,31 +128,43 @@ impl Report {
     pub fn preflight(&mut self, site: &Site) {
         // The owners of the directories are judged again, as those who start it.
         self.findings.retain(|finding| !finding.is(FindingId::FilesNotAccessible));
-        self.hinder(site.objections(&self.nodes));
+        self.add_objections(site.objections(&self.nodes));
     }
 
-    /// Adds what surely keeps op-conductor from starting on this machine. What `fails` doesn't, as for copies, is a note if it is about room.
-    pub(crate) fn check_start(&mut self, user: Option<User>, fails: impl Fn(&Finding) -> bool) {
-        let found = Site::here(&self.nodes, user).map(|site| site.objections(&self.nodes)).unwrap_or_default();
-        let (errors, others): (Vec<_>, Vec<_>) =
-            found.into_iter().filter(|(_, it)| it.severity == Severity::Error).partition(|(_, it)| fails(it));
-        self.findings.retain(|known| {
-            !known.is(FindingId::FilesNotAccessible) || errors.iter().all(|(_, it)| it.place != known.place)
-        });
-        self.hinder(errors);
-        self.add(others.into_iter().filter(|(_, it)| it.is(FindingId::VolumeFullOrReadOnly)).map(|(_, it)| Finding {
-            id: FindingId::CopyNotWritable.code(),
-            severity: Severity::Note,
-            ..it
-        }));
-    }
-
-    /// Adds findings, each with the servers that don't start if it is an error.
-    fn hinder(&mut self, found: Vec<(Vec<String>, Finding)>) {
-        for (ids, finding) in found.iter().filter(|(_, finding)| finding.severity == Severity::Error) {
-            self.outlook.hinder(ids, finding);
+    /// Adds the errors that keep op-conductor from starting on this host.
+    ///
+    /// An objection for which `applies` is false, as for a copy, becomes a note if it is about a
+    /// volume, and is dropped otherwise.
+    pub(crate) fn check_start(&mut self, user: Option<User>, applies: impl Fn(&Objection) -> bool) {
+        let Ok(site) = Site::here(&self.nodes, user) else { return };
+        let mut kept = Vec::new();
+        for mut objection in site.objections(&self.nodes) {
+            if objection.finding.severity != Severity::Error {
+                continue;
+            }
+            if applies(&objection) {
+                let place = &objection.finding.place;
+                self.findings.retain(|known| !(known.is(FindingId::FilesNotAccessible) && known.place == *place));
+                kept.push(objection);
+            } else if objection.volume_fault.is_some() {
+                objection.finding.id = FindingId::CopyNotWritable.code();
+                objection.finding.severity = Severity::Note;
+                kept.push(objection);
+            }
         }
-        self.add(found.into_iter().map(|(_, finding)| finding));
+        self.add_objections(kept);
+    }
+
+    /// Adds the findings, and updates the forecast for the servers that an error keeps from starting.
+    fn add_objections(&mut self, objections: Vec<Objection>) {
+        for Objection { servers, finding, volume_fault } in &objections {
+            if finding.severity == Severity::Error {
+                self.outlook.block_start(servers, finding);
+            }
+            self.outlook.volume_faults.extend(finding.kind().zip(*volume_fault));
+        }
+        self.update_election();
+        self.add(objections.into_iter().map(|objection| objection.finding));
     }
 }
 
@@ -135,7 +176,7 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
         Some(Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message).hint(hint))
     };
     if volume.is_read_only {
-        let message = format!("the volume {READ_ONLY}");
+        let message = "the volume is mounted read-only: op-conductor doesn't start on it";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message));
     }
     if volume.free < STEP {
@@ -156,22 +197,31 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
     finding(Severity::Warning, message)
 }
 
-/// Whether files can be made in a server's directory, and whether what has another volume than that, a mounted one or that of a link's
-/// target, can be written to.
-fn apart(node: &Node) -> Vec<Finding> {
+/// Checks that files can be created in a server's directory, and that each part of it that is on
+/// another volume, by a mount or a symbolic link, can be written to.
+fn check_parts(node: &Node) -> Vec<(Finding, VolumeFault)> {
+    let mut faults = Vec::new();
+    let snapshot_len = node.snapshots.listed.first().map_or(0, |newest| newest.size).max(NEXT_WRITES);
+    for (name, needed) in [(LOG_FILE, STEP), (STABLE_FILE, NEXT_WRITES), (SNAPSHOTS_DIR, snapshot_len)] {
+        let path = node.path.join(name);
+        if device_of(&path) != device_of(&node.path)
+            && let Ok(volume) = Volume::of(&path)
+            && let Some(finding) = room_of_part(name, &volume, needed)
+        {
+            faults.push((finding, volume_fault(&volume)));
+        }
+    }
     // raft tries its rights in snapshots/ with a new file. (hashicorp/raft file_snapshot.go testPermissions)
     let snapshots = node.path.join(SNAPSHOTS_DIR);
-    let place = if snapshots.is_dir() { &snapshots } else { &node.path };
-    let snapshot_len = node.snapshots.listed.first().map_or(0, |newest| newest.size).max(NEXT_WRITES);
-    let of_part = |(name, needed): (&str, u64)| {
-        let path = node.path.join(name);
-        let device = |path: &Path| path.metadata().ok().map(|metadata| metadata.dev());
-        let volume = Volume::of(&path).ok().filter(|_| device(&path) != device(&node.path))?;
-        room_of_part(name, &volume, needed)
-    };
-    let parts = [(LOG_FILE, STEP), (STABLE_FILE, NEXT_WRITES), (SNAPSHOTS_DIR, snapshot_len)];
-    let found = parts.into_iter().filter_map(of_part).chain(free_files(place).and_then(room_for_files));
-    found.map(|finding| finding.in_node(&node.id)).collect()
+    let directory = if snapshots.is_dir() { &snapshots } else { &node.path };
+    if let Some(finding) = free_files(directory).and_then(room_for_files) {
+        faults.push((finding, VolumeFault::Full));
+    }
+    faults
+}
+
+fn device_of(path: &Path) -> Option<u64> {
+    path.metadata().ok().map(|metadata| metadata.dev())
 }
 
 /// Whether this many new files are enough.
@@ -192,7 +242,7 @@ fn room_for_files(count: u64) -> Option<Finding> {
 /// Whether a part of a server's directory with a volume of its own can be written to.
 fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
     if volume.is_read_only {
-        let message = format!("its own volume {READ_ONLY}");
+        let message = "its own volume is mounted read-only: op-conductor doesn't start on it";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message).in_file(name));
     }
     if volume.free >= needed {

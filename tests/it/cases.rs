@@ -737,9 +737,10 @@ fn a_member_at_the_address_of_another_clusters_is_removed_first() {
 
 #[test]
 fn an_empty_directory_has_the_calls_that_add_its_server_again() {
-    let dir = temp_dir();
-    fs::create_dir(dir.path().join("n2")).unwrap();
-    let (code, _, stderr) = run_in(dir.path(), &["verify", "n2"]);
+    let cluster = Cluster::new();
+    cluster.server("n1", 2, &["n1", "n2", "n3"], &[]);
+    fs::create_dir(cluster.0.path().join("n2")).unwrap();
+    let (code, _, stderr) = run_in(cluster.0.path(), &["verify", "n2"]);
     let at = |words| stderr.find(words).unwrap_or_else(|| panic!("{stderr}"));
     assert!(code == 2 && at("Only if n2 is a server") < at("conductor_removeServer"), "{stderr}");
     assert!(at("[\"n2\",0]") < at("Start n2 with an empty directory"), "{stderr}");

@@ -405,6 +405,18 @@ const CASES: &[Case] = &[
         let next = Envelope::decode(V3).unwrap().child().unwrap().encode();
         it.log(kept, 2, &command(2, &next));
     }),
+    ("NODE-035", &[], |cluster| {
+        let as_noop = encoded(&entry(1, 1, LogType::Noop, &members(&["a", "b", "c"])));
+        let mut db = Db::create(Vec::new(), 4096).unwrap();
+        let mut tx = db.begin().unwrap();
+        for bucket in [LOGS_BUCKET, CONF_BUCKET] {
+            tx.create_bucket_if_not_exists(bucket).unwrap();
+        }
+        tx.put(LOGS_BUCKET, &Index(1).to_key(), &as_noop).unwrap();
+        tx.put(CONF_BUCKET, b"FirstIndex", &Index(1).to_key()).unwrap();
+        tx.commit().unwrap();
+        fs::write(cluster.node("a").join(LOG_FILE), db.into_storage()).unwrap();
+    }),
     ("CLUSTER-001", &[], |it| {
         it.log("a", 3, &command(3, V3));
         it.log("b", 3, &command(3, V4));
@@ -506,6 +518,25 @@ const CASES: &[Case] = &[
     ("CLUSTER-025", &[], |it| {
         it.earlier();
         ["a", "b", "c"].iter().for_each(|id| it.log(id, 3, &dated(entry(3, 5, LogType::Noop, b""))));
+    }),
+    ("CLUSTER-027", &[], |cluster| {
+        cluster.runs();
+        fs::remove_dir_all(cluster.node("c")).unwrap();
+        for id in ["a", "b"] {
+            cluster.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &members(&["a", "b", "c", "d"]))));
+        }
+    }),
+    ("CLUSTER-028", &[], |cluster| {
+        cluster.runs();
+        fs::remove_dir_all(cluster.node("b")).unwrap();
+        fs::rename(cluster.node("c"), cluster.node("d")).unwrap();
+        for id in ["a", "d"] {
+            cluster.log(id, 3, &dated(command(3, V3)));
+        }
+        cluster.log("d", 4, &dated(entry(4, 4, LogType::Configuration, &members(&["a", "b", "c", "d"]))));
+        let block_102 = Envelope::decode(V4).unwrap().child().unwrap().encode();
+        cluster.log("d", 5, &dated(command(5, V4)));
+        cluster.log("d", 6, &dated(command(6, &block_102)));
     }),
     ("REPORT-001", &[], |it| (5..305).for_each(|at| it.log("a", at * 2, &entry(at * 2, 4, LogType::Noop, b"")))),
 ];

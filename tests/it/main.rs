@@ -52,6 +52,8 @@ mod restore;
 mod salvage;
 mod schemas;
 mod scripts;
+mod verify_fault_tolerance;
+mod verify_remediation;
 mod verify_server_order;
 mod views;
 mod words;

@@ -1,4 +1,4 @@
-//! What `verify` finds depends neither on the order of its arguments nor on which server has a fault.
+//! The findings of `verify` depend neither on the order of its arguments nor on which server has a fault.
 
 use std::fs;
 

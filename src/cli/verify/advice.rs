@@ -2,38 +2,88 @@
 
 use super::clusters::{restore_all, separate};
 use super::place::{Known, Place, who};
-use super::recovery::{finish_recovery, generate, give_addresses, give_head, newest_log, plan, recover_from};
+use super::recovery::{
+    catch_up_clients, finish_recovery, generate, give_addresses, give_head, newest_log, plan, recover_from,
+    resolve_membership_change,
+};
 use super::rejoin::{add_again, add_again_elsewhere, add_or_save, begin_anew, named, not_a_member, unseen_steps};
-use super::sound::{alone, in_order, mount, nothing, of_warnings, own_files, plan_from_here};
+use super::sound::{
+    alone, check_running_cluster, in_order, mount, nothing, of_warnings, own_files, plan_from_here,
+    restore_fault_tolerance,
+};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
-use super::trial::{HeadOf, members_flags};
+use super::trial::members_flags;
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
 use crate::report::{FindingId, Severity, one_line};
 use crate::state::Node;
 use crate::state::dir::is_backup;
-use crate::verify::{Advice, Cause, Report, Sequence, is_named_after, is_read_only};
+use crate::verify::{Advice, Cause, Lead, Prerequisite, Remediation, Report, Sequence, VolumeFault, is_named_after};
 
-/// The advice, and the reasons for it that are no faults of the servers, where it takes something from those that may be sound.
-pub(super) fn read(report: &Report) -> (Advice, Vec<Cause>) {
-    use Advice::{AddAgain, AddAgainElsewhere, AddAgainWith, AddOrSave, FinishRecovery, MoveAway, Recover};
-    let advice = report.advice();
-    let takes = matches!(advice, AddAgain { .. } | AddAgainElsewhere { .. } | AddAgainWith { .. } | AddOrSave { .. })
-        || matches!(advice, FinishRecovery { .. } | MoveAway { .. } | Recover { .. });
-    (advice, if takes { report.causes() } else { Vec::new() })
+/// Returns what has to be done. If that takes something from a server, also returns the causes for
+/// which the server itself may be healthy, such as an incomplete copy.
+pub(super) fn read(report: &Report) -> (Remediation, Vec<Cause>) {
+    let remediation = report.remediation();
+    let causes = match remediation.advice {
+        Advice::AddAgain { .. }
+        | Advice::AddAgainElsewhere { .. }
+        | Advice::AddAgainWith { .. }
+        | Advice::AddOrSave { .. }
+        | Advice::FinishRecovery { .. }
+        | Advice::MoveAway { .. }
+        | Advice::Recover { .. } => report.causes(),
+        _ => Vec::new(),
+    };
+    (remediation, causes)
 }
 
-/// The words and commands for what was read.
-pub(super) fn what_to_do(report: &Report, (advice, causes): &(Advice, Vec<Cause>), known: &Known<'_>) -> WhatToDo {
+/// Renders the result of [`read`] as steps with commands.
+pub(super) fn what_to_do(
+    report: &Report,
+    (remediation, causes): &(Remediation, Vec<Cause>),
+    known: &Known<'_>,
+) -> WhatToDo {
     let members = report.members().map(|at| at.configuration).unwrap_or_default();
-    let mut said = say(advice, Place { report, known, dirs: known.dirs, nodes: &report.nodes, members: &members });
-    said.steps.splice(0..0, causes.iter().map(cause));
-    let is_full = report.findings.iter().any(|it| it.is(FindingId::CopyNotWritable) && !is_read_only(it));
-    let room =
-        only_if("op-conductor runs on this volume", is_full.then(|| step("Make room on it, or make it larger.")));
-    said.steps.splice(0..0, room);
-    said.situation.insert_str(0, if is_full { "the volume is FULL. Apart from that, " } else { "" });
-    said
+    let place = Place { report, known, dirs: known.dirs, nodes: &report.nodes, members: &members };
+    let WhatToDo { mut situation, steps: repair } = say(&remediation.advice, place);
+
+    let mut steps = Vec::new();
+    if report.outlook.has_volume_fault(FindingId::CopyNotWritable, VolumeFault::Full) {
+        situation.insert_str(0, "the volume is FULL. Apart from that, ");
+        steps.extend(only_if("op-conductor runs on this volume", [step("Make room on it, or make it larger.")]));
+    }
+    steps.extend(causes.iter().map(cause));
+    for prerequisite in &remediation.prerequisites {
+        steps.extend(match prerequisite {
+            Prerequisite::FixVolume => fix_volumes(report),
+            Prerequisite::FixPermissions => own_files(place),
+            Prerequisite::ChangeRelease { readers } => vec![step(format!("Use op-conductor {readers} from now on."))],
+            Prerequisite::MoveAway { servers } => servers.iter().map(|id| move_non_member(id, place)).collect(),
+            Prerequisite::CatchUpClients { head } => catch_up_clients(*head, place),
+        });
+    }
+    steps.extend(repair);
+    if !remediation.unresolved.is_empty() {
+        let codes = remediation.unresolved.join(", ");
+        steps.push(step(format!("Run `verify` again, because these steps may not fix {codes}.")));
+    }
+    advice(situation, steps)
+}
+
+fn move_non_member(id: &str, place: Place<'_>) -> Step {
+    run(format!("Stop {}, which is not a member, and move its directory away.", one_line(id)), place.move_away(id))
+}
+
+/// Returns the steps for volumes on which op-conductor cannot write.
+fn fix_volumes(report: &Report) -> Vec<Step> {
+    let mut steps = Vec::new();
+    if report.outlook.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::ReadOnly) {
+        steps.push(step("Mount the volume for writing."));
+    }
+    if steps.is_empty() || report.outlook.has_volume_fault(FindingId::VolumeFullOrReadOnly, VolumeFault::Full) {
+        steps.push(step("Make room on this volume before the start, or make it larger."));
+    }
+    steps
 }
 
 fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
@@ -55,11 +105,12 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
             // Its log may be all that is left.
             if removed.len() == place.nodes.len() && !removed.is_empty() {
                 let others: Vec<String> = place.members.voters().map(|voter| voter.id.clone()).collect();
-                let lost = || recover_from(&[], HeadOf::State, place).unwrap_or_default();
+                let lost = || recover_from(&[], place.recovery_head(), place).unwrap_or_default();
                 return advice("no error.", place.either(&others, steps, lost));
             }
             let text = |id| format!("If the directory of {id} was made from a copy, add it again with an empty one.");
             steps.extend(copied.iter().map(|id| step(text(id))));
+            steps.extend(restore_fault_tolerance(place));
             steps.extend([of_warnings(place), in_order(first, rest, !unseen.servers.is_empty(), place)].concat());
             let begin = "If the chain runs on another sequencer, move it here with `handover`. If it stands still, `explain 'no unsafe head'` has the calls that start it.";
             steps
@@ -177,10 +228,11 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
         Advice::GiveAddresses { members, by_leader, absent, .. } => give_addresses(members, *by_leader, absent, place),
         Advice::GiveHead { stored, may_catch_up, absent } => give_head(*stored, *may_catch_up, absent, place),
         Advice::Prepare => cannot_start(own_files(place)),
-        Advice::MakeRoom => cannot_start(match report.findings.iter().any(is_read_only) {
-            true => vec![step("Mount the volume for writing.")],
-            false => vec![step("Make room on this volume before the start, or make it larger.")],
-        }),
+        Advice::MakeRoom => cannot_start(fix_volumes(report)),
+        Advice::ResolveMembershipChange { index, server, awaited, cut_from } => {
+            resolve_membership_change(*index, server, awaited, cut_from, place)
+        }
+        Advice::CheckRunningCluster { server, leftovers } => check_running_cluster(server, leftovers, place),
         Advice::OtherRelease { readers } => {
             let text = format!("Run op-conductor {readers} on this state. Nothing else needs to change.");
             advice("the state is intact, but this release can't read its heads.", [step(text)])
@@ -211,7 +263,7 @@ fn recover(
     let look = Vec::from_iter((!missing.is_empty()).then(|| step(look)));
     let stop = step("Stop every op-conductor. Change nothing in these directories.");
     let recovery =
-        || recover_from(damaged, HeadOf::State, place).map(|steps| [vec![stop], look.clone(), steps].concat());
+        || recover_from(damaged, place.recovery_head(), place).map(|steps| [vec![stop], look.clone(), steps].concat());
     let steps = || recovery().unwrap_or_else(|| [look.clone(), begin_anew(place)].concat());
     let newest = newest.map_or_else(String::new, |newest| format!("; {newest}"));
     let of_those = if damaged.is_empty() || newest.is_empty() { "" } else { " that can be read" };
@@ -220,7 +272,13 @@ fn recover(
             let steps = place.either(others, vec![step("There is nothing to recover.")], steps);
             advice(format!("fewer than a quorum are here{newest}{of_those}."), steps)
         }
-        None => advice(format!("no quorum is intact here{newest}{of_those}: recover the cluster."), steps()),
+        None => {
+            let mut situation = format!("no quorum is intact here{newest}{of_those}: recover the cluster.");
+            if matches!(place.report.outlook.lead, Lead::One(_)) {
+                situation += " Do not start these servers before that, because they can elect a leader.";
+            }
+            advice(situation, steps())
+        }
     }
 }
 

@@ -6,12 +6,11 @@ use std::path::PathBuf;
 use super::place::{Place, who};
 use super::recovery::{join, recover_from};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
-use super::trial::HeadOf;
 use crate::cli::text::{listed, word};
 use crate::raft::Server;
-use crate::report::{FindingId, Severity};
+use crate::report::FindingId;
 use crate::state::Node;
-use crate::verify::{latest_head, members_of};
+use crate::verify::{Continuation, latest_head, members_of};
 
 /// For `strangers` beside the other servers, who are most: each cluster may be in use, or only the newest is to be kept.
 pub(super) fn separate(strangers: &[String], place: Place<'_>) -> WhatToDo {
@@ -101,28 +100,43 @@ fn clusters<'a>(strangers: &[String], place: Place<'a>) -> Vec<Vec<&'a Node>> {
     clusters.into_iter().chain([others]).filter(|nodes| !nodes.is_empty()).collect()
 }
 
-/// How the rest joins the cluster that is kept. That is recovered first, unless it is a quorum of sound servers.
+/// Returns the steps by which the `rest` join the cluster of the `kept` servers. That cluster is
+/// recovered first, unless a quorum of it works.
 fn join_newest(kept: &[&Node], rest: &[&Node], all: Place<'_>) -> Vec<Step> {
-    let (members, nodes) = (members_of(kept.iter().copied()), kept.iter().copied().cloned().collect::<Vec<_>>());
+    let members = members_of(kept.iter().copied());
+    let nodes: Vec<Node> = kept.iter().copied().cloned().collect();
     let dirs: Vec<PathBuf> = nodes.iter().map(|node| node.path.clone()).collect();
     let place = Place { dirs: &dirs, nodes: &nodes, members: &members, ..all };
-    let away = |node: &&Node| run(format!("Stop {}, and move its directory away.", node.id), place.move_away(&node.id));
-    let mut steps: Vec<Step> = rest.iter().map(away).collect();
-    let is_whole = |node: &&Node| node.findings.iter().all(|it| it.severity < Severity::Error);
-    let is_sound = |id: &str| place.node(id).filter(is_whole).is_some_and(|node| members_of([node]) == members);
-    if members.voters().filter(|voter| is_sound(&voter.id)).count() >= members.quorum() {
-        steps.push(step(format!("Start {} if not running.", listed(&ids(kept)))).and_start(&ids(kept)));
-        // An empty member could vote twice.
-        let known = rest.iter().filter(|node| members.server(&node.id).is_some());
-        steps.extend(known.map(|node| place.remove(&node.id).after(&format!("{} is a member. ", node.id))));
-    } else {
-        steps.push(step("Stop every op-conductor."));
-        steps.extend(recover_from(&[], HeadOf::State, place).unwrap_or_default());
+
+    let continuation = all.report.continuation(&nodes);
+    let mut to_add = rest.to_vec();
+    if let Continuation::Start { broken, .. } = &continuation {
+        to_add.extend(kept.iter().filter(|node| broken.contains(&node.id)));
     }
-    for node in rest.iter().filter(|node| !steps.iter().any(|step| step.starts(&node.id))).collect::<Vec<_>>() {
-        let own = members_of([*node]);
-        let address = members.server(&node.id).or(own.server(&node.id)).map_or("ADDRESS", |it| &it.address);
-        steps.extend(join(&node.id, address, place));
+    let mut steps = Vec::new();
+    for node in &to_add {
+        steps.push(run(format!("Stop {}, and move its directory away.", node.id), place.move_away(&node.id)));
+    }
+    match &continuation {
+        Continuation::Start { intact, .. } => {
+            steps.push(step(format!("Start {} if not running.", listed(intact))).and_start(intact));
+            // An empty member could vote twice.
+            for node in to_add.iter().filter(|node| members.server(&node.id).is_some()) {
+                steps.push(place.remove(&node.id).after(&format!("{} is a member. ", node.id)));
+            }
+        }
+        Continuation::Recover { corrupt } => {
+            steps.push(step("Stop every op-conductor."));
+            steps.extend(recover_from(corrupt, place.recovery_head(), place).unwrap_or_default());
+        }
+    }
+    for node in to_add {
+        if steps.iter().any(|step| step.starts(&node.id)) {
+            continue;
+        }
+        let own_members = members_of([node]);
+        let server = members.server(&node.id).or(own_members.server(&node.id));
+        steps.extend(join(&node.id, server.map_or("ADDRESS", |server| &server.address), place));
     }
     steps
 }

@@ -2,7 +2,7 @@
 
 use crate::cli::text::{count, filled, listed};
 use crate::report::shortened;
-use crate::verify::{Lead, Needed, OneLost, Outlook, Sequence};
+use crate::verify::{Lead, Needed, OneLost, Outlook, Sequence, Start};
 
 /// Of many servers these are named, and the others counted.
 const MOST_NAMED: usize = 3;
@@ -115,6 +115,16 @@ fn sequence(outlook: &Outlook) -> String {
     }
 }
 
+/// Says which servers can sequence, where execution clients leave at most one.
+fn sequencers(outlook: &Outlook) -> String {
+    let able: Vec<&Start> =
+        outlook.start.iter().filter(|server| outlook.capabilities.can_sequence(&server.id)).collect();
+    match able.as_slice() {
+        [only] => format!("only {} can sequence", only.id),
+        _ => "too few execution clients are at the unsafe head".to_owned(),
+    }
+}
+
 fn one_lost(outlook: &Outlook) -> String {
     let OneLost { spare, quorum, voters, first, only_on, .. } = &outlook.one_lost;
     if let Some(only) = only_on {
@@ -126,6 +136,7 @@ fn one_lost(outlook: &Outlook) -> String {
     let is_led = !matches!(outlook.lead, Lead::Nobody | Lead::Turns(_));
     match (first, spare) {
         _ if !is_led && *voters > 1 => "nobody leads before that, either".to_owned(),
+        (_, 0) if outlook.is_limited_by_clients() => format!("fault tolerance 0: {}", sequencers(outlook)),
         // Without a voter to spare, any other loss is as bad; a leader that is elsewhere may be one to spare.
         (Some(first), _) if *spare > 0 || matches!(outlook.lead, Lead::Elsewhere(_)) => {
             format!("before {first} has led once, nobody leads without it")

@@ -8,10 +8,12 @@ use crate::cli::text::{listed, path_word};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::report::FindingId;
 use crate::state::{Node, dir::is_backup};
-use crate::verify::{Report, User};
+use crate::verify::{RecoveryHead, Report, User};
 
 /// Port of op-conductor's RPC as the docs have it: its --rpc.port isn't in the state.
 const RPC_PORT: u16 = 8547;
+/// Placeholder for an address that only the operator knows.
+pub(super) const NEW_ADDRESS: &str = "HOST:PORT";
 
 /// What a call knows besides the state.
 #[derive(Default)]
@@ -41,6 +43,25 @@ pub(super) struct Place<'a> {
     pub members: &'a Configuration,
 }
 
+/// The address that a member is to get.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum NewAddress<'a> {
+    /// The address that was evidently meant.
+    Known(&'a str),
+    /// Only the operator knows it.
+    Unknown,
+}
+
+impl<'a> NewAddress<'a> {
+    /// Returns the address, or a placeholder for it.
+    pub(super) fn as_argument(self) -> &'a str {
+        match self {
+            NewAddress::Known(address) => address,
+            NewAddress::Unknown => NEW_ADDRESS,
+        }
+    }
+}
+
 /// `a is`, or `a, b are`.
 pub(super) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
     format!("{} {}", listed(ids), if ids.len() == 1 { one } else { several })
@@ -49,6 +70,21 @@ pub(super) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
 impl<'a> Place<'a> {
     pub(super) fn node(self, id: &str) -> Option<&'a Node> {
         self.nodes.iter().find(|node| node.id == id)
+    }
+
+    /// Returns where a recovery of these servers must take its unsafe head from.
+    pub(super) fn recovery_head(self) -> RecoveryHead {
+        self.report.recovery_head(self.nodes)
+    }
+
+    /// Returns the replacement for a member's address that is unreachable, or was never reached.
+    pub(super) fn address_change(self, id: &str) -> Option<NewAddress<'a>> {
+        let outlook = &self.report.outlook;
+        if let Some(member) = outlook.reach.iter().find(|member| member.id == id) {
+            return Some(member.meant.as_deref().map_or(NewAddress::Unknown, NewAddress::Known));
+        }
+        let is_unconfirmed = outlook.pending_change.as_ref().is_some_and(|change| change.server.id == id);
+        is_unconfirmed.then_some(NewAddress::Unknown)
     }
 
     /// Whether the server has a finding of this kind.

@@ -3,79 +3,167 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::place::{Place, who};
+use super::place::{NEW_ADDRESS, NewAddress, Place, who};
 use super::steps::{ALONE, Step, WhatToDo, advice, only_if, run, step};
-use super::trial::{HeadOf, NEW_ADDRESS, Trial, new_address, try_plan};
+use super::trial::{Trial, try_plan};
 use crate::cli::output_file::{free_name, free_plan};
 use crate::cli::shell::give_back;
 use crate::cli::text::{listed, path_word, word};
 use crate::durable::parent;
-use crate::raft::{Configuration, Server};
+use crate::raft::{Configuration, Index, Server};
+use crate::report::FindingId;
 use crate::state::{Node, SalvageMark};
-use crate::verify::Unreached;
+use crate::verify::{RecoveryHead, Unreached};
 
+/// Returns the steps that give unreachable members new addresses, on the leader or by a recovery.
 pub(super) fn give_addresses(members: &[Unreached], by_leader: bool, absent: &[String], place: Place<'_>) -> WhatToDo {
-    let ids: Vec<String> = members.iter().map(|member| member.ids().collect::<Vec<_>>().join(" or ")).collect();
-    let twins = members.iter().filter_map(|member| Some((member.twin.as_ref()?, &member.id, &member.address)));
-    let ask = |(one, other, address)| step(format!("Find out which of {one} and {other} is really at {address}."));
-    let mut steps: Vec<Step> = twins.clone().map(ask).collect();
-    let change = |id: &str, to: &str| place.add(format!("On the leader, change the address of {id}."), id, to);
-    let if_there = |there: &str, other: &str| only_if(&format!("{there} is there"), [change(other, NEW_ADDRESS)]);
+    let mut steps = Vec::new();
+    for member in members {
+        if let Some(twin) = &member.twin {
+            steps.push(step(format!("Find out which of {twin} and {} is really at {}.", member.id, member.address)));
+        }
+    }
     if by_leader {
         let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
-        steps.push(step("Start the servers if they don't run.").and_start(&here));
-        steps.extend(members.iter().flat_map(|member| match &member.twin {
-            None => vec![change(&member.id, &new_address(member))],
-            Some(twin) => [if_there(&member.id, twin), if_there(twin, &member.id)].concat(),
-        }));
+        let mut on_leader = vec![step("Start the servers if they don't run.").and_start(&here)];
+        on_leader.extend(members.iter().flat_map(|member| change_address(member, place)));
+        if place.report.has_local_quorum() {
+            steps.extend(on_leader);
+        } else {
+            steps.extend(place.either(absent, on_leader, || recover_with_addresses(members, &[], place)));
+        }
+    } else if members.iter().any(|member| member.is_taken) {
+        steps.push(step(
+            "Give the machines the addresses back that the members have above, and start them: the state is sound.",
+        ));
+        steps.extend(only_if("they can't have these addresses", recover_with_addresses(members, absent, place)));
     } else {
-        let other = |(one, other, _)| step(format!("If {other} is there, write {one} in its place after --set below."));
-        steps.extend(twins.map(other));
-        let stop = "Stop every op-conductor. All servers get the new addresses together.";
-        let recovery = renew(stop, HeadOf::State, absent, place);
-        let back =
-            "Give the machines the addresses back that the members have above, and start them: the state is sound.";
-        steps.extend(match members.iter().any(|member| member.is_taken) {
-            true => [vec![step(back)], only_if("they can't have these addresses", recovery)].concat(),
-            false => recovery,
-        });
+        steps.extend(recover_with_addresses(members, absent, place));
     }
+    let ids: Vec<String> = members.iter().map(|member| member.ids().collect::<Vec<_>>().join(" or ")).collect();
     advice(format!("give {} an address at which the others reach it.", listed(&ids)), steps)
 }
 
-/// New state for sound servers. A plan of those that are here alone could lose what the `absent` have.
-fn renew(stop: &str, head_of: HeadOf, absent: &[String], place: Place<'_>) -> Vec<Step> {
-    let recover = || [vec![step(stop)], recover_from(&[], head_of, place).unwrap_or_default()].concat();
-    if absent.is_empty() {
-        return recover();
+/// Returns the call that changes a member's address. For two members with one address, there is a
+/// call for each of them.
+pub(super) fn change_address(member: &Unreached, place: Place<'_>) -> Vec<Step> {
+    let Some(twin) = &member.twin else {
+        let address = member.meant.as_deref().unwrap_or(NEW_ADDRESS);
+        return vec![place.add(format!("On the leader, change the address of {}.", member.id), &member.id, address)];
+    };
+    let mut steps = Vec::new();
+    for (stays, moves) in [(&member.id, twin), (twin, &member.id)] {
+        let call = place.add(format!("On the leader, change the address of {moves}."), moves, NEW_ADDRESS);
+        steps.extend(only_if(&format!("{stays} is there"), [call]));
     }
-    vec![step(format!(
-        "All servers get new state together, made from all of them. Bring the directories of {} here, or what `recover collect` writes there, and verify them with this one: the answer has the next steps.",
-        listed(absent)
-    ))]
+    steps
 }
 
+/// Returns the steps of a recovery that changes the addresses of `members`.
+fn recover_with_addresses(members: &[Unreached], absent: &[String], place: Place<'_>) -> Vec<Step> {
+    let mut steps = Vec::new();
+    for member in members {
+        if let Some(twin) = &member.twin {
+            steps.push(step(format!("If {} is there, write {twin} in its place after --set below.", member.id)));
+        }
+    }
+    let stop = "Stop every op-conductor. All servers get the new addresses together.";
+    steps.extend(renew(stop, place.recovery_head(), absent, place));
+    steps
+}
+
+/// Returns the steps that give healthy servers new state. A plan from the checked servers alone
+/// could lose entries of the `absent` ones, so it is only for when those are lost.
+fn renew(stop: &str, head_source: RecoveryHead, absent: &[String], place: Place<'_>) -> Vec<Step> {
+    let mut recovery = vec![step(stop)];
+    recovery.extend(recover_from(&[], head_source, place).unwrap_or_default());
+    if absent.is_empty() {
+        return recovery;
+    }
+    let mut steps = vec![step(format!(
+        "All servers get new state together, made from all of them. Bring the directories of {} here, or what `recover collect` writes there, and verify them with this one: the answer has the next steps.",
+        listed(absent)
+    ))];
+    steps.extend(place.if_lost(absent, || recovery));
+    steps
+}
+
+/// Returns the steps for a stored head on which no leader would sequence.
 pub(super) fn give_head(stored: Option<u64>, may_catch_up: bool, absent: &[String], place: Place<'_>) -> WhatToDo {
     let stop = "Stop every op-conductor, and give the state the head of an execution client.";
-    let give = || renew(stop, HeadOf::Client, absent, place);
+    let recovery = renew(stop, RecoveryHead::ExecutionClient, absent, place);
     let Some(number) = stored else {
-        return advice("no head is stored, and without one op-conductor crashes at each snapshot.", give());
+        return advice("no head is stored, and without one op-conductor crashes at each snapshot.", recovery);
     };
+    if !may_catch_up {
+        let leave = "Leave the execution clients as they are: waiting doesn't help. If the servers run, `explain 'unsafe head mismatch'` has a way that needs no stop. Else go on.";
+        let situation =
+            format!("raft's head is block {number}, and the chain went on or back without raft, or began anew.");
+        return advice(situation, [step(leave)]).then(recovery);
+    }
     let behind = format!("raft's head is block {number}, and an execution client is behind");
-    if let Some((node, first)) = place.report.blocks_for_clients().filter(|_| may_catch_up) {
-        let text = "On each machine, give the blocks back to its op-node. No recovery is needed.";
-        let steps = only_if(ALONE, [run(text, give_back(&place.of(&node.id), first, "OP-NODE"))]);
-        return advice(format!("{behind} on the same chain. The log has the blocks from {first} on."), steps)
-            .then(only_if("the chain is to go back, as in a reorg", give()));
+    let (situation, condition) = match place.report.blocks_for_clients() {
+        Some((_, first)) => (
+            format!("{behind} on the same chain. The log has the blocks from {first} on. No recovery is needed."),
+            "the chain is to go back, as in a reorg",
+        ),
+        None => (format!("{behind}."), "the chain has other blocks"),
+    };
+    advice(situation, catch_up_clients(number, place)).then(only_if(condition, recovery))
+}
+
+/// Returns the steps that bring lagging execution clients to block `head`.
+pub(super) fn catch_up_clients(head: u64, place: Place<'_>) -> Vec<Step> {
+    let Some((node, first)) = place.report.blocks_for_clients() else {
+        return vec![step(format!(
+            "Wait until the execution clients are at block {head} or its parent. If they do not get there, see `explain 'unsafe head mismatch'`."
+        ))];
+    };
+    let replay = give_back(&place.of(&node.id), first, "OP-NODE");
+    only_if(ALONE, [run("On each host, replay the missing blocks to its op-node.", replay)])
+}
+
+/// Returns the two ways out of a membership change that may have cost the quorum: start one of the
+/// `awaited` voters, or take the entry at `index` back.
+pub(super) fn resolve_membership_change(
+    index: Index,
+    server: &Server,
+    awaited: &[String],
+    cut_from: &[String],
+    place: Place<'_>,
+) -> WhatToDo {
+    let Server { id, address, .. } = server;
+    let needed = if awaited.is_empty() { id.clone() } else { awaited.join(" or ") };
+    let situation = format!(
+        "the change that makes {id} a voter at {address} may never have been committed, and no leader can be elected without {needed}."
+    );
+    let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
+
+    let mut take_back = vec![step(format!("Stop op-conductor on {}, and keep the directories.", listed(&here)))];
+    if cut_from.is_empty() {
+        take_back.extend(recover_from(&[], place.recovery_head(), place).unwrap_or_default());
+    } else {
+        for holder in cut_from {
+            let command = format!(
+                "op-conductor-init log cut --state-dir {} --after {} --allow {}",
+                place.of(holder),
+                index.0.saturating_sub(1),
+                FindingId::CutMayLoseEntries.code()
+            );
+            take_back.push(run(format!("Take entry {index} back on {holder}. No block follows it."), command));
+        }
+        let start = format!("Start op-conductor on {}. Check the address before you repeat the change.", listed(&here));
+        take_back.push(step(start).and_start(&here));
     }
-    if may_catch_up {
-        let wait = "Wait until that client is at this block or at its parent, and look again. If it doesn't get there, `explain 'unsafe head mismatch'` has a way.";
-        return advice(behind + ".", [vec![step(wait)], only_if("the chain has other blocks", give())].concat());
+    if awaited.is_empty() {
+        return advice(situation, take_back);
     }
-    let leave = "Leave the execution clients as they are: waiting doesn't help. If the servers run, `explain 'unsafe head mismatch'` has a way that needs no stop. Else go on.";
-    let situation =
-        format!("raft's head is block {number}, and the chain went on or back without raft, or began anew.");
-    advice(situation, [vec![step(leave)], give()].concat())
+    let start = step(format!(
+        "Start op-conductor on {needed} with --raft.bootstrap=false, and check that {id} listens at {address}."
+    ));
+    let start = only_if(&format!("{needed} is running, or can be started"), [start.and_start(awaited)]);
+    let condition = format!("the address is wrong, or {}", who(awaited, "is lost", "are lost"));
+    advice(situation, start).then(only_if(&condition, take_back))
 }
 
 /// The command that plans a recovery from these inputs.
@@ -99,7 +187,7 @@ pub(super) fn finish_recovery(recovered: &[String], others: &[String], place: Pl
     let (recovered, others) = (listed(recovered), listed(others));
     let apply = format!("op-conductor-init recover apply PLAN --state-dir {}", place.word());
     let first = run(format!("Stop every op-conductor, and apply the same plan to {others} too."), apply);
-    let Trial { flags, allow, .. } = try_plan(place, HeadOf::State).unwrap_or_default();
+    let Trial { flags, allow, .. } = try_plan(place, place.recovery_head()).unwrap_or_default();
     let again = run("Make a new plan, and apply that to all.", plan(&place.inputs(), &(flags + &allow)));
     let situation =
         format!("recovered state is only on {recovered}, not on {others}: replace all directories, or none.");
@@ -110,8 +198,10 @@ pub(super) fn salvage(text: String, id: &str, saved: &str, place: Place<'_>) -> 
     run(text, format!("op-conductor-init salvage --state-dir {} --output-dir {saved}", place.of(id)))
 }
 
-/// Steps that make a server with an empty directory a member.
+/// Returns the steps that make a server with an empty directory a member. An `address` that is not
+/// known to work is replaced.
 pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
+    let address = place.address_change(id).map_or(address, NewAddress::as_argument);
     let start = step(format!("Start {id} with an empty directory and --raft.bootstrap=false."));
     [
         start.and_start(&[id.to_owned()]),
@@ -121,13 +211,16 @@ pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
 
 /// From what is left here to servers that run; none when nothing here can be recovered. Of `damaged` servers as much as can be read is
 /// saved first.
-pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>) -> Option<Vec<Step>> {
+pub(super) fn recover_from(damaged: &[String], head_source: RecoveryHead, place: Place<'_>) -> Option<Vec<Step>> {
     let (file, saved) = (free_plan(), free_name(Path::new(""), "saved", ""));
-    let Trial { flags, allow, leader, ids, removed, needs } = try_plan(place, head_of)?;
+    let Trial { flags, allow, leader, ids, removed, needs, is_untried } = try_plan(place, head_source)?;
     let text =
         |id| format!("Save what can be read of {id}, which can be more than a plan reads. Go on if something is lost.");
     let mut steps: Vec<Step> = damaged.iter().map(|id| salvage(text(id), id, &saved, place)).collect();
     let mut text = "Plan the recovery.".to_owned();
+    if head_source == RecoveryHead::NewerThanSnapshot {
+        text += " Take the unsafe head from an execution client, because a snapshot can be hours old.";
+    }
     if !allow.is_empty() {
         text += " Each --allow accepts a risk: `explain ID` says which.";
     }
@@ -147,7 +240,7 @@ pub(super) fn recover_from(damaged: &[String], head_of: HeadOf, place: Place<'_>
         );
     }
     // Without a head no plan can be tried.
-    if !damaged.is_empty() || allow.is_empty() && flags.ends_with(" --execution-rpc URL") {
+    if !damaged.is_empty() || is_untried {
         text += " If it needs more than these, its answer says so.";
     }
     steps.push(run(text, plan(&inputs, &(flags + &allow))));

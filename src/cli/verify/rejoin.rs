@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::place::{Place, who};
-use super::recovery::{generate, join, plan, recover_from, salvage};
+use super::recovery::{change_address, generate, join, plan, recover_from, salvage};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
-use super::trial::{HeadOf, described};
+use super::trial::described;
 use crate::cli::output_file::free_name;
 use crate::cli::text::{listed, path_word, word};
 use crate::raft::Server;
@@ -16,6 +16,8 @@ use crate::verify::{Unseen, is_named_after};
 
 /// Placeholder for the address of a server that no file here has.
 const ADDRESS: &str = "ADDRESS";
+/// Placeholder for the `--raft.server.id` of a server that no file here names.
+const SERVER_ID: &str = "SERVER_ID";
 
 /// For members whose disks may be lost, and of which no directory of the `strangers` may be.
 pub(super) fn unseen_steps(unseen: &Unseen, strangers: &[String], place: Place<'_>) -> Vec<Step> {
@@ -72,7 +74,16 @@ pub(super) fn add_again(servers: &[(&str, &str)], others: &[String], shared: &[S
         false => run(format!("Stop {id}, and move its directory away.{start}"), place.move_away(id)),
     };
     let out = servers.iter().flat_map(|server| [away(server).and_start(others), place.remove(server.0)]);
-    out.chain(servers.iter().flat_map(|(id, address)| join(id, address, place))).collect()
+    let mut steps: Vec<Step> = out.chain(servers.iter().flat_map(|(id, address)| join(id, address, place))).collect();
+    // Re-added servers already have their new addresses.
+    for member in &place.report.outlook.reach {
+        if servers.iter().all(|(id, _)| *id != member.id) {
+            steps.extend(change_address(member, place));
+            let start = step(format!("Start {} if not running.", member.id));
+            steps.push(start.and_start(std::slice::from_ref(&member.id)));
+        }
+    }
+    steps
 }
 
 /// Id and address of each.
@@ -90,7 +101,7 @@ pub(super) fn add_again_elsewhere(
     let ids: Vec<&str> = servers.iter().map(|server| server.id.as_str()).collect();
     let with = if sound.is_empty() { String::new() } else { format!(" with {}", listed(sound)) };
     let (unfit, others) = (who(&ids, "can't go on as it is", "can't go on as they are"), who(absent, "was", "were"));
-    let lost = || match recover_from(damaged, HeadOf::State, place) {
+    let lost = || match recover_from(damaged, place.recovery_head(), place) {
         Some(steps) => {
             [vec![step("Stop every op-conductor, and bring here what is left of other servers.")], steps].concat()
         }
@@ -139,8 +150,10 @@ pub(super) fn add_or_save(servers: &[String], damaged: &[String], may_be_new: bo
     advice(situation, place.either(&[], again, lost))
 }
 
-/// For a directory without any state, which may be that of the server `id`.
-pub(super) fn without_state(id: &str, place: Place<'_>) -> WhatToDo {
+/// Returns the steps for an empty directory. `id` is set if the directory is known to be that
+/// server's. Otherwise it may be a storage directory, whose name is no server id.
+pub(super) fn without_state(id: Option<&str>, place: Place<'_>) -> WhatToDo {
+    let id = id.unwrap_or(SERVER_ID);
     let steps = [place.remove(id)].into_iter().chain(join(id, ADDRESS, place));
     let condition = format!("{} is a server whose disk is lost, and the others run", one_line(id));
     advice("is a volume not mounted? Then mount it before op-conductor starts.", only_if(&condition, steps))

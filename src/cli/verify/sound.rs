@@ -6,7 +6,7 @@ use super::place::{Place, who};
 use super::recovery::plan;
 use super::rejoin::unseen_steps;
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
-use super::trial::{HeadOf, changes, lost, try_plan};
+use super::trial::{changes, lost, try_plan};
 use crate::backup::list;
 use crate::cli::shell::plan_command;
 use crate::cli::text::{bytes, listed, path_word, word};
@@ -81,20 +81,35 @@ pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Plac
     advice(situation, read.into_iter().chain(of_warnings(place)).chain(start).chain(never_ran).chain(ask).chain(lost))
 }
 
-/// The plan of a recovery from the servers that are here, for when the `others` are lost.
+/// Returns the step that plans a recovery from the checked servers, for when the `others` are lost.
 pub(super) fn plan_from_here(others: &[String], place: Place<'_>) -> Vec<Step> {
-    // To try a plan reads all state again, and that of a voter with a head needs no flags. What a plan accepts is asked for when
-    // it is needed.
-    let flags = || match place.nodes.iter().any(|node| node.head.is_some() && node.candidacy().will) {
-        true => changes(&lost(&place.members.servers, place), place).1,
-        false => try_plan(place, HeadOf::State).unwrap_or_default().flags,
-    };
-    // Beside a backup of one machine there may be those of the others.
-    let has_others =
-        |dir: &&Path| list(dir).unwrap_or_default().iter().flat_map(|it| &it.nodes).any(|it| others.contains(&it.id));
-    let shelf = place.dirs.iter().filter(|dir| is_backup(dir) || dir.is_file()).map(|dir| parent(dir)).find(has_others);
-    let command = || shelf.map_or_else(|| plan(&place.inputs(), &flags()), |shelf| plan_command(&[shelf]));
-    place.if_lost(others, || vec![run("Recover the cluster, then add the others again.", command())])
+    place.if_lost(others, || {
+        let command = match backup_directory_with(others, place) {
+            Some(directory) => plan_command(&[directory]),
+            None => plan(&place.inputs(), &flags_of_plan(place)),
+        };
+        vec![run("Recover the cluster, then add the others again.", command)]
+    })
+}
+
+/// Returns the directory around a checked backup, if it also has a backup of one of the `others`.
+fn backup_directory_with<'a>(others: &[String], place: Place<'a>) -> Option<&'a Path> {
+    let backups = place.dirs.iter().filter(|path| is_backup(path) || path.is_file());
+    backups.map(|backup| parent(backup)).find(|directory| {
+        let listed = list(directory).unwrap_or_default();
+        listed.iter().flat_map(|backup| &backup.nodes).any(|server| others.contains(&server.id))
+    })
+}
+
+/// Returns the flags that a plan from the checked servers needs, without any `--allow`.
+fn flags_of_plan(place: Place<'_>) -> String {
+    // Trying a plan reads all state again. That is unnecessary for a voter with a head in its log.
+    let has_usable_voter =
+        place.nodes.iter().any(|node| node.candidacy().will && node.head.is_some_and(|stored| !stored.in_snapshot));
+    if has_usable_voter {
+        return changes(&lost(&place.members.servers, place), place).1;
+    }
+    try_plan(place, place.recovery_head()).unwrap_or_default().flags
 }
 
 /// The way back to newer state that was replaced, and to room on a volume that is full of free pages.
@@ -118,6 +133,50 @@ pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
     };
     let back = only_if("this was not on purpose", place.nodes.iter().filter_map(back));
     place.nodes.iter().filter_map(shrink).chain(back).collect()
+}
+
+/// Returns the steps for servers that start, but cannot append or cannot sequence.
+pub(super) fn restore_fault_tolerance(place: Place<'_>) -> Vec<Step> {
+    let outlook = &place.report.outlook;
+    let mut steps = Vec::new();
+    for node in place.nodes.iter().filter(|node| outlook.capabilities.cannot_append(&node.id)) {
+        steps.push(step(format!(
+            "{} cannot append entries, so it does not count towards the quorum. Remove it from the cluster and re-add it with an empty directory.",
+            one_line(&node.id)
+        )));
+    }
+    let mismatches: Vec<&Finding> = place
+        .report
+        .findings
+        .iter()
+        .filter(|finding| finding.is(FindingId::ExecutionClientMismatch) && finding.severity == Severity::Warning)
+        .collect();
+    if !mismatches.is_empty() {
+        let servers: Vec<&str> = mismatches.iter().filter_map(|finding| finding.place.node.as_deref()).collect();
+        let subject = if servers.len() == mismatches.len() {
+            listed(&servers)
+        } else {
+            "A server whose execution client is at another block".to_owned()
+        };
+        steps.push(step(format!(
+            "{subject} cannot sequence, and the fault tolerance is {}. If an execution client is behind, search its log for INVALID, which means that it rejects the leader's blocks.",
+            outlook.one_lost.spare
+        )));
+    }
+    steps
+}
+
+/// Returns the step for a server beside which `leftovers` may be copies from a cloned disk.
+pub(super) fn check_running_cluster(server: &str, leftovers: &[String], place: Place<'_>) -> WhatToDo {
+    let situation = format!(
+        "INCOMPLETE: {} of {} servers checked. {} far behind {}, and may be a leftover copy.",
+        place.nodes.len(),
+        place.members.servers.len(),
+        who(leftovers, "is", "are"),
+        one_line(server)
+    );
+    let text = format!("On the host of {}, check whether the cluster is producing blocks.", one_line(server));
+    advice(situation, [run(text, "op-conductor-init status")])
 }
 
 /// Corrects the owner and the mode of the files that op-conductor can't open.

@@ -47,6 +47,9 @@ struct Does {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 struct OnlyIf {
     condition: String,
+    /// The step's text without its condition, for a list that states the condition once.
+    #[serde(skip)]
+    instruction: String,
     #[serde(flatten)]
     does: Does,
 }
@@ -81,7 +84,15 @@ pub(super) fn call(text: impl Into<String>, at: Vec<String>, method: &'static st
 
 /// Steps that are right only under this condition. Each says so, for those who read one alone.
 pub(super) fn only_if(condition: &str, steps: impl IntoIterator<Item = Step>) -> Vec<Step> {
-    steps.into_iter().map(|step| step.under(condition).after(&prefix(condition))).collect()
+    let mut conditional = Vec::new();
+    for step in steps {
+        let mut step = step.under(condition);
+        if let Some(only_if) = &step.only_if {
+            step.text = format!("{}{}", prefix(&only_if.condition), only_if.instruction);
+        }
+        conditional.push(step);
+    }
+    conditional
 }
 
 fn prefix(condition: &str) -> String {
@@ -100,9 +111,14 @@ impl Step {
         self.does.start.iter().any(|it| it == id)
     }
 
-    /// The same under a condition, which its words must have.
+    /// Returns the step under a condition, in addition to any that it has. The caller puts the
+    /// condition into the text.
     pub(super) fn under(self, condition: &str) -> Step {
-        Step { only_if: Some(OnlyIf { condition: condition.to_owned(), does: self.does }), ..step(self.text) }
+        let only_if = match self.only_if {
+            Some(inner) => OnlyIf { condition: format!("{condition}, and {}", inner.condition), ..inner },
+            None => OnlyIf { condition: condition.to_owned(), instruction: self.text.clone(), does: self.does },
+        };
+        Step { only_if: Some(only_if), ..step(self.text) }
     }
 
     /// The same with words before it.
@@ -115,6 +131,11 @@ impl Step {
         let does = self.only_if.as_ref().map_or(&self.does, |it| &it.does);
         let call = does.rpc.as_ref().map(|rpc| curl(&rpc.at, rpc.method, &rpc.params));
         folded(does.command.as_deref().or(call.as_deref()).unwrap_or_default(), indent)
+    }
+
+    /// Returns the text without the step's condition.
+    fn instruction(&self) -> &str {
+        self.only_if.as_ref().map_or(&self.text, |only_if| &only_if.instruction)
     }
 
     fn condition(&self) -> Option<&str> {
@@ -140,7 +161,7 @@ impl WhatToDo {
             let again = (numbers.start > 1).then_some("In any case:");
             text.extend(steps[0].condition().map(|_| said.trim_end()).or(again).map(|line| filled("", 0, line)));
             for (step, number) in steps.iter().zip(&mut numbers) {
-                text += &filled(&format!("{number:>3}. "), 5, step.text.strip_prefix(&said).unwrap_or(&step.text));
+                text += &filled(&format!("{number:>3}. "), 5, step.instruction());
                 text += &step.command(7);
             }
         }
@@ -151,6 +172,14 @@ impl WhatToDo {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn step_under_two_conditions_keeps_its_command() {
+        let steps = only_if("a is lost", only_if("b is lost", [run("Recover.", "tool recover")]));
+        let json = serde_json::to_value(&steps).unwrap();
+        let expected = serde_json::json!({ "condition": "a is lost, and b is lost", "command": "tool recover" });
+        assert_eq!(json[0]["only_if"], expected);
+    }
 
     /// A program that follows the keys alone would harm a sound cluster.
     #[test]

@@ -3,30 +3,19 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::place::Place;
+use super::place::{NewAddress, Place};
 use crate::cli::text::{path_word, word};
 use crate::cluster::{CLUSTER_FILE, MembersFile, check_address};
 use crate::durable::{parent, read_file};
 use crate::raft::{Configuration, Server, Suffrage};
 use crate::recover::{self, Error, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead};
-use crate::report::{decode_text, with_sources};
-use crate::verify::Unreached;
+use crate::report::{FindingId, decode_text, with_sources};
+use crate::verify::RecoveryHead;
 
-/// Placeholder for an address that only the operator knows.
-pub(super) const NEW_ADDRESS: &str = "HOST:PORT";
 /// Flags that a plan can need, one after the other.
 const MOST_FLAGS: usize = 5;
 /// A cluster.json of more bytes isn't read.
 const MAX_LEN: u64 = 16 << 20;
-
-/// Source of a plan's head.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum HeadOf {
-    /// The state that is here.
-    State,
-    /// An execution client, which is elsewhere than the state.
-    Client,
-}
 
 /// The flags that a plan needs, and its result.
 #[derive(Default)]
@@ -43,15 +32,12 @@ pub(super) struct Trial {
     pub removed: Vec<String>,
     /// Other needs, in words.
     pub needs: Option<String>,
-}
-
-/// An address at which others reach the member, or a word for one.
-pub(super) fn new_address(member: &Unreached) -> String {
-    member.meant.clone().unwrap_or_else(|| NEW_ADDRESS.to_owned())
+    /// Whether the plan could not be tried, because it needs the head of an execution client.
+    pub is_untried: bool,
 }
 
 /// Tries the plan for the servers in this place; none when nothing there can be recovered.
-pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
+pub(super) fn try_plan(place: Place<'_>, head_source: RecoveryHead) -> Option<Trial> {
     let inputs = match recover::read_inputs(place.dirs) {
         Ok(inputs) => inputs.list,
         Err(error) => return Some(Trial { needs: Some(with_sources(&error)), ..Trial::default() }),
@@ -81,15 +67,18 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
         }
         match planned {
             Ok(planned) => {
-                if head_of == HeadOf::Client {
-                    (flags, trial.allow) = (flags + " --execution-rpc URL", " --allow RECOVER-003".to_owned());
+                if head_source != RecoveryHead::Stored {
+                    flags += " --execution-rpc URL";
+                }
+                if head_source == RecoveryHead::ExecutionClient {
+                    trial.allow = format!(" --allow {}", FindingId::RecoveryChangesHead.code());
                 }
                 trial.allow.extend(recover::proposed(&planned.refused_by).iter().map(|id| format!(" --allow {id}")));
                 (trial.leader, trial.ids) = (Some(planned.file.leader.clone()), planned.file.ids());
             }
             Err(Error::UnclearHead { .. }) if head.is_none() => {
                 head = Some(WhichHead::Highest);
-                flags += if head_of == HeadOf::State { " --head highest" } else { "" };
+                flags += if head_source == RecoveryHead::Stored { " --head highest" } else { "" };
                 continue;
             }
             Err(Error::NoConfiguration) if let Some((file, members)) = described(place.dirs) => {
@@ -104,6 +93,7 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
             }
             Err(Error::NoHead | Error::Head { .. }) => {
                 flags += " --execution-rpc URL";
+                trial.is_untried = true;
                 let ids = given.as_ref().map_or(&known, |(members, _)| &members.servers).iter().map(|it| it.id.clone());
                 trial.ids = ids.filter(|id| !trial.removed.contains(id)).collect();
             }
@@ -116,22 +106,29 @@ pub(super) fn try_plan(place: Place<'_>, head_of: HeadOf) -> Option<Trial> {
     Some(trial)
 }
 
-/// New addresses for the members that others can't reach, and the removal of these; and the flags that say so.
+/// Returns the changes that remove the members `removed` and replace unusable addresses, and the
+/// flags of `recover plan` for them.
 pub(super) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, String) {
-    let (mut changes, mut flags) =
-        (MemberChanges { remove: removed.to_vec(), ..MemberChanges::default() }, String::new());
-    for Server { id, address, .. } in
-        place.members.servers.iter().map(Arc::as_ref).filter(|it| !removed.contains(&it.id))
-    {
-        // Nobody dials the only voter, and a plan takes no such address of it either.
-        let unreached = place.report.outlook.reach.iter().find(|it| it.id == *id).map(new_address);
-        let Some(new) = unreached.or_else(|| check_address(address).err().map(|_| NEW_ADDRESS.to_owned())) else {
-            continue;
+    let mut changes = MemberChanges { remove: removed.to_vec(), ..MemberChanges::default() };
+    let mut flags = String::new();
+    for server in place.members.servers.iter().filter(|server| !removed.contains(&server.id)) {
+        let id = &server.id;
+        let new_address = match place.address_change(id) {
+            Some(new_address) => new_address,
+            // The only voter is never dialled, but a plan refuses a malformed address even then.
+            None if check_address(&server.address).is_err() => NewAddress::Unknown,
+            None => continue,
         };
-        flags += &format!(" --set {}", list(&[format!("{id}={new}")]));
-        changes.set.push((id.clone(), if new == NEW_ADDRESS { format!("{id}.invalid:50050") } else { new }));
+        flags += &format!(" --set {}", list(&[format!("{id}={}", new_address.as_argument())]));
+        let address_for_trial = match new_address {
+            NewAddress::Known(address) => address.to_owned(),
+            NewAddress::Unknown => format!("{id}.invalid:50050"),
+        };
+        changes.set.push((id.clone(), address_for_trial));
     }
-    flags.extend((!removed.is_empty()).then(|| format!(" --remove {}", list(removed))));
+    if !removed.is_empty() {
+        flags += &format!(" --remove {}", list(removed));
+    }
     (changes, flags)
 }
 

@@ -60,6 +60,8 @@ enum Impact {
     StartFails,
     /// Both [`Impact::Unreadable`] and [`Impact::StartFails`].
     UnreadableAndStartFails,
+    /// The server starts, but cannot store the entries that a leader sends.
+    AppendFails,
     /// Even as a warning, it causes trouble at the next start or soon after.
     Imminent,
     /// The finding has none of these effects.
@@ -71,7 +73,7 @@ impl FindingId {
     pub(crate) const fn hides_content(self) -> bool {
         match self.impact() {
             Impact::Unreadable | Impact::UnreadableAndStartFails => true,
-            Impact::StartFails | Impact::Imminent | Impact::Other => false,
+            Impact::StartFails | Impact::Imminent | Impact::AppendFails | Impact::Other => false,
         }
     }
 
@@ -80,7 +82,19 @@ impl FindingId {
     pub(crate) const fn prevents_start(self) -> bool {
         match self.impact() {
             Impact::StartFails | Impact::UnreadableAndStartFails => true,
-            Impact::Unreadable | Impact::Imminent | Impact::Other => false,
+            Impact::Unreadable | Impact::Imminent | Impact::AppendFails | Impact::Other => false,
+        }
+    }
+
+    /// Returns whether a server with this finding cannot store the entries that a leader sends.
+    pub(crate) const fn prevents_append(self) -> bool {
+        match self.impact() {
+            Impact::AppendFails => true,
+            Impact::Unreadable
+            | Impact::StartFails
+            | Impact::UnreadableAndStartFails
+            | Impact::Imminent
+            | Impact::Other => false,
         }
     }
 
@@ -88,7 +102,11 @@ impl FindingId {
     pub(crate) const fn is_urgent(self) -> bool {
         match self.impact() {
             Impact::Imminent => true,
-            Impact::Unreadable | Impact::StartFails | Impact::UnreadableAndStartFails | Impact::Other => false,
+            Impact::Unreadable
+            | Impact::StartFails
+            | Impact::UnreadableAndStartFails
+            | Impact::AppendFails
+            | Impact::Other => false,
         }
     }
 

@@ -88,9 +88,9 @@ finding_ids! {
     EmptyLeaf = "BOLT-028", BoltContent, Other;
     UncountedElements = "BOLT-029", BoltContent, Unreadable;
 
-    KeyNotAnIndex = "RAFT-001", RaftStore, Other;
+    KeyNotAnIndex = "RAFT-001", RaftStore, AppendFails;
     EntryUndecodable = "RAFT-002", RaftStore, StartFails;
-    EntryIndexMismatch = "RAFT-003", RaftStore, Other;
+    EntryIndexMismatch = "RAFT-003", RaftStore, AppendFails;
     EntryAtIndexZero = "RAFT-004", RaftStore, Other;
     LogGap = "RAFT-005", RaftStore, StartFails;
     TermDecreases = "RAFT-006", RaftStore, Other;
@@ -105,7 +105,7 @@ finding_ids! {
     LogStartUncovered = "RAFT-015", RaftStore, StartFails;
     StableKeyUnreadable = "RAFT-016", RaftStore, Unreadable;
     KeyShadowsBucket = "RAFT-017", RaftStore, UnreadableAndStartFails;
-    CounterNearOverflow = "RAFT-018", RaftStore, Other;
+    CounterNearOverflow = "RAFT-018", RaftStore, AppendFails;
 
     SnapshotIgnored = "SNAP-001", Snapshot, Other;
     SnapshotStateUnreadable = "SNAP-002", Snapshot, StartFails;
@@ -117,7 +117,7 @@ finding_ids! {
     SnapshotConfigurationTooNew = "SNAP-008", Snapshot, Other;
     SnapshotPeersMismatch = "SNAP-009", Snapshot, Other;
     SnapshotNotAPayload = "SNAP-010", Snapshot, StartFails;
-    SnapshotTermDiffersFromLog = "SNAP-011", Snapshot, Other;
+    SnapshotTermDiffersFromLog = "SNAP-011", Snapshot, AppendFails;
     SnapshotMembersDifferFromLog = "SNAP-012", Snapshot, Other;
     SnapshotHeadDiffersFromLog = "SNAP-013", Snapshot, Other;
     ManySnapshots = "SNAP-014", Snapshot, Other;
@@ -183,6 +183,7 @@ finding_ids! {
     DatabasesInUse = "NODE-032", ServerDirectory, Other;
     CopyNotWritable = "NODE-033", ServerDirectory, Other;
     UnknownFileNewerThanLog = "NODE-034", ServerDirectory, Other;
+    EarlyGoToolState = "NODE-035", ServerDirectory, Other;
 
     LogsDiverge = "CLUSTER-001", Cluster, Other;
     ConfigurationsDiffer = "CLUSTER-002", Cluster, Other;
@@ -201,7 +202,7 @@ finding_ids! {
     LogEndUnderReplicated = "CLUSTER-015", Cluster, Imminent;
     MembershipOutdated = "CLUSTER-016", Cluster, Other;
     AddressChanged = "CLUSTER-017", Cluster, Other;
-    LogUnrepairable = "CLUSTER-018", Cluster, Other;
+    LogUnrepairable = "CLUSTER-018", Cluster, AppendFails;
     DirectoryOfOtherServer = "CLUSTER-019", Cluster, Other;
     MemberUnreachable = "CLUSTER-020", Availability, Other;
     PortsOfOtherServers = "CLUSTER-021", Cluster, Imminent;
@@ -210,6 +211,8 @@ finding_ids! {
     BootstrappedAlone = "CLUSTER-024", Cluster, Other;
     BootstrapCouldLeadAlone = "CLUSTER-025", Cluster, Other;
     AddressSharedByClusters = "CLUSTER-026", Cluster, Other;
+    MembershipChangePending = "CLUSTER-027", Cluster, Imminent;
+    LeftoverCopy = "CLUSTER-028", Cluster, Imminent;
 
     RecoveryMayLoseEntries = "RECOVER-001", RecoveryCheck, Other;
     RecoveryRisksSplitBrain = "RECOVER-002", RecoveryCheck, Other;

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
+use super::capability::Capabilities;
 use super::reach::Unreached;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Term};
@@ -61,10 +62,10 @@ struct Elector<'a> {
 }
 
 impl<'a> Elector<'a> {
-    fn all(nodes: &'a [Node], own: &'a [Option<ConfigurationAt>]) -> Vec<Elector<'a>> {
+    fn all(nodes: &'a [Node], own: &'a [Option<ConfigurationAt>], capabilities: &Capabilities) -> Vec<Elector<'a>> {
         let elector = |(node, own): (&'a Node, &'a Option<ConfigurationAt>)| {
             let voters = own.iter().flat_map(|at| at.configuration.voters()).map(|voter| voter.id.as_str()).collect();
-            Elector { node, own: own.as_ref(), voters, starts: node.start_failure().is_none() }
+            Elector { node, own: own.as_ref(), voters, starts: capabilities.starts(&node.id) }
         };
         nodes.iter().zip(own).map(elector).collect()
     }
@@ -75,8 +76,11 @@ impl<'a> Elector<'a> {
     }
 
     fn campaigns(&self) -> bool {
-        // Of a log that can't be read nobody knows how good it is.
-        self.starts && self.node.known_log().is_some() && self.own.is_some() && self.knows(self)
+        // op-conductor replaces a missing or empty file with a new log, and Raft then campaigns on
+        // its snapshot. The last entry of an unreadable log is unknown.
+        let has_no_log = self.node.log_store.file_len.unwrap_or(0) == 0;
+        let is_log_known = has_no_log || self.node.known_log().is_some();
+        self.starts && is_log_known && self.own.is_some() && self.knows(self)
     }
 
     /// Whether it votes for `candidate` in a new term. (hashicorp/raft raft.go requestVote)
@@ -105,7 +109,7 @@ pub(in crate::verify) struct Rival {
 /// raft, which lets two quorums share a server.
 pub(in crate::verify) fn rivals(nodes: &[Node]) -> Vec<[Rival; 2]> {
     let own: Vec<Option<ConfigurationAt>> = nodes.iter().map(Node::latest_configuration).collect();
-    let electors = Elector::all(nodes, &own);
+    let electors = Elector::all(nodes, &own, &Capabilities::new(nodes, &[], []));
     let elects = |voter: &Elector<'_>, candidate: &Elector<'_>| {
         candidate.voters.contains(voter.node.id.as_str()) && voter.grants(candidate)
     };
@@ -126,9 +130,16 @@ pub(in crate::verify) fn rivals(nodes: &[Node]) -> Vec<[Rival; 2]> {
 
 /// Outcome of the next election: it is won by voters whose log is at least as up-to-date as the logs of a quorum that
 /// knows them as voters, and that they reach. (hashicorp/raft raft.go requestVote, runCandidate)
-pub(super) fn next(nodes: &[Node], unreached: &[Unreached], elsewhere: &KnownElsewhere) -> Lead {
+///
+/// A winner counts only if a quorum also stores its entries, because it commits nothing otherwise.
+pub(super) fn next(
+    nodes: &[Node],
+    unreached: &[Unreached],
+    elsewhere: &KnownElsewhere,
+    capabilities: &Capabilities,
+) -> Lead {
     let own: Vec<Option<ConfigurationAt>> = nodes.iter().map(Node::latest_configuration).collect();
-    let electors = Elector::all(nodes, &own);
+    let electors = Elector::all(nodes, &own, capabilities);
     let by_id: HashMap<&str, &Elector<'_>> = electors.iter().map(|it| (it.node.id.as_str(), it)).collect();
     let listening: HashMap<String, &Elector<'_>> = electors.iter().filter_map(|it| Some((it.address()?, it))).collect();
     // Where no server here has the id, one with its address gets what is sent to that: a restore gives servers other ids.
@@ -142,17 +153,22 @@ pub(super) fn next(nodes: &[Node], unreached: &[Unreached], elsewhere: &KnownEls
     let votes = |elector: &Elector<'_>| {
         let own = elector.own.filter(|_| elector.campaigns())?;
         let (mut here, mut unknown, mut better) = (0, Vec::new(), 0);
+        let mut acknowledging = 0;
         for voter in own.configuration.voters() {
             let id = voter.id.as_str();
             let is_reached = id == elector.node.id || !silent.contains(id);
             match answering(voter) {
                 _ if !is_reached => {}
-                Some(voter) => here += usize::from(voter.grants(elector)),
+                Some(voter) => {
+                    here += usize::from(voter.grants(elector));
+                    let is_candidate = voter.node.id == elector.node.id;
+                    acknowledging += usize::from(is_candidate || capabilities.acknowledges_entries(&voter.node.id));
+                }
                 None if elsewhere.get(id).is_some_and(|last| *last > rank(elector.node)) => better += 1,
                 None => unknown.push(id.to_owned()),
             }
         }
-        let count = own.configuration.quorum().saturating_sub(here);
+        let count = own.configuration.quorum().saturating_sub(here.min(acknowledging));
         let id = &elector.node.id;
         // One that knows better votes for it, too, if it comes back without its state; but who was removed isn't asked back.
         let is_possible = unknown.len() + if better > 0 && is_voter(id) { better } else { 0 } >= count;

@@ -1,5 +1,6 @@
 //! Effects of the loss of one more server.
 
+use super::capability::Capabilities;
 use super::lead::Lead;
 use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
@@ -8,7 +9,7 @@ use crate::report::{Finding, FindingId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OneLost {
-    /// Number of voters that can be lost while the others still lead, of those that were looked at.
+    /// Number of checked voters that can be lost while the others still elect a leader that can sequence.
     pub spare: usize,
     /// Number of voters that a leader needs, with itself.
     pub quorum: usize,
@@ -32,10 +33,22 @@ pub struct OnlyOn {
     pub last: Index,
 }
 
+/// Returns how many voters can be lost while the rest are a quorum with an electable server.
+pub(super) fn quorum_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
+    let beyond_quorum = capabilities.voting_count(members).saturating_sub(members.quorum());
+    beyond_quorum.min(capabilities.electable_count(members).saturating_sub(1))
+}
+
+/// Returns how many voters can be lost while the rest are a quorum with a server that can sequence.
+pub(super) fn fault_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
+    quorum_tolerance(members, capabilities).min(capabilities.sequencing_count(members).saturating_sub(1))
+}
+
 impl OneLost {
-    /// Of a cluster with this number of `working` voters, and of `empty` ones; `must_be_first`: without the one that can win, nobody can.
+    /// Describes a cluster that can lose `spare` voters. If `must_be_first`, no other server can win
+    /// while the only candidate is down.
     pub(super) fn of(
-        (working, empty): (usize, usize),
+        spare: usize,
         members: &Configuration,
         lead: &Lead,
         must_be_first: bool,
@@ -53,7 +66,7 @@ impl OneLost {
         };
         let end_of_log = findings.iter().find(|finding| finding.is(FindingId::LogEndUnderReplicated));
         let (quorum, voters) = (members.quorum(), members.voters().count());
-        let spare = (working + empty).saturating_sub(quorum).min(working.saturating_sub(1));
+
         OneLost { spare, quorum, voters, first, only_on: end_of_log.and_then(only_on) }
     }
 }
@@ -62,26 +75,34 @@ impl OneLost {
 mod tests {
     use super::*;
     use crate::raft::{Server, Suffrage};
+    use crate::state::Node;
+
+    /// Returns the fault tolerance of `voters`, of which `working` have entries and `empty` have none.
+    fn tolerance(voters: usize, working: usize, empty: usize) -> usize {
+        let members: Configuration = (0..voters)
+            .map(|id| Server { suffrage: Suffrage::Voter, id: id.to_string(), address: String::new() })
+            .collect();
+        let mut nodes = Vec::new();
+        for id in 0..working + empty {
+            let mut node = Node { id: id.to_string(), ..Node::default() };
+            node.log_store.file_len = Some(4096);
+            node.stable_store.file_len = Some(4096);
+            node.log.count = u64::from(id < working);
+            nodes.push(node);
+        }
+        fault_tolerance(&members, &Capabilities::new(&nodes, &[], []))
+    }
 
     #[test]
     fn as_many_can_be_lost_as_a_quorum_does_without() {
-        let server = |id: usize| Server { suffrage: Suffrage::Voter, id: id.to_string(), address: String::new() };
         for (voters, working, spare) in [(1, 1, 0), (2, 2, 0), (3, 3, 1), (3, 2, 0), (3, 1, 0), (4, 4, 1), (5, 5, 2)] {
-            let members: Configuration = (0..voters).map(server).collect();
-            assert_eq!(
-                OneLost::of((working, 0), &members, &Lead::Nobody, false, &[]).spare,
-                spare,
-                "{working} of {voters}"
-            );
+            assert_eq!(tolerance(voters, working, 0), spare, "{working} of {voters}");
         }
     }
 
     #[test]
     fn who_is_empty_votes_and_does_not_lead() {
-        let server = |id: usize| Server { suffrage: Suffrage::Voter, id: id.to_string(), address: String::new() };
-        let members: Configuration = (0..3).map(server).collect();
-        let spare = |working, empty| OneLost::of((working, empty), &members, &Lead::Nobody, false, &[]).spare;
-        assert_eq!([spare(2, 1), spare(1, 2), spare(1, 1)], [1, 0, 0]);
+        assert_eq!([tolerance(3, 2, 1), tolerance(3, 1, 2), tolerance(3, 1, 1)], [1, 0, 0]);
     }
 
     #[test]
@@ -92,7 +113,7 @@ mod tests {
             .collect();
         let first = |ids: &[&str], must_be_first| {
             let lead = Lead::One(ids.iter().map(|id| (*id).to_owned()).collect());
-            OneLost::of((2, 0), &members, &lead, must_be_first, &[]).first
+            OneLost::of(0, &members, &lead, must_be_first, &[]).first
         };
         assert_eq!(first(&["a"], true).as_deref(), Some("a"));
         assert_eq!((first(&["a"], false), first(&["a", "b"], true)), (None, None));

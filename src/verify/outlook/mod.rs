@@ -1,8 +1,10 @@
 //! Forecast for the start of these servers, in the order of events: who starts, whom the others reach, who leads, on
 //! which block, and what the loss of one more server means.
 
+mod capability;
 mod lead;
 mod lost;
+mod pending_change;
 mod reach;
 mod sequence;
 
@@ -11,13 +13,21 @@ pub use lost::{OneLost, OnlyOn};
 pub use reach::Unreached;
 pub use sequence::{Client, Sequence};
 
+pub(crate) use pending_change::PendingChange;
+
+pub(super) use capability::Capabilities;
 pub(super) use lead::{Rival, rivals};
-pub(super) use reach::check as check_addresses;
+pub(super) use reach::{check as check_addresses, unreached};
 pub(super) use sequence::{ahead_of_one, check as check_first_snapshot, check_last, is_in_log};
 
+use std::sync::Arc;
+
+use self::capability::ClientPosition;
+use self::lead::KnownElsewhere;
 use super::cluster::{members_of, usable};
 use super::history::History;
 use crate::payload::Head;
+use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 
@@ -41,6 +51,24 @@ pub struct Outlook {
     pub one_lost: OneLost,
     /// Whether an error was found: entries or votes can be lost, or something expected is not so.
     pub has_errors: bool,
+    /// The capabilities of each checked server.
+    pub(crate) capabilities: Capabilities,
+    /// A membership change that may have cost the cluster its quorum.
+    pub(crate) pending_change: Option<PendingChange>,
+    /// Why volumes cannot be written to, each with the id of the finding that reports it.
+    pub(crate) volume_faults: Vec<(FindingId, VolumeFault)>,
+    /// The current members, and the previous ones if the last change may still be undone.
+    configurations: Vec<Arc<Configuration>>,
+    known_elsewhere: KnownElsewhere,
+}
+
+/// Why a volume cannot be written to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum VolumeFault {
+    /// It has no free bytes or inodes.
+    Full,
+    /// It is mounted read-only.
+    ReadOnly,
 }
 
 /// Whether a server starts.
@@ -57,54 +85,65 @@ fn obstacle(finding: &Finding) -> String {
     finding.place.file.as_ref().map_or_else(|| finding.id.to_owned(), |file| format!("{} in {file}", finding.id))
 }
 
+/// Returns the members from before the last change, if that change is on fewer than a quorum.
+fn previous_members(kin: &[&Node], members: &Configuration, findings: &[Finding]) -> Option<Arc<Configuration>> {
+    let log_end = findings.iter().find(|finding| finding.is(FindingId::LogEndUnderReplicated))?;
+    let first_unreplicated = log_end.place.first_index?;
+    let configurations = kin.iter().filter_map(|node| node.latest_configuration());
+    let previous = configurations.filter(|at| at.index.0 < first_unreplicated).max_by_key(|at| at.index)?;
+    (previous.servers != members.servers).then_some(previous.configuration)
+}
+
+/// Returns the lowest head of `leaders`, unless all of them have the same block number.
+fn lowest_head(leaders: &[&Node]) -> Option<Head> {
+    let heads: Vec<Head> = leaders.iter().filter_map(|node| node.head).map(|stored| stored.head).collect();
+    let lowest = *heads.iter().min_by_key(|head| head.number)?;
+    heads.iter().any(|head| head.number > lowest.number).then_some(lowest)
+}
+
 impl Outlook {
-    /// The forecast for `kin`, which belong to one cluster. `all` are those that take part in elections, with their `histories`: also
-    /// directories of others.
+    /// Returns the forecast for `kin`, the servers of one cluster.
+    ///
+    /// `all` also has the directories of other clusters, because they take part in elections.
+    /// `histories` has one element for each of `all`.
     pub(super) fn of(kin: &[&Node], all: &[Node], histories: &[History], findings: &[Finding]) -> Outlook {
         let members = members_of(kin.iter().copied());
         let reach = reach::unreached(&members, kin);
-        let voters = usable(kin.iter().copied(), &members);
-        let is_reached = |id: &str| reach.iter().all(|unreached| unreached.id != id);
-        let elsewhere = lead::known_elsewhere(all, histories);
-        let lead = lead::next(all, &reach, &elsewhere);
-        let is_needed = |only: &String| {
+        let capabilities = Capabilities::new(all, &reach, findings);
+        let known_elsewhere = lead::known_elsewhere(all, histories);
+        let lead = lead::next(all, &reach, &known_elsewhere, &capabilities);
+
+        let mut must_be_first = all.iter().all(Node::is_planned);
+        if let Lead::One(candidates) = &lead
+            && let [only] = candidates.as_slice()
+        {
             let others: Vec<Node> = all.iter().filter(|node| node.id != *only).cloned().collect();
-            !matches!(lead::next(&others, &reach, &elsewhere), Lead::One(_))
-        };
-        let must_be_first = all.iter().all(Node::is_planned)
-            || matches!(&lead, Lead::One(ids) if matches!(ids.as_slice(), [only] if is_needed(only)));
-        let working = voters.iter().filter(|id| is_reached(id)).count();
-        // Empty servers vote, but can't lead.
-        let is_voter = |node: &&&Node| members.voters().any(|voter| voter.id == node.id);
-        let votes = |node: &&&Node| node.is_empty() && node.start_failure().is_none() && is_reached(&node.id);
-        let empty = kin.iter().filter(votes).filter(is_voter).count();
-        // Logs that end with one entry are one log.
-        let last = |id: &str| kin.iter().find(|node| node.id == id).map(|node| node.last());
-        let is_alone = |only: &OnlyOn| voters.iter().filter(|id| last(id) == last(&only.id)).count() < 2;
-        let mut one_lost = OneLost::of((working, empty), &members, &lead, must_be_first, findings);
-        one_lost.only_on = one_lost.only_on.filter(is_alone);
-        // A change of the members that no quorum has may be in force or not.
-        let unsure =
-            findings.iter().find(|it| it.is(FindingId::LogEndUnderReplicated)).and_then(|it| it.place.first_index);
-        let own = kin.iter().filter_map(|node| node.latest_configuration()).filter(|at| Some(at.index.0) < unsure);
-        let before = own.max_by_key(|at| at.index).filter(|at| at.servers != members.servers);
-        let spare = before.map(|at| usable(kin.iter().copied(), &at).len().saturating_sub(at.quorum()));
-        one_lost.spare = one_lost.spare.min(spare.unwrap_or(usize::MAX));
-        // A server that can't lead gives its block to nobody.
+            must_be_first |= !matches!(lead::next(&others, &reach, &known_elsewhere, &capabilities), Lead::One(_));
+        }
+        let mut one_lost = OneLost::of(0, &members, &lead, must_be_first, findings);
+        if let Some(only_on) = &one_lost.only_on {
+            // Logs that end with the same entry are equal, so a second such voter has the entries too.
+            let last = kin.iter().find(|node| node.id == only_on.id).map(|node| node.last());
+            let holders = kin.iter().copied().filter(|node| Some(node.last()) == last);
+            if usable(holders, &members).len() > 1 {
+                one_lost.only_on = None;
+            }
+        }
+
+        // Only the head of a server that can be elected matters.
         let candidates = lead.candidates();
         let mut leaders: Vec<&Node> = kin.iter().copied().filter(|node| candidates.contains(&node.id)).collect();
         if leaders.is_empty() {
             leaders = kin.to_vec();
         }
-        let heads = || leaders.iter().filter_map(|node| node.head).map(|stored| stored.head);
-        let lowest = heads()
-            .min_by_key(|head| head.number)
-            .filter(|lowest| matches!(lead, Lead::One(_)) && heads().any(|head| head.number > lowest.number));
-        Outlook {
+        let lowest = if matches!(lead, Lead::One(_)) { lowest_head(&leaders) } else { None };
+
+        let previous = previous_members(kin, &members, findings);
+        let mut outlook = Outlook {
             is_of_one: all.len() == 1,
             start: all
                 .iter()
-                .map(|it| Start { id: it.id.clone(), obstacle: it.start_failure().map(obstacle) })
+                .map(|node| Start { id: node.id.clone(), obstacle: node.start_failure().map(obstacle) })
                 .collect(),
             one_lost,
             lead,
@@ -112,20 +151,55 @@ impl Outlook {
             lowest,
             reach,
             has_errors: findings.iter().any(|finding| finding.severity == Severity::Error),
-        }
+            pending_change: PendingChange::find(all, histories, &capabilities),
+            capabilities,
+            volume_faults: Vec::new(),
+            configurations: [members].into_iter().chain(previous).collect(),
+            known_elsewhere,
+        };
+        outlook.update_fault_tolerance();
+        outlook
     }
 
-    /// Adds that these servers don't start for a reason that isn't in their state.
-    pub(super) fn hinder(&mut self, ids: &[String], reason: &Finding) {
+    /// Records that the servers `ids` cannot start for a reason outside their state.
+    pub(super) fn block_start(&mut self, ids: &[String], reason: &Finding) {
         for server in self.start.iter_mut().filter(|server| ids.contains(&server.id)) {
             server.obstacle.get_or_insert_with(|| obstacle(reason));
+            self.capabilities.block_start(&server.id);
         }
-        let starts = |id: &String| self.start.iter().any(|server| server.id == *id && server.obstacle.is_none());
-        if let Lead::One(ids) = &self.lead {
-            let able: Vec<String> = ids.iter().filter(|id| starts(id)).cloned().collect();
-            let is_quorum = self.start.iter().filter(|server| starts(&server.id)).count() >= self.one_lost.quorum;
-            self.lead = if able.is_empty() || !is_quorum { Lead::Nobody } else { Lead::One(able) };
-        }
+        self.update_fault_tolerance();
+    }
+
+    /// Forecasts the election again, after [`Outlook::block_start`] has excluded servers.
+    pub(super) fn update_lead(&mut self, nodes: &[Node]) {
+        self.lead = lead::next(nodes, &self.reach, &self.known_elsewhere, &self.capabilities);
+    }
+
+    /// Records which execution clients are at the unsafe head or its parent.
+    pub(super) fn set_clients(&mut self, clients: &[Client]) {
+        let Some(head) = self.sequence.head() else { return };
+        self.capabilities.set_clients(clients.iter().map(|client| {
+            let position =
+                if head.sequences_on(&client.latest) { ClientPosition::AtHead } else { ClientPosition::Elsewhere };
+            (client.server.as_deref(), position)
+        }));
+        self.update_fault_tolerance();
+    }
+
+    fn update_fault_tolerance(&mut self) {
+        let tolerances = self.configurations.iter().map(|members| lost::fault_tolerance(members, &self.capabilities));
+        self.one_lost.spare = tolerances.min().unwrap_or(0);
+    }
+
+    /// Returns whether execution clients make the fault tolerance lower than Raft's own.
+    pub(crate) fn is_limited_by_clients(&self) -> bool {
+        let tolerances = self.configurations.iter().map(|members| lost::quorum_tolerance(members, &self.capabilities));
+        tolerances.min().is_some_and(|tolerance| self.one_lost.spare < tolerance)
+    }
+
+    /// Returns whether a finding with this id reports a volume that has this fault.
+    pub(crate) fn has_volume_fault(&self, id: FindingId, fault: VolumeFault) -> bool {
+        self.volume_faults.contains(&(id, fault))
     }
 
     /// Whether no error was found, and the cluster is ready.
@@ -133,8 +207,8 @@ impl Outlook {
         !self.has_errors && self.is_ready()
     }
 
-    /// Whether all servers start and are reached, one leads and sequences, and no entry is on one disk alone. Of a single server,
-    /// whether it takes its part in that.
+    /// Returns whether all servers start, append and are reachable, one of them leads and sequences, no execution client lowers the
+    /// fault tolerance, and no entry is on one disk alone. For a single server, returns whether it takes its part in that.
     pub fn is_ready(&self) -> bool {
         let leads = match &self.lead {
             Lead::One(_) => true,
@@ -144,7 +218,8 @@ impl Outlook {
             Lead::Turns(_) | Lead::Nobody => false,
         };
         leads
-            && self.start.iter().all(|server| server.obstacle.is_none())
+            && self.start.iter().all(|server| server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id))
+            && !self.is_limited_by_clients()
             && self.reach.is_empty()
             && matches!(self.sequence, Sequence::On { .. })
             && self.one_lost.only_on.is_none()

@@ -37,7 +37,7 @@ impl Unreached {
 }
 
 /// The members that others don't reach. Nobody dials the only voter, since others can't lead.
-pub(super) fn unreached(members: &Configuration, nodes: &[&Node]) -> Vec<Unreached> {
+pub(in crate::verify) fn unreached(members: &Configuration, nodes: &[&Node]) -> Vec<Unreached> {
     let only = only_voter(members);
     let found = unreachable(members).filter(|(server, _)| only != Some(&*server.id)).take(MOST);
     let found = found.map(|(server, why)| Unreached {

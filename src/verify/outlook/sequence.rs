@@ -107,9 +107,12 @@ impl Sequence {
                 "raft's head is block {} ({}), and the execution client is {relation}, at block {number} ({hash}), not at its parent: {whose} finds \"unsafe head mismatch\" and doesn't sequence",
                 head.number, head.hash
             );
-            let hint = match may_catch_up {
-                true => "this client must get to raft's head or to its parent: give it the blocks between, or wait",
-                false => "leave this client as it is, and give the state its head: recover plan --execution-rpc URL",
+            let hint = if may_catch_up && severity == Severity::Warning {
+                "if this client does not catch up, search its log for INVALID. Raft's state needs no change"
+            } else if may_catch_up {
+                "this client must get to raft's head or to its parent: give it the blocks between, or wait"
+            } else {
+                "leave this client as it is, and give the state its head: recover plan --execution-rpc URL"
             };
             let finding = Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint);
             client.server.iter().fold(finding, |finding, id| finding.in_node(id))

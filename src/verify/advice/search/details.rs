@@ -4,17 +4,16 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{Cluster, Move, ids, is_named_after, named};
-use crate::payload::Release;
-use crate::raft::{Server, StableState, Term};
+use super::{Cluster, HeadProblem, Move, Unchecked, has_error, ids, is_named_after, named};
+use crate::raft::{Server, Term};
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
 use crate::verify::Report;
 use crate::verify::advice::{Advice, Newest, Unseen};
-use crate::verify::cluster::{members, rank, recorded_vote, went_on_after};
+use crate::verify::cluster::{ahead, members, rank, recorded_vote, went_on_after};
 use crate::verify::forked::{known, renamed};
-use crate::verify::heads;
 use crate::verify::outlook::{Lead, Unreached};
+use crate::verify::{go_tool, heads};
 
 impl Cluster<'_> {
     /// Advice for directories that have no member's name, and never had, while members have none: they are copies with other names.
@@ -59,7 +58,8 @@ impl Cluster<'_> {
     fn add_or_save(&self) -> Option<Advice> {
         let is_alone = self.report.nodes.len() == 1 && !named(self.report, FindingId::BootstrappedAlone).is_empty();
         let is_unknown = !self.report.nodes.is_empty() && (self.members.servers.is_empty() || is_alone);
-        let (servers, damaged, may_be_new) = (ids(&self.report.nodes), self.damaged(), self.unfit.is_empty());
+        let (servers, damaged, may_be_new) =
+            (ids(&self.report.nodes), salvageable(&self.report.nodes), self.unfit.is_empty());
         is_unknown.then_some(Advice::AddOrSave { servers, damaged, may_be_new })
     }
 
@@ -100,13 +100,58 @@ impl Cluster<'_> {
         })
     }
 
+    /// Returns the advice for servers that all have state of the early Go tool, or none.
+    pub(super) fn replace_go_tool_state(&self) -> Option<Advice> {
+        let affected = named(self.report, FindingId::EarlyGoToolState);
+        let nodes = &self.report.nodes;
+        if self.may_have_run || !nodes.iter().all(|node| affected.contains(&node.id) || node.is_empty()) {
+            return None;
+        }
+        let members = nodes.iter().find_map(go_tool::intended_members)?;
+        // The Go tool recorded a vote on the initial leader only, and by id.
+        let votes = nodes.iter().filter_map(|node| node.known_stable()?.vote());
+        let mut candidates = votes.filter_map(|(_, id)| members.voters().find(|voter| voter.id == id));
+        let leader = candidates.next().or_else(|| members.voters().next())?.id.clone();
+        Some(Advice::Generate { servers: members.servers.clone(), leader, has_head: false })
+    }
+
+    /// Returns the advice for a membership change that cost the quorum, if nothing else is wrong.
+    pub(super) fn resolve_pending_change(&self, best: Move) -> Option<Advice> {
+        let Report { findings, outlook, .. } = self.report;
+        let change = outlook.pending_change.as_ref()?;
+        let is_reported = findings.iter().any(|finding| finding.is(FindingId::MembershipChangePending));
+        let mut awaited = self.reachable_absent_voters();
+        let is_only_fault = match best {
+            Move::Start => findings.iter().all(|finding| finding.severity < Severity::Error),
+            // With another voter that may run, the leader can correct the address instead.
+            Move::Address => {
+                awaited.is_empty()
+                    && outlook.reach.iter().all(|member| member.id == change.server.id)
+                    && !has_error(self.report, FindingId::QuorumNotPresent)
+            }
+            Move::Generate | Move::Head | Move::AddAgain | Move::Recover => false,
+        };
+        if !is_reported || !is_only_fault {
+            return None;
+        }
+        if outlook.capabilities.is_reachable(&change.server.id) && !awaited.contains(&change.server.id) {
+            awaited.push(change.server.id.clone());
+        }
+        let cut_from = if change.is_last_entry { change.holders.clone() } else { Vec::new() };
+        Some(Advice::ResolveMembershipChange { index: change.index, server: change.server.clone(), awaited, cut_from })
+    }
+
     pub(super) fn start(&self) -> Advice {
-        let Report { nodes, findings, outlook, release, .. } = self.report;
+        let Report { nodes, findings, outlook, .. } = self.report;
         let has = |severity| findings.iter().any(|it| it.severity == severity);
         if has(Severity::Error) {
-            let heads = nodes.iter().filter_map(|node| node.head).map(|stored| stored.head.version);
-            let unread = heads.filter(|version| release.is_some_and(|release| !release.can_read(*version))).max();
-            return unread.map_or(Advice::Compare, |it| Advice::OtherRelease { readers: Release::that_read(it) });
+            return self.releases_that_read_heads().map_or(Advice::Compare, |readers| Advice::OtherRelease { readers });
+        }
+        let leftovers = named(self.report, FindingId::LeftoverCopy);
+        if let Some(newest) = ahead(nodes)
+            && !leftovers.is_empty()
+        {
+            return Advice::CheckRunningCluster { server: newest.id.clone(), leftovers };
         }
         if let Some(advice) = self.add_or_save() {
             return advice;
@@ -171,14 +216,14 @@ impl Cluster<'_> {
     }
 
     pub(super) fn give_addresses(&self) -> Advice {
-        // Where others weren't looked at, they may run.
-        let by_leader = matches!(self.report.outlook.lead, Lead::One(_) | Lead::Votes(_) | Lead::Elsewhere(_));
+        let by_leader = self.can_commit(Unchecked::Running);
         let (members, servers) = (self.report.outlook.reach.clone(), self.members.servers.clone());
         Advice::GiveAddresses { members, servers, by_leader, absent: self.absent_voters() }
     }
 
     pub(super) fn give_head(&self) -> Advice {
-        let (stored, may_catch_up) = (self.headless().flatten(), self.may_catch_up());
+        let stored = self.report.outlook.sequence.head().map(|head| head.number);
+        let may_catch_up = self.head_problem == Some(HeadProblem::ClientsLag);
         Advice::GiveHead { stored, may_catch_up, absent: self.absent_voters() }
     }
 
@@ -205,7 +250,7 @@ impl Cluster<'_> {
     pub(super) fn add_again(&self) -> Advice {
         let is_unfit = |server: &&Arc<Server>| self.unfit.contains(&server.id);
         let servers: Vec<Arc<Server>> = self.members.servers.iter().filter(is_unfit).cloned().collect();
-        let (sound, quorum, damaged) = (self.sound.clone(), self.members.quorum(), self.damaged());
+        let (sound, quorum, damaged) = (self.sound.clone(), self.members.quorum(), salvageable(&self.report.nodes));
         match (servers.is_empty(), sound.len()) {
             (true, _) => Advice::MoveAway { servers: self.unfit.clone() },
             (_, here) if here >= quorum => Advice::AddAgain {
@@ -234,22 +279,22 @@ impl Cluster<'_> {
             newest: newest.map(|node| node.id.clone()),
             may_run_elsewhere: self.absent_voters().len() >= self.members.quorum()
                 || (may_lead_elsewhere && self.unfit.is_empty()),
-            damaged: self.damaged(),
+            damaged: salvageable(&self.report.nodes),
             rolled_back: rolled_back.into_iter().collect(),
         }
     }
+}
 
-    /// Servers of whose log a part can't be read, where there is something to read. One that never voted, and knows no term of the
-    /// newest log's end, has nothing that is newer.
-    fn damaged(&self) -> Vec<String> {
-        let is_lost = |node: &&Node| {
-            node.known_log().is_none() || node.findings.iter().any(|it| it.is(FindingId::EntryUndecodable))
-        };
-        let newest = self.report.nodes.iter().map(|node| node.last().1).max();
-        let is_older = |stable: &StableState| {
-            stable.vote().is_none() && (Term(1)..newest.unwrap_or_default()).contains(&stable.term())
-        };
-        let has_more = |node: &&Node| node.log_store.file_len > Some(0) && !node.known_stable().is_some_and(is_older);
-        ids(self.report.nodes.iter().filter(is_lost).filter(has_more))
-    }
+/// Returns the servers with a partly unreadable log in which `salvage` may find newer entries.
+pub(super) fn salvageable(nodes: &[Node]) -> Vec<String> {
+    let newest_term = nodes.iter().map(|node| node.last().1).max().unwrap_or_default();
+    ids(nodes.iter().filter(|node| {
+        let is_unreadable =
+            node.known_log().is_none() || node.findings.iter().any(|finding| finding.is(FindingId::EntryUndecodable));
+        // A server that never voted and never saw the newest term has nothing newer.
+        let is_older = node
+            .known_stable()
+            .is_some_and(|stable| stable.vote().is_none() && (Term(1)..newest_term).contains(&stable.term()));
+        is_unreadable && node.log_store.file_len > Some(0) && !is_older
+    }))
 }

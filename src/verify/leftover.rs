@@ -1,0 +1,66 @@
+//! Directories that were left behind when a host was cloned from another server's disk.
+
+use super::cluster::ahead;
+use super::history::History;
+use crate::durable::parent;
+use crate::raft::Index;
+use crate::report::{Finding, FindingId};
+use crate::state::Node;
+
+/// A sequencer builds a block only after its parent is committed, so a server that is this many
+/// blocks behind lacks a committed one.
+const MIN_BLOCKS_BEHIND: u64 = 2;
+
+/// Reports the directories beside the newest server, if all of them look like leftovers of a clone.
+///
+/// The storage directory then holds one live server, and the others run on their own hosts.
+/// `histories` has one element for each of `nodes`.
+pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
+    let Some(newest) = ahead(nodes) else { return Vec::new() };
+    let Some((_, history)) = nodes.iter().zip(histories).find(|(node, _)| node.id == newest.id) else {
+        return Vec::new();
+    };
+    let members = newest.members().map(|at| at.configuration).unwrap_or_default();
+    let has_absent_voters = members.voters().any(|voter| nodes.iter().all(|node| node.id != voter.id));
+    if !has_absent_voters {
+        return Vec::new();
+    }
+
+    let mut findings = Vec::new();
+    for node in nodes.iter().filter(|node| node.id != newest.id) {
+        let blocks_behind = blocks_behind(node, newest);
+        let is_leftover = members.server(&node.id).is_some()
+            && parent(&node.path) == parent(&newest.path)
+            && blocks_behind >= MIN_BLOCKS_BEHIND
+            && joined_after(newest, history, node);
+        if !is_leftover {
+            return Vec::new();
+        }
+        let message = format!(
+            "the directory is {blocks_behind} blocks behind {}, and ends before that server joined the cluster. It may be a leftover copy from a cloned disk",
+            newest.id
+        );
+        let hint = format!("if {} runs on another host, move this directory away and do not start it", node.id);
+        findings.push(Finding::warning(FindingId::LeftoverCopy, message).in_node(&node.id).hint(hint));
+    }
+    findings
+}
+
+/// Returns how far the unsafe head of `node` is below that of `newest`, or 0 if either is unknown.
+fn blocks_behind(node: &Node, newest: &Node) -> u64 {
+    match (node.head, newest.head) {
+        (Some(own), Some(newest)) if node.has_run() => newest.head.number.saturating_sub(own.head.number),
+        _ => 0,
+    }
+}
+
+/// Returns whether `newest` was added, or removed and re-added, after the last entry of `older`.
+fn joined_after(newest: &Node, history: &History, older: &Node) -> bool {
+    let last_index: Index = older.last().0;
+    let is_unknown = older.members().is_some_and(|at| at.configuration.server(&newest.id).is_none());
+    let was_removed = history
+        .configurations()
+        .iter()
+        .any(|at| at.index > last_index && at.configuration.server(&newest.id).is_none());
+    is_unknown || was_removed
+}

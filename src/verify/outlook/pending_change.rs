@@ -1,0 +1,90 @@
+//! A membership change at the end of the log that may have cost the cluster its quorum.
+//!
+//! Raft uses a configuration as soon as it is appended. If the only voter adds a server at a wrong
+//! address, it needs that server's vote from then on, and cannot even commit the removal.
+//! (hashicorp/raft raft.go appendConfigurationEntry)
+
+use super::capability::Capabilities;
+use crate::raft::{Configuration, ConfigurationAt, Index, Server};
+use crate::report::{Finding, FindingId};
+use crate::state::Node;
+use crate::verify::cluster::{knowing, usable};
+use crate::verify::history::{History, has_entry};
+
+/// A membership change that is not known to be committed. The checked servers were a quorum before
+/// it, and are none after it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct PendingChange {
+    /// Index of the configuration entry.
+    pub index: Index,
+    /// The voter that the change adds or moves. Nothing shows that a leader reached it there.
+    pub server: Server,
+    /// Ids of the checked servers that have the entry.
+    pub holders: Vec<String>,
+    /// Whether no entry follows the change, so that removing it cannot lose a block.
+    pub is_last_entry: bool,
+}
+
+impl PendingChange {
+    /// Looks for such a change in the newest log. `histories` has one element for each of `nodes`.
+    pub(super) fn find(nodes: &[Node], histories: &[History], capabilities: &Capabilities) -> Option<PendingChange> {
+        let newest = knowing(nodes).filter(|node| node.has_run())?;
+        let (_, history) = nodes.iter().zip(histories).find(|(node, _)| node.id == newest.id)?;
+        let (previous, change) = uncommitted_change(newest, history)?;
+        let members = &change.configuration;
+        // Raft changes one server at a time.
+        let server = members.voters().find(|voter| previous.server(&voter.id) != Some(voter))?;
+
+        let mut holders = Vec::new();
+        let mut was_reached = false;
+        for (node, history) in nodes.iter().zip(histories) {
+            let has_change = has_entry(node, history, change.index, change.term);
+            if has_change {
+                holders.push(node.id.clone());
+            }
+            if node.id == server.id {
+                // A new server learns the leader's term before it receives any entry.
+                was_reached = has_change || (node.is_empty() && node.seen_term() >= Some(change.term));
+            }
+        }
+        let other_votes =
+            members.voters().filter(|voter| voter.id != server.id && capabilities.can_vote(&voter.id)).count();
+        let had_quorum = usable(nodes, previous).len() >= previous.quorum();
+        if was_reached || !had_quorum || other_votes >= members.quorum() {
+            return None;
+        }
+        let is_last_entry = newest.last().0 == change.index;
+        Some(PendingChange { index: change.index, server: server.clone(), holders, is_last_entry })
+    }
+
+    /// Returns the warning about this change.
+    pub(in crate::verify) fn finding(&self) -> Finding {
+        let Server { id, address, .. } = &self.server;
+        let message = format!(
+            "the change that makes {id} a voter at {address} may never have been committed, and the servers checked here are no quorum without {id}"
+        );
+        Finding::warning(FindingId::MembershipChangePending, message)
+            .at_index(self.index.0)
+            .hint(format!("check that {id} listens at {address}"))
+    }
+}
+
+/// Returns the previous configuration and the last one, unless the log proves the last one committed.
+fn uncommitted_change<'a>(node: &'a Node, history: &'a History) -> Option<(&'a Configuration, &'a ConfigurationAt)> {
+    let (change, earlier) = history.configurations().split_last()?;
+    let snapshot = node.snapshots.listed.first();
+    let (last_index, last_term) = node.last();
+    // A leader accepts one block while the change is pending, and the next only after a commit.
+    let is_committed = last_term != change.term
+        || last_index.0 > change.index.0.saturating_add(1)
+        || snapshot.is_some_and(|meta| meta.index >= change.index);
+    if is_committed {
+        return None;
+    }
+    let previous = match (earlier.last(), snapshot) {
+        (Some(logged), Some(meta)) if logged.index <= meta.index => &meta.configuration,
+        (Some(logged), _) => logged.configuration.as_ref(),
+        (None, snapshot) => &snapshot?.configuration,
+    };
+    Some((previous, change))
+}

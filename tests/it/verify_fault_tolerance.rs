@@ -1,0 +1,124 @@
+//! The quorum and the fault tolerance count only servers that can vote and can sequence.
+
+use std::fs;
+
+use op_conductor_init::payload::Envelope;
+use op_conductor_init::raft::LogType;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::verify::{self, Lead, Site};
+use serde_json::{Value, json};
+
+use crate::cases::{alike, ids, steps, verify};
+use crate::client::client_with;
+use crate::common::state::V3;
+use crate::quorum::{ABC, Cluster, block, noop, noops};
+
+/// Returns log entries with blocks 100 to 102 of one chain.
+pub(crate) fn three_blocks() -> Vec<(u64, (LogType, Vec<u8>))> {
+    let block_101 = include_bytes!("../vectors/payload/v4.ssz").to_vec();
+    let block_102 = Envelope::decode(&block_101).unwrap().child().unwrap().encode();
+    [V3.to_vec(), block_101, block_102].map(|block| (2, (LogType::Command, block))).into()
+}
+
+/// Starts an execution client at block 101, the parent of the last of [`three_blocks`].
+pub(crate) fn client_at_101() -> String {
+    client_with(vec![serde_json::from_str(include_str!("../vectors/payload/v4.block.json")).unwrap()])
+}
+
+/// Starts an execution client at block 100.
+pub(crate) fn client_at_100() -> String {
+    client_with(vec![serde_json::from_str(include_str!("../vectors/payload/v3.block.json")).unwrap()])
+}
+
+fn verify_with_clients(cluster: &Cluster, clients: &[String]) -> (i32, Value) {
+    let flags: Vec<&str> = clients.iter().flat_map(|client| ["--execution-rpc", client]).collect();
+    verify(cluster.0.path(), ".", &flags)
+}
+
+fn fault_tolerance(report: &Value) -> u64 {
+    report["outlook"]["one_lost"]["spare"].as_u64().unwrap()
+}
+
+/// Returns a cluster in which the last entry of `c` conflicts with the snapshot that it was sent.
+fn cluster_with_follower_in_snapshot_loop() -> Cluster {
+    let cluster = Cluster::new();
+    let log = [vec![(2, block(100))], noops(3, 4)].concat();
+    cluster.server("a", 3, ABC, &log).server("b", 3, ABC, &log);
+    cluster.server("c", 3, ABC, &[(2, block(100)), (2, noop())]);
+    cluster.snapshot("c", 3, 3, 1, ABC);
+    cluster
+}
+
+#[test]
+fn two_lagging_clients_leave_no_fault_tolerance_and_need_no_recovery() {
+    let cluster = alike(&three_blocks());
+    let current = client_at_101();
+    let lagging = client_at_100();
+    let named = [format!("a={lagging}"), format!("b={current}"), format!("c={lagging}")];
+    let unnamed = [lagging.clone(), current, client_at_100()];
+    for clients in [named, unnamed] {
+        let (code, report) = verify_with_clients(&cluster, &clients);
+        assert_eq!((code, fault_tolerance(&report)), (0, 0), "{report:#}");
+        assert_eq!(report["outlook"]["good"], false);
+        assert_eq!(report["outlook"]["lead"]["who"], "one");
+        assert!(!steps(&report).contains("recover plan"), "{report:#}");
+    }
+}
+
+#[test]
+fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
+    let cluster = alike(&three_blocks());
+    let current = client_at_101();
+    let clients = [format!("a={}", client_at_100()), format!("b={current}"), format!("c={current}")];
+    let (code, report) = verify_with_clients(&cluster, &clients);
+    assert_eq!((code, fault_tolerance(&report)), (0, 1), "{report:#}");
+}
+
+#[test]
+fn follower_that_cannot_append_gives_no_fault_tolerance() {
+    let cluster = cluster_with_follower_in_snapshot_loop();
+    let (code, report) = verify(cluster.0.path(), ".", &[]);
+    assert_eq!((code, ids(&report, "error")), (1, vec!["SNAP-011 c".to_owned()]));
+    assert_eq!(fault_tolerance(&report), 0);
+    assert_eq!(report["next_leaders"], json!(["a", "b"]));
+}
+
+#[test]
+fn follower_that_cannot_append_completes_no_quorum() {
+    let cluster = cluster_with_follower_in_snapshot_loop();
+    fs::remove_dir_all(cluster.0.path().join("a")).unwrap();
+    let (_, report) = verify(cluster.0.path(), ".", &[]);
+    assert_eq!(report["outlook"]["lead"]["needs"], json!([{ "id": "b", "votes": 1, "of": ["a"] }]), "{report:#}");
+}
+
+#[test]
+fn server_on_a_read_only_volume_gives_no_fault_tolerance() {
+    let cluster = alike(&three_blocks());
+    let mut report = verify::verify(cluster.0.path(), None, &()).unwrap();
+    assert_eq!(report.outlook.one_lost.spare, 1);
+
+    let mut site = Site::here(&report.nodes, None).unwrap();
+    let volume = site.volumes.get_mut("c").unwrap();
+    volume.device += 1;
+    volume.is_read_only = true;
+    report.preflight(&site);
+
+    let leaders = vec!["a".to_owned(), "b".to_owned()];
+    assert_eq!(report.outlook.one_lost.spare, 0);
+    assert_eq!(report.outlook.lead, Lead::One(leaders.clone()));
+    assert_eq!(report.winners, Some(leaders));
+}
+
+#[test]
+fn servers_with_only_snapshots_are_forecast_to_elect_a_leader() {
+    let cluster = alike(&[(2, block(100))]);
+    for id in ABC {
+        cluster.snapshot(id, 2, 2, 1, ABC);
+        for file in [LOG_FILE, STABLE_FILE] {
+            fs::remove_file(cluster.0.path().join(id).join(file)).unwrap();
+        }
+    }
+    let (code, report) = verify(cluster.0.path(), ".", &[]);
+    assert_eq!((code, &report["next_leaders"]), (1, &json!(["a", "b", "c"])), "{report:#}");
+    assert_eq!(fault_tolerance(&report), 0);
+}
