@@ -148,6 +148,9 @@ struct Follower<'a> {
 
 impl Follower<'_> {
     fn holds(&self, condition: &str) -> bool {
+        if let Some((first, second)) = condition.split_once(", and ") {
+            return self.holds(first) && self.holds(second);
+        }
         match condition {
             "they are of one chain" => true,
             _ if condition.ends_with("or can be started") => self.others_run,
@@ -165,7 +168,8 @@ impl Follower<'_> {
             let (_, answer, stderr) = shell(self.dir, &format!("{verify} --format json"));
             let report: Value = serde_json::from_slice(&answer).map_err(|_| stderr)?;
             let steps = match report["error"]["hint"].as_str() {
-                Some(hint) => of_hint(hint),
+                // The operator knows the id of the server whose directory was checked.
+                Some(hint) => of_hint(&hint.replace("SERVER_ID", verify.rsplit('/').next().unwrap())),
                 None => report["what_to_do"]["steps"].as_array().ok_or(report["error"].to_string())?.clone(),
             };
             self.said.push(json!({"situation": report["what_to_do"]["situation"], "steps": steps}));
@@ -180,6 +184,7 @@ impl Follower<'_> {
                     Some(look) if look.contains("-init verify ") => {
                         next = Some(look).filter(|it| !it.contains("http") && !it.contains("head.ssz"));
                     }
+                    Some(status) if status.ends_with("-init status") => {}
                     Some(plan) if plan.contains(" recover plan ") => unapplied = Some(self.plan(&plan)?),
                     Some(command) => {
                         unapplied = unapplied.filter(|_| !command.contains(" recover apply "));
@@ -297,13 +302,32 @@ const OF_ONE: [&str; 10] = [
     "the term edited",
 ];
 
-/// A random cluster that is broken, mended as `verify` says, and booted: it must lead, and go on at the newest acknowledged block that any disk
-/// had. With `others_run`, `verify` sees one server, on its machine. None for a history that isn't of this world.
-fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, others_run: bool) -> Option<Result<(), String>> {
+/// The first of two faults. Each makes the advice rely on servers other than its victim.
+const FIRST_FAULTS: [&str; 4] = ["another address", "regenerated", "peers.json on some", "peers.json"];
+
+/// How a random cluster is broken, and what `verify` sees of it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Scenario {
+    /// All servers are stopped, and `verify` sees every directory that is left.
+    AllStopped,
+    /// `verify` sees one server, while the others have a leader.
+    OthersRun,
+    /// As `AllStopped`, but one server's log is also truncated, or its directory is gone.
+    TwoFaults,
+}
+
+/// Breaks a random cluster, repairs it as `verify` says, and boots it. It must elect a leader, and continue at the newest acknowledged block
+/// that any disk had. Returns `None` for a history that does not fit the scenario.
+fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, scenario: Scenario) -> Option<Result<(), String>> {
+    let others_run = scenario == Scenario::OthersRun;
     let shared = Path::new("/dev/shm");
     let dir = if shared.is_dir() { tempfile::tempdir_in(shared) } else { tempfile::tempdir() }.unwrap();
     let (state, number) = (dir.path().join("state"), usize::try_from(seed).unwrap());
-    let damage = if others_run { OF_ONE[number % OF_ONE.len()] } else { "" };
+    let damage = match scenario {
+        Scenario::AllStopped => "",
+        Scenario::OthersRun => OF_ONE[number % OF_ONE.len()],
+        Scenario::TwoFaults => FIRST_FAULTS[number % FIRST_FAULTS.len()],
+    };
     let made = oracle.history(&json!({"dir": state, "seed": seed, "damage": damage}));
     let mut ids = present(&state, &made);
     let victim = made["victims"].as_array().unwrap().last().and_then(Value::as_str).filter(|_| others_run);
@@ -311,6 +335,10 @@ fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, others_run: bool) -
     let log = state.join(&one).join("raft-log.db");
     match number % 9 {
         _ if !log.exists() || made["damage"] == "files exchanged" => {}
+        0..3 if scenario == Scenario::TwoFaults => fs::remove_dir_all(state.join(&one)).unwrap(),
+        _ if scenario == Scenario::TwoFaults => {
+            fs::File::options().write(true).open(log).unwrap().set_len(9000).unwrap()
+        }
         0 => flip_a_bit(&log),
         3 => fs::write(log, "").unwrap(),
         6 => fs::remove_file(log.with_file_name("raft-stable.db")).unwrap(),
@@ -351,26 +379,35 @@ fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, others_run: bool) -
         None => Err("a call or a server failed".to_owned()),
     });
     let kept = std::env::var_os("ADVICE_KEEP").filter(|_| outcome.is_err());
-    kept.into_iter().for_each(|to| copy(dir.path(), &Path::new(&to).join(format!("{seed}-{others_run}"))));
+    kept.into_iter().for_each(|to| copy(dir.path(), &Path::new(&to).join(format!("{seed}-{scenario:?}"))));
     Some(outcome.map_err(|error| format!("{seed} ({}, {one}): {error}\n  {}", made["damage"], json!(it.said))))
 }
 
 #[test]
 fn advice_followed_by_a_program_mends_random_clusters() {
+    repairs_random_clusters(&[Scenario::AllStopped, Scenario::OthersRun]);
+}
+
+#[test]
+fn advice_repairs_random_clusters_with_two_faults() {
+    repairs_random_clusters(&[Scenario::TwoFaults]);
+}
+
+fn repairs_random_clusters(scenarios: &[Scenario]) {
     let (count, blocks) = (usize::try_from(number("ADVICE_CLUSTERS", 30)).unwrap(), chain("v3.ssz"));
     let (failed, bytes) = (Mutex::new(Vec::new()), fs::read(&blocks).unwrap());
-    for others_run in [false, true] {
+    for &scenario in scenarios {
         let (seed, outcomes) = (AtomicU64::new(number("CLUSTER_SEED", 0)), Mutex::new(Vec::new()));
         let work = || {
             let mut oracle = Oracle::new("1.7.3", &blocks);
             while outcomes.lock().unwrap().len() < count {
                 let seed = seed.fetch_add(1, Ordering::Relaxed);
-                let outcome = random(&mut oracle, &bytes, seed, others_run);
+                let outcome = random(&mut oracle, &bytes, seed, scenario);
                 // Timers make another history of one seed each time, and a few of all histories aren't mended (docs/DIFFERENTIAL.md).
                 if matches!(outcome, Some(Err(_)))
-                    && matches!(random(&mut oracle, &bytes, seed, others_run), Some(Err(_)))
+                    && matches!(random(&mut oracle, &bytes, seed, scenario), Some(Err(_)))
                 {
-                    failed.lock().unwrap().push((seed, others_run));
+                    failed.lock().unwrap().push((seed, scenario));
                 }
                 outcomes.lock().unwrap().extend(outcome);
             }
@@ -379,7 +416,7 @@ fn advice_followed_by_a_program_mends_random_clusters() {
         std::thread::scope(|scope| (0..6).for_each(|_| _ = scope.spawn(work)));
         let outcomes = outcomes.into_inner().unwrap();
         let (count, errors) = (outcomes.len(), outcomes.into_iter().filter_map(Result::err).collect::<Vec<_>>());
-        println!("the others run: {others_run}: {} of {count} live\n{}", count - errors.len(), errors.join("\n"));
+        println!("{scenario:?}: {} of {count} live\n{}", count - errors.len(), errors.join("\n"));
         assert!(errors.len() * 10 <= count, "too many were not mended");
     }
     assert_eq!(failed.into_inner().unwrap(), [], "these seeds were not mended twice");
