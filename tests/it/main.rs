@@ -59,5 +59,8 @@ mod schemas;
 mod scripts;
 mod secrets;
 mod stale_reports;
+mod verify_fault_tolerance;
+mod verify_remediation;
+mod verify_server_order;
 mod views;
 mod words;
