@@ -23,6 +23,8 @@ pub(crate) const REPLACED_PREFIX: &str = ".replaced-";
 const UNFINISHED_PREFIX: &str = ".op-conductor-init";
 /// Name of the journal in its stage.
 pub(super) const JOURNAL: &str = "journal.json";
+/// Name of the caller's record of a replacement: in the stage at first, and in `.replaced-<time>` in the end.
+pub(crate) const RECORD_FILE: &str = ".replacement.json";
 /// 1 had the inodes of old and new alone in 0.1.0, and their whole identities in 0.2.0.
 const VERSION: u32 = 2;
 /// Bytes of the longest journal that is read: one of 10,000 servers with the longest names is shorter.
@@ -55,8 +57,10 @@ pub(crate) struct Journal {
 pub(crate) struct Entry {
     /// Its name, or that of the directory that stays, a slash, and its name.
     pub name: String,
-    /// Identity of the new entry.
-    pub new: Identity,
+    /// Identity of the new entry, or `None` if the old entry is only removed. The key is required, so that a damaged
+    /// journal does not read as a removal.
+    #[serde(deserialize_with = "Option::deserialize")]
+    pub new: Option<Identity>,
     /// Identity of the old entry; none if there was none.
     pub old: Option<Identity>,
 }
@@ -100,12 +104,12 @@ impl Journal {
 }
 
 /// Whether `name` is that of an entry, or of one in a directory.
-fn is_entry_name(name: &str) -> bool {
+pub(crate) fn is_entry_name(name: &str) -> bool {
     let (first, second) = name.split_once('/').map_or((name, None), |(first, second)| (first, Some(second)));
     is_one_name(first) && second.is_none_or(is_one_name)
 }
 
-pub(super) fn is_one_name(name: &str) -> bool {
+fn is_one_name(name: &str) -> bool {
     let mut components = Path::new(name).components();
     matches!(components.next(), Some(Component::Normal(first)) if first == OsStr::new(name))
         && components.next().is_none()
@@ -215,7 +219,9 @@ fn is_trusted(root: &Directory, stage: &Directory) -> Result<bool, IoError> {
         return Ok(false);
     }
     let parts = [("new", FileType::Directory), ("old", FileType::Directory), ("aside", FileType::Directory)];
-    for (name, kind) in parts.into_iter().chain([(JOURNAL, FileType::RegularFile)]) {
+    for (name, kind) in
+        parts.into_iter().chain([(JOURNAL, FileType::RegularFile), (RECORD_FILE, FileType::RegularFile)])
+    {
         if stage.look_at(name)?.is_some_and(|stat| !is_own(&stat) || FileType::from_raw_mode(stat.st_mode) != kind) {
             return Ok(false);
         }

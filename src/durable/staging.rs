@@ -3,17 +3,20 @@
 use std::fs::{File, Metadata};
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::{Component, Path, PathBuf};
 
 use super::directory::Directory;
 use super::disk::{At, Disk, Owner};
 use super::error::{Error, IoError};
 use super::identity::Identity;
-use super::journal::{Entry, JOURNAL, Journal, REPLACED_PREFIX, STAGE_PREFIX, is_one_name};
+use super::journal::{Entry, JOURNAL, Journal, RECORD_FILE, REPLACED_PREFIX, STAGE_PREFIX};
 use super::new_tree::NewTree;
 use super::replaceable::check_itself;
 use super::swap::{Settled, Swap};
 use super::{Moved, ROOT_MODE, Recovery, Root, utc_now};
+
+/// Mode of the record. It holds no secret, and every user who can read the old state needs it.
+const RECORD_MODE: u32 = 0o644;
 
 /// New entries of the output directory. Dropped without [`Staging::commit`], it leaves nothing behind.
 #[derive(Debug)]
@@ -24,10 +27,18 @@ pub struct Staging {
     new: NewTree,
     /// Names of directories of the output directory that stay, and in which entries are replaced.
     staying: Vec<String>,
-    /// Names of the entries, and the inode of what was in their place when they were begun.
-    entries: Vec<(String, Option<u64>)>,
+    entries: Vec<StagedEntry>,
     /// After the commit point the stage is the journal's, and no more ours to remove.
     decided: bool,
+}
+
+/// An entry that the commit will replace, create or remove.
+#[derive(Debug)]
+struct StagedEntry {
+    name: String,
+    /// Inode of the entry that had this name when staging began.
+    old_inode: Option<u64>,
+    is_removal: bool,
 }
 
 /// Outcome of a commit.
@@ -92,6 +103,38 @@ impl Staging {
         self.root.disk.write_new(At::new(&directory, name), &[])
     }
 
+    /// Creates a symbolic link. It belongs to the owner of the whole stage if there is one, and otherwise to `owner`.
+    pub(crate) fn create_symlink(&mut self, path: &Path, target: &Path, owner: Option<Owner>) -> Result<(), Error> {
+        self.enter(path)?;
+        let (directory, name) = self.new.top().parent_of(path)?;
+        self.root.disk.create_symlink(At::new(&directory, name), target)?;
+        self.root.disk.set_owner(At::new(&directory, name), self.root.owner.or(owner))
+    }
+
+    /// Makes the commit remove the entry `name`, which is then kept like a replaced entry. The entry need not exist.
+    pub(crate) fn remove(&mut self, name: &str) -> Result<(), Error> {
+        let name = self.entry_name(Path::new(name))?;
+        let old_inode = self.root.inode_after(&name)?;
+        if old_inode.is_some() {
+            self.entries.push(StagedEntry { name, old_inode, is_removal: true });
+        }
+        Ok(())
+    }
+
+    /// Links an entry that is not replaced into the stage, so that the stage can be read as the complete future state.
+    /// The link is not committed.
+    pub(crate) fn link_unchanged(&mut self, name: &str) -> Result<(), Error> {
+        let current = self.root.path_after(name);
+        let target = std::path::absolute(&current).map_err(IoError::when("resolving", &current))?;
+        let (directory, last) = self.new.top().parent_of(Path::new(name))?;
+        self.root.disk.create_symlink(At::new(&directory, last), &target)
+    }
+
+    /// Returns the names of the entries that the commit will replace, create or remove.
+    pub(crate) fn entry_names(&self) -> impl Iterator<Item = &str> {
+        self.entries.iter().map(|entry| entry.name.as_str())
+    }
+
     /// Path at which an entry of the output directory is staged: what is there may be read until the commit.
     pub fn staged(&self, path: impl AsRef<Path>) -> PathBuf {
         self.new.top().path().join(path)
@@ -142,10 +185,25 @@ impl Staging {
     ///
     /// Before anything is moved `hold` is called: it locks the stores in what will move, or returns an error, and then
     /// nothing is decided. What it locks must stay locked until this returns.
-    pub fn commit<E: From<Error>>(mut self, hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>) -> Result<Committed, E> {
+    pub fn commit<E: From<Error>>(self, hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>) -> Result<Committed, E> {
+        self.commit_with_record(hold, |_| Ok(None))
+    }
+
+    /// Commits like [`Staging::commit`], and stores the bytes that `describe` returns with the replaced entries.
+    ///
+    /// `describe` runs while the old entries are in place and locked. It is not called if there are none.
+    pub(crate) fn commit_with_record<E: From<Error>>(
+        mut self,
+        hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>,
+        describe: impl FnOnce(&Staging) -> Result<Option<Vec<u8>>, E>,
+    ) -> Result<Committed, E> {
         self.make_durable()?;
         let recovered = self.root.settle(hold)?;
         hold(Moved::Entries)?;
+        let has_old_entries = self.entries.iter().any(|entry| entry.old_inode.is_some());
+        if has_old_entries && let Some(record) = describe(&self)? {
+            self.write_record(&record)?;
+        }
         let journal = self.decide()?;
         let swap = Swap::new(&self.root.directory, &self.stage, &journal);
         let settled = swap.settle(&mut self.root.disk);
@@ -156,21 +214,34 @@ impl Staging {
         Ok(Committed { replaced: settled?.replaced, recovered })
     }
 
-    /// Makes the first part of a path one of the entries, or the second in a directory that stays.
+    /// Registers the entry that `path` belongs to.
     fn enter(&mut self, path: &Path) -> Result<(), Error> {
-        let parts: Option<Vec<&str>> =
-            path.components().map(|part| part.as_os_str().to_str().filter(|part| is_one_name(part))).collect();
-        let parts = parts.unwrap_or_default();
-        let entry = match parts.as_slice() {
-            [] => return Err(IoError::when("staging", path)(std::io::ErrorKind::InvalidInput.into()).into()),
-            [first, second, ..] if self.staying.iter().any(|name| name == first) => format!("{first}/{second}"),
-            [first, ..] => (*first).to_owned(),
-        };
-        if !self.entries.iter().rev().any(|(known, _)| *known == entry) {
-            let old = self.root.inode_after(&entry)?;
-            self.entries.push((entry, old));
+        let name = self.entry_name(path)?;
+        if !self.entries.iter().rev().any(|entry| entry.name == name) {
+            let old_inode = self.root.inode_after(&name)?;
+            self.entries.push(StagedEntry { name, old_inode, is_removal: false });
         }
         Ok(())
+    }
+
+    /// Returns the name of the entry that `path` belongs to: its first component, or its first two in a directory that stays.
+    fn entry_name(&self, path: &Path) -> Result<String, Error> {
+        let is_in_staying = self.staying.iter().any(|name| path.starts_with(name));
+        let entry: PathBuf = path.components().take(if is_in_staying { 2 } else { 1 }).collect();
+        let is_below_root = path.components().all(|part| matches!(part, Component::Normal(_)));
+        match entry.to_str() {
+            Some(name) if is_below_root && !name.is_empty() => Ok(name.to_owned()),
+            _ => Err(IoError::when("staging", path)(std::io::ErrorKind::InvalidInput.into()).into()),
+        }
+    }
+
+    /// Writes the record to the stage. It must be durable before the journal, because the journal commits it.
+    fn write_record(&mut self, record: &[u8]) -> Result<(), Error> {
+        let at = At::new(&self.stage, RECORD_FILE);
+        let file = self.root.disk.write_new(at, record)?;
+        self.root.disk.set_mode_of(&file, at, RECORD_MODE)?;
+        self.root.disk.sync(at)?;
+        self.root.disk.sync_directory(&self.stage)
     }
 
     fn make_durable(&mut self) -> Result<(), Error> {
@@ -198,22 +269,30 @@ impl Staging {
         Ok(journal)
     }
 
+    /// Identifies the old and the new version of each entry, and fails if one has changed since it was staged.
     fn journal_entries(&self) -> Result<Vec<Entry>, Error> {
-        let changed = |path: PathBuf| Error::Changed { path };
-        let identity = |top: &Directory, name: &str| {
-            let (directory, last) = top.parent_of(Path::new(name)).map_err(|_| changed(top.path().join(name)))?;
-            Identity::of(At::new(&directory, last))
-        };
-        let entry = |(name, seen): &(String, Option<u64>)| {
-            let new = identity(self.new.top(), name)?.ok_or_else(|| changed(self.staged(name)))?;
-            let old = identity(&self.root.directory, name)?;
-            match old.as_ref().map(|old| old.inode) == *seen {
-                true => Ok(Entry { name: name.clone(), new, old }),
-                false => Err(changed(self.root.path().join(name))),
+        let mut entries = Vec::new();
+        for StagedEntry { name, old_inode, is_removal } in &self.entries {
+            let new = identity_below(self.new.top(), name)?;
+            if new.is_none() != *is_removal {
+                return Err(Error::Changed { path: self.staged(name) });
             }
-        };
-        self.entries.iter().map(entry).collect()
+            let old = identity_below(&self.root.directory, name)?;
+            if old.as_ref().map(|old| old.inode) != *old_inode {
+                return Err(Error::Changed { path: self.root.path().join(name) });
+            }
+            entries.push(Entry { name: name.clone(), new, old });
+        }
+        Ok(entries)
     }
+}
+
+/// Returns the identity of the entry `name` below `top`, if the entry exists.
+fn identity_below(top: &Directory, name: &str) -> Result<Option<Identity>, Error> {
+    let Ok((directory, last)) = top.parent_of(Path::new(name)) else {
+        return Err(Error::Changed { path: top.path().join(name) });
+    };
+    Identity::of(At::new(&directory, last))
 }
 
 impl Drop for Staging {

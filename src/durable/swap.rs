@@ -9,7 +9,7 @@ use super::directory::Directory;
 use super::disk::{At, Disk};
 use super::error::{Error, IoError};
 use super::identity::Identity;
-use super::journal::{Entry, JOURNAL, Journal, altered};
+use super::journal::{Entry, JOURNAL, Journal, RECORD_FILE, altered};
 use super::whereabouts::{Holder, Whereabouts};
 
 /// A decided replacement.
@@ -79,7 +79,8 @@ impl<'a> Swap<'a> {
                 Err(_) => return Err(unfinished(cause)),
             },
         };
-        match self.retire(disk).and_then(|replaced| self.clear(disk).map(|()| replaced)) {
+        let direction = if undone.is_some() { Direction::Undo } else { Direction::Finish };
+        match self.retire(disk, direction).and_then(|replaced| self.clear(disk).map(|()| replaced)) {
             Ok(replaced) => Ok(Settled { replaced, undone }),
             Err(error) => Err(unfinished(undone.unwrap_or(error))),
         }
@@ -115,6 +116,7 @@ impl<'a> Swap<'a> {
         let found = self.whereabouts(entry).ok()?;
         let staged = |side| self.staged(side, name);
         Some(match (direction, found.holder()) {
+            (Direction::Finish, _) if entry.new.is_none() && found.kept.is_some() => self.root.path().join(name),
             (Direction::Finish, Holder::New) => self.root.path().join(name),
             (Direction::Finish, _) => staged(Side::New),
             (Direction::Undo, _) if found.is_exchanged() => staged(Side::New),
@@ -139,6 +141,9 @@ impl<'a> Swap<'a> {
         if !found.can_finish() {
             return Err(Error::Changed { path: self.root.path().join(&entry.name) });
         }
+        if entry.new.is_none() {
+            return self.finish_removal(disk, entry, &found);
+        }
         if found.staged.is_none() {
             return Ok(());
         }
@@ -154,6 +159,16 @@ impl<'a> Swap<'a> {
             Holder::Nobody => disk.rename_new(staged, place),
             Holder::New | Holder::Other => disk.rename_new(staged, kept),
         }
+    }
+
+    /// Moves an entry that has no new version to `old/`, unless that has happened already.
+    fn finish_removal(&self, disk: &mut Disk, entry: &Entry, found: &Whereabouts) -> Result<(), Error> {
+        if found.kept.is_some() || found.place.is_none() {
+            return Ok(());
+        }
+        let place = self.place(entry)?;
+        let old = self.room(disk, Side::Old, entry)?;
+        disk.rename_new(At::new(&place, entry.last_name()), At::new(&old, entry.last_name())).map_err(immovable)
     }
 
     fn undo(&self, disk: &mut Disk) -> Result<(), Error> {
@@ -209,25 +224,43 @@ impl<'a> Swap<'a> {
         Ok(None)
     }
 
-    /// Gives what was replaced, and what was in the way, a lasting name: that of the first.
-    fn retire(&self, disk: &mut Disk) -> Result<Option<PathBuf>, Error> {
-        let old = self.retire_side(disk, Side::Old)?;
-        Ok(old.or(self.retire_side(disk, Side::Aside)?))
+    /// Renames the replaced entries, and the entries that were in the way, to `.replaced-*` directories. Returns the first
+    /// such directory.
+    fn retire(&self, disk: &mut Disk, direction: Direction) -> Result<Option<PathBuf>, Error> {
+        let old = self.retire_side(disk, Side::Old, direction)?;
+        let aside = self.retire_side(disk, Side::Aside, direction)?;
+        Ok(old.or(aside))
     }
 
-    /// An empty directory is not kept.
-    fn retire_side(&self, disk: &mut Disk, side: Side) -> Result<Option<PathBuf>, Error> {
+    /// Renames one side of the stage to a `.replaced-*` directory, or removes it if it holds only empty directories.
+    fn retire_side(&self, disk: &mut Disk, side: Side, direction: Direction) -> Result<Option<PathBuf>, Error> {
         let Some(directory) = find(self.stage, side.name())? else { return Ok(None) };
-        let entries = directory.entries()?;
-        let mut is_empty = true;
-        for (name, _) in &entries {
-            match directory.child(name).and_then(|entry| entry.is_empty()) {
-                Ok(true) => disk.remove_dir(At::new(&directory, name))?,
-                _ => is_empty = false,
+        let mut has_record = false;
+        let mut has_entries = false;
+        for (name, _) in directory.entries()? {
+            if name == RECORD_FILE {
+                has_record = true;
+            } else if directory.child(&name).and_then(|entry| entry.is_empty()).unwrap_or(false) {
+                disk.remove_dir(At::new(&directory, &name))?;
+            } else {
+                has_entries = true;
             }
         }
+
+        // The record describes a finished replacement. An interrupted call may have moved it here before a rollback.
+        let needs_record = has_entries && side == Side::Old && direction == Direction::Finish;
+        let record = At::new(&directory, RECORD_FILE);
+        if needs_record {
+            if !has_record && self.stage.look_at(RECORD_FILE)?.is_some() {
+                disk.rename_new(At::new(self.stage, RECORD_FILE), record)?;
+            }
+            disk.sync_directory(&directory)?;
+        } else if has_record {
+            disk.remove_file(record)?;
+        }
+
         let from = At::new(self.stage, side.name());
-        if is_empty {
+        if !has_entries {
             disk.remove_dir(from)?;
             return Ok(None);
         }

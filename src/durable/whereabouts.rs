@@ -10,6 +10,8 @@
 //! done                          new     old
 //! ```
 //!
+//! An entry that is only removed has no new version: it is either in its place or in `old/`.
+//!
 //! A node may have run on what is in its place since. Then that stays: the replacement is finished if it is the new one, and
 //! undone if it is the old one.
 //!
@@ -30,6 +32,8 @@ pub(super) struct Whereabouts {
     pub(super) kept: Option<Seen>,
     /// Whether something was there before.
     had_old: bool,
+    /// Whether the entry is only removed.
+    is_removal: bool,
 }
 
 /// The version of an entry that something is recognized as.
@@ -55,12 +59,12 @@ pub(super) enum Holder {
 
 impl Seen {
     pub(super) fn new(entry: &Entry, found: &Identity) -> Seen {
-        let has_new = found.has_contents_of(&entry.new);
+        let has_new = entry.new.as_ref().is_some_and(|new| found.has_contents_of(new));
         let has_old = entry.old.as_ref().is_some_and(|old| found.has_contents_of(old));
         let (is_new, is_old) = match (has_new, has_old) {
             (true, false) | (false, true) => (has_new, has_old),
             // Both or neither: the inode decides, unless this is a copy.
-            _ if found.inode == entry.new.inode => (true, false),
+            _ if entry.new.as_ref().is_some_and(|new| new.inode == found.inode) => (true, false),
             _ if entry.old.as_ref().is_some_and(|old| old.inode == found.inode) => (false, true),
             _ => (has_new && found.written_ns.is_none(), has_old && found.written_ns.is_none()),
         };
@@ -71,7 +75,13 @@ impl Seen {
 impl Whereabouts {
     pub(super) fn new(entry: &Entry, [staged, place, kept]: [Option<Identity>; 3]) -> Whereabouts {
         let seen = |found: Option<Identity>| found.map(|found| Seen::new(entry, &found));
-        Whereabouts { staged: seen(staged), place: seen(place), kept: seen(kept), had_old: entry.old.is_some() }
+        Whereabouts {
+            staged: seen(staged),
+            place: seen(place),
+            kept: seen(kept),
+            had_old: entry.old.is_some(),
+            is_removal: entry.new.is_none(),
+        }
     }
 
     /// Holder of the place.
@@ -96,6 +106,11 @@ impl Whereabouts {
 
     /// Whether the new one is in its place, or can be moved there.
     pub(super) fn can_finish(&self) -> bool {
+        if self.is_removal {
+            // Once the old entry has been moved, anything in its place was created later and stays.
+            let is_removed = self.kept.is_some() || self.place.is_none();
+            return is_removed || is_whole(self.place);
+        }
         match self.holder() {
             Holder::New => self.staged.is_none() || self.kept.is_none(),
             Holder::Nobody => self.is_staged() && is_whole(self.staged),
@@ -107,6 +122,12 @@ impl Whereabouts {
 
     /// Whether the old one is in its place, or can be moved there; where there was none, whether the new one isn't in it.
     pub(super) fn can_undo(&self) -> bool {
+        if self.is_removal {
+            return match self.kept {
+                Some(kept) => kept.is_unchanged && self.place.is_none(),
+                None => self.place.is_some(),
+            };
+        }
         // The new one, used since, or what can't be told from it: the old one has less.
         let may_be_new = !self.is_staged() && matches!(self.holder(), Holder::New | Holder::Other);
         if may_be_new && !is_whole(self.place) {
@@ -151,7 +172,7 @@ mod tests {
     #[test]
     fn where_things_are_says_which_ways_are_open() {
         let (finish, undo, either, neither) = ((true, false), (false, true), (true, true), (false, false));
-        let entry = Entry { name: "a".to_owned(), new: identity('n').unwrap(), old: identity('o') };
+        let entry = Entry { name: "a".to_owned(), new: identity('n'), old: identity('o') };
         // In `new/`, in its place, in `old/`.
         for (places, expected) in [
             // Without interference.
@@ -180,6 +201,24 @@ mod tests {
             let identities: Vec<_> = places.chars().map(identity).collect();
             let found = Whereabouts::new(&entry, identities.try_into().unwrap());
             assert_eq!((found.can_finish(), found.can_undo()), expected, "{places}");
+        }
+    }
+
+    #[test]
+    fn a_removal_neither_moves_nor_overwrites_an_entry_that_was_used_since() {
+        let entry = Entry { name: "a".to_owned(), new: None, old: identity('o') };
+        // In its place, in `old/`, whether it can be finished, whether it can be undone.
+        for (place, kept, can_finish, can_undo) in [
+            ('o', '-', true, true),
+            ('-', 'o', true, true),
+            ('O', '-', false, true),
+            ('f', '-', false, true),
+            ('f', 'o', true, false),
+            ('-', 'O', true, false),
+            ('-', '-', true, false),
+        ] {
+            let found = Whereabouts::new(&entry, [None, identity(place), identity(kept)]);
+            assert_eq!((found.can_finish(), found.can_undo()), (can_finish, can_undo), "{place}{kept}");
         }
     }
 }
