@@ -6,7 +6,7 @@ use rustix::fs::FileType;
 
 use super::part::Part;
 use crate::cluster::CLUSTER_FILE;
-use crate::durable::{self, Directory, IoError};
+use crate::durable::{self, Directory, IoError, RECORD_FILE};
 
 /// Removes what a replacement kept in the directory `replaced`: the files that raft and this tool make, and directories that
 /// are empty then. Other files, symbolic links, and what is mounted in there stay: their paths are returned.
@@ -39,7 +39,7 @@ fn walk(directory: &Directory, inside: &Path, removes: bool, kept: &mut Vec<Path
     for (name, kind) in directory.entries()? {
         let path = inside.join(&name);
         let part = part_of(&path);
-        let is_file = part.is_file() || path == Path::new(CLUSTER_FILE);
+        let is_file = part.is_file() || path == Path::new(CLUSTER_FILE) || path == Path::new(RECORD_FILE);
         let is_ours = match kind {
             FileType::RegularFile => is_file,
             FileType::Directory => part.is_directory(),

@@ -14,8 +14,10 @@ use std::time::{Duration, Instant};
 
 use super::copy::{CopiedAs, each_part};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
+use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
 use super::part::{SALVAGE_FILE, is_state};
+use super::replacement_record::{OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by};
 use super::servers::refuse_inside_server;
 use crate::durable::{self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself};
 use crate::here::Processes;
@@ -61,6 +63,11 @@ impl Places {
         let name = if self.is_within { "" } else { name };
         // Joining an empty path would add a slash.
         Path::new(name).iter().chain(inside.as_ref()).collect()
+    }
+
+    /// Returns the name of the entry `part` of a server's directory, relative to the root.
+    pub(crate) fn entry_name(&self, name: &str, part: &str) -> String {
+        if self.is_within { part.to_owned() } else { format!("{name}/{part}") }
     }
 
     /// Refuses to change a backup.
@@ -272,15 +279,39 @@ impl Stage {
         self.recovered
     }
 
-    /// Puts all of it in place, or nothing.
+    /// Puts all of it in place, or nothing. The old state is kept together with a [`ReplacementRecord`].
     ///
     /// # Errors
     /// Also when a node has started since, or something else changed what is there.
     pub(crate) fn commit(mut self) -> Result<Committed, dir::Error> {
-        let Committed { replaced, recovered } = self.files.commit(&mut |moved| self.locked.hold(moved))?;
+        let Committed { replaced, recovered } =
+            self.files.commit_with_record(&mut |moved| self.locked.hold(moved), |staging| {
+                Ok(Some(describe_replacement(staging, &self.places)?.encode()))
+            })?;
         self.recovered.extend(recovered);
         Ok(Committed { replaced, recovered: self.recovered })
     }
+}
+
+/// Describes the replacement that `staging` is about to commit. The old entries must be in their places.
+fn describe_replacement(staging: &Staging, places: &Places) -> Result<ReplacementRecord, IoError> {
+    let root = staging.root().path();
+    let mut entries = Vec::new();
+    for name in staging.entry_names() {
+        let path = root.join(name);
+        let old = OldEntry::read(&path).map_err(IoError::when("reading", &path))?;
+        entries.push(ReplacedEntry { name: name.to_owned(), old });
+    }
+    let mut servers = Vec::new();
+    for id in &places.names {
+        let before = StateFingerprint::read(|part| root.join(places.entry_name(id, part)));
+        let after = StateFingerprint::read(|part| {
+            let name = places.entry_name(id, part);
+            if is_replaced_by(&entries, &name) { staging.staged(name) } else { root.join(name) }
+        });
+        servers.push(ServerRecord { id: id.clone(), before, after });
+    }
+    Ok(ReplacementRecord::new(places.is_within, entries, servers))
 }
 
 #[cfg(test)]

@@ -148,7 +148,10 @@ fn force_keeps_what_it_replaces_and_leaves_the_rest() {
     assert_eq!(stderr(&output), "note: left unchanged: sequencer-9\n");
     let answer = String::from_utf8(output.stdout).unwrap();
     let replaced = answer.lines().last().unwrap().strip_prefix("  op-conductor-init restore ./raft-state/").unwrap();
-    assert_eq!(names(&state.join(replaced)), ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]);
+    assert_eq!(
+        names(&state.join(replaced)),
+        [".replacement.json", "cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]
+    );
 }
 
 #[test]
