@@ -1,14 +1,14 @@
 //! Comparison of the present state with the restored one, and the guards that look at both.
 
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::new_names::NewNames;
 use super::place::Destinations;
 use super::stage::Staged;
 use super::{Error, FileChange, NodeChange, Rename, RestoreOptions, RestorePlan, guard};
-use crate::backup::{Backup, FileEntry, NodeInfo};
+use crate::backup::{NodeEntry, NodeInfo};
 use crate::durable::{self, IoError};
 use crate::raft::{Configuration, ConfigurationAt, Index, META_FILE, STATE_FILE, Server};
 use crate::report::{Finding, with_sources};
@@ -17,7 +17,8 @@ use crate::state::entries::{Entries, head};
 use crate::state::{Depth, Node, Servers, StateDir, has_state};
 
 pub(super) struct Comparison<'a> {
-    pub(super) backup: &'a Backup,
+    /// All servers of the backup, including those that are not restored.
+    pub(super) nodes: &'a [NodeEntry],
     pub(super) place: &'a Destinations,
     pub(super) staged: &'a Staged,
     pub(super) options: &'a RestoreOptions<'a>,
@@ -40,11 +41,10 @@ struct Kinship {
 
 impl Comparison<'_> {
     /// Adds the servers, the files and all findings to the plan. Returns the names under which the backup can take the place of
-    /// another cluster that is there.
-    pub(super) fn add_to(&self, plan: &mut RestorePlan) -> Result<Option<Rename>, Error> {
+    /// another cluster that is there. `files` are the paths and lengths of the files that would be written.
+    pub(super) fn add_to(&self, plan: &mut RestorePlan, files: Vec<(PathBuf, u64)>) -> Result<Option<Rename>, Error> {
         let names = self.servers(plan)?;
-        plan.files = self.files();
-        plan.left_out = self.left_out();
+        plan.files = self.files(files);
         let (found, report) = (&self.staged.found, &self.staged.report);
         plan.findings.extend(guard::verification(&[&found[..], &report.findings].concat()));
         plan.findings.extend(guard::gap(&report.findings));
@@ -96,12 +96,12 @@ impl Comparison<'_> {
         plan.findings.extend(guard::back(&backs, missing.is_empty() && peers.is_empty()));
         let (other, names) = other.unzip();
         plan.findings.extend(other);
-        let has_run = has_run || self.backup.manifest().nodes.iter().any(|node| !node.info.snapshots.is_empty());
+        let has_run = has_run || self.nodes.iter().any(|node| !node.info.snapshots.is_empty());
         if !missing.is_empty() && has_run && is_older {
             plan.findings.push(guard::alone(&missing, &ids));
         }
         // A cluster that never ran has no servers elsewhere.
-        let members = super::newest_members(self.backup).filter(|_| has_run);
+        let members = super::newest_members(self.nodes).filter(|_| has_run);
         plan.findings.extend(members.and_then(|at| guard::kept_addresses(&at.configuration, rename)));
         Ok(names.flatten())
     }
@@ -118,7 +118,7 @@ impl Comparison<'_> {
         let (Some(now), Some(restored)) = (now, staged.members()) else {
             return Kinship { is_compared: true, other: None };
         };
-        let is_one = super::newest_members(self.backup).is_none_or(|backed_up| !guard::are_others(&now, &backed_up));
+        let is_one = super::newest_members(self.nodes).is_none_or(|backed_up| !guard::are_others(&now, &backed_up));
         // All members can have moved since the backup.
         let is_compared = is_one || has_its_block(known, staged);
         let other = (!is_one && guard::are_others(&now, &restored)).then(|| {
@@ -130,7 +130,7 @@ impl Comparison<'_> {
 
     /// The names under which the backup's members take the place of those that are there, in their order.
     fn names_of(&self, now: &Configuration) -> Option<Rename> {
-        let old = super::newest_members(self.backup).filter(|_| self.options.rename.is_empty())?;
+        let old = super::newest_members(self.nodes).filter(|_| self.options.rename.is_empty())?;
         let pairs = |name: fn(&Server) -> &String| -> Vec<(String, String)> {
             let pairs = old.configuration.servers.iter().zip(&now.servers);
             let pairs = pairs.map(|(old, new)| (name(old).clone(), name(new).clone()));
@@ -176,15 +176,13 @@ impl Comparison<'_> {
     }
 
     /// Each file that would be written, and each of raft's that would be gone.
-    fn files(&self) -> Vec<FileChange> {
+    fn files(&self, written: Vec<(PathBuf, u64)>) -> Vec<FileChange> {
         let place = self.place;
         let size = |path: &Path| {
             place.places.root.join(path).metadata().ok().filter(std::fs::Metadata::is_file).map(|it| it.len())
         };
-        let new = |file: &FileEntry| {
-            place.file_target(&file.path).map(|path| FileChange { now: size(&path), after: Some(file.size), path })
-        };
-        let mut changes: Vec<FileChange> = self.backup.manifest().files.iter().filter_map(new).collect();
+        let mut changes: Vec<FileChange> =
+            written.into_iter().map(|(path, len)| FileChange { now: size(&path), after: Some(len), path }).collect();
         for dir in place.places.dirs() {
             let mut there = vec![dir.log_path(), dir.stable_path()];
             for snapshot in std::fs::read_dir(dir.path().join(SNAPSHOTS_DIR)).into_iter().flatten().flatten() {
@@ -200,16 +198,6 @@ impl Comparison<'_> {
         }
         changes.sort_by(|a, b| a.path.cmp(&b.path));
         changes
-    }
-
-    /// Files of the servers in question that are not raft's.
-    fn left_out(&self) -> Vec<String> {
-        let is_asked_for = |path: &str| {
-            let id = path.split('/').next().unwrap_or_default();
-            self.place.nodes.iter().any(|(known, _)| known == id)
-        };
-        let files = self.backup.manifest().files.iter().map(|file| &file.path);
-        files.filter(|path| is_asked_for(path) && self.place.file_target(path).is_none()).cloned().collect()
     }
 }
 

@@ -33,16 +33,6 @@ const TWICE: &str =
 const LOST: &str = "what was confirmed since is lost as soon as servers without it elect a leader";
 const GONE_ON: &str = "the chain has gone on, so nobody would sequence";
 
-/// Guards that say nothing against state that comes back in the place of what replaced it, and has not run.
-pub(super) const OF_BACKUPS: [FindingId; 6] = [
-    FindingId::RestoreLowersTerm,
-    FindingId::RestoreLosesVote,
-    FindingId::RestoreLosesEntries,
-    FindingId::RestoreSingleServer,
-    FindingId::RestoreBackupInvalid,
-    FindingId::RestoreOtherCluster,
-];
-
 fn guard(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {
     Finding::error(id, message).hint(hint)
 }
@@ -68,12 +58,35 @@ pub(super) fn space(path: &std::path::Path, needed: u64, free: u64) -> Finding {
     )
 }
 
-/// The state that took the place of what would come back has run.
+/// Refuses an undo because these servers have changed since the replacement.
 pub(super) fn ran_since(servers: &[&str]) -> Finding {
-    Finding::error(
-        FindingId::RestoreLosesEntries,
-        format!("{} ran since this state was replaced: {LOST}", servers.join(", ")),
-    )
+    let message = format!(
+        "{} ran since this state was replaced, or the files were modified: the undo may drop votes and committed entries",
+        servers.join(", ")
+    );
+    Finding::error(FindingId::RestoreLosesEntries, message)
+}
+
+/// Refuses an undo that would remove the state of a server, if that state may have been used.
+pub(super) fn state_removed(id: &str) -> Finding {
+    let message = format!("{id} had no state before the replacement, so the undo would remove its present state");
+    Finding::error(FindingId::RestoreLosesEntries, message).in_node(id)
+}
+
+/// Refuses an undo because these files of a server's old state are no longer as they were.
+pub(super) fn old_state_incomplete(id: &str, paths: &[String]) -> Finding {
+    let message = format!(
+        "the old state cannot be restored exactly, because files are missing or have changed: {}",
+        paths.join(", ")
+    );
+    guard(FindingId::RestoreBackupInvalid, message, "put the files back, or restore a backup").in_node(id)
+}
+
+/// Refuses an undo because the record of the replacement cannot be used.
+pub(super) fn invalid_record(reason: &str) -> Finding {
+    let message =
+        format!("the record of the replacement is invalid, so the old state may not be restored exactly: {reason}");
+    guard(FindingId::RestoreBackupInvalid, message, "check with --dry-run which files would be restored")
 }
 
 /// Most members get new addresses and others, which nobody named, keep theirs. When most keep theirs, a machine has moved.

@@ -23,6 +23,7 @@ use serde::Serialize;
 use compare::Comparison;
 use place::Destinations;
 use stage::Staged;
+use undo::Undo;
 
 #[doc(hidden)]
 pub use RestorePlan as Plan;
@@ -33,9 +34,9 @@ pub use guard::GUARDS;
 #[expect(deprecated, reason = "who uses it is warned")]
 pub use released::{Options, PreparedPath, discard};
 pub use rename::Rename;
-pub(crate) use undo::is_replaced;
+pub(crate) use undo::{has_record, is_replaced};
 
-use crate::backup::{Backup, ConfigurationInfo, NodeInfo};
+use crate::backup::{Backup, ConfigurationInfo, NodeEntry, NodeInfo};
 use crate::cluster::member_meant;
 use crate::durable::{self, Committed, IoError, LOCK_TIMEOUT, Owner};
 use crate::payload::Head;
@@ -151,6 +152,8 @@ pub struct Prepared {
     pub(crate) names: Option<Rename>,
     /// None when it was refused before anything was staged.
     held: Option<Stage>,
+    /// Whether this is an undo, and its record proves that no server has changed since the replacement.
+    pub(crate) is_lossless_undo: bool,
 }
 
 impl Prepared {
@@ -190,42 +193,72 @@ pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Pr
 }
 
 fn stage_and_judge(options: &RestoreOptions<'_>, progress: &dyn Progress) -> Result<Prepared, Error> {
+    if let Some(undo) = Undo::find(options)? {
+        return undo.prepare(options, progress);
+    }
     let backup = open(options.backup)?;
+    let manifest = backup.manifest();
     let ids = chosen(&backup, options)?;
     let place = Destinations::find(options, &ids)?;
     refuse_inside(options.backup, &place)?;
+    let files: Vec<(PathBuf, u64)> =
+        manifest.files.iter().filter_map(|file| Some((place.file_target(&file.path)?, file.size))).collect();
+    let needed_len = files.iter().map(|(_, len)| *len).fold(0, u64::saturating_add);
+
     let mut replacement = Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
     if !place.places.is_within {
-        let check = |name: &String| replacement.root().check_replaceable(name, is_state);
-        place.places.names.iter().try_for_each(check).map_err(|error| place.refusal(error.into()))?;
+        for name in &place.places.names {
+            replacement.root().check_replaceable(name, is_state).map_err(|error| place.refusal(error.into()))?;
+        }
     }
-    let (backup_path, root) = (options.backup.to_owned(), place.places.root.clone());
-    let mut plan = RestorePlan { backup: backup_path, root, ..RestorePlan::default() };
+    let mut plan = lock_and_check_space(&mut replacement, options, needed_len)?;
+    if !plan.refused_by.is_empty() {
+        return Ok(Prepared { plan, names: None, held: None, is_lossless_undo: false });
+    }
+
+    progress.expect(manifest.total_size());
+    let staged =
+        Staged::new(replacement.stage()?, &backup, &place, options, progress).map_err(|error| place.refusal(error))?;
+    plan.owner = staged.owner;
+    plan.left_out = foreign_files(&backup, &place);
+    let comparison = Comparison { nodes: &manifest.nodes, place: &place, staged: &staged, options };
+    let names = comparison.add_to(&mut plan, files)?;
+    plan.judge(options.allow);
+    Ok(Prepared { plan, names, held: Some(staged.new), is_lossless_undo: false })
+}
+
+/// Locks the servers, and starts a plan with the safety checks that must pass before anything is staged.
+fn lock_and_check_space(
+    replacement: &mut Replacement,
+    options: &RestoreOptions<'_>,
+    needed_len: u64,
+) -> Result<RestorePlan, Error> {
+    let root = replacement.root().path().to_owned();
+    let mut plan = RestorePlan { backup: options.backup.to_owned(), root, ..RestorePlan::default() };
     match replacement.lock(options.lock_timeout) {
         Err(dir::Error::Locked { path, .. }) => plan.findings.push(guard::locked(&path)),
         Err(error @ dir::Error::InUse { .. }) => plan.findings.push(guard::in_use(&error)),
         locked => locked?,
     }
-    let files = backup.manifest().files.iter().filter(|file| place.file_target(&file.path).is_some());
-    match replacement.needs(files.map(|file| file.size).fold(0, u64::saturating_add)) {
+    match replacement.needs(needed_len) {
         Err(dir::Error::NoSpace { path, needed, free }) => plan.findings.push(guard::space(&path, needed, free)),
         fits => fits?,
     }
     plan.judge(options.allow);
-    if !plan.refused_by.is_empty() {
-        return Ok(Prepared { plan, names: None, held: None });
+    Ok(plan)
+}
+
+/// Returns the files of the restored servers that are in the backup but are not Raft's.
+fn foreign_files(backup: &Backup, place: &Destinations) -> Vec<String> {
+    let mut foreign = Vec::new();
+    for file in &backup.manifest().files {
+        let id = file.path.split('/').next().unwrap_or_default();
+        let is_restored_server = place.nodes.iter().any(|(restored, _)| restored == id);
+        if is_restored_server && place.file_target(&file.path).is_none() {
+            foreign.push(file.path.clone());
+        }
     }
-    progress.expect(backup.manifest().total_size());
-    let staged =
-        Staged::new(replacement.stage()?, &backup, &place, options, progress).map_err(|it| place.refusal(it))?;
-    plan.owner = staged.owner;
-    let comparison = Comparison { backup: &backup, place: &place, staged: &staged, options };
-    let names = comparison.add_to(&mut plan)?;
-    if undo::is_of(options.backup, &place.places.root) {
-        undo::judge(&mut plan);
-    }
-    plan.judge(options.allow);
-    Ok(Prepared { plan, names, held: Some(staged.new) })
+    foreign
 }
 
 /// Opens a backup, or what a replacement kept.
@@ -234,8 +267,8 @@ pub(crate) fn open(path: &Path) -> Result<Backup, Error> {
 }
 
 /// The members by the newest configuration of the backup. A server that was down may still have members that were removed.
-fn newest_members(backup: &Backup) -> Option<ConfigurationAt> {
-    let latest = backup.manifest().nodes.iter().filter_map(|node| node.info.configuration.as_ref());
+fn newest_members(nodes: &[NodeEntry]) -> Option<ConfigurationAt> {
+    let latest = nodes.iter().filter_map(|node| node.info.configuration.as_ref());
     let ConfigurationInfo { index, servers } = latest.max_by_key(|at| at.index)?.clone();
     Some(ConfigurationAt { index: Index(index), term: Term(0), configuration: Arc::new(Configuration { servers }) })
 }
@@ -250,7 +283,7 @@ fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, 
         None => ids,
     };
     if !options.rename.is_empty() {
-        let members = newest_members(backup).map(|at| at.configuration.servers.clone()).unwrap_or_default();
+        let members = newest_members(nodes).map(|at| at.configuration.servers.clone()).unwrap_or_default();
         let mut missing: Vec<String> =
             members.iter().map(|it| it.id.clone()).filter(|id| !chosen.contains(id)).collect();
         missing.sort();

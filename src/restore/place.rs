@@ -3,7 +3,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use super::{Error, RestoreOptions, undo};
+use super::{Error, RestoreOptions};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, IoError, Owner};
 use crate::state::dir::parent_and_name;
@@ -46,10 +46,18 @@ impl Destinations {
         let name = name.into_string().ok().filter(|name| !name.is_empty()).ok_or_else(invalid)?;
         let nodes = vec![(old_id.clone(), name)];
         let dir = StateDir::new(state_dir);
-        // A link stays one, and what it leads to is changed from within. So is a directory that has its old state in it.
-        let stays = state_dir.is_symlink() || undo::is_of(options.backup, state_dir);
+        // A link stays one, and what it leads to is changed from within.
+        let stays = state_dir.is_symlink();
         let inside = state_dir.is_dir() && (stays || !dir.can_be_replaced().map_err(looking)?);
         Ok(Destinations::new(if inside { state_dir } else { &above }, inside, nodes, None))
+    }
+
+    /// Returns the destinations of an undo, which restores the servers `ids` to `root` under their own names.
+    pub(super) fn for_undo(root: &Path, is_inside_server: bool, ids: Vec<String>) -> Destinations {
+        let nodes = ids.iter().map(|id| (id.clone(), id.clone())).collect();
+        let places = Places { root: root.to_owned(), is_within: is_inside_server, names: ids };
+        // The undo stages cluster.json itself, like any other entry of the record.
+        Destinations { places, is_state_dir: !is_inside_server, has_cluster_file: false, nodes }
     }
 
     /// `cluster` says whether cluster.json is restored, when `root` holds the cluster.

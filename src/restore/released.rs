@@ -48,7 +48,7 @@ impl PreparedPath {
     /// As [`Prepared::commit`]; returns where what was there is now.
     pub fn commit(self) -> (RestorePlan, Result<Option<PathBuf>, Error>) {
         let PreparedPath { plan, held, .. } = self;
-        let (plan, committed) = Prepared { plan, names: None, held }.commit();
+        let (plan, committed) = Prepared { plan, names: None, held, is_lossless_undo: false }.commit();
         (plan, committed.map(|committed| committed.and_then(|committed| committed.replaced)))
     }
 }

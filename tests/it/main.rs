@@ -53,5 +53,6 @@ mod restore;
 mod salvage;
 mod schemas;
 mod scripts;
+mod undo;
 mod views;
 mod words;

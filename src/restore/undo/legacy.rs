@@ -1,0 +1,155 @@
+//! `.replaced-*` directories without a record, as releases up to 0.4.0 left them.
+//!
+//! Such a directory does not say whether a server's whole directory was replaced or only its databases, nor what took
+//! their place. Both are inferred here, the latter from file times and entry times, which are all that exists.
+
+use std::fs;
+use std::path::Path;
+use std::time::SystemTime;
+
+use super::{KeptState, Provenance, ServerStatus, directory_name};
+use crate::backup::{Backup, Layout};
+use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent, replaced_in, time_in_name};
+use crate::raft::{Index, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, Term};
+use crate::restore::Error;
+use crate::state::entries::Entries;
+use crate::state::fingerprint::STATE_PARTS;
+use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_replaced_by};
+use crate::state::{CLUSTER_FILE, Depth, Node, Part, Places, StateDir};
+
+/// Infers the entries that a replacement moved to the directory `path`.
+pub(super) fn infer(path: &Path, provenance: Provenance) -> Result<KeptState, Error> {
+    let backup = Backup::of_replaced(path)?;
+    let root = parent(path);
+    let is_inside_server = backup.manifest().layout == Layout::Node;
+    let ids = if is_inside_server {
+        vec![directory_name(root)?]
+    } else {
+        backup.manifest().nodes.iter().map(|node| node.id.clone()).collect()
+    };
+    let places = Places { root: root.to_owned(), is_within: is_inside_server, names: ids.clone() };
+
+    let mut entries = Vec::new();
+    for id in &ids {
+        entries.extend(infer_server_entries(path, &places, id)?);
+    }
+    if !is_inside_server && path.join(CLUSTER_FILE).is_file() {
+        entries.push(ReplacedEntry { name: CLUSTER_FILE.to_owned(), old: OldEntry::Kept });
+    }
+    Ok(KeptState { path: path.to_owned(), is_inside_server, ids, entries, provenance })
+}
+
+fn infer_server_entries(kept: &Path, places: &Places, id: &str) -> Result<Vec<ReplacedEntry>, IoError> {
+    let old = StateDir::new(kept.join(places.path(id, "")));
+    let reading = IoError::when("reading", old.path());
+    let mut has_only_databases = true;
+    for entry in fs::read_dir(old.path()).map_err(&reading)? {
+        let name = entry.map_err(&reading)?.file_name();
+        has_only_databases &= Part::of(&name).is_database() || name == RECORD_FILE;
+    }
+    if !has_only_databases && !places.is_within {
+        return Ok(vec![ReplacedEntry { name: id.to_owned(), old: OldEntry::Kept }]);
+    }
+
+    // `compact`, `salvage` and `log cut` replace only databases. The other parts then still belong to the old state.
+    // If in doubt, `salvage.json` stays: a needless warning is safer than a lost one.
+    let keeps_snapshots = has_only_databases && snapshots_belong_to(&old, &places.dir(id));
+    let mut entries = Vec::new();
+    for part in STATE_PARTS {
+        let old_entry = if old.path().join(part).symlink_metadata().is_ok() {
+            OldEntry::Kept
+        } else if part == SNAPSHOTS_DIR && !keeps_snapshots {
+            missing_snapshots_entry(places)
+        } else if !has_only_databases {
+            OldEntry::Absent
+        } else {
+            continue;
+        };
+        entries.push(ReplacedEntry { name: places.entry_name(id, part), old: old_entry });
+    }
+    Ok(entries)
+}
+
+/// Returns what a `snapshots/` directory was that is not in the kept directory. A replacement inside a server's directory
+/// does not keep an empty one, and op-conductor always creates it.
+fn missing_snapshots_entry(places: &Places) -> OldEntry {
+    match places.root.join(SNAPSHOTS_DIR).metadata() {
+        Ok(metadata) if places.is_within => OldEntry::EmptyDirectory(Attributes::from(&metadata)),
+        _ => OldEntry::Absent,
+    }
+}
+
+/// Returns whether the snapshots of the `current` directory can belong to the log in the `old` one.
+fn snapshots_belong_to(old: &StateDir, current: &StateDir) -> bool {
+    let Ok(current_node) = Node::look(current, Depth::Content) else { return true };
+    let Ok(old_node) = Node::look(old, Depth::Content) else { return true };
+    let Some(old_last) = last_entry(&old_node) else { return true };
+    let current_last = last_entry(&current_node);
+    if current_last == Some(old_last) {
+        return true;
+    }
+    // No command that replaces only databases makes the log longer.
+    if current_last > Some(old_last) {
+        return false;
+    }
+    current_node.snapshots.listed.iter().all(|snapshot| log_continues(old, snapshot.index, snapshot.term))
+}
+
+fn last_entry(node: &Node) -> Option<(Index, Term)> {
+    node.known_log()?.last
+}
+
+/// Returns whether the log of `dir` has the entry that a snapshot ends with, or begins after it.
+fn log_continues(dir: &StateDir, index: Index, term: Term) -> bool {
+    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else { return false };
+    match entries.next_log() {
+        Ok(Some(entry)) if entry.index == index => entry.term == term,
+        Ok(Some(entry)) => entry.term >= term,
+        Ok(None) | Err(_) => false,
+    }
+}
+
+/// Estimates what has happened to the `current` state since the replacement that left the directory `kept`.
+pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
+    let databases = [current.log_path(), current.stable_path()];
+    if !databases.iter().all(|path| path.is_file()) {
+        return ServerStatus::Unknown;
+    }
+    // The kept directory was last modified when the old state was moved into it.
+    let replaced_at = modified(kept);
+    let root = parent(kept);
+    if replaced_in(root).iter().any(|other| modified(&root.join(other)) > replaced_at) {
+        // After a later replacement, file times do not show whether the server has run.
+        return ServerStatus::Unknown;
+    }
+    if databases.iter().any(|path| modified(path) > replaced_at) || has_later_entry(kept, current) {
+        ServerStatus::Changed
+    } else {
+        ServerStatus::Unchanged
+    }
+}
+
+/// Returns whether the log has an entry from after the time in the name of `kept`. This works on a copy of the volume,
+/// whose file times may differ.
+fn has_later_entry(kept: &Path, current: &StateDir) -> bool {
+    let replaced_at = kept.file_name().and_then(|name| time_in_name(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
+    let appended_at = Node::look(current, Depth::Content).ok().and_then(|node| node.log.times).map(|(_, last)| last);
+    appended_at.map(jiff::Timestamp::as_second) > replaced_at.map(jiff::Timestamp::as_second)
+}
+
+fn modified(path: &Path) -> Option<SystemTime> {
+    path.metadata().and_then(|metadata| metadata.modified()).ok()
+}
+
+/// Returns the databases that the server `id` would lack after the undo. They may have been deleted from `kept`.
+pub(super) fn missing_databases(kept: &KeptState, places: &Places, id: &str) -> Vec<String> {
+    let mut missing = Vec::new();
+    for database in [LOG_FILE, STABLE_FILE] {
+        let name = places.entry_name(id, database);
+        let source = if is_replaced_by(&kept.entries, &name) { &kept.path } else { &places.root };
+        if !source.join(name).is_file() {
+            missing.push(database.to_owned());
+        }
+    }
+    missing
+}

@@ -1,0 +1,219 @@
+//! Undo: restores a `.replaced-<time>` directory to the place where its state came from.
+//!
+//! An undo is a replacement like any other. It copies the old entries to a stage, verifies them, and swaps them in, so it
+//! is atomic and can itself be undone. It differs from the restore of a backup in two ways:
+//!
+//! - It reverses exactly the entries that the [`ReplacementRecord`] lists (`stage`).
+//! - It waives the safety checks against rolling back if no server has changed since the replacement (`safety`).
+//!
+//! Directories of releases up to 0.4.0 have no record. `legacy` infers what they hold.
+
+mod legacy;
+mod safety;
+mod stage;
+
+use std::path::{Path, PathBuf};
+
+use super::compare::Comparison;
+use super::place::Destinations;
+use super::stage::{Staged, verify_stage};
+use super::{Error, Prepared, RestoreOptions, lock_and_check_space};
+use crate::backup::NodeEntry;
+use crate::cluster::member_meant;
+use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent};
+use crate::report::{Progress, with_sources};
+use crate::state::dir::parent_and_name;
+use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
+use crate::state::{CLUSTER_FILE, Replacement, Servers, Stage};
+use crate::verify::Report;
+use safety::Evidence;
+use stage::StagePlan;
+
+/// Returns whether `path` has the name of a directory that keeps replaced state.
+pub(crate) fn is_replaced(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(REPLACED_PREFIX.as_bytes()))
+}
+
+/// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if it has no database.
+pub(crate) fn has_record(path: &Path) -> bool {
+    is_replaced(path) && path.join(RECORD_FILE).exists()
+}
+
+/// The content of a `.replaced-*` directory.
+#[derive(Debug)]
+struct KeptState {
+    path: PathBuf,
+    /// Whether the directory is inside the directory of its only server.
+    is_inside_server: bool,
+    /// The servers that had entries replaced.
+    ids: Vec<String>,
+    entries: Vec<ReplacedEntry>,
+    provenance: Provenance,
+}
+
+/// How the entries of a [`KeptState`] are known.
+#[derive(Debug)]
+enum Provenance {
+    /// From the record, which describes these servers.
+    Recorded(Vec<ServerRecord>),
+    /// By inference, because there is no record.
+    Legacy,
+    /// By inference, because the record cannot be used for this reason.
+    InvalidRecord(String),
+}
+
+/// The relation of a server's present state to the state that the replacement left.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ServerStatus {
+    /// The state is the one that the replacement left.
+    Unchanged,
+    /// The state is missing or unreadable, or later commands have replaced it. The server may have run.
+    Unknown,
+    /// The state was modified, so the server may have voted or acknowledged entries.
+    Changed,
+}
+
+impl KeptState {
+    fn read(path: &Path) -> Result<KeptState, Error> {
+        match ReplacementRecord::read(path) {
+            Ok(Some(record)) => KeptState::from_record(path, record),
+            Ok(None) => legacy::infer(path, Provenance::Legacy),
+            Err(error) => legacy::infer(path, Provenance::InvalidRecord(with_sources(&error))),
+        }
+    }
+
+    fn from_record(path: &Path, record: ReplacementRecord) -> Result<KeptState, Error> {
+        let ReplacementRecord { is_inside_server, entries, mut servers, .. } = record;
+        let mut ids = Vec::new();
+        for server in &mut servers {
+            if is_inside_server {
+                // The volume may be mounted under another name by now.
+                server.id = directory_name(parent(path))?;
+            }
+            if is_inside_server || entries.iter().any(|entry| server_of(entry) == server.id) {
+                ids.push(server.id.clone());
+            }
+        }
+        Ok(KeptState {
+            path: path.to_owned(),
+            is_inside_server,
+            ids,
+            entries,
+            provenance: Provenance::Recorded(servers),
+        })
+    }
+
+    /// Returns the record of the server `id`, if there is a record.
+    fn server_record(&self, id: &str) -> Option<&ServerRecord> {
+        match &self.provenance {
+            Provenance::Recorded(servers) => servers.iter().find(|server| server.id == id),
+            Provenance::Legacy | Provenance::InvalidRecord(_) => None,
+        }
+    }
+}
+
+/// An undo of all servers of a replacement, or of one of them.
+#[derive(Debug)]
+pub(super) struct Undo {
+    /// The kept state, reduced to the entries that this undo reverses.
+    kept: KeptState,
+    place: Destinations,
+}
+
+impl Undo {
+    /// Returns the undo that `options` ask for. Returns `None` if they name a backup, or restore a `.replaced-*` directory
+    /// to another place or under other names: it is then treated as a backup.
+    pub(super) fn find(options: &RestoreOptions<'_>) -> Result<Option<Undo>, Error> {
+        if !is_replaced(options.backup) || !options.rename.is_empty() {
+            return Ok(None);
+        }
+        let mut kept = KeptState::read(options.backup)?;
+        let ids = match options.node {
+            None => kept.ids.clone(),
+            Some(node) => match member_meant(node, kept.ids.iter().map(String::as_str)) {
+                Some(id) => vec![id.to_owned()],
+                None => return Err(Error::UnknownNode { id: node.to_owned(), known: kept.ids }),
+            },
+        };
+
+        let origin = parent(options.backup);
+        let root = if is_same_directory(options.state_dir, origin) {
+            options.state_dir.to_owned()
+        } else {
+            // The user may name the directory of the only server in place of its parent.
+            let (above, name) =
+                parent_and_name(options.state_dir).map_err(IoError::when("resolving", options.state_dir))?;
+            let is_only_server = matches!(ids.as_slice(), [id] if name == id.as_str());
+            if kept.is_inside_server || !is_only_server || !is_same_directory(&above, origin) {
+                return Ok(None);
+            }
+            above
+        };
+
+        if !kept.is_inside_server {
+            let has_cluster_file = options.node.is_none();
+            kept.entries.retain(|entry| {
+                ids.iter().any(|id| id == server_of(entry)) || (has_cluster_file && entry.name == CLUSTER_FILE)
+            });
+        }
+        let place = Destinations::for_undo(&root, kept.is_inside_server, ids);
+        Ok(Some(Undo { kept, place }))
+    }
+
+    /// Stages and verifies the old state, and runs the safety checks. The present state is not changed.
+    pub(super) fn prepare(&self, options: &RestoreOptions<'_>, progress: &dyn Progress) -> Result<Prepared, Error> {
+        let Undo { kept, place } = self;
+        let mut stage_plan = StagePlan::from_kept_entries(kept)?;
+        let mut replacement = Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
+        let mut plan = lock_and_check_space(&mut replacement, options, stage_plan.total_len())?;
+        if !plan.refused_by.is_empty() {
+            return Ok(Prepared { plan, names: None, held: None, is_lossless_undo: false });
+        }
+
+        // The servers are locked from here on, so the evidence holds until the commit.
+        let evidence = Evidence::gather(kept, &place.places, replacement.root());
+        stage_plan.add_unreplaced_parts(kept, &place.places, replacement.root())?;
+        progress.expect(stage_plan.total_len());
+        let mut stage = replacement.stage()?;
+        stage_plan.write(&mut stage, progress).map_err(|error| place.refusal(error))?;
+        let report = verify_old_state(&stage, place)?;
+
+        let nodes = node_entries(&report);
+        let staged = Staged { new: stage, found: Vec::new(), report, owner: None };
+        Comparison { nodes: &nodes, place, staged: &staged, options }.add_to(&mut plan, stage_plan.files())?;
+        plan.left_out = stage_plan.into_left_out();
+        evidence.apply(&mut plan);
+        plan.judge(options.allow);
+        Ok(Prepared { plan, names: None, held: Some(staged.new), is_lossless_undo: evidence.is_proof() })
+    }
+}
+
+/// Verifies the staged state. The report is empty if no server had any state before the replacement.
+fn verify_old_state(stage: &Stage, place: &Destinations) -> Result<Report, Error> {
+    if Servers::find_any(&stage.files.staged(""))?.dirs().is_empty() {
+        return Ok(Report::of_findings(Vec::new()));
+    }
+    verify_stage(stage, place)
+}
+
+/// Describes the verified servers as the manifest of a backup would.
+fn node_entries(report: &Report) -> Vec<NodeEntry> {
+    let nodes = report.nodes.iter();
+    nodes
+        .map(|node| NodeEntry { id: node.id.clone(), running: false, rewritten: Vec::new(), info: node.into() })
+        .collect()
+}
+
+/// Returns the first component of an entry's name, which is a server's id unless the entry is inside the server.
+fn server_of(entry: &ReplacedEntry) -> &str {
+    entry.name.split_once('/').map_or(&entry.name, |(directory, _)| directory)
+}
+
+fn directory_name(path: &Path) -> Result<String, IoError> {
+    let (_, name) = parent_and_name(path).map_err(IoError::when("resolving", path))?;
+    Ok(name.to_string_lossy().into_owned())
+}
+
+fn is_same_directory(one: &Path, other: &Path) -> bool {
+    matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+}

@@ -1,0 +1,158 @@
+//! Decides which safety checks apply to an undo.
+//!
+//! If no server of the replacement has changed since, then none has voted or acknowledged an entry. Going back is then
+//! the same as never having replaced the state, whatever the other servers of the cluster have done in the meantime.
+
+use super::{KeptState, Provenance, ServerStatus, legacy};
+use crate::durable::{Root, replaced_in};
+use crate::report::{Finding, FindingId};
+use crate::restore::{RestorePlan, guard};
+use crate::state::fingerprint::StateFingerprint;
+use crate::state::replacement_record::{ReplacementRecord, ServerRecord, is_replaced_by};
+use crate::state::{Part, Places};
+
+/// Checks against rolling back, and against state that was already invalid before it was replaced.
+const WAIVED_IF_UNCHANGED: [FindingId; 6] = [
+    FindingId::RestoreLowersTerm,
+    FindingId::RestoreLosesVote,
+    FindingId::RestoreLosesEntries,
+    FindingId::RestoreSingleServer,
+    FindingId::RestoreBackupInvalid,
+    FindingId::RestoreOtherCluster,
+];
+
+/// Further checks that do not matter if a record proves that the result is exactly the old state.
+const WAIVED_ON_PROOF: [FindingId; 2] = [FindingId::RestoreDirectoryNameMismatch, FindingId::RestoreLogStartUncovered];
+
+/// The facts on which the safety of an undo depends.
+#[derive(Debug)]
+pub(super) struct Evidence {
+    /// Every server of the replacement, including those that this undo does not restore.
+    servers: Vec<(String, ServerStatus)>,
+    /// Reasons why the old state cannot be restored exactly.
+    defects: Vec<Finding>,
+    has_record: bool,
+}
+
+impl Evidence {
+    /// Compares the present state and the kept state with the record. `places` are the servers that the undo restores.
+    pub(super) fn gather(kept: &KeptState, places: &Places, root: &Root) -> Evidence {
+        let mut evidence = Evidence { servers: Vec::new(), defects: Vec::new(), has_record: false };
+        match &kept.provenance {
+            Provenance::Recorded(servers) => {
+                evidence.has_record = true;
+                let other_operations = recorded_servers_in(root);
+                for server in servers {
+                    let current = StateFingerprint::read(|part| root.path_after(&places.entry_name(&server.id, part)));
+                    evidence.servers.push((server.id.clone(), server_status(server, &current, &other_operations)));
+                    if places.names.contains(&server.id) {
+                        evidence.add_lost_files(&server.id, &lost_files(kept, server, places, root));
+                    }
+                }
+            }
+            Provenance::Legacy => {
+                for id in &kept.ids {
+                    evidence.servers.push((id.clone(), legacy::server_status(&kept.path, &places.dir(id))));
+                }
+                for id in &places.names {
+                    evidence.add_lost_files(id, &legacy::missing_databases(kept, places, id));
+                }
+            }
+            Provenance::InvalidRecord(reason) => evidence.defects.push(guard::invalid_record(reason)),
+        }
+        evidence
+    }
+
+    /// Returns whether a record proves that the undo loses nothing.
+    pub(super) fn is_proof(&self) -> bool {
+        self.has_record && self.is_lossless()
+    }
+
+    /// Removes the findings that a lossless undo waives. Otherwise all findings stay, and those of the evidence are added.
+    pub(super) fn apply(&self, plan: &mut RestorePlan) {
+        if self.is_lossless() {
+            let mut waived = WAIVED_IF_UNCHANGED.to_vec();
+            if self.has_record {
+                waived.extend(WAIVED_ON_PROOF);
+            }
+            plan.findings.retain(|finding| !finding.is_any(&waived));
+            return;
+        }
+        let mut changed = Vec::new();
+        for node in &plan.nodes {
+            let status = self.servers.iter().find(|(id, _)| *id == node.id).map(|(_, status)| *status);
+            match status {
+                Some(ServerStatus::Unchanged) => {}
+                Some(ServerStatus::Changed) => changed.push(node.id.as_str()),
+                // No other check compares a present state with the absence of one.
+                _ if node.now.is_some() && node.after.is_none() => plan.findings.push(guard::state_removed(&node.id)),
+                _ => {}
+            }
+        }
+        if !changed.is_empty() {
+            plan.findings.push(guard::ran_since(&changed));
+        }
+        plan.findings.extend(self.defects.iter().cloned());
+    }
+
+    fn is_lossless(&self) -> bool {
+        self.defects.is_empty() && self.servers.iter().all(|(_, status)| *status == ServerStatus::Unchanged)
+    }
+
+    fn add_lost_files(&mut self, id: &str, paths: &[String]) {
+        if !paths.is_empty() {
+            self.defects.push(guard::old_state_incomplete(id, paths));
+        }
+    }
+}
+
+/// Classifies the `current` state of a server. `operations` holds the records of all replacements in the same directory.
+fn server_status(server: &ServerRecord, current: &StateFingerprint, operations: &[ServerRecord]) -> ServerStatus {
+    if !current.has_database() || !current.is_complete() {
+        return ServerStatus::Unknown;
+    }
+    if *current == server.after {
+        return ServerStatus::Unchanged;
+    }
+
+    // Follow the replacements that began exactly where an earlier one ended. The server has not run between them.
+    let mut explained = vec![&server.after];
+    let mut remaining: Vec<&ServerRecord> = operations.iter().filter(|other| other.id == server.id).collect();
+    while let Some(position) = remaining.iter().position(|other| explained.contains(&&other.before)) {
+        explained.push(&remaining.swap_remove(position).after);
+    }
+    if explained.contains(&current) { ServerStatus::Unknown } else { ServerStatus::Changed }
+}
+
+/// Returns the server records of every `.replaced-*` directory in `root` that has a valid record.
+fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
+    let mut servers = Vec::new();
+    for name in replaced_in(root.path()) {
+        if let Ok(Some(record)) = ReplacementRecord::read(&root.path().join(name)) {
+            servers.extend(record.servers);
+        }
+    }
+    servers
+}
+
+/// Returns the files of a server's old state that the undo cannot bring back as they were.
+///
+/// The parts that were replaced come from the kept directory. The other parts must still be in the server's directory.
+fn lost_files(kept: &KeptState, server: &ServerRecord, places: &Places, root: &Root) -> Vec<String> {
+    let available = StateFingerprint::read(|part| {
+        let name = places.entry_name(&server.id, part);
+        if is_replaced_by(&kept.entries, &name) { kept.path.join(name) } else { root.path_after(&name) }
+    });
+    let mut lost = Vec::new();
+    for path in server.before.differences(&available) {
+        let part = path.split('/').next().unwrap_or(path);
+        let is_kept = is_replaced_by(&kept.entries, &places.entry_name(&server.id, part));
+        // The undo removes snapshots that were taken since. It keeps a stable store that has advanced, and so its vote.
+        let is_later_file = !server.before.contains(path);
+        let is_advanced_database = Part::of(path).is_database() && available.contains(path);
+        if is_kept || !(is_later_file || is_advanced_database) {
+            lost.push(path.to_owned());
+        }
+    }
+    lost
+}

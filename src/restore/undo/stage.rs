@@ -1,0 +1,252 @@
+//! Rebuilds the old state in a stage: every kept file, directory and symbolic link, with its mode and its owner.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, access};
+
+use super::KeptState;
+use crate::durable::{IoError, Owner, Root, open_file_itself};
+use crate::raft::SNAPSHOTS_DIR;
+use crate::report::Progress;
+use crate::restore::Error;
+use crate::state::dir::DIR_MODE;
+use crate::state::fingerprint::{STATE_PARTS, StateFingerprint};
+use crate::state::replacement_record::{Attributes, OldEntry, is_replaced_by};
+use crate::state::{Part, Places, Stage};
+
+/// Number of nested directories that are copied.
+const MAX_DEPTH: usize = 32;
+/// Permission bits that a restored file can have. As with a backup, no file becomes set-user-id or set-group-id.
+const FILE_PERMISSIONS: u32 = 0o777;
+
+/// Everything that an undo puts into its stage. Paths are relative to the directory whose entries are replaced.
+#[derive(Debug, Default)]
+pub(super) struct StagePlan {
+    /// Server directories that stay, and in which single entries are replaced.
+    staying_directories: Vec<String>,
+    /// Server directories that have gone missing, and of which only single entries were kept.
+    missing_directories: Vec<(String, Attributes)>,
+    /// The files, directories and links to create, parents before their children.
+    items: Vec<Item>,
+    /// Entries that did not exist in the old state.
+    removals: Vec<String>,
+    /// Parts of the old state that were never replaced. They stay, and are verified together with the restored parts.
+    unchanged: Vec<String>,
+    /// Kept entries that are not Raft's and cannot be copied: sockets, devices, and what this user may not read.
+    left_out: Vec<String>,
+}
+
+#[derive(Debug)]
+struct Item {
+    path: PathBuf,
+    content: Content,
+    attributes: Attributes,
+}
+
+#[derive(Debug)]
+enum Content {
+    Directory,
+    File { source: PathBuf, len: u64 },
+    Symlink { target: PathBuf },
+}
+
+impl StagePlan {
+    /// Plans to reverse each entry of the replacement.
+    pub(super) fn from_kept_entries(kept: &KeptState) -> Result<StagePlan, IoError> {
+        let mut plan = StagePlan::default();
+        for entry in &kept.entries {
+            let path = PathBuf::from(&entry.name);
+            match entry.old {
+                OldEntry::Absent => plan.removals.push(entry.name.clone()),
+                OldEntry::EmptyDirectory(attributes) => {
+                    plan.items.push(Item { path, content: Content::Directory, attributes })
+                }
+                OldEntry::Kept => match plan.add_tree(&kept.path.join(&path), path, kept.is_inside_server) {
+                    // The safety checks report an entry that was deleted from the kept directory.
+                    Err(error) if error.is_not_found() => plan.removals.push(entry.name.clone()),
+                    added => added?,
+                },
+            }
+        }
+        Ok(plan)
+    }
+
+    /// Plans for the servers of which only some parts were replaced. The servers must be locked.
+    pub(super) fn add_unreplaced_parts(
+        &mut self,
+        kept: &KeptState,
+        places: &Places,
+        root: &Root,
+    ) -> Result<(), IoError> {
+        for id in &places.names {
+            if !places.is_within {
+                if is_replaced_by(&kept.entries, id) {
+                    continue;
+                }
+                if !places.dir_after(root, id).path().is_dir() {
+                    self.add_missing_directory(id);
+                    continue;
+                }
+                self.staying_directories.push(id.clone());
+            }
+            for part in STATE_PARTS {
+                let name = places.entry_name(id, part);
+                let current = root.path_after(&name);
+                if is_replaced_by(&kept.entries, &name) || current.symlink_metadata().is_err() {
+                    continue;
+                }
+                match kept.server_record(id) {
+                    Some(record) if part == SNAPSHOTS_DIR => {
+                        self.add_snapshots(name, &current, &record.before, places)?
+                    }
+                    _ => self.unchanged.push(name),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the number of bytes to copy.
+    pub(super) fn total_len(&self) -> u64 {
+        self.files().iter().map(|(_, len)| *len).fold(0, u64::saturating_add)
+    }
+
+    /// Returns the path and the length of each file to copy.
+    pub(super) fn files(&self) -> Vec<(PathBuf, u64)> {
+        let mut files = Vec::new();
+        for item in &self.items {
+            if let Content::File { len, .. } = item.content {
+                files.push((item.path.clone(), len));
+            }
+        }
+        files
+    }
+
+    pub(super) fn into_left_out(self) -> Vec<String> {
+        self.left_out
+    }
+
+    /// Carries out the plan.
+    pub(super) fn write(&self, stage: &mut Stage, progress: &dyn Progress) -> Result<(), Error> {
+        for id in &self.staying_directories {
+            stage.keep_directory(id)?;
+        }
+        for (id, attributes) in &self.missing_directories {
+            stage.create_directory(id)?;
+            stage.files.set_attributes(id, attributes.mode, owner_to_set(*attributes))?;
+        }
+        for item in &self.items {
+            item.create(stage, progress)?;
+        }
+        // Children come first, because the mode of a directory may forbid changes inside it.
+        for item in self.items.iter().rev() {
+            item.set_attributes(stage)?;
+        }
+        for name in &self.removals {
+            stage.files.remove(name)?;
+        }
+        for name in &self.unchanged {
+            stage.files.link_unchanged(name)?;
+        }
+        Ok(())
+    }
+
+    /// Plans to create the directory of the server `id`, with the owner of its kept files.
+    fn add_missing_directory(&mut self, id: &str) {
+        if let Some(item) = self.items.iter().find(|item| item.path.starts_with(id)) {
+            self.missing_directories.push((id.to_owned(), Attributes { mode: DIR_MODE, ..item.attributes }));
+        }
+        self.removals.retain(|name| !Path::new(name).starts_with(id));
+    }
+
+    /// Plans for a `snapshots/` directory that was not replaced. Snapshots that were added since belong to another log,
+    /// so if there are any, the directory is rebuilt without them.
+    fn add_snapshots(
+        &mut self,
+        name: String,
+        current: &Path,
+        before: &StateFingerprint,
+        places: &Places,
+    ) -> Result<(), IoError> {
+        let later = before.later_snapshots(current);
+        if later.is_empty() {
+            self.unchanged.push(name);
+            return Ok(());
+        }
+        let path = PathBuf::from(name);
+        self.add_tree(current, path.clone(), places.is_within)?;
+        self.items.retain(|item| !later.iter().any(|snapshot| item.path.starts_with(path.join(snapshot))));
+        Ok(())
+    }
+
+    /// Plans to copy `source`, with everything below it, to `path`. Symbolic links are copied and not followed.
+    fn add_tree(&mut self, source: &Path, path: PathBuf, is_inside_server: bool) -> Result<(), IoError> {
+        let reading = IoError::when("reading", source);
+        let metadata = source.symlink_metadata().map_err(&reading)?;
+        let attributes = Attributes::from(&metadata);
+        if metadata.is_symlink() {
+            let target = source.read_link().map_err(&reading)?;
+            self.items.push(Item { path, content: Content::Symlink { target }, attributes });
+            return Ok(());
+        }
+
+        let part = Part::of(path.iter().skip(usize::from(!is_inside_server)).collect::<PathBuf>());
+        let is_rafts = part.is_file() || part.is_directory();
+        let is_special = !metadata.is_file() && !metadata.is_dir();
+        let is_too_deep = path.iter().count() > MAX_DEPTH;
+        if is_special || is_too_deep || (!is_rafts && access(source, Access::READ_OK).is_err()) {
+            self.left_out.push(path.display().to_string());
+            return Ok(());
+        }
+        if metadata.is_file() {
+            let content = Content::File { source: source.to_owned(), len: metadata.len() };
+            self.items.push(Item { path, content, attributes });
+            return Ok(());
+        }
+
+        self.items.push(Item { path: path.clone(), content: Content::Directory, attributes });
+        let mut names = Vec::new();
+        for entry in fs::read_dir(source).map_err(&reading)? {
+            names.push(entry.map_err(&reading)?.file_name());
+        }
+        names.sort();
+        for name in names {
+            self.add_tree(&source.join(&name), path.join(&name), is_inside_server)?;
+        }
+        Ok(())
+    }
+}
+
+impl Item {
+    fn create(&self, stage: &mut Stage, progress: &dyn Progress) -> Result<(), Error> {
+        match &self.content {
+            Content::Directory => stage.files.create_dir(&self.path, 0o700)?,
+            Content::Symlink { target } => {
+                stage.files.create_symlink(&self.path, target, owner_to_set(self.attributes))?
+            }
+            Content::File { source, .. } => {
+                let copying = IoError::when("copying", source);
+                let mut file = open_file_itself(source).map_err(&copying)?;
+                let len = io::copy(&mut file, &mut stage.files.create_file(&self.path)?).map_err(copying)?;
+                progress.advance(len);
+            }
+        }
+        Ok(())
+    }
+
+    fn set_attributes(&self, stage: &mut Stage) -> Result<(), Error> {
+        let mode = match self.content {
+            Content::Directory => self.attributes.mode,
+            Content::File { .. } => self.attributes.mode & FILE_PERMISSIONS,
+            Content::Symlink { .. } => return Ok(()),
+        };
+        Ok(stage.files.set_attributes(&self.path, mode, owner_to_set(self.attributes))?)
+    }
+}
+
+/// Returns the old owner if this process can restore it, which only root can.
+fn owner_to_set(attributes: Attributes) -> Option<Owner> {
+    if rustix::process::geteuid().is_root() { Some(Owner { uid: attributes.uid, gid: attributes.gid }) } else { None }
+}
