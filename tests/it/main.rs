@@ -59,6 +59,7 @@ mod schemas;
 mod scripts;
 mod secrets;
 mod stale_reports;
+mod undo;
 mod verify_fault_tolerance;
 mod verify_remediation;
 mod verify_server_order;
