@@ -5,8 +5,9 @@ use std::fmt::Write;
 use crate::gate::{Check, Status, TargetReport};
 
 use super::outcome::Outcome;
-use super::picture::timeline;
+
 use super::text::sign;
+use super::timeline::timeline;
 use crate::cli::html::{escape, page as whole, table};
 use crate::cli::verify::outlook_lines;
 

@@ -6,10 +6,10 @@ mod github;
 mod html;
 mod live;
 mod outcome;
-mod picture;
 mod signals;
 mod source;
 mod text;
+mod timeline;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};

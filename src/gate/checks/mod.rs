@@ -1,8 +1,8 @@
 //! The checks of one target on one state, as one table.
 
-mod again;
 mod block;
-mod left;
+mod final_state;
+mod restart;
 mod start;
 mod upgrade;
 
