@@ -11,10 +11,11 @@ use serde_json::Value;
 use super::archive::Files;
 use super::container::{Container, Launch, Line, Storage, shown};
 use super::event::Event;
+use super::exit::{self, Shutdown};
 use super::image::Image;
 use super::site::Site;
 use super::timeline::{self, Happened, Moment};
-use super::{Error, RPC_PORT, locked, wait_for};
+use super::{Error, RPC_PORT, START_TIMEOUT, locked, wait_for};
 
 /// Port of raft's transport, where a test doesn't care.
 pub(super) const RAFT_PORT: u16 = 50050;
@@ -109,7 +110,7 @@ impl Cluster {
     pub(super) async fn timeline(&self) -> Result<Vec<Moment>, Error> {
         let mut moments = locked(&self.moments).clone();
         for (id, line) in self.all_lines().await? {
-            moments.extend(timeline::entered(&line).map(|what| Moment {
+            moments.extend(timeline::entered(&line.text).map(|what| Moment {
                 time: line.time,
                 server: id.to_owned(),
                 what,
@@ -126,6 +127,11 @@ impl Cluster {
     /// Stops a node and removes it; its files are copied to `directory`, and what it printed is kept.
     pub async fn take_away(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
         self.stop(id).await?;
+        self.remove_stopped(id, directory).await
+    }
+
+    /// Removes a stopped node. Its files are copied to `directory`, and its log is kept.
+    pub(super) async fn remove_stopped(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
         self.copy_out(id, directory).await?;
         let printed = self.lines(id).await?;
         self.past.insert(id.to_owned(), printed);
@@ -209,35 +215,70 @@ impl Cluster {
         self.node(id)?.exit_code().await
     }
 
-    /// The first node that ended though nobody stopped it, and its exit code. One whose port was taken is started once more.
+    /// Returns the id and exit code of the first node that exited without being stopped.
     ///
-    /// # Errors
-    /// [`Error::NoRoom`] too: then it says nothing about what the node runs.
-    pub(super) async fn ended(&self) -> Result<Option<(String, i64)>, Error> {
-        let moments = locked(&self.moments).clone();
+    /// A node whose port was taken is restarted once. If the host lacks memory, disk space or the port, the error is
+    /// [`Error::NoRoom`], because the exit says nothing about the release.
+    pub(super) async fn find_exited(&self) -> Result<Option<(String, i64)>, Error> {
         for (id, node) in &self.nodes {
-            let last = moments.iter().rev().filter(|moment| moment.server == *id).map(|moment| &moment.what);
-            let starts =
-                last.take_while(|it| **it != Happened::Stopped).filter(|it| matches!(it, Happened::Started { .. }));
-            let (starts @ 1.., Some(code)) = (starts.count(), node.exit_code().await?) else { continue };
-            let said = self.last_words(id).await?;
-            // 50050 is among the ports that the kernel hands out, to Docker's name server and to the node's own calls.
-            let is_taken = said.contains("address already in use");
-            if is_taken && starts == 1 {
+            let start_count = self.start_count_since_stop(id);
+            if start_count == 0 {
+                continue;
+            }
+            let Some(code) = node.exit_code().await? else { continue };
+            let reason = self.exit_reason(id).await?;
+            // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name server or to a client.
+            let is_port_taken = reason.contains("address already in use");
+            if is_port_taken && start_count == 1 {
                 self.restart(id).await?;
                 continue;
             }
-            if is_taken || node.state().await?.oom_killed == Some(true) || said.contains("no space left on device") {
-                return Err(Error::NoRoom { node: id.clone(), said });
+            let is_out_of_memory = node.state().await?.oom_killed == Some(true);
+            if is_port_taken || is_out_of_memory || reason.contains("no space left on device") {
+                return Err(Error::NoRoom { node: id.clone(), said: reason });
             }
             return Ok(Some((id.clone(), code)));
         }
         Ok(None)
     }
 
-    /// Time at which a node was last started.
-    pub(super) async fn started(&self, id: &str) -> Result<Option<jiff::Timestamp>, Error> {
-        Ok(self.node(id)?.state().await?.started_at.and_then(|time| time.parse().ok()))
+    /// Returns how often a node was started since it was last stopped.
+    fn start_count_since_stop(&self, id: &str) -> usize {
+        locked(&self.moments)
+            .iter()
+            .rev()
+            .filter(|event| event.server == id)
+            .take_while(|event| event.what != Happened::Stopped)
+            .filter(|event| matches!(event.what, Happened::Started { .. }))
+            .count()
+    }
+
+    /// Returns how a stopped node reacted to SIGTERM.
+    pub(super) async fn shutdown(&self, id: &str) -> Result<Shutdown, Error> {
+        let node = self.node(id)?;
+        let code = wait_for(&format!("{id} to exit"), START_TIMEOUT, || node.exit_code()).await?;
+        Ok(Shutdown::classify(code, &node.lines_since_start().await?))
+    }
+
+    /// Returns whether a node logs Raft's state changes.
+    pub(super) async fn logs_raft_states(&self, id: &str) -> Result<bool, Error> {
+        self.node(id)?.logs_raft_states().await
+    }
+
+    /// Returns the ids of the nodes that have a container.
+    pub(super) fn current_ids(&self) -> impl Iterator<Item = &str> {
+        self.nodes.keys().map(String::as_str)
+    }
+
+    /// Records a change of leadership that was observed over RPC.
+    pub(super) fn note_leadership(&self, id: &str, is_leader: bool) {
+        let was_leader = locked(&self.moments)
+            .iter()
+            .rfind(|event| event.server == id && !matches!(event.what, Happened::Committed { .. }))
+            .is_some_and(|event| event.what == Happened::Leader);
+        if is_leader != was_leader {
+            self.note(id, if is_leader { Happened::Leader } else { Happened::Follower });
+        }
     }
 
     /// Copies a node's directory to `to`.
@@ -247,20 +288,12 @@ impl Cluster {
 
     /// The nodes that became leader or candidate, in the order of time.
     pub async fn campaigns(&self) -> Result<Vec<Campaign>, Error> {
-        let lines = self.all_lines().await?;
-        let mut found: Vec<Campaign> = lines.iter().filter_map(|(id, line)| campaign(id, line)).collect();
-        found.sort();
-        Ok(found)
+        Ok(self.timeline().await?.into_iter().filter_map(campaign).collect())
     }
 
     /// The nodes that became leader, in the order of time.
     pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
         Ok(self.campaigns().await?.into_iter().filter(|campaign| campaign.leads).collect())
-    }
-
-    /// The node that became leader last, if any did.
-    pub(super) async fn leader(&self) -> Result<Option<String>, Error> {
-        Ok(self.leaders().await?.pop().map(|campaign| campaign.node))
     }
 
     /// Waits until some node leads.
@@ -287,12 +320,10 @@ impl Cluster {
         wait_for(what, timeout, || async { self.events().await.map(|events| locked(&found)(&events)) }).await
     }
 
-    /// Why node `id` ended, in its own words: the first line of a crash, or else the last complaint, or the last line.
-    pub(super) async fn last_words(&self, id: &str) -> Result<String, Error> {
-        let (lines, started) = (self.lines(id).await?, self.started(id).await?);
-        let lines = lines.iter().filter(|line| started.is_none_or(|started| line.time >= started));
-        let lines: Vec<&str> = lines.map(|line| line.text.trim()).filter(|line| !line.is_empty()).collect();
-        Ok(telling(&lines).unwrap_or("nothing").to_owned())
+    /// Returns the log line that best explains why a node exited or misbehaved since its last start.
+    pub(super) async fn exit_reason(&self, id: &str) -> Result<String, Error> {
+        let lines = self.node(id)?.lines_since_start().await?;
+        Ok(exit::find_reason(&lines).unwrap_or_else(|| "(no output)".to_owned()))
     }
 
     /// Output of all nodes, for a person who wants to know why.
@@ -320,43 +351,16 @@ pub(super) fn raft_arguments(id: &str, (host, port): (&str, u16)) -> Vec<String>
         .into()
 }
 
-/// The line that says why a program ended.
-fn telling<'a>(lines: &[&'a str]) -> Option<&'a str> {
-    let has = |words: &'static [&str]| move |line: &&&str| words.iter().any(|word| line.contains(word));
-    // What follows a crash is its stack, and what follows a critical error is the end.
-    let crash = lines.iter().find(has(&["panic:", "fatal error:", "lvl=crit", "level=crit"]));
-    let complaint = || lines.iter().rfind(has(&["lvl=error", "level=error", "[ERROR]"]));
-    let line = crash.or_else(complaint).or(lines.last())?;
-    // op-conductor's errors bring their stack, in the line and escaped.
-    Some(line.split("\\n").next().unwrap_or_default().trim())
-}
-
-/// A campaign, by raft's own log.
-fn campaign(node: &str, line: &Line) -> Option<Campaign> {
-    let leads = match timeline::entered(line)? {
+/// Converts an event into a campaign, if the node became a candidate or the leader.
+fn campaign(event: Moment) -> Option<Campaign> {
+    let leads = match event.what {
         Happened::Leader => true,
         Happened::Candidate => false,
         _ => return None,
     };
-    Some(Campaign { time: line.time, node: node.to_owned(), leads })
+    Some(Campaign { time: event.time, node: event.server, leads })
 }
 
 pub(super) fn no_node(id: &str) -> Error {
     Error::NotStarted { node: id.to_owned() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_crash_is_explained_by_its_first_line() {
-        let crash = ["lvl=error msg=x", "panic: invalid page type", "goroutine 1 [running]:", "main.go:71 +0x1ce"];
-        assert_eq!(telling(&crash), Some("panic: invalid page type"));
-        let critical = ["lvl=info msg=a", r"lvl=crit msg=b err=c\nstack", "lvl=info msg=closing"];
-        assert_eq!(telling(&critical), Some("lvl=crit msg=b err=c"));
-        assert_eq!(telling(&["lvl=error msg=a", "lvl=error msg=b", "last"]), Some("lvl=error msg=b"));
-        assert_eq!(telling(&["first", "last"]), Some("last"));
-        assert_eq!(telling(&[]), None);
-    }
 }

@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::cluster::{Cluster, Place, RAFT_PORT, no_node};
+use super::cluster::{Campaign, Cluster, Place, RAFT_PORT, no_node};
 use super::companion::{Call, ChainHead, Companion};
 use super::container::{Storage, shown};
 use super::event::Member;
@@ -178,6 +178,32 @@ impl Conductors {
         Ok(moments)
     }
 
+    /// Returns the elections that were won, oldest first.
+    ///
+    /// Raft's log lines are exact, so they are preferred. An op-conductor that does not print them is queried instead.
+    pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
+        for id in self.current_ids() {
+            if self.companions.is_empty() || self.logs_raft_states(id).await? {
+                continue;
+            }
+            // A server that is stopped or still starting does not respond.
+            if let Ok(response) = self.call(id, "conductor_leader", &json!([])).await {
+                self.note_leadership(id, response == true);
+            }
+        }
+        self.cluster.leaders().await
+    }
+
+    /// Returns the node that won the last election.
+    pub(super) async fn leader(&self) -> Result<Option<String>, Error> {
+        Ok(self.leaders().await?.pop().map(|election| election.node))
+    }
+
+    /// Returns whether the op-conductor of node `id` reports that its sequencer is healthy.
+    pub(super) async fn is_healthy(&self, id: &str) -> Result<bool, Error> {
+        Ok(self.call(id, "conductor_sequencerHealthy", &json!([])).await? == true)
+    }
+
     /// The node that leads, when its sequencer is the only one that is active.
     pub async fn sequencing_leader(&self) -> Result<Option<String>, Error> {
         let active = self.active().await?;
@@ -219,9 +245,11 @@ impl Conductors {
     /// The members as node `id` sees them.
     pub(super) async fn members(&self, id: &str) -> Result<BTreeSet<Member>, Error> {
         let members = self.ask(id, "conductor_clusterMembership", ("GET", "/configuration")).await?;
-        // An older release answers with the list itself.
-        let list = BTreeSet::deserialize(members.get("servers").unwrap_or(&members));
-        list.map_err(|_| Error::unexpected(id, "membership", "members", &members))
+        // An older release returns the list itself. Go encodes an empty list as null.
+        match Option::<BTreeSet<Member>>::deserialize(members.get("servers").unwrap_or(&members)) {
+            Ok(list) => Ok(list.unwrap_or_default()),
+            Err(_) => Err(Error::unexpected(id, "membership", "a list of members", &members)),
+        }
     }
 
     /// Commits a block through node `id`, which must lead, and sends it to all execution clients.

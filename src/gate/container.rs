@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use futures_util::TryStreamExt;
 use testcontainers::bollard::container::LogOutput;
@@ -23,6 +24,7 @@ use testcontainers::bollard::{Docker, body_try_stream};
 use super::archive::{Files, pack, unpack};
 use super::image::Image;
 use super::site::{Site, remove_container};
+use super::timeline;
 use super::{Error, LABEL, RPC_PORT};
 use crate::durable::IoError;
 
@@ -58,6 +60,10 @@ pub(super) struct Container {
     pub host: String,
     /// Name of its image.
     pub image: String,
+    /// The number of lines that it printed before its last start.
+    earlier_line_count: AtomicUsize,
+    /// Whether its log is known to contain Raft's state changes.
+    logs_raft_states: AtomicBool,
 }
 
 /// A line that a container printed.
@@ -87,6 +93,8 @@ impl Container {
             name,
             host: launch.host.unwrap_or_default().to_owned(),
             image: launch.image.name.clone(),
+            earlier_line_count: AtomicUsize::new(0),
+            logs_raft_states: AtomicBool::new(false),
         })
     }
 
@@ -109,6 +117,7 @@ impl Container {
 
     /// Starts it after it has ended.
     pub(super) async fn start_again(&self) -> Result<(), Error> {
+        self.earlier_line_count.store(self.lines().await?.len(), Ordering::Relaxed);
         Ok(self.docker.start_container(&self.name, None).await?)
     }
 
@@ -152,6 +161,23 @@ impl Container {
         let port = bindings.into_iter().find_map(|binding| binding.host_port);
         let port = port.ok_or_else(|| Error::Ended { node: self.name.clone() })?;
         Ok(format!("{}:{port}", daemon_host()))
+    }
+
+    /// Returns the non-empty lines that the container printed since its last start.
+    ///
+    /// Lines are counted, because a program that exits at once can print before the start time that Docker records.
+    pub(super) async fn lines_since_start(&self) -> Result<Vec<String>, Error> {
+        let lines = self.lines().await?.into_iter().skip(self.earlier_line_count.load(Ordering::Relaxed));
+        Ok(lines.map(|line| line.text).filter(|text| !text.trim().is_empty()).collect())
+    }
+
+    /// Returns whether the container logs Raft's state changes. Raft logs the first one when it starts.
+    pub(super) async fn logs_raft_states(&self) -> Result<bool, Error> {
+        if !self.logs_raft_states.load(Ordering::Relaxed) {
+            let has_state_line = self.lines().await?.iter().any(|line| timeline::entered(&line.text).is_some());
+            self.logs_raft_states.store(has_state_line, Ordering::Relaxed);
+        }
+        Ok(self.logs_raft_states.load(Ordering::Relaxed))
     }
 
     /// Lines that it printed, in the order of time.

@@ -58,6 +58,10 @@ impl Member {
         let suffrage = u8::from(server.suffrage != Suffrage::Voter);
         Member { id: server.id.clone(), address: server.address.clone(), suffrage }
     }
+
+    pub(super) fn suffrage_name(&self) -> &'static str {
+        if self.suffrage == 0 { "voter" } else { "nonvoter" }
+    }
 }
 
 #[derive(Deserialize)]

@@ -119,7 +119,7 @@ async fn built(recipe: &Recipe, progress: OnProgress<'_>) -> Result<Image, Error
     }
     let _turn = turn(progress).await;
     if docker.inspect_image(&name).await.is_err() {
-        progress(&format!("building {}: up to some minutes, the first time", recipe.wanted));
+        progress(&format!("building {}; the first build can take several minutes", recipe.wanted));
         Build { recipe, progress, packages: 0, told: Instant::now(), said: Vec::new() }.run(&docker, &name).await?;
     }
     inspect(&docker, &name).await

@@ -11,6 +11,7 @@ mod conductor;
 mod container;
 mod error;
 mod event;
+mod exit;
 mod fitted;
 mod image;
 mod moved;
@@ -33,14 +34,16 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+pub(crate) use checks::CheckKind;
 pub use error::{Cause, Cause as CallError, Cause as NoImage, Error, Error as StateCopyError};
 pub use image::Image;
 pub use moved::MovedServer;
 pub use options::{GateOptions, Stack};
+pub(crate) use report::Fault;
 pub use report::{BootedImage, Check, Status, TargetReport};
 pub use run::run;
-pub(crate) use run::watch;
-pub(crate) use settings::Settings;
+pub(crate) use run::run_with_settings;
+pub(crate) use settings::{Settings, VerbatimFlag};
 pub use site::docker_answers;
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;

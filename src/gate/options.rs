@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-/// The op-node and execution client that op-conductor finds.
+/// The op-node and execution client that each op-conductor connects to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum Stack {
-    /// A stub that plays both, on the head of the state.
+    /// One stub acts as both, starting from the state's unsafe head.
     #[default]
     Stub,
-    /// Real ones too, on a chain of their own: takes about 750 MiB, and half a minute longer.
+    /// After the stub, a real op-node and op-geth on a test chain. Needs about 750 MiB and 40 s more.
     Real,
 }
 
@@ -16,16 +16,18 @@ pub enum Stack {
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub struct GateOptions {
-    /// Time to wait for each thing that should happen.
+    /// Timeout for each expected event.
     pub timeout: Duration,
-    /// Leave the containers and their network as they are.
+    /// Whether to keep the containers and their network after the run.
     pub keep: bool,
     /// The op-node and execution client that op-conductors talk to.
     pub stack: Stack,
+    /// How long the `soak` check keeps the tested release running. `None` omits the check.
+    pub soak: Option<Duration>,
 }
 
 impl Default for GateOptions {
     fn default() -> GateOptions {
-        GateOptions { timeout: Duration::from_secs(60), keep: false, stack: Stack::Stub }
+        GateOptions { timeout: Duration::from_secs(60), keep: false, stack: Stack::Stub, soak: None }
     }
 }

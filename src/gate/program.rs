@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use super::cluster::{DATA, raft_arguments};
 use super::container::{Container, Launch};
 use super::image::Image;
-use super::settings::Settings;
 use super::site::Site;
 use super::target::Target;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait};
@@ -22,9 +21,9 @@ pub struct ConductorImage {
     /// Version that it reports, such as `v0.9.4`; releases before somebody set it say v0.0.1.
     pub version: Option<String>,
     /// Names of its flags; none of raft alone.
-    flags: BTreeSet<String>,
-    /// The user's flags that are given to it, as `--name=value`.
-    own: Vec<String>,
+    pub(super) flags: BTreeSet<String>,
+    /// The arguments that come from the user's settings.
+    pub(super) user_arguments: Vec<String>,
     pub(super) rollup: Vec<u8>,
 }
 
@@ -40,28 +39,21 @@ impl ConductorImage {
             return Err(Error::NoImage { image: image.name, reason: Cause::NotOpConductor });
         }
         let version = version_in(&help);
-        Ok(ConductorImage { image, version, flags, own: Vec::new(), rollup: ROLLUP.to_vec() })
+        Ok(ConductorImage { image, version, flags, user_arguments: Vec::new(), rollup: ROLLUP.to_vec() })
     }
 
-    /// The program of a target, by its image, with what it knows of the user's settings.
-    pub(super) async fn of_target(
-        target: &Target,
-        image: Image,
-        settings: &Settings,
-        site: &Site,
-    ) -> Result<ConductorImage, Error> {
-        if !target.has_conductor() {
-            return Ok(ConductorImage { image, version: None, flags: [].into(), own: Vec::new(), rollup: Vec::new() });
+    /// Returns the program that a target's image contains.
+    pub(super) async fn for_target(target: &Target, image: Image, site: &Site) -> Result<ConductorImage, Error> {
+        if target.has_conductor() {
+            return ConductorImage::of(image, site).await;
         }
-        let mut program = ConductorImage::of(image, site).await?;
-        program.own = settings.used(&program.flags);
-        program.rollup = settings.rollup.clone().unwrap_or(program.rollup);
-        Ok(program)
-    }
-
-    /// The first of the user's flags that it doesn't know.
-    pub(super) fn unknown<'a>(&self, settings: &'a Settings) -> Option<&'a str> {
-        settings.unknown(&self.flags).filter(|_| !self.is_raft())
+        Ok(ConductorImage {
+            image,
+            version: None,
+            flags: BTreeSet::new(),
+            user_arguments: Vec::new(),
+            rollup: Vec::new(),
+        })
     }
 
     pub(super) fn is_raft(&self) -> bool {
@@ -103,9 +95,12 @@ impl ConductorImage {
             "--log.level=DEBUG".to_owned(),
             "--log.format=logfmt".to_owned(),
         ];
-        // Of two values of a flag, the last counts.
-        let all = self.own.iter().cloned().chain(wanted).chain(more.iter().map(ToString::to_string));
-        all.filter(|argument| flags_in(argument).any(|flag| self.flags.contains(&flag))).collect()
+        let supported = wanted
+            .into_iter()
+            .chain(more.iter().map(ToString::to_string))
+            .filter(|argument| flags_in(argument).any(|flag| self.flags.contains(&flag)));
+        // If a flag is repeated, the last value wins.
+        self.user_arguments.iter().cloned().chain(supported).collect()
     }
 }
 

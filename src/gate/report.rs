@@ -1,12 +1,16 @@
 //! Report of the gate: a list of checks for each target.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
 use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
+use super::checks::{CheckKind, Direction};
+use super::settings::IgnoredSetting;
+use super::staged::{StateCopy, describe_finding};
 use super::target::{Job, Target, Upgrade};
 use super::timeline::Moment;
 use crate::payload::Head;
@@ -16,18 +20,18 @@ use crate::report::junit;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Status {
-    /// As it should be.
+    /// The check ran and found no problem.
     Passed,
-    /// Not as it should be.
+    /// The check ran and found a problem.
     Failed,
-    /// Not done, because a check before it failed.
+    /// The check did not run: it does not apply to this cluster, or an earlier check did not pass.
     Skipped,
-    /// Inconclusive: Docker or an image is missing, or failed.
+    /// The check was inconclusive, for example because Docker or an image is unavailable.
     Unknown,
 }
 
 impl Status {
-    /// The word for it.
+    /// Returns the status as it appears in reports.
     pub const fn word(self) -> &'static str {
         match self {
             Status::Passed => "passed",
@@ -50,6 +54,24 @@ pub struct Check {
     pub detail: String,
     /// Duration of the check.
     pub seconds: f64,
+    #[serde(skip)]
+    pub(crate) kind: CheckKind,
+}
+
+impl Check {
+    pub(super) fn new(kind: CheckKind, outcome: Status, detail: String, seconds: f64) -> Check {
+        Check { name: kind.to_string().into(), outcome, detail, seconds, kind }
+    }
+}
+
+/// The cause of a failed check.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Fault {
+    /// The release misbehaved on the state.
+    Release,
+    /// The state has a fault that is independent of the release.
+    State,
 }
 
 /// An image that was booted.
@@ -65,7 +87,7 @@ pub struct BootedImage {
 
 impl fmt::Display for BootedImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let version = self.version.as_ref().map(|version| format!(", which says it is {version}"));
+        let version = self.version.as_ref().map(|version| format!(" (reports version {version})"));
         write!(f, "{}{}", self.name, version.unwrap_or_default())
     }
 }
@@ -110,11 +132,32 @@ pub struct TargetReport {
     /// Name of the network and the label's value, when they were kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
+    /// The cause of the failure, if a check failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) fault: Option<Fault>,
+    /// The user's flags that were passed to a release.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) applied_settings: Vec<String>,
+    /// The entries of `unused_settings`, each with its reason.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ignored_settings: Vec<IgnoredSetting>,
+    /// The numbers of the settings file's lines that contain no op-conductor setting.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ignored_lines: Vec<usize>,
+    /// The longest time for which a server ran the tested release without a restart.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) observed_seconds: Option<u64>,
+    /// The time at which the observation ended.
+    #[serde(skip)]
+    pub(crate) timeline_end: Option<jiff::Timestamp>,
+    /// `verify`'s warnings about the state, one line each.
+    #[serde(skip)]
+    pub(super) state_warnings: Vec<String>,
 }
 
 impl TargetReport {
     /// A report of this job in which nothing was checked.
-    pub(super) fn new(job: &Job) -> TargetReport {
+    pub(super) fn new(job: &Job, staged: &StateCopy) -> TargetReport {
         let upgrade = if let Job::Upgrade(upgrade) = job { Some(upgrade.clone()) } else { None };
         let built_with: Vec<String> = job.targets().into_iter().filter_map(Target::built_with).collect();
         TargetReport {
@@ -132,34 +175,77 @@ impl TargetReport {
             timeline: Vec::new(),
             logs: None,
             kept: None,
+            fault: None,
+            applied_settings: Vec::new(),
+            ignored_settings: Vec::new(),
+            ignored_lines: Vec::new(),
+            observed_seconds: None,
+            timeline_end: None,
+            state_warnings: staged.warnings.iter().map(describe_finding).collect(),
         }
     }
 
-    /// Whether the servers were all replaced by those of the other target, whatever came of the way back.
+    /// Returns whether the upgrade to the new release passed, whatever the result of the rollback.
     pub fn went_forward(&self) -> bool {
-        let mut steps = self.checks.iter().filter(|check| check.name.starts_with("upgrade-")).peekable();
-        steps.peek().is_some() && steps.all(|check| check.outcome == Status::Passed)
+        let rollback_start =
+            self.checks.iter().position(|check| matches!(check.kind, CheckKind::Replace(Direction::Rollback, _)));
+        let forward = &self.checks[..rollback_start.unwrap_or(self.checks.len())];
+        let has_problem = forward
+            .iter()
+            .any(|check| check.kind != CheckKind::CleanUp && matches!(check.outcome, Status::Failed | Status::Unknown));
+        self.upgrade.is_some() && !has_problem
     }
 
-    /// Reason why it didn't pass: what was seen in the check that ended it.
+    /// Returns the reason why the target did not pass.
     pub fn why(&self) -> Option<&str> {
-        let ended = |check: &&Check| matches!(check.outcome, Status::Failed | Status::Unknown);
-        self.checks.iter().find(ended).map(|check| check.detail.as_str())
+        self.decisive_check().map(|check| check.detail.as_str())
     }
 
-    /// Notes for a reader of the checks, in sentences.
+    /// Returns the check that failed or was inconclusive.
+    pub(crate) fn decisive_check(&self) -> Option<&Check> {
+        self.checks.iter().find(|check| matches!(check.outcome, Status::Failed | Status::Unknown))
+    }
+
+    /// Returns the checks up to and including the decisive one. Any later check was skipped because of it.
+    pub(crate) fn reached_checks(&self) -> &[Check] {
+        let decisive = self.checks.iter().position(|check| matches!(check.outcome, Status::Failed | Status::Unknown));
+        &self.checks[..decisive.map_or(self.checks.len(), |index| index + 1)]
+    }
+
+    /// Returns the checks that were skipped because they do not apply to the cluster.
+    pub(crate) fn untested_checks(&self) -> impl Iterator<Item = &Check> {
+        self.reached_checks().iter().filter(|check| check.outcome == Status::Skipped)
+    }
+
+    /// Returns notes that help to interpret the checks.
     pub fn notes(&self) -> Vec<String> {
-        let chain = self.chain.as_ref().map(|block| {
-            format!("from chain on, a copy was put on block {} {} of the stack's own chain", block.number, block.hash)
-        });
-        let unused = (!self.unused_settings.is_empty())
-            .then(|| format!("these settings of yours were not used: {}", self.unused_settings.join(", ")));
-        let others = [self.built_with.clone(), self.known_limit.map(str::to_owned), unused];
-        chain.into_iter().chain(others.into_iter().flatten()).collect()
+        let mut notes = Vec::new();
+        if let Some(Head { number, hash, .. }) = &self.chain {
+            notes
+                .push(format!("from the chain check on, the state was moved to block {number} {hash} of a test chain"));
+        }
+        notes.extend(self.built_with.clone());
+        notes.extend(self.known_limit.map(str::to_owned));
+        if !self.applied_settings.is_empty() {
+            notes.push(format!("settings applied: {}", self.applied_settings.join(" ")));
+        }
+        let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
+        for setting in &self.ignored_settings {
+            ignored_by_reason.entry(setting.reason).or_default().push(&setting.name);
+        }
+        for (reason, names) in ignored_by_reason {
+            notes.push(format!("settings ignored ({reason}): {}", names.join(", ")));
+        }
+        if !self.ignored_lines.is_empty() {
+            notes.push(format!("lines ignored (no op-conductor setting): {}", format_ranges(&self.ignored_lines)));
+        }
+        if let (Status::Passed, Some(seconds)) = (self.outcome, self.observed_seconds) {
+            notes.push(format!("observed for up to {seconds} s per start; use --soak for longer"));
+        }
+        notes
     }
 
-    /// The same as a suite of JUnit's. Names of cases are those of the checks, the same in each run; what could not be
-    /// checked because of an error is an error itself.
+    /// Returns the report as a JUnit test suite with one case per check. An inconclusive check is an error.
     pub fn to_junit(&self) -> TestSuite {
         let mut suite = TestSuite::new(self.target.as_str());
         suite.set_time(Duration::from_secs_f64(self.seconds));
@@ -174,8 +260,24 @@ impl TargetReport {
             case.set_time(Duration::from_secs_f64(check.seconds));
             suite.add_test_case(case);
         }
-        suite.system_out = Some(self.notes().join("\n")).filter(|notes| !notes.is_empty()).map(Into::into);
+        let mut output: Vec<String> = self.state_warnings.iter().map(|warning| format!("warning: {warning}")).collect();
+        output.extend(self.notes());
+        if !output.is_empty() {
+            suite.system_out = Some(output.join("\n").into());
+        }
         suite.system_err = self.logs.as_deref().map(Into::into);
         suite
     }
+}
+
+/// Formats ascending numbers as ranges, such as `1-3, 7`.
+fn format_ranges(numbers: &[usize]) -> String {
+    let mut ranges = Vec::new();
+    for run in numbers.chunk_by(|previous, next| previous + 1 == *next) {
+        match run {
+            [first, .., last] => ranges.push(format!("{first}-{last}")),
+            _ => ranges.extend(run.iter().map(ToString::to_string)),
+        }
+    }
+    ranges.join(", ")
 }

@@ -1,34 +1,37 @@
-//! One target on one state: boots it, does the checks one after the other, and reports.
+//! Runs one job on one state: starts the cluster, runs the checks in order, and builds the report.
 
 use std::collections::VecDeque;
 
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::checks::{SNAPSHOT_FLAGS, Seen, Stop, Trial, plan, state};
+use super::checks::{CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan};
 use super::companion::{ChainHead, Companion};
 use super::conductor::Conductors;
 use super::container::Storage;
 use super::image::{Image, check_known};
 use super::options::{GateOptions, Stack};
 use super::program::ConductorImage;
-use super::report::{BootedImage, Check, Status, TargetReport};
-use super::settings::Settings;
+use super::report::{BootedImage, Check, Fault, Status, TargetReport};
+use super::settings::{Selection, Settings};
 use super::site::{Site, docker_answers};
 use super::stack::Chain;
 use super::staged::StateCopy;
 use super::target::Job;
+use super::timeline::longest_uptime;
 use super::{Error, OnProgress};
 use crate::report::with_sources;
 
-/// Does a job on a copy of the state and reports. Containers and network are removed, unless they are to be kept.
+/// Runs a job on a copy of the state. Containers and networks are removed unless [`GateOptions::keep`] is set.
 pub async fn run(staged: &StateCopy, job: &Job, options: GateOptions, progress: OnProgress<'_>) -> TargetReport {
-    let told = |it: &Check| progress(&format!("{job}: {}: {}: {}", it.name, it.outcome.word(), it.detail));
-    watch(staged, job, options, &Settings::default(), progress, &told).await
+    run_with_settings(staged, job, options, &Settings::default(), progress, &|check| {
+        progress(&format!("{job}: {}: {}: {}", check.name, check.outcome.word(), check.detail));
+    })
+    .await
 }
 
-/// The same with a user's settings, and `on_check` gets each check as soon as it is done.
-pub(crate) async fn watch(
+/// Runs a job with the user's op-conductor settings, and calls `on_check` after each check.
+pub(crate) async fn run_with_settings(
     staged: &StateCopy,
     job: &Job,
     options: GateOptions,
@@ -36,21 +39,30 @@ pub(crate) async fn watch(
     progress: OnProgress<'_>,
     on_check: OnCheck<'_>,
 ) -> TargetReport {
-    let now = Instant::now();
-    let planned = plan(job, options.stack, staged.nodes.len()).into();
-    let report = TargetReport { unused_settings: settings.unused(), ..TargetReport::new(job) };
-    let mut run = Run { staged, job, options, settings, progress, on_check, report, planned, since: now };
-    if let Err(error) = run.fill().await {
-        run.report.reason = Some(with_sources(&error));
+    let start = Instant::now();
+    let mut runner = Runner {
+        staged,
+        job,
+        options,
+        settings,
+        progress,
+        on_check,
+        report: TargetReport::new(job, staged),
+        pending: plan(job, options, staged.nodes.len()).into(),
+        check_start: start,
+    };
+    runner.record_settings(&settings.select(&[], gate_flags(job)));
+    if let Err(error) = runner.run().await {
+        runner.report.reason = Some(with_sources(&error));
     }
-    TargetReport { seconds: tenths(now), ..run.finish() }
+    TargetReport { seconds: seconds_since(start), ..runner.finish() }
 }
 
-/// Gets a check when it is done.
+/// Receives each check as soon as it has finished.
 type OnCheck<'a> = &'a (dyn Fn(&Check) + Sync);
 
-/// Fills a report, check by check.
-struct Run<'a> {
+/// The state of a job while it runs.
+struct Runner<'a> {
     staged: &'a StateCopy,
     job: &'a Job,
     options: GateOptions,
@@ -58,45 +70,48 @@ struct Run<'a> {
     progress: OnProgress<'a>,
     on_check: OnCheck<'a>,
     report: TargetReport,
-    /// Names of the checks that are not done yet.
-    planned: VecDeque<String>,
-    /// Start of the check that is being done.
-    since: Instant,
+    /// The checks that have not finished. The first one is running.
+    pending: VecDeque<CheckKind>,
+    check_start: Instant,
 }
 
-impl Run<'_> {
-    async fn fill(&mut self) -> Result<(), Error> {
-        // What is known already isn't built for minutes.
-        self.add(state(self.staged, self.job))?;
+impl Runner<'_> {
+    async fn run(&mut self) -> Result<(), Error> {
+        // The state is checked first, because building an image can take minutes.
+        self.record(check_state(self.staged, self.job))?;
         if self.has_failed() {
             return Ok(());
         }
         self.job.targets().into_iter().try_for_each(check_known)?;
         docker_answers().await?;
         let site = Site::create_for(self.options.keep).await?;
-        let programs = self.programs(&site).await?;
-        self.report.images = programs.iter().map(|it| booted(&it.image, it.version.clone())).collect();
-        if let Some((program, flag)) = programs.iter().find_map(|it| Some((it, it.unknown(self.settings)?))) {
-            let why = format!("{} doesn't know {flag}, and ends at it", program.image.name);
-            return self.add(Err(Stop::Refused(why)));
+        let mut programs = self.prepare_programs(&site).await?;
+        self.report.images = programs.iter().map(|program| booted(&program.image, program.version.clone())).collect();
+        if let Some(reason) = self.find_unsupported_flag(&programs) {
+            return self.record(Err(CheckError::Failed(reason)));
         }
-        let companions = self.start_stubs(&site).await?;
-        self.live(self.staged, &programs, site, companions).await?;
-        if self.is_over() {
+        self.apply_settings(&mut programs);
+
+        let stubs = self.start_stubs(&site).await?;
+        self.run_cluster(self.staged, &programs, site, stubs).await?;
+        if self.is_finished() {
             return Ok(());
         }
+
+        // The remaining checks need the real stack.
         let site = Site::create_for(self.options.keep).await?;
         let hosts = self.staged.nodes.iter().map(|id| Ok(self.staged.address(id)?.0));
         let hosts = hosts.collect::<Result<Vec<_>, Error>>()?;
         let Chain { companions, head, images } = Chain::start(&site, &hosts, self.progress).await?;
         self.report.images.extend(images.iter().map(|image| booted(image, None)));
         self.report.chain = Some(head.head);
-        self.live(&self.staged.with_head(&head)?, &programs, site, companions).await
+        self.run_cluster(&self.staged.with_head(&head)?, &programs, site, companions).await
     }
 
-    /// The programs of all targets, and all else that is built: a build takes all processors, and a program that is asked for its
-    /// help must answer in time.
-    async fn programs(&self, site: &Site) -> Result<Vec<ConductorImage>, Error> {
+    /// Builds every image that the job needs, and returns one program per target.
+    ///
+    /// All builds come first, because a build uses every processor and would make a container time out.
+    async fn prepare_programs(&self, site: &Site) -> Result<Vec<ConductorImage>, Error> {
         let mut images = Vec::new();
         for target in self.job.targets() {
             images.push((target, Image::of(target, self.progress).await?));
@@ -107,12 +122,39 @@ impl Run<'_> {
         if self.options.stack == Stack::Real {
             Image::stack(self.progress).await?;
         }
-        // At the same time: each of them takes a second.
-        try_join_all(images.into_iter().map(|(it, image)| ConductorImage::of_target(it, image, self.settings, site)))
-            .await
+        try_join_all(images.into_iter().map(|(target, image)| ConductorImage::for_target(target, image, site))).await
     }
 
-    /// A stub for each op-conductor.
+    /// Describes the first flag of the settings file that one of the releases would exit on.
+    fn find_unsupported_flag(&self, programs: &[ConductorImage]) -> Option<String> {
+        programs.iter().zip(self.job.targets()).filter(|(program, _)| !program.is_raft()).find_map(
+            |(program, target)| {
+                let flag = self.settings.find_unsupported_flag(&program.flags)?;
+                Some(format!("{target} has no flag {flag} and would exit on it"))
+            },
+        )
+    }
+
+    fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
+        let supported_flags: Vec<_> = programs.iter().map(|program| &program.flags).collect();
+        let selection = self.settings.select(&supported_flags, gate_flags(self.job));
+        self.record_settings(&selection);
+        for (program, arguments) in programs.iter_mut().zip(selection.arguments) {
+            program.user_arguments = arguments;
+            if let Some(rollup) = &self.settings.rollup {
+                program.rollup.clone_from(rollup);
+            }
+        }
+    }
+
+    fn record_settings(&mut self, selection: &Selection) {
+        self.report.applied_settings.clone_from(&selection.applied);
+        self.report.ignored_settings.clone_from(&selection.ignored);
+        self.report.unused_settings = selection.ignored.iter().map(|setting| setting.name.clone()).collect();
+        self.report.ignored_lines = self.settings.other_lines().to_vec();
+    }
+
+    /// Starts one stub for each op-conductor.
     async fn start_stubs(&self, site: &Site) -> Result<Vec<Companion>, Error> {
         if !self.job.from().has_conductor() {
             return Ok(Vec::new());
@@ -123,87 +165,116 @@ impl Run<'_> {
         try_join_all(hosts.iter().map(|host| Companion::stub(site, host, image, head, ChainHead::Seeded))).await
     }
 
-    /// Boots the state, each server with its companion, and does one check after the other, until one fails or needs a chain of its own.
-    async fn live(
+    /// Starts the servers and runs checks until one fails, or the next one needs a new cluster on the real stack.
+    async fn run_cluster(
         &mut self,
         staged: &StateCopy,
         programs: &[ConductorImage],
         site: Site,
         companions: Vec<Companion>,
     ) -> Result<(), Error> {
-        (self.progress)(&format!("{}: starting {} servers", self.job, staged.nodes.len()));
+        // A job has one target, or two for an upgrade.
+        let old_program = &programs[0];
+        let new_program = programs.last().unwrap_or(old_program);
+        (self.progress)(&format!("{}: starting the servers", self.job));
         let mut nodes = Conductors::new(site);
         nodes.companions.extend(staged.nodes.iter().cloned().zip(companions));
-        let snapshots: &[&str] = if let Job::Upgrade(_) = self.job { &SNAPSHOT_FLAGS } else { &[] };
         let directories: Vec<_> = staged.nodes.iter().map(|id| (id, staged.directory(id))).collect();
-        let places = directories.iter().map(|(id, path)| Ok((id.as_str(), staged.address(id)?, Storage::Copy(path))));
-        let places = places.collect::<Result<Vec<_>, Error>>()?;
-        nodes.start_each(&programs[0], &places, &[snapshots, staged.flags()].concat()).await?;
-        self.since = Instant::now();
-        let (job, options, led) = (self.job, self.options, Instant::now());
-        let (leader, tip, to_replace) = (None, None, Vec::new());
-        let mut trial = Trial { staged, job, programs, options, nodes, leader, led, tip, to_replace };
-        let mut done = Ok(());
-        while let Some(name) = self.planned.front().cloned() {
-            let seen = trial.check(&name).await;
-            done = self.add(seen);
-            if done.is_err() || self.has_failed() || self.planned.front().is_some_and(|next| next == "chain") {
+        let mut places = Vec::new();
+        for (id, directory) in &directories {
+            places.push((id.as_str(), staged.address(id)?, Storage::Copy(directory)));
+        }
+        nodes.start_each(old_program, &places, &[gate_flags(self.job), staged.flags()].concat()).await?;
+
+        self.check_start = Instant::now();
+        let mut context = CheckContext::new(staged, self.job, (old_program, new_program), self.options, nodes);
+        let mut result = Ok(());
+        while let Some(&check) = self.pending.front() {
+            result = self.record(context.run(check).await);
+            if result.is_err() || self.has_failed() || self.pending.front() == Some(&CheckKind::Chain) {
                 break;
             }
         }
-        // Without it the page lacks a picture, and no more.
-        self.report.timeline.extend(trial.nodes.timeline().await.unwrap_or_default());
-        if done.is_err() || self.has_failed() {
-            self.report.logs = Some(trial.nodes.logs().await);
+
+        let CheckContext { nodes, isolated_logs, .. } = context;
+        self.record_timeline(&nodes, new_program).await;
+        if result.is_err() || self.has_failed() {
+            self.report.logs = Some(nodes.logs().await + &isolated_logs);
         }
-        if self.options.keep && (done.is_err() || self.is_over()) {
-            self.report.kept = Some(trial.nodes.site().name().to_owned());
-            trial.nodes.cluster.site.keep();
-            return done;
+        if self.options.keep && (result.is_err() || self.is_finished()) {
+            self.report.kept = Some(nodes.site().name().to_owned());
+            nodes.cluster.site.keep();
+            return result;
         }
-        done.and(trial.nodes.end().await)
+        result.and(nodes.end().await)
     }
 
-    /// Adds the next check, which was done; the error says why it couldn't be.
-    fn add(&mut self, seen: Seen) -> Result<(), Error> {
-        let (outcome, detail) = match seen {
+    async fn record_timeline(&mut self, nodes: &Conductors, tested_program: &ConductorImage) {
+        // The timeline does not affect the verdict, so an error only leaves it empty.
+        let timeline = nodes.timeline().await.unwrap_or_default();
+        let now = jiff::Timestamp::now();
+        let uptime = longest_uptime(&timeline, &tested_program.image.name, now);
+        self.report.observed_seconds = self.report.observed_seconds.max(uptime);
+        self.report.timeline.extend(timeline);
+        self.report.timeline_end = Some(now);
+    }
+
+    /// Records the result of the running check. An inconclusive result is returned as the error.
+    fn record(&mut self, result: CheckResult) -> Result<(), Error> {
+        let (outcome, detail) = match result {
             Ok(detail) => (Status::Passed, detail),
-            Err(Stop::Refused(detail)) => (Status::Failed, detail),
-            Err(Stop::Unable(error)) => return Err(error),
+            Err(CheckError::Skipped(reason)) => (Status::Skipped, reason),
+            Err(CheckError::Failed(reason)) => {
+                self.report.fault = Some(Fault::Release);
+                (Status::Failed, reason)
+            }
+            Err(CheckError::InvalidState(reason)) => {
+                self.report.fault = Some(Fault::State);
+                (Status::Failed, reason)
+            }
+            Err(CheckError::Inconclusive(error)) => return Err(error),
         };
-        let name = self.planned.pop_front().unwrap_or_default().into();
-        let check = Check { name, outcome, detail, seconds: tenths(self.since) };
-        self.since = Instant::now();
-        (self.on_check)(&check);
-        self.report.checks.push(check);
+        if let Some(kind) = self.pending.pop_front() {
+            let check = Check::new(kind, outcome, detail, seconds_since(self.check_start));
+            (self.on_check)(&check);
+            self.report.checks.push(check);
+        }
+        self.check_start = Instant::now();
         Ok(())
     }
 
     fn has_failed(&self) -> bool {
-        self.report.checks.iter().any(|check| check.outcome == Status::Failed)
+        self.report.fault.is_some()
     }
 
-    fn is_over(&self) -> bool {
-        self.planned.is_empty() || self.has_failed()
+    fn is_finished(&self) -> bool {
+        self.pending.is_empty() || self.has_failed()
     }
 
-    /// Adds the checks that were not done, so that a report has the same ones whatever happens: the first is unknown when an
-    /// error was the reason, and the rest are skipped.
+    /// Sets the outcome and adds the checks that did not run, so that every report of a job lists the same checks.
     fn finish(mut self) -> TargetReport {
-        let mut error = self.report.reason.clone().filter(|_| !self.has_failed());
-        self.report.outcome = match error {
-            _ if self.has_failed() => Status::Failed,
-            Some(_) => Status::Unknown,
-            None => Status::Passed,
-        };
-        // All was checked, and then what was started could not be removed.
-        let clean_up = (error.is_some() && self.planned.is_empty()).then(|| "clean-up".to_owned());
-        for name in self.planned.into_iter().chain(clean_up) {
-            let skipped = (Status::Skipped, "not done: a check before it did not pass".to_owned());
-            let (outcome, detail) = error.take().map_or(skipped, |reason| (Status::Unknown, reason));
-            self.report.checks.push(Check { name: name.into(), outcome, detail, seconds: 0.0 });
+        if self.has_failed() {
+            self.report.outcome = Status::Failed;
+        } else if let Some(reason) = self.report.reason.clone() {
+            self.report.outcome = Status::Unknown;
+            // If no check is pending, the error occurred while the containers were removed.
+            let kind = self.pending.pop_front().unwrap_or(CheckKind::CleanUp);
+            self.report.checks.push(Check::new(kind, Status::Unknown, reason, 0.0));
+        } else {
+            self.report.outcome = Status::Passed;
+        }
+        for kind in self.pending {
+            self.report.checks.push(Check::new(kind, Status::Skipped, "an earlier check did not pass".to_owned(), 0.0));
         }
         self.report
+    }
+}
+
+/// Returns the flags that the gate adds for this kind of job.
+fn gate_flags(job: &Job) -> &'static [&'static str] {
+    match job {
+        Job::Boot(_) => &[],
+        Job::Upgrade(_) => &SNAPSHOT_FLAGS,
     }
 }
 
@@ -211,7 +282,7 @@ fn booted(image: &Image, version: Option<String>) -> BootedImage {
     BootedImage { name: image.name.clone(), version }
 }
 
-/// Seconds since then, rounded.
-fn tenths(since: Instant) -> f64 {
-    (since.elapsed().as_secs_f64() * 10.0).round() / 10.0
+/// Returns the elapsed seconds, rounded to one decimal place.
+fn seconds_since(start: Instant) -> f64 {
+    (start.elapsed().as_secs_f64() * 10.0).round() / 10.0
 }

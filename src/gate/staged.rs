@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
@@ -11,9 +10,9 @@ use super::moved::{MovedServer, moves, split};
 use super::sweep::temp_dir;
 use super::target::Job;
 use super::{Error, POLL, SAMPLE_HEAD};
-use crate::payload::Head;
-use crate::raft::{Configuration, Index, STATE_FILE, Server};
-use crate::report::{Finding, Severity};
+use crate::payload::{Head, StoredHead};
+use crate::raft::{Configuration, Index, STATE_FILE};
+use crate::report::{Finding, FindingId, Severity};
 use crate::restore::new_names::{NewNames as _, rename};
 use crate::state::copy::copy_state;
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -44,6 +43,13 @@ pub struct StateCopy {
     pub outlook: verify::Outlook,
     /// Errors that `verify` finds before anything is started.
     pub errors: Vec<String>,
+    /// The latest configuration of each server that has been used, with the addresses of the copy. One that differs from
+    /// `members` is outdated or may be uncommitted.
+    pub(super) stored_configurations: Vec<Configuration>,
+    /// Warnings that `verify` finds before anything is started.
+    pub(crate) warnings: Vec<Finding>,
+    /// The reason why the unsafe head cannot be decoded. If it is set, `head` is `None` although the state may have one.
+    pub(crate) head_error: Option<String>,
 }
 
 impl StateCopy {
@@ -80,19 +86,40 @@ impl StateCopy {
     }
 
     fn new(copy: TempDir, report: &verify::Report, members: &Configuration, moved: Vec<MovedServer>) -> StateCopy {
-        let has_directory = |server: &&Arc<Server>| report.nodes.iter().any(|node| node.id == server.id);
-        let nodes: Vec<String> = members.servers.iter().filter(has_directory).map(|server| server.id.clone()).collect();
-        let will_campaign = || report.nodes.iter().filter(|node| node.candidacy().will).map(|node| node.id.clone());
-        let candidates = report.winners.clone().unwrap_or_else(|| will_campaign().collect());
-        let errors = report.findings.iter().filter(|finding| finding.severity == Severity::Error).map(told).collect();
-        // What others have beyond that is discarded by the election.
-        let leads = |node: &&Node| candidates.is_empty() || candidates.contains(&node.id);
-        let head = highest_head(report.nodes.iter().filter(leads));
-        let has_run = !report.nodes.iter().all(Node::is_untouched);
-        let servers = members.servers.iter().map(|server| moved.as_slice().server(server));
-        let members = servers.collect();
-        let outlook = report.outlook.clone();
-        StateCopy { copy, members, nodes, moved, candidates, head, has_run, outlook, errors }
+        let nodes = members
+            .servers
+            .iter()
+            .filter(|server| report.nodes.iter().any(|node| node.id == server.id))
+            .map(|server| server.id.clone())
+            .collect();
+        let candidates = report.winners.clone().unwrap_or_else(|| {
+            report.nodes.iter().filter(|node| node.candidacy().will).map(|node| node.id.clone()).collect()
+        });
+        let (head, head_error) = match read_unsafe_head(report, &candidates) {
+            Ok(head) => (head, None),
+            Err(reason) => (None, Some(reason)),
+        };
+        let stored_configurations = report
+            .nodes
+            .iter()
+            .filter(|node| !node.is_untouched())
+            .filter_map(Node::latest_configuration)
+            .map(|latest| with_new_addresses(&latest.configuration, &moved))
+            .collect();
+        StateCopy {
+            copy,
+            stored_configurations,
+            members: with_new_addresses(members, &moved),
+            nodes,
+            moved,
+            candidates,
+            head,
+            has_run: !report.nodes.iter().all(Node::is_untouched),
+            outlook: report.outlook.clone(),
+            errors: findings_with(report, Severity::Error).map(describe_finding).collect(),
+            warnings: findings_with(report, Severity::Warning).cloned().collect(),
+            head_error,
+        }
     }
 
     /// Whether any release could run this job's checks on it.
@@ -137,23 +164,54 @@ fn lock(dir: &StateDir) -> Result<StateLock, Error> {
     }
 }
 
-/// A finding in one line.
-pub(super) fn told(finding: &Finding) -> String {
+/// Returns a finding as one line.
+pub(super) fn describe_finding(finding: &Finding) -> String {
     let place = finding.place.to_string();
     let place = if place.is_empty() { place } else { format!(" ({place})") };
     format!("{}{place}: {}", finding.id, finding.message)
 }
 
-/// The bytes of the highest unsafe head of these nodes.
-fn highest_head<'a>(nodes: impl Iterator<Item = &'a Node>) -> Option<(Head, Vec<u8>)> {
-    let heads = nodes.filter_map(|node| Some((node, node.head?)));
-    let (node, stored) = heads.max_by_key(|(_, stored)| stored.head.number)?;
-    let bytes = if stored.in_snapshot {
-        fs::read(node.path.join(SNAPSHOTS_DIR).join(&node.snapshots.listed.first()?.id).join(STATE_FILE)).ok()?
+fn with_new_addresses(configuration: &Configuration, moved: &[MovedServer]) -> Configuration {
+    configuration.servers.iter().map(|server| moved.server(server)).collect()
+}
+
+fn findings_with(report: &verify::Report, severity: Severity) -> impl Iterator<Item = &Finding> {
+    report.findings.iter().filter(move |finding| finding.severity == severity)
+}
+
+/// Returns the highest unsafe head of the servers that can win the election, or the reason why it cannot be decoded.
+///
+/// The election discards entries that only other servers have.
+fn read_unsafe_head(report: &verify::Report, candidates: &[String]) -> Result<Option<(Head, Vec<u8>)>, String> {
+    let servers: Vec<&Node> =
+        report.nodes.iter().filter(|node| candidates.is_empty() || candidates.contains(&node.id)).collect();
+    let highest = servers.iter().filter_map(|node| Some((*node, node.head?))).max_by_key(|(_, head)| head.head.number);
+
+    // An undecodable command after the last known block may be a block of a newer fork.
+    let head_index = highest.map_or(0, |(_, head)| head.index);
+    let undecodable = report.findings.iter().find(|finding| {
+        let place = &finding.place;
+        finding.is(FindingId::CommandNotAPayload)
+            && place.last_index.or(place.first_index).is_none_or(|index| index >= head_index)
+            && place.node.as_ref().is_none_or(|id| servers.iter().any(|node| node.id == *id))
+    });
+    if let Some(finding) = undecodable {
+        return Err(describe_finding(finding));
+    }
+
+    let Some((node, stored)) = highest else { return Ok(None) };
+    match read_envelope(node, stored) {
+        Some(bytes) => Ok(Some((stored.head, bytes))),
+        None => Err(format!("entry {} of {} cannot be read", stored.index, node.id)),
+    }
+}
+
+fn read_envelope(node: &Node, stored: StoredHead) -> Option<Vec<u8>> {
+    if stored.in_snapshot {
+        fs::read(node.path.join(SNAPSHOTS_DIR).join(&node.snapshots.listed.first()?.id).join(STATE_FILE)).ok()
     } else {
-        Entries::open(&node.path, Index(stored.index)).ok()?.one().next_log().ok()??.data?.into_owned()
-    };
-    Some((stored.head, bytes))
+        Some(Entries::open(&node.path, Index(stored.index)).ok()?.one().next_log().ok()??.data?.into_owned())
+    }
 }
 
 #[cfg(test)]

@@ -28,7 +28,7 @@ pub enum ParseTargetError {
     #[error("expected raft:<version> with one of {}, found {found:?}", RAFT_VERSIONS.join(", "))]
     Raft { found: String },
     /// Not a release that is known.
-    #[error("{0}; raft:<version> boots raft alone, an image can be of any release, and FROM..TO is for --upgrade")]
+    #[error("{0}; you can also pass an image name or raft:<version>, and FROM..TO to --upgrade")]
     Release(#[from] UnknownRelease),
 }
 
@@ -121,7 +121,7 @@ pub enum ParseUpgradeError {
     #[error(transparent)]
     Target(#[from] ParseTargetError),
     /// raft alone can't become op-conductor.
-    #[error("expected two of one kind, found {from} and {to}")]
+    #[error("cannot upgrade between op-conductor and Raft alone: {from} and {to}")]
     TwoKinds { from: String, to: String },
 }
 
@@ -248,7 +248,10 @@ mod tests {
         );
         let error = |text: &str| upgrade(text).unwrap_err().to_string();
         assert_eq!(error("v0.9.4"), "expected FROM..TO, found \"v0.9.4\"");
-        assert_eq!(error("raft:1.7.3..v0.9.4"), "expected two of one kind, found raft:1.7.3 and op-conductor:v0.9.4");
+        assert_eq!(
+            error("raft:1.7.3..v0.9.4"),
+            "cannot upgrade between op-conductor and Raft alone: raft:1.7.3 and op-conductor:v0.9.4"
+        );
         assert!(error("v0.7.3..v2").starts_with("expected a release of op-conductor"));
         // A tag of the repository is no image.
         let tag = "op-conductor/v0.9.6..op-conductor/v0.9.4";

@@ -2,8 +2,6 @@
 
 use serde::Serialize;
 
-use super::container::Line;
-
 /// One moment of one server.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[non_exhaustive]
@@ -47,9 +45,8 @@ pub enum Happened {
 }
 
 /// The state that a line of raft's own log says that raft entered: the truth, which polling would miss.
-pub(super) fn entered(line: &Line) -> Option<Happened> {
+pub(super) fn entered(text: &str) -> Option<Happened> {
     // The oracle's events say the same again.
-    let text = line.text.as_str();
     let state = text.split_once("entering ")?.1.split_once(" state")?.0;
     match state {
         _ if text.starts_with('{') => None,
@@ -60,19 +57,47 @@ pub(super) fn entered(line: &Line) -> Option<Happened> {
     }
 }
 
+/// Returns the longest time, in whole seconds, for which a server ran `image` without a restart.
+///
+/// A server that was not stopped counts until `end`.
+pub(super) fn longest_uptime(timeline: &[Moment], image: &str, end: jiff::Timestamp) -> Option<u64> {
+    let mut longest = None;
+    for (index, start) in timeline.iter().enumerate() {
+        if !matches!(&start.what, Happened::Started { image: started } if started == image) {
+            continue;
+        }
+        let stop =
+            timeline[index..].iter().find(|event| event.server == start.server && event.what == Happened::Stopped);
+        let uptime = stop.map_or(end, |stop| stop.time).duration_since(start.time);
+        longest = longest.max(u64::try_from(uptime.as_secs()).ok());
+    }
+    longest
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn raft_s_log_says_who_entered_which_state() {
-        let line = |text: String| Line { text, ..Line::default() };
-        let state = |text: &str| entered(&line(format!("2026-11-23T05:28:41.049Z {text}")));
+        let state = |text: &str| entered(&format!("2026-11-23T05:28:41.049Z {text}"));
         assert_eq!(state("[INFO]  raft: entering leader state: leader=\"Node\""), Some(Happened::Leader));
         assert_eq!(state("[INFO]  raft: entering candidate state: node=\"Node\""), Some(Happened::Candidate));
         assert_eq!(state("[INFO]  raft: entering follower state: follower=\"Node\""), Some(Happened::Follower));
         assert_eq!(state("[WARN]  raft: heartbeat timeout reached, starting election"), None);
-        assert_eq!(entered(&line("{\"event\":\"entering leader state\"}".to_owned())), None);
+        assert_eq!(entered("{\"event\":\"entering leader state\"}"), None);
+    }
+
+    #[test]
+    fn uptime_counts_one_run_of_the_tested_image() {
+        let mut timeline = Vec::new();
+        for (second, image) in [(0, Some("old")), (50, None), (51, Some("new")), (58, None), (60, Some("new"))] {
+            let what = image.map_or(Happened::Stopped, |image| Happened::Started { image: image.to_owned() });
+            timeline.push(Moment { time: jiff::Timestamp::from_second(second).unwrap(), server: "a".to_owned(), what });
+        }
+        let end = jiff::Timestamp::from_second(63).unwrap();
+        assert_eq!(longest_uptime(&timeline, "new", end), Some(7));
+        assert_eq!(longest_uptime(&timeline, "other", end), None);
     }
 
     #[test]

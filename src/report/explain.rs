@@ -73,7 +73,9 @@ pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
     let kind = kind.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('-');
     let kind = match kind {
         "new-snapshot" => "snapshot",
+        "new-health" => "health",
         "rollback" => "upgrade",
+        "rollback-log" => "own-log",
         other => other,
     };
     CHECKS.iter().find(|check| check.id == kind)

@@ -85,7 +85,7 @@ fn a_sample_is_booted_only_when_it_is_asked_for() {
     let job = Job::new();
     let output = job.check(&[NO_DOCKER, ("SAMPLE", "true")]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(text(&output.stdout).contains("a sample cluster, not yours"), "{output:?}");
+    assert!(text(&output.stdout).contains("the sample cluster"), "{output:?}");
 }
 
 #[test]
@@ -93,8 +93,11 @@ fn without_docker_the_job_is_in_error() {
     let job = Job::with_state();
     let output = job.check(&[NO_DOCKER]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    assert!(text(&output.stdout).contains("::error title=op-conductor%3Av0.9.4 boot::no Docker daemon"), "{output:?}");
-    assert!(job.read("reports/gate.xml").contains("no Docker daemon answers"));
+    assert!(
+        text(&output.stdout).contains("::error title=op-conductor%3Av0.9.4 boot::cannot connect to Docker"),
+        "{output:?}"
+    );
+    assert!(job.read("reports/gate.xml").contains("cannot connect to Docker"));
 }
 
 #[test]
@@ -111,7 +114,7 @@ fn where_no_report_can_be_written_the_verdict_is_the_same() {
     let job = Job::with_state();
     let output = job.check(&[("TARGETS", "raft:1.7.3"), ("REPORTS", "/proc/reports")]);
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert!(text(&output.stdout).contains("Verdict: raft:1.7.3 accepts raft-state."), "{output:?}");
+    assert!(text(&output.stdout).contains(": raft:1.7.3 accepts raft-state\n"), "{output:?}");
 }
 
 #[test]
@@ -138,7 +141,7 @@ fn a_state_that_no_release_could_run_fails_all_targets() {
     let output = job.check(&[NO_DOCKER, ("TARGETS", "v0.9.3,v0.9.4")]);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     let outputs = job.read("output");
-    assert!(outputs.contains("verdict=--state-dir: raft-state: 1 of the 3 voters"), "{outputs}");
+    assert!(outputs.contains("verdict=--state-dir: raft-state: found state for 1 of 3 voters"), "{outputs}");
     assert!(outputs.ends_with("failed=op-conductor:v0.9.3,op-conductor:v0.9.4\n"), "{outputs}");
     assert!(job.read("summary.md").contains("## op-conductor-init: refused\n"), "{}", job.read("summary.md"));
 }

@@ -55,6 +55,10 @@ fn json(output: &Output) -> Value {
     answer
 }
 
+fn verdict(report: &Value) -> &str {
+    report["verdict"].as_str().unwrap()
+}
+
 /// Outcomes of a target's checks, by name.
 fn outcomes(target: &Value) -> Vec<(String, String)> {
     let word = |value: &Value| value.as_str().unwrap().to_owned();
@@ -91,15 +95,16 @@ fn a_sample_cluster_is_accepted_and_junit_says_so() {
     let output = run.end();
     let found = json(&output);
     assert_eq!(output.status.code(), Some(0), "{found:#}");
-    assert_eq!(found["verdict"], "v0.7.3 and raft:1.8.0 accept a sample cluster, not yours");
-    assert_eq!(found["state"], "a sample cluster, not yours");
-    let all = ["state", "boot", "first-leader", "members", "sequencing", "next-block", "restart", "state-left"];
+    assert_eq!(found["verdict"], "v0.7.3 and raft:1.8.0 accept the sample cluster");
+    assert_eq!(found["state"], "the sample cluster");
+    let all =
+        ["state", "boot", "first-leader", "members", "health", "sequencing", "next-block", "restart", "state-left"];
     let passed = |name: &&str| ((*name).to_owned(), "passed".to_owned());
     assert_eq!(outcomes(&found["targets"][0]), all.iter().map(passed).collect::<Vec<_>>());
-    let without = all.iter().filter(|name| **name != "sequencing").map(passed).collect::<Vec<_>>();
+    let without = all.iter().filter(|name| !["health", "sequencing"].contains(name)).map(passed).collect::<Vec<_>>();
     assert_eq!(outcomes(&found["targets"][1]), without);
     let report = Report::deserialize_from_str(&std::fs::read_to_string(&junit).unwrap()).unwrap();
-    assert_eq!((report.tests, report.failures, report.errors, report.test_suites.len()), (15, 0, 0, 2));
+    assert_eq!((report.tests, report.failures, report.errors, report.test_suites.len()), (16, 0, 0, 2));
 }
 
 /// No daemon answers here.
@@ -123,7 +128,7 @@ fn what_no_release_could_run_is_refused_before_anything_is_booted() {
     };
     std::fs::remove_dir_all(directory.path().join("a")).unwrap();
     std::fs::remove_dir_all(directory.path().join("c")).unwrap();
-    refused("1 of the 3 voters have a directory here, and a quorum is 2");
+    refused("found state for 1 of 3 voters (2 required)");
 }
 
 #[test]
@@ -131,7 +136,7 @@ fn a_report_that_cannot_be_written_does_not_cost_the_verdict() {
     let output = Run::start(&["--target", "raft:1.7.3", "--html", "/nonexistent/gate.html"]).end();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
     assert!(text(&output.stderr).contains("warning: --html: /nonexistent/gate.html"), "{output:?}");
-    assert!(text(&output.stdout).ends_with("Verdict: raft:1.7.3 accepts a sample cluster, not yours.\n"));
+    assert!(text(&output.stdout).starts_with("OK: raft:1.7.3 accepts the sample cluster\n"));
 }
 
 #[test]
@@ -161,7 +166,7 @@ fn a_backup_of_one_server_is_refused_by_its_name() {
     assert!(command.output().unwrap().status.success());
     let output = Run::start_with(&["--state-dir", backups.to_str().unwrap()], &NO_DOCKER).end();
     let (said, name) = (text(&output.stderr), format!("--state-dir: {}/raft-backup-", backups.display()));
-    assert!(said.contains(&name) && said.contains("-a.tar.zst: 1 of the 3 voters have a directory here"), "{said}");
+    assert!(said.contains(&name) && said.contains("-a.tar.zst: found state for 1 of 3 voters"), "{said}");
 }
 
 #[test]
@@ -191,7 +196,7 @@ fn without_arguments_the_state_that_is_here_is_taken() {
         (found["state_dir"].clone(), found["state"].as_str().unwrap().to_owned())
     };
     assert_eq!(state(&[]), ("raft-state".into(), "raft-state".to_owned()));
-    assert_eq!(state(&["--sample"]), (Value::Null, "a sample cluster, not yours".to_owned()));
+    assert_eq!(state(&["--sample"]), (Value::Null, "the sample cluster".to_owned()));
 }
 
 #[test]
@@ -247,7 +252,7 @@ fn a_server_that_ends_on_its_own_is_not_accepted() {
     let output = run.end();
     rest.join().unwrap();
     let shown = text(&output.stdout);
-    assert!(output.status.code() == Some(1) && shown.contains("ended with exit code 137"), "{last}: {shown}");
+    assert!(output.status.code() == Some(1) && shown.contains("exited with code 137"), "{last}: {shown}");
 }
 
 /// Here it is taken for good, by op-conductor's own RPC.
@@ -287,20 +292,20 @@ fn without_docker_all_answers_say_so_and_the_status_is_2() {
     let found = json(&output);
     let verdict = found["verdict"].as_str().unwrap();
     assert!(
-        verdict.starts_with("v0.9.4 was NOT tried on a sample cluster, not yours: no Docker daemon answers"),
+        verdict.starts_with("v0.9.4 could not be tested on the sample cluster: cannot connect to Docker"),
         "{verdict}"
     );
     assert_eq!(found["targets"][0]["target"], "op-conductor:v0.9.4");
     let first = &found["targets"][0]["checks"][1];
-    assert!(first["detail"].as_str().unwrap().starts_with("no Docker daemon answers"), "{first}");
+    assert!(first["detail"].as_str().unwrap().starts_with("cannot connect to Docker"), "{first}");
     let report = Report::deserialize_from_str(&std::fs::read_to_string(&junit).unwrap()).unwrap();
-    assert_eq!((report.tests, report.errors, report.failures), (8, 1, 0));
-    assert!(std::fs::read_to_string(&page).unwrap().contains("no Docker daemon answers"));
+    assert_eq!((report.tests, report.errors, report.failures), (9, 1, 0));
+    assert!(std::fs::read_to_string(&page).unwrap().contains("cannot connect to Docker"));
 
     let quiet = Run::start_with(&["--quiet"], &NO_DOCKER).end();
-    assert!(quiet.stdout.is_empty() && text(&quiet.stderr).starts_with("error: op-conductor:v0.9.4: no Docker"));
+    assert!(quiet.stdout.is_empty() && text(&quiet.stderr).starts_with("error: op-conductor:v0.9.4: cannot connect"));
     let shown = text(&Run::start_with(&[], &NO_DOCKER).end().stdout);
-    assert_eq!(shown.matches("no Docker daemon answers").count(), 2, "{shown}");
+    assert_eq!(shown.matches("cannot connect to Docker").count(), 1, "{shown}");
 
     let empty = Run::start_with(&["--quiet"], &[("DOCKER_HOST", "")]).end();
     assert!(text(&empty.stderr).contains("DOCKER_HOST is empty; unset it"), "{}", text(&empty.stderr));
@@ -313,14 +318,10 @@ fn what_cannot_be_booted_is_named_and_the_status_is_2() {
     let found = json(&output);
     assert_eq!(output.status.code(), Some(2), "{found:#}");
     let reason = |number: usize| found["targets"][number]["reason"].as_str().unwrap();
-    assert!(
-        reason(0).contains("v0.9.0 can't be built") && reason(0).contains("v0.9.3 is the nearest"),
-        "{}",
-        reason(0)
-    );
+    assert!(reason(0).contains("v0.9.0 cannot be built") && reason(0).contains("release, v0.9.3"), "{}", reason(0));
     let next = found["next"][0].as_str().unwrap();
     assert!(next.starts_with("op-conductor-init gate --target us-docker") && next.ends_with(":v0.9.0"), "{next}");
-    assert!(reason(1).contains("it is not an op-conductor"), "{}", reason(1));
+    assert!(reason(1).contains("is not op-conductor"), "{}", reason(1));
 
     let no_directory = Run::start(&["--state-dir", "/nonexistent"]).end();
     assert_eq!(no_directory.status.code(), Some(2));
@@ -332,20 +333,18 @@ fn a_cluster_is_upgraded_server_by_server_and_goes_back() {
     let output = Run::start(&["--upgrade", "v0.7.3..v0.9.4,raft:1.7.3..raft:1.8.0", "--format", "json"]).end();
     let found = json(&output);
     assert_eq!(output.status.code(), Some(0), "{found:#}");
-    let steps = ["snapshot", "upgrade-1", "upgrade-2", "upgrade-3", "new-snapshot"];
-    let back = ["rollback-1", "rollback-2", "rollback-3", "state-left"];
-    assert_eq!(
-        found["verdict"],
-        "you can roll a sample cluster, not yours from v0.7.3 to v0.9.4 and back; you can roll a sample cluster, not yours from raft:1.7.3 to raft:1.8.0 and back"
-    );
-    let all = [&["state", "boot", "first-leader", "members", "sequencing", "next-block"][..], &steps, &back].concat();
+    let steps = ["snapshot", "upgrade-1", "upgrade-2", "upgrade-3", "own-log", "restart", "new-health", "new-snapshot"];
+    let back = ["rollback-1", "rollback-2", "rollback-3", "rollback-log", "state-left"];
+    assert_eq!(verdict(&found).matches("passed, including the rollback").count(), 2, "{found:#}");
+    let all = [&["state", "boot", "first-leader", "members", "health", "sequencing", "next-block"][..], &steps, &back]
+        .concat();
     let passed = |name: &&str| ((*name).to_owned(), "passed".to_owned());
     assert_eq!(outcomes(&found["targets"][0]), all.iter().map(passed).collect::<Vec<_>>());
     let raft = outcomes(&found["targets"][1]);
-    assert_eq!(raft.len(), all.len() - 3, "without sequencing and snapshots: {raft:?}");
+    assert_eq!(raft.len(), all.len() - 5, "without health, sequencing and snapshots: {raft:?}");
     let detail = |number: usize| found["targets"][0]["checks"][number]["detail"].as_str().unwrap();
-    assert!(detail(9).starts_with("leadership went from sequencer-2 to"), "the leader is the last: {}", detail(9));
-    assert!(detail(13).starts_with("leadership went from"), "and so on the way back: {}", detail(13));
+    assert!(detail(10).starts_with("leadership moved from sequencer-2 to"), "the leader is the last: {}", detail(10));
+    assert!(detail(17).starts_with("leadership moved from"), "and so on the way back: {}", detail(17));
     let versions: Vec<&Value> = (0..2).map(|number| &found["targets"][0]["images"][number]["version"]).collect();
     assert_eq!(versions, ["v0.7.3", "v0.9.4"]);
 }
@@ -354,7 +353,7 @@ fn a_cluster_is_upgraded_server_by_server_and_goes_back() {
 fn raft_alone_has_no_real_stack() {
     let output = Run::start(&["--target", "raft:1.7.3", "--stack", "real"]).end();
     assert_eq!(output.status.code(), Some(2));
-    assert!(text(&output.stderr).contains("--stack real: raft:1.7.3 is raft alone"), "{output:?}");
+    assert!(text(&output.stderr).contains("--stack real: raft:1.7.3 is Raft alone"), "{output:?}");
 }
 
 #[test]
@@ -404,10 +403,10 @@ fn a_field_or_a_flag_that_a_release_does_not_know_is_refused_and_no_address_is_u
     let found = json(&output);
     assert_eq!(output.status.code(), Some(1), "{found:#}");
     let verdict = found["verdict"].as_str().unwrap();
-    assert!(verdict.starts_with("v0.7.3 does NOT accept") && verdict.contains("a_fork_of_next_year_time"), "{verdict}");
-    assert!(verdict.ends_with("v0.9.4 accepts a sample cluster, not yours"), "{verdict}");
+    assert!(verdict.starts_with("v0.7.3 does not accept") && verdict.contains("a_fork_of_next_year_time"), "{verdict}");
+    assert!(verdict.ends_with("v0.9.4 accepts the sample cluster"), "{verdict}");
     assert_eq!(found["targets"][1]["unused_settings"], serde_json::json!(["OP_CONDUCTOR_NODE_RPC"]));
     std::fs::write(&env, "--raft.trailing-logs=9 --flag.of.next-year=1").unwrap();
     let found = json(&Run::start(&[&["--target", "v0.9.4"][..], &own].concat()).end());
-    assert!(found["verdict"].as_str().unwrap().contains("doesn't know --flag.of.next-year"), "{found:#}");
+    assert!(found["verdict"].as_str().unwrap().contains("has no flag --flag.of.next-year"), "{found:#}");
 }

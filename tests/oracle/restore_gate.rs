@@ -39,7 +39,7 @@ fn leads_and_sequences(state: &Path, leader: &str) {
     let checks = report["targets"][0]["checks"].as_array().unwrap();
     let outcome = |name: &str| checks.iter().find(|check| check["name"] == name).unwrap();
     assert!(checks.iter().all(|check| check["outcome"] == "passed"), "{report:#}");
-    assert!(outcome("first-leader").to_string().contains(&format!("{leader} led first")), "{report:#}");
+    assert!(outcome("first-leader")["detail"].as_str().unwrap().starts_with(&format!("{leader},")), "{report:#}");
     assert!(["sequencing", "next-block", "restart"].iter().all(|name| outcome(name)["outcome"] == "passed"));
 }
 

@@ -33,10 +33,10 @@ const TABLE: [(&str, [Word; 3], &str); 7] = [
     ("sound", [Accepts, Refuses, NotTried], "v0.9.4 accepts sound"),
     ("one-missing", [Accepts, Refuses, NotTried], "v0.9.4 accepts one-missing with 2 of 3 servers"),
     // Every release reads a state that has no block.
-    ("without-head", [Accepts, Accepts, NotTried], "v0.9.4 accepts without-head, and sequences after `handover`"),
-    ("damaged", [Refuses; 3], "v0.9.4 does NOT accept damaged: verify finds BOLT-001 (c/raft-log.db)"),
-    ("swapped", [Refuses; 3], "v0.9.4 does NOT accept swapped: verify finds CLUSTER-019 (a)"),
-    ("locked", [NotTried; 3], "another program uses it"),
+    ("without-head", [Accepts, Accepts, NotTried], "v0.9.4 accepts without-head"),
+    ("damaged", [Refuses; 3], "damaged has errors, so no release was tested: BOLT-001 (c/raft-log.db)"),
+    ("swapped", [Refuses; 3], "swapped has errors, so no release was tested: CLUSTER-019 (a)"),
+    ("locked", [NotTried; 3], "locked by another process"),
 ];
 const RELEASES: [&str; 3] = ["v0.9.4", "v0.1.0-rc.1", "v0.9.6"];
 
@@ -122,7 +122,7 @@ fn judge(dir: &Path, (state, stack, release): (&str, &str, &str), expected: Word
     let first = String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned();
     let escaped = verdict.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     let word = match verdict {
-        said if said.contains(" NOT accept ") => Refuses,
+        said if said.contains(" not accept ") || said.contains(" has errors, ") => Refuses,
         said if said.contains(" accepts ") => Accepts,
         _ => NotTried,
     };
@@ -132,7 +132,9 @@ fn judge(dir: &Path, (state, stack, release): (&str, &str, &str), expected: Word
         ("word", word == expected),
         ("status", output.status.code() == status.map(|(_, code)| code)),
         ("reason", !release.starts_with(RELEASES[0]) || verdict.contains(words)),
+        ("untested", expected != Accepts || verdict.contains(" not tested)") == has("skipped")),
         ("JUnit", (has("failure"), has("error")) == (expected == Refuses, expected == NotTried)),
+        ("failover", expected != Accepts || verdict.contains("failover") == (stack == "real" && state != "never-run")),
         ("page", read(html).contains(&escaped)),
         ("summary", !read(file("summary")).is_empty()),
         ("first annotation", first.starts_with(if expected == Accepts { "::notice" } else { "::error" })),
@@ -199,7 +201,7 @@ fn damage_is_refused_unless_op_conductor_runs_on_it() {
     for (at, (_, _, damage)) in CASES.iter().filter(|(_, ids, _)| is_wanted(ids)).enumerate() {
         let (name, file) = (format!("damage-{at}"), [damaged(*damage).0]);
         match put(&name, &file) {
-            Some(id) => states.push((name, Refuses, format!("verify finds {id}"))),
+            Some(id) => states.push((name, Refuses, format!("no release was tested: {id}"))),
             None => harmless.extend(file),
         }
     }

@@ -13,7 +13,7 @@ use crate::plan::Plan;
 
 /// Those of generate's flags that describe a cluster.
 const FLAGS: [&str; 6] = ["nodes", "server_ids", "initial_leader", "nonvoters", "election", "initial_term"];
-const HEADING: &str = "Cluster, instead of --state-dir: as generate would write it";
+const HEADING: &str = "Cluster to generate, instead of --state-dir";
 
 /// What is tried when nothing is named.
 const SAMPLE: SpecText<'_> = SpecText::new(

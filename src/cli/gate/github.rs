@@ -1,55 +1,72 @@
-//! The gate's answer for GitHub Actions.
+//! The output of `gate` for GitHub Actions.
 
 use std::fmt::Write;
 
-use crate::cli::failure::Verdict;
+use super::outcome::Outcome;
+use super::text::describe_warning;
 use crate::cli::github::{annotations_of, cell_text, table};
-use crate::gate::{Check, Status, TargetReport};
+use crate::gate::{Status, TargetReport};
 use crate::report::Severity;
 
-use super::outcome::Outcome;
-
-/// The verdict, then an annotation for each check that did not pass, and notes.
+/// Returns the annotations, most important first, because GitHub shows only a few.
 pub(super) fn annotations(outcome: &Outcome<'_>) -> String {
-    let level = if let Verdict::Fine = outcome.status() { Severity::Note } else { Severity::Error };
-    let (mut all, mut notes) = (vec![(level, "gate".to_owned(), outcome.verdict())], Vec::new());
-    for report @ TargetReport { target, .. } in outcome.reports {
-        // What was skipped has its reason in the check before it.
-        let wrong = report.checks.iter().filter(|it| matches!(it.outcome, Status::Failed | Status::Unknown));
-        all.extend(wrong.map(|it| (Severity::Error, format!("{target} {}", it.name), it.detail.clone())));
-        notes.extend(report.notes().into_iter().map(|note| (Severity::Note, target.clone(), note)));
+    let mut annotations = Vec::new();
+    for report in outcome.reports {
+        if let Some(check) = report.decisive_check() {
+            annotations.push((Severity::Error, format!("{} {}", report.target, check.name), check.detail.clone()));
+        }
+        for check in report.untested_checks() {
+            let title = format!("{} {}", report.target, check.name);
+            annotations.push((Severity::Warning, title, format!("skipped: {}", check.detail)));
+        }
+        annotations.extend(report.notes().into_iter().map(|note| (Severity::Note, report.target.clone(), note)));
     }
-    all.extend(notes);
-    let mut text = annotations_of(all) + &format!("Verdict: {}.\n", outcome.verdict());
-    outcome.next.iter().for_each(|command| _ = writeln!(text, "Next: {command}"));
+    for warning in &outcome.staged.warnings {
+        let title = format!("{} {}", warning.id, warning.place).trim_end().to_owned();
+        annotations.push((Severity::Warning, title, warning.message.clone()));
+    }
+    annotations.sort_by_key(|(severity, _, _)| std::cmp::Reverse(*severity));
+
+    let severity = if outcome.status() == Status::Passed { Severity::Note } else { Severity::Error };
+    annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict()));
+    let mut text = format!("{}{}\n", annotations_of(annotations), outcome.headline());
+    for command in outcome.next {
+        _ = writeln!(text, "Next: {command}");
+    }
     text
 }
 
-/// Outputs for later steps of the job.
+/// Returns the outputs for later steps of the job.
 pub(super) fn outputs(outcome: &Outcome<'_>) -> [(&'static str, String); 2] {
     let failed = outcome.reports.iter().filter(|report| report.outcome != Status::Passed);
     let failed: Vec<&str> = failed.map(|report| report.target.as_str()).collect();
     [("verdict", outcome.verdict()), ("failed", failed.join(","))]
 }
 
-/// The summary of a job, in Markdown.
+/// Returns the job summary, in Markdown.
 pub(super) fn summary(outcome: &Outcome<'_>) -> String {
     let mut text = format!("## gate: {}\n", cell_text(&outcome.verdict()));
-    text.extend(outcome.reports.iter().map(target));
+    for warning in &outcome.staged.warnings {
+        _ = writeln!(text, "\n{}", cell_text(&describe_warning(warning)));
+    }
+    text.extend(outcome.reports.iter().map(target_summary));
     if !outcome.next.is_empty() {
-        text += "\nNot tried yet:\n\n";
-        outcome.next.iter().for_each(|command| _ = writeln!(text, "    {command}"));
+        text += "\nTo test a release that cannot be built from source, use its image:\n\n";
+        for command in outcome.next {
+            _ = writeln!(text, "    {command}");
+        }
     }
     text
 }
 
-fn target(report: &TargetReport) -> String {
+fn target_summary(report: &TargetReport) -> String {
     let target = cell_text(&report.target);
     let mut text = format!("\n### {target}: {} ({:.1} s)\n\n", report.outcome.word(), report.seconds);
-    report.notes().iter().for_each(|note| _ = write!(text, "Note: {}\n\n", cell_text(note)));
-    let row = |check: &Check| {
-        let seconds = format!("{:.1}", check.seconds);
-        [check.outcome.word().to_owned(), check.name.to_string(), seconds, check.detail.clone()]
-    };
-    text + &table(["Outcome", "Check", "Seconds", "What was seen"], report.checks.iter().map(row))
+    for note in report.notes() {
+        _ = write!(text, "Note: {}\n\n", cell_text(&note));
+    }
+    let rows = report.checks.iter().map(|check| {
+        [check.outcome.word().to_owned(), check.name.to_string(), format!("{:.1}", check.seconds), check.detail.clone()]
+    });
+    text + &table(["Outcome", "Check", "Seconds", "Detail"], rows)
 }

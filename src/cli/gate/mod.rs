@@ -1,11 +1,11 @@
-//! `gate`: boots the state on real releases, in containers.
+//! `gate`: tests real releases on a copy of the state, in containers.
 
 mod clean;
 mod cluster;
 mod github;
 mod html;
-mod live;
 mod outcome;
+mod progress;
 mod signals;
 mod source;
 mod text;
@@ -16,17 +16,21 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::durable::read_given;
-use crate::gate::{self, GateOptions, Job, Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade};
+use crate::gate::{
+    self, GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade,
+    VerbatimFlag,
+};
 use crate::payload::{RELEASES, Release};
 use crate::report::junit;
+use anyhow::anyhow;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use futures_util::{StreamExt, stream};
 use tokio::runtime::Runtime;
 
 use self::cluster::ClusterOptions;
-use self::live::Live;
 use self::outcome::Outcome;
+use self::progress::Progress;
 use self::source::Source;
 use super::failure::{Failure, Verdict};
 use super::github::{CiFormat, CiFormatOption, add_output, add_summary};
@@ -37,65 +41,66 @@ use super::values;
 
 const HELP: &str = "\
 Examples:
-  Does op-conductor accept what generate wrote? For CI:
+  Test generated state in CI:
     op-conductor-init gate --state-dir ./raft-state --junit gate.xml
 
-  Does a release that isn't known here start on the newest backup?
-    op-conductor-init gate --state-dir /backups \\
+  Test any image on the latest backup, and keep it running for a minute:
+    op-conductor-init gate --state-dir /backups --soak 60s \\
       --target example.org/op-conductor:v1.20.0
 
-  Two releases, and raft alone, in parallel, with a report as an HTML page:
+  Test two releases and Raft alone in parallel, with an HTML report:
     op-conductor-init gate --state-dir ./raft-state --parallel 2 \\
       --target v0.7.3,v0.9.4,raft:1.8.0 --html gate.html
 
-  Can a cluster go from one release to another, server by server, and back,
-  with your chain's rollup configuration and op-conductor's own settings?
+  Test a rolling upgrade and its rollback with your own configuration:
     op-conductor-init gate --state-dir ./raft-state --upgrade v0.9.3..v0.9.4 \\
       --rollup-config rollup.json --conductor-settings op-conductor.env
 
-  Does the named leader make real blocks, and can another server take over?
+  Test block production and failover with a real op-node and op-geth:
     op-conductor-init gate --state-dir ./raft-state --stack real
 
-Each target gets a copy of the state, a network of its own, and a stub in place
-of op-node and execution client. The checks, in order:
-{checks}With --stack real, from chain on each server has a real op-node and op-geth.
-With --upgrade, snapshot and upgrade take the place of restart.
-
-`explain first-leader` says more about a check. Images of known releases are
-built on first use, with Go or by Docker; --clean removes them.
+Each target gets a copy of the state, its own network, and a stub in place of
+op-node and the execution client. The checks are:
+{checks}
+Run `explain CHECK` for details. Images of known releases are built on first
+use, with Go or Docker. --clean removes them.
 
 Exit status:
-  0    every target passed
-  1    a release refuses the state, or no release could run it
-  2    not tried: no Docker, no image, a lock, wrong usage, or an I/O error
-  130  interrupted by Ctrl-C; what was started is removed
-  143  interrupted by SIGTERM; what was started is removed";
+  0    every target passed; the result names any check that was skipped
+  1    a check failed, or the state has errors
+  2    not tested: no Docker, no image, a locked state, an undecodable unsafe
+       head, invalid usage, or an I/O error
+  130  interrupted by Ctrl-C; the containers are removed
+  143  interrupted by SIGTERM; the containers are removed";
 
-/// The help, with the titles of the checks as `explain` has them.
+/// Returns the help text, with the titles of the checks from docs/CHECKS.md.
 fn help() -> String {
-    let titles =
-        include_str!("../../../docs/CHECKS.md").lines().filter_map(|it| it.strip_prefix("## ")?.split_once(": "));
-    HELP.replace("{checks}", &titles.map(|(name, title)| format!("  {name:<14}{title}\n")).collect::<String>())
+    let checks: String = include_str!("../../../docs/CHECKS.md")
+        .lines()
+        .filter_map(|line| line.strip_prefix("## ")?.split_once(": "))
+        .map(|(name, title)| format!("  {name:<14}{title}\n"))
+        .collect();
+    HELP.replace("{checks}", &checks)
 }
 
-/// Boot a cluster's state on real op-conductor or raft, in containers
+/// Test op-conductor releases on a copy of a cluster's state, in containers
 ///
-/// Reports whether a release accepts the state: whether the named leader leads first, starts sequencing, and leaves
-/// state that is sound. The state is copied and never touched. Without --state-dir and --nodes, it is ./raft-state, or where
-/// that isn't, a sample. Needs Docker.
+/// Checks that a release starts on the state, elects the initial leader, sequences, and survives a restart. The
+/// original state is never modified. Without --state-dir or --nodes, gate uses ./raft-state if it exists, and otherwise
+/// a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
 #[command(after_help = help())]
 pub(crate) struct Gate {
-    /// Directory with a directory for each server, such as generate's output; or a backup, or a directory of backups, of which
-    /// the newest is taken [default: ./raft-state]
+    /// Directory with one subdirectory per server, a backup, or a directory of backups (the latest is used)
+    /// [default: ./raft-state]
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 
-    /// Try three sample servers with a sample block, and no state of yours
+    /// Test a sample cluster of three servers instead of your state
     #[arg(long, conflicts_with_all = ["state_dir", "nodes"])]
     sample: bool,
 
-    /// What to boot: a release of op-conductor, such as v0.9.4, latest, an image of any release, or raft:<version>. Repeatable
+    /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>. Repeatable
     /// [default: v0.9.4, the newest that can be built]
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     target: Vec<Target>,
@@ -104,43 +109,51 @@ pub(crate) struct Gate {
     #[arg(long, hide = true, value_name = "IMAGE", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     image: Vec<String>,
 
-    /// Upgrade a cluster from one target or image to another, server by server, and roll it back. Repeatable
+    /// Test a rolling upgrade from one release or image to another, and its rollback. Repeatable
     #[arg(long, value_name = "FROM..TO", value_delimiter = ',')]
     upgrade: Vec<Upgrade>,
 
-    /// Skip the way back after an upgrade
+    /// Skip the rollback after an upgrade
     #[arg(long, requires = "upgrade")]
     no_rollback: bool,
 
-    /// What op-conductor finds in place of its op-node and execution client
+    /// The op-node and execution client that each op-conductor connects to
     #[arg(long, value_name = "STACK", value_enum, default_value = "stub")]
     stack: Stack,
 
-    /// The chain's rollup configuration: some releases end at a field that they don't know
+    /// Your chain's rollup configuration. Some releases exit on an unknown field
     #[arg(long, value_name = "FILE")]
     rollup_config: Option<PathBuf>,
 
-    /// File with the flags or the environment of your op-conductor. Raft's timings are used; of the others, a release must know the
-    /// flags
+    /// File with your op-conductor's flags or environment: a command line, an env file, a systemd unit or YAML.
+    /// Raft tuning settings are applied, and the release must support every flag
     #[arg(long, value_name = "FILE")]
     conductor_settings: Option<PathBuf>,
+
+    /// Flag to pass to op-conductor unchanged, as in --conductor-flag=--name=value. Repeatable
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
+    conductor_flag: Vec<VerbatimFlag>,
+
+    /// Keep the tested release running and committing blocks for this long, to catch late crashes
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    soak: Option<Duration>,
 
     /// Also write a JUnit report to this file
     #[arg(long, value_name = "FILE", value_parser = values::other_file())]
     junit: Option<PathBuf>,
 
-    /// Also write an HTML page to this file
+    /// Also write an HTML report to this file
     #[arg(long, value_name = "FILE", value_parser = values::other_file())]
     html: Option<PathBuf>,
 
     #[command(flatten)]
     format: CiFormatOption,
 
-    /// How long to wait for each expected event
+    /// Timeout for each expected event
     #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::duration)]
     timeout: Duration,
 
-    /// How many targets run at a time
+    /// Number of targets to test in parallel
     #[arg(long, value_name = "NUMBER", default_value = "1")]
     parallel: NonZeroUsize,
 
@@ -148,7 +161,7 @@ pub(crate) struct Gate {
     #[arg(long)]
     keep: bool,
 
-    /// Remove the images that gate built, and what runs left or kept; nothing is booted
+    /// Remove the images that gate built and the containers of earlier runs, then exit
     #[arg(long, conflicts_with_all = ["state_dir", "target", "image", "upgrade"])]
     clean: bool,
 
@@ -159,7 +172,7 @@ pub(crate) struct Gate {
     head: super::head::HeadOptions,
 }
 
-/// generate's flags of the unsafe head, as they are here: only for state that is made.
+/// Restricts `generate`'s flags for the unsafe head to state that `gate` generates.
 pub(super) fn adapt(arg: clap::Arg) -> clap::Arg {
     match arg.get_id().as_str() {
         "unsafe_head" | "execution_rpc" | "block" | "rpc_header" => arg.conflicts_with("state_dir"),
@@ -167,7 +180,7 @@ pub(super) fn adapt(arg: clap::Arg) -> clap::Arg {
     }
 }
 
-/// More bytes than this aren't read of a file with settings.
+/// Maximum size of a settings file or a rollup configuration.
 const MAX_LEN: u64 = 16 << 20;
 
 impl Gate {
@@ -178,26 +191,30 @@ impl Gate {
             return runtime.block_on(clean::clean()).map(|()| Verdict::Fine);
         }
         refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
-        // Before anything is made that must not be left behind.
+        // Signals are handled from here on, so that an interrupt leaves no container or temporary file behind.
         let signals = signals::listen()?;
-        let live = Live::new(self.format.get() == CiFormat::Text);
-        let tried = self.try_state(&runtime, signals, &live);
-        live.end();
-        let (source, staged, reports) = tried?;
-        let next = self.next(&source, reports.iter().all(|report| report.outcome == Status::Passed));
+        let progress = Progress::new(self.format.get() == CiFormat::Text);
+        let result = self.test_state(&runtime, signals, &progress);
+        progress.finish();
+        let (source, staged, reports) = result?;
+
+        let next = self.suggest_commands(&source, &reports);
         let outcome = Outcome { source: &source, staged: &staged, reports: &reports, next: &next };
-        let answered = self.answer(&outcome, live.is_seen());
+        let printed = self.print_outcome(&outcome, &progress);
+        // The reports are written even if standard output is closed.
         self.write_reports(&outcome);
         for report in &reports {
-            report.reason.iter().for_each(|it| error_if_quiet(format_args!("error: {}: {it}", report.target)));
+            if let Some(reason) = &report.reason {
+                error_if_quiet(format_args!("error: {}: {reason}", report.target));
+            }
         }
-        // The reports have the answer, whatever became of it here.
-        answered.map(|()| outcome.status()).map_err(Failure::after_answer)
+        printed.map(|()| outcome.exit_verdict()).map_err(Failure::after_answer)
     }
 
-    fn answer(&self, outcome: &Outcome<'_>, checks_were_seen: bool) -> Result<(), Failure> {
+    fn print_outcome(&self, outcome: &Outcome<'_>, progress: &Progress) -> Result<(), Failure> {
         match self.format.get() {
-            CiFormat::Text => print(&text::answer(outcome, checks_were_seen)),
+            CiFormat::Text if progress.is_interactive() => print(&text::render_after_progress(outcome)),
+            CiFormat::Text => print(&text::render(outcome)),
             CiFormat::Json => print_json(&outcome.json(self.state_dir())),
             CiFormat::Github => {
                 print_commands(&github::annotations(outcome))?;
@@ -215,88 +232,92 @@ impl Gate {
         [junit, html].into_iter().flatten().filter_map(Result::err).for_each(|error| warn(&error));
     }
 
-    /// Commands that try the images of releases that nothing here builds: those that were asked for, or newer ones than the one
-    /// that accepts the state.
-    fn next(&self, source: &Source, is_accepted: bool) -> Vec<String> {
+    /// Returns commands that test the images of releases which cannot be built from source.
+    ///
+    /// These are the requested releases, and after a successful default run also the newer ones.
+    fn suggest_commands(&self, source: &Source, reports: &[TargetReport]) -> Vec<String> {
         let state = match source {
             Source::Directory(path) | Source::Backup(path) => format!(" --state-dir {}", path_word(path)),
             Source::Sample => String::new(),
-            // Its flags may have secrets.
+            // The flags that describe the state may contain secrets.
             Source::Generated => return Vec::new(),
         };
         let stack = if self.stack == Stack::Real { " --stack real" } else { "" };
-        let newer = RELEASES.into_iter().rev().take_while(|release| *release != Release::newest());
-        let newer = newer
-            .map(|release| Job::Boot(Target::Conductor(release)))
-            .filter(|_| self.asks_for_nothing() && is_accepted);
-        let jobs = self.jobs().into_iter().chain(newer);
-        let instead = jobs.filter_map(|job| job.instead());
-        instead.map(|what| format!("op-conductor-init gate{state}{stack} {what}")).collect()
+        let mut jobs = self.jobs();
+        if self.uses_default_target() && reports.iter().all(|report| report.outcome == Status::Passed) {
+            let newer = RELEASES.into_iter().rev().take_while(|release| *release != Release::newest());
+            jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
+        }
+        jobs.iter()
+            .filter_map(Job::instead)
+            .map(|flag| format!("op-conductor-init gate{state}{stack} {flag}"))
+            .collect()
     }
 
-    /// Does what is asked for on a copy of the state, unless no release could run that.
-    fn try_state(
+    /// Runs every job on a copy of the state, unless no release could run on that state.
+    fn test_state(
         &self,
         runtime: &Runtime,
         signals: impl Future<Output = Failure>,
-        live: &Live,
+        progress: &Progress,
     ) -> Result<(Source, StateCopy, Vec<TargetReport>), Failure> {
-        let settings = self.settings()?;
+        let settings = self.read_settings()?;
         let (source, staged) = match self.state_dir() {
             Some(path) => source::open(path)?,
             None => self.cluster.stage(&self.head)?,
         };
-        self.jobs()
-            .iter()
-            .try_for_each(|job| staged.check_for(job))
-            .map_err(|it| source::failure(&it, str::to_owned))?;
+        for job in self.jobs() {
+            staged.check_for(&job).map_err(|error| source::failure(&error, str::to_owned))?;
+        }
         self.check_stack(&staged)?;
-        live.shows(|| text::state(&source, &staged));
+        progress.print_interactive(&format!("Testing {source}\n{}\n", text::describe_state(&staged)));
         let reports = runtime.block_on(async {
             tokio::select! {
-                reports = self.do_jobs(&staged, &settings, live) => Ok(reports),
+                reports = self.run_jobs(&staged, &settings, progress) => Ok(reports),
                 signal = signals => Err(signal),
             }
         })?;
         Ok((source, staged, reports))
     }
 
-    /// The state that is named, or else the one that `generate` wrote here.
+    /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another state.
     fn state_dir(&self) -> Option<&Path> {
-        let here = Path::new("raft-state");
-        let is_meant = || !self.sample && !self.cluster.is_given() && !self.head.is_given() && here.is_dir();
-        self.state_dir.as_deref().or_else(|| is_meant().then_some(here))
+        if self.state_dir.is_some() || self.sample || self.cluster.is_given() || self.head.is_given() {
+            return self.state_dir.as_deref();
+        }
+        Some(Path::new("raft-state")).filter(|path| path.is_dir())
     }
 
-    /// The settings of the user's own op-conductors.
-    fn settings(&self) -> Result<Settings, Failure> {
-        let read = |flag: &'static str, file: &Option<PathBuf>| {
-            let read = file.as_ref().map(|file| read_given(file, MAX_LEN)).transpose();
-            read.map_err(|error| Failure::unable(anyhow::Error::new(error).context(flag)))
-        };
-        let text = read("--conductor-settings", &self.conductor_settings)?.unwrap_or_default();
-        Ok(Settings::new(read("--rollup-config", &self.rollup_config)?, &String::from_utf8_lossy(&text)))
+    fn read_settings(&self) -> Result<Settings, Failure> {
+        let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?.unwrap_or_default();
+        let rollup = read_flag_file("--rollup-config", self.rollup_config.as_deref())?;
+        Settings::new(rollup, &String::from_utf8_lossy(&text), self.conductor_flag.clone())
+            .map_err(|error| Failure::unable(error).at("--conductor-settings"))
     }
 
-    /// The real stack needs op-conductor, and has room for a few servers.
+    /// Checks that the real stack, if requested, supports the jobs and the number of servers.
     fn check_stack(&self, staged: &StateCopy) -> Result<(), Failure> {
-        let (servers, most) = (staged.nodes.len(), gate::MAX_SERVERS);
-        let why = match self.jobs().iter().find(|job| !job.from().has_conductor()) {
-            _ if self.stack == Stack::Stub => return Ok(()),
-            Some(job) => format!("{job} is raft alone, which talks to no op-node"),
-            None if servers > most => format!("expected at most {most} servers, found {servers}"),
-            None => return Ok(()),
-        };
-        Err(Failure::unable(anyhow::anyhow!("--stack real: {why}")))
+        if self.stack == Stack::Stub {
+            return Ok(());
+        }
+        if let Some(job) = self.jobs().iter().find(|job| !job.from().has_conductor()) {
+            return Err(Failure::unable(anyhow!("--stack real: {job} is Raft alone, which does not use an op-node")));
+        }
+        let server_count = staged.nodes.len();
+        if server_count > MAX_SERVERS {
+            let error = anyhow!("--stack real: expected at most {MAX_SERVERS} servers, found {server_count}");
+            return Err(Failure::unable(error));
+        }
+        Ok(())
     }
 
-    fn asks_for_nothing(&self) -> bool {
+    fn uses_default_target(&self) -> bool {
         self.target.is_empty() && self.image.is_empty() && self.upgrade.is_empty()
     }
 
-    /// What is asked for, in the order of the answer.
+    /// Returns the requested jobs, in the order of the output.
     fn jobs(&self) -> Vec<Job> {
-        if self.asks_for_nothing() {
+        if self.uses_default_target() {
             return vec![Job::Boot(Target::Conductor(Release::newest()))];
         }
         let images = self.image.iter().cloned().map(Target::Image);
@@ -306,19 +327,30 @@ impl Gate {
         targets.chain(upgrades).collect()
     }
 
-    async fn do_jobs(&self, staged: &StateCopy, settings: &Settings, live: &Live) -> Vec<TargetReport> {
-        // What a killed run left takes memory from this one, and no more: it is no reason to give up.
-        if let Ok(runs @ 1..) = gate::sweep_dead().await {
-            live.says(&format!("removed what {} left", super::text::count(runs as u64, "killed run", "killed runs")));
+    async fn run_jobs(&self, staged: &StateCopy, settings: &Settings, progress: &Progress) -> Vec<TargetReport> {
+        // Containers of a killed run only cost memory, so a failure to remove them is ignored.
+        if let Ok(run_count @ 1..) = gate::sweep_dead().await {
+            let runs = super::text::count(run_count as u64, "killed run", "killed runs");
+            progress.report_step(&format!("removed the containers of {runs}"));
         }
-        let options = GateOptions { timeout: self.timeout, keep: self.keep, stack: self.stack };
-        let run = |job: Job| async move {
-            let target = job.to_string();
-            let on_check = |check: &gate::Check| live.checked(&target, check);
-            gate::watch(staged, &job, options, settings, &|line| live.says(line), &on_check).await
-        };
-        stream::iter(self.jobs()).map(run).buffered(self.parallel.get()).collect().await
+        let options = GateOptions { timeout: self.timeout, keep: self.keep, stack: self.stack, soak: self.soak };
+        stream::iter(self.jobs())
+            .map(|job| async move {
+                let target = job.to_string();
+                gate::run_with_settings(staged, &job, options, settings, &|step| progress.report_step(step), &|check| {
+                    progress.report_check(&target, check);
+                })
+                .await
+            })
+            .buffered(self.parallel.get())
+            .collect()
+            .await
     }
+}
+
+/// Reads the file that `flag` names, if the flag was given.
+fn read_flag_file(flag: &'static str, path: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
+    path.map(|path| read_given(path, MAX_LEN)).transpose().map_err(|error| Failure::unable(error).at(flag))
 }
 
 #[cfg(test)]

@@ -1,92 +1,148 @@
-//! The answer to what was asked: targets that were tried on a state, and their results.
+//! The result of a `gate` run, from which every output format is rendered.
 
 use std::path::Path;
 
 use serde::Serialize;
 
+use super::source::Source;
 use crate::cli::answer::object;
 use crate::cli::failure::Verdict;
-use crate::gate::{StateCopy, Status, TargetReport, Upgrade};
+use crate::gate::{CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade};
 
-use super::source::Source;
-
-/// Content of all forms of the answer.
+/// The state that was tested, and the report of each target.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Outcome<'a> {
     pub source: &'a Source,
     pub staged: &'a StateCopy,
     pub reports: &'a [TargetReport],
-    /// Commands that try releases that were not tried.
+    /// Commands that test releases which this run did not test.
     pub next: &'a [String],
 }
 
+/// How much of a failure's cause a verdict contains.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Detail {
+    CheckName,
+    Reason,
+}
+
 impl Outcome<'_> {
-    /// The answer in one sentence: the releases, the state, and why.
+    /// Returns the first line of the output for people: the result word and a short verdict.
+    pub(super) fn headline(&self) -> String {
+        let has_caveat = !self.staged.warnings.is_empty()
+            || self.reports.iter().any(|report| report.untested_checks().next().is_some());
+        let word = match self.status() {
+            Status::Passed if has_caveat => "WARNING",
+            Status::Passed => "OK",
+            Status::Failed => "FAILED",
+            Status::Skipped | Status::Unknown => "INCOMPLETE",
+        };
+        format!("{word}: {}", self.summarize(Detail::CheckName))
+    }
+
+    /// Returns the verdict in one sentence, with the reason for each failure.
     pub(super) fn verdict(&self) -> String {
-        // What is true of several targets is said once.
+        self.summarize(Detail::Reason)
+    }
+
+    /// Returns the overall status. A failure outweighs an inconclusive target.
+    pub(super) fn status(&self) -> Status {
+        [Status::Failed, Status::Unknown]
+            .into_iter()
+            .find(|status| self.reports.iter().any(|report| report.outcome == *status))
+            .unwrap_or(Status::Passed)
+    }
+
+    pub(super) fn exit_verdict(&self) -> Verdict {
+        match self.status() {
+            Status::Passed => Verdict::Fine,
+            Status::Failed => Verdict::Bad,
+            Status::Skipped | Status::Unknown => Verdict::Inconclusive,
+        }
+    }
+
+    fn summarize(&self, detail: Detail) -> String {
+        // Targets with the same result share one clause.
         let mut groups: Vec<(&TargetReport, Vec<&str>)> = Vec::new();
         for report in self.reports {
-            let is_same = |known: &TargetReport| {
-                let both = |of: fn(&TargetReport) -> bool| of(known) && of(report);
-                both(|it| it.upgrade.is_none()) && (known.outcome, known.why()) == (report.outcome, report.why())
-            };
-            match groups.iter_mut().find(|(known, _)| is_same(known)) {
-                Some((_, names)) => names.push(short(&report.target)),
-                None => groups.push((report, vec![short(&report.target)])),
+            let name = short_name(&report.target);
+            match groups.iter_mut().find(|(first, _)| have_same_result(first, report)) {
+                Some((_, names)) => names.push(name),
+                None => groups.push((report, vec![name])),
             }
         }
-        let said: Vec<String> = groups.iter().map(|(report, names)| self.sentence(report, names)).collect();
-        said.join("; ")
+        let clauses: Vec<String> = groups.iter().map(|(report, names)| self.clause(report, names, detail)).collect();
+        clauses.join("; ")
     }
 
-    fn sentence(&self, report: &TargetReport, names: &[&str]) -> String {
-        let (state, why) = (self.state(), report.why().unwrap_or_default());
-        if let Some(Upgrade { from, to, rollback }) = &report.upgrade {
-            let (from, to) = (from.to_string(), to.to_string());
-            let way = format!("roll {state} from {} to {}", short(&from), short(&to));
-            return match report.outcome {
-                Status::Passed if *rollback => format!("you can {way} and back"),
-                Status::Passed => format!("you can {way}"),
-                Status::Failed if report.went_forward() && *rollback => format!("you can {way}, but NOT back: {why}"),
-                Status::Failed => format!("you can NOT {way}: {why}"),
-                _ => format!("nobody knows whether you can {way}: {why}"),
+    /// Describes the result that the targets `names` have in common.
+    fn clause(&self, report: &TargetReport, names: &[&str], detail: Detail) -> String {
+        let state = self.describe_state();
+        let subject = join_names(names);
+        let is_plural = names.len() > 1;
+        let Some(check) = report.decisive_check() else {
+            let success = match &report.upgrade {
+                Some(upgrade) if upgrade.rollback => format!("{} passed, including the rollback", self.name(upgrade)),
+                Some(upgrade) => format!("{} passed", self.name(upgrade)),
+                None => format!("{subject} {} {state}", if is_plural { "accept" } else { "accepts" }),
+            };
+            return success + &describe_coverage(report);
+        };
+
+        let cause = match detail {
+            Detail::CheckName => format!(" (check {})", check.name),
+            Detail::Reason => format!(": {}", check.detail),
+        };
+        if report.fault == Some(Fault::State) {
+            return match (check.kind, detail) {
+                (CheckKind::State, Detail::CheckName) => format!("{state} has errors, so no release was tested"),
+                (CheckKind::State, Detail::Reason) => format!("{state} has errors, so no release was tested{cause}"),
+                _ => format!("{state} is inconsistent, so the test of {subject} was not completed{cause}"),
             };
         }
-        let (many, names) = (names.len() > 1, joined(names));
-        match report.outcome {
-            Status::Passed => {
-                format!("{names} {} {state}{}", if many { "accept" } else { "accepts" }, self.besides(report))
+        match (&report.upgrade, check.outcome) {
+            (Some(upgrade), Status::Failed) if report.went_forward() => {
+                format!("{} passed, but the rollback failed{cause}", self.name(upgrade))
             }
-            Status::Failed => format!("{names} {} accept {state}: {why}", if many { "do NOT" } else { "does NOT" }),
-            _ => format!("{names} {} NOT tried on {state}: {why}", if many { "were" } else { "was" }),
+            (Some(upgrade), Status::Failed) => format!("{} failed{cause}", self.name(upgrade)),
+            (Some(upgrade), _) => format!("{} could not be tested{cause}", self.name(upgrade)),
+            (None, Status::Failed) => {
+                format!("{subject} {} not accept {state}{cause}", if is_plural { "do" } else { "does" })
+            }
+            (None, _) => format!("{subject} could not be tested on {state}{cause}"),
         }
     }
 
-    /// The state, and how many of its servers were there.
-    fn state(&self) -> String {
-        let (here, all) = (self.staged.nodes.len(), self.staged.members.servers.len());
-        let here = if here < all { format!(" with {here} of {all} servers") } else { String::new() };
-        self.source.words() + &here
+    /// Returns the name of an upgrade of this state.
+    fn name(&self, upgrade: &Upgrade) -> String {
+        let from = upgrade.from.to_string();
+        let to = upgrade.to.to_string();
+        format!("the rolling upgrade of {} from {} to {}", self.describe_state(), short_name(&from), short_name(&to))
     }
 
-    /// What must be known about a target that accepts it.
-    fn besides(&self, report: &TargetReport) -> String {
-        let sequences = report.checks.iter().any(|check| check.name == "sequencing") && self.staged.head.is_none();
-        let later = if sequences { ", and sequences after `handover`" } else { "" };
-        let chain = if report.chain.is_some() { ", and makes blocks with a copy on a chain of its own" } else { "" };
-        format!("{later}{chain}")
+    /// Names the state, and the number of its servers if some are missing.
+    fn describe_state(&self) -> String {
+        let present_count = self.staged.nodes.len();
+        let member_count = self.staged.members.servers.len();
+        if present_count < member_count {
+            format!("{} with {present_count} of {member_count} servers", self.source)
+        } else {
+            self.source.to_string()
+        }
     }
 
-    /// The answer for programs; `state_dir` is none when the state was made for this.
+    /// Returns the JSON output. `state_dir` is `None` if the state was generated for this run.
     #[allow(non_camel_case_types, reason = "each value of an `object!` has a type with the name of its key")]
     pub(super) fn json(&self, state_dir: Option<&Path>) -> impl Serialize {
         object! {
+            outcome: self.status(),
             state_dir: state_dir.map(Path::to_string_lossy),
-            state: self.source.words(),
+            state: self.source.to_string(),
             servers: &self.staged.members.servers,
             started: &self.staged.nodes,
             first_leaders: &self.staged.candidates,
             unsafe_head: self.staged.head.as_ref().map(|(head, _)| head),
+            warnings: &self.staged.warnings,
             moved: &self.staged.moved,
             verdict: self.verdict(),
             #[serde(flatten)]
@@ -94,26 +150,46 @@ impl Outcome<'_> {
             targets: self.reports,
         }
     }
-
-    pub(super) fn status(&self) -> Verdict {
-        let any = |status| self.reports.iter().any(|report| report.outcome == status);
-        match (any(Status::Failed), any(Status::Unknown)) {
-            (true, _) => Verdict::Bad,
-            (false, true) => Verdict::Inconclusive,
-            (false, false) => Verdict::Fine,
-        }
-    }
 }
 
-/// `a, b and c`.
-fn joined(names: &[&str]) -> String {
+/// Returns whether one clause of the verdict can describe both reports.
+fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
+    if has_invalid_state(first) && has_invalid_state(second) {
+        return true;
+    }
+    first.upgrade.is_none()
+        && second.upgrade.is_none()
+        && first.outcome == second.outcome
+        && first.why() == second.why()
+        && first.untested_checks().map(|check| check.kind).eq(second.untested_checks().map(|check| check.kind))
+}
+
+fn has_invalid_state(report: &TargetReport) -> bool {
+    report.fault == Some(Fault::State) && report.decisive_check().is_some_and(|check| check.kind == CheckKind::State)
+}
+
+/// Describes what a passed target was tested on, and which checks did not run.
+fn describe_coverage(report: &TargetReport) -> String {
+    let mut text = String::new();
+    if report.chain.is_some() {
+        text += ", with blocks produced on a test chain";
+    }
+    let untested: Vec<&str> = report.untested_checks().map(|check| check.name.as_ref()).collect();
+    if !untested.is_empty() {
+        text += &format!(" ({} not tested)", join_names(&untested));
+    }
+    text
+}
+
+/// Joins names as `a, b and c`.
+fn join_names(names: &[&str]) -> String {
     match names {
         [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
         names => names.concat(),
     }
 }
 
-/// Name of a target for people.
-pub(super) fn short(target: &str) -> &str {
+/// Returns a target's name without the `op-conductor:` prefix.
+pub(super) fn short_name(target: &str) -> &str {
     target.strip_prefix("op-conductor:").unwrap_or(target)
 }

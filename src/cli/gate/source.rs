@@ -1,5 +1,6 @@
 //! Sources of the state that is booted: a directory, a backup, flags of `generate`, or a sample.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 
 use crate::cli::failure::Failure;
@@ -19,14 +20,13 @@ pub(super) enum Source {
     Sample,
 }
 
-impl Source {
-    /// In a few words.
-    pub(super) fn words(&self) -> String {
+impl fmt::Display for Source {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Source::Directory(path) => path.display().to_string(),
-            Source::Backup(path) => format!("the backup {}", path.display()),
-            Source::Generated => "the state as generate would write it".to_owned(),
-            Source::Sample => "a sample cluster, not yours".to_owned(),
+            Source::Directory(path) => path.display().fmt(f),
+            Source::Backup(path) => write!(f, "the backup {}", path.display()),
+            Source::Generated => f.write_str("the generated state"),
+            Source::Sample => f.write_str("the sample cluster"),
         }
     }
 }

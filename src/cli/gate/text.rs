@@ -1,94 +1,129 @@
-//! The gate's answer, for people.
+//! The text output of `gate`.
 
 use std::fmt::Write;
 
-use crate::gate::{Check, MovedServer, StateCopy, Status, TargetReport};
-use crate::raft::Server;
-
-use super::outcome::{Outcome, short};
-use super::source::Source;
+use super::outcome::{Outcome, short_name};
 use crate::cli::text::{count, filled, table};
+use crate::gate::{Check, StateCopy, Status, TargetReport};
+use crate::report::Finding;
 
-/// Columns before what was seen.
-const INDENT: usize = 25;
+/// The column at which the detail of a check starts.
+const DETAIL_COLUMN: usize = 18;
 
-/// The answer, or what is left of it when the state and each check were shown.
-pub(super) fn answer(outcome: &Outcome<'_>, were_seen: bool) -> String {
-    let mut text = if were_seen { String::new() } else { state(outcome.source, outcome.staged) };
+/// Renders the whole output.
+pub(super) fn render(outcome: &Outcome<'_>) -> String {
+    let mut text = format!("{}\n\n{}", outcome.headline(), describe_state(outcome.staged));
     for report in outcome.reports {
-        let mut of_target = notes(report);
-        if !were_seen {
-            // The check before them says why the others were not done.
-            let done = report.checks.iter().filter(|check| check.outcome != Status::Skipped);
-            done.for_each(|check| of_target += &row("", check));
-        }
-        if !of_target.is_empty() {
-            let word = report.outcome.word();
-            text += &format!("\n{}  {word}  ({:.1} s)\n{of_target}", report.target, report.seconds);
-        }
+        text += &target_heading(report);
+        text.extend(report.reached_checks().iter().map(|check| check_row(None, check)));
+        text += &target_details(report);
     }
-    _ = write!(text, "\nVerdict: {}.\n", outcome.verdict());
-    if !outcome.next.is_empty() {
-        text += "\nNot tried yet:\n";
-        outcome.next.iter().for_each(|command| text += &format!("  {command}\n"));
-    }
-    text
+    text + &next_steps(outcome)
 }
 
-/// The state that is booted.
-pub(super) fn state(source: &Source, staged: &StateCopy) -> String {
-    let servers = &staged.members.servers;
-    let count = count(servers.len() as u64, "server", "servers");
-    let mut text = format!("State: {}, {count}\n", source.words());
-    text += &table(&["ID", "SUFFRAGE", "ADDRESS"], servers.iter().map(|server| member(staged, server)));
+/// Renders the end of the output on a terminal, where the state and the checks were shown during the run.
+pub(super) fn render_after_progress(outcome: &Outcome<'_>) -> String {
+    let mut text = format!("\n{}\n", outcome.headline());
+    for report in outcome.reports {
+        text += &target_heading(report);
+        text.extend(report.decisive_check().map(|check| check_row(None, check)));
+        text += &target_details(report);
+    }
+    text + &next_steps(outcome)
+}
+
+/// Describes the state under test, with `verify`'s warnings.
+pub(super) fn describe_state(staged: &StateCopy) -> String {
+    let members = &staged.members;
+    let head = match (&staged.head, &staged.head_error) {
+        (Some((head, _)), _) => format!("unsafe head {}", head.number),
+        (None, Some(_)) => "undecodable unsafe head".to_owned(),
+        (None, None) => "no unsafe head (op-conductor runs with --paused)".to_owned(),
+    };
+    let servers = count(members.servers.len() as u64, "server", "servers");
+    let voters = count(members.voters().count() as u64, "voter", "voters");
+    let mut text = format!("State: {servers} ({voters}), {head}\n");
+
     if !staged.moved.is_empty() {
-        text += "Nothing outside is reached: in the copy, these addresses are others:\n";
-        let row = |moved: &MovedServer| vec![moved.from.clone(), moved.reason.to_owned(), moved.to.clone()];
-        text += &table(&["ADDRESS", "IS", "IN THE COPY"], staged.moved.iter().map(row));
+        text += "Addresses replaced in the test copy:\n";
+        let rows =
+            staged.moved.iter().map(|server| vec![server.id.clone(), server.from.clone(), server.reason.to_owned()]);
+        text += &table(&["SERVER", "ADDRESS", "REASON"], rows);
     }
-    _ = match staged.candidates.as_slice() {
-        [] => writeln!(text, "First leader: nobody can win"),
-        [only] => writeln!(text, "First leader: only {only} can win"),
-        several => writeln!(text, "First leader: any of {}", several.join(", ")),
-    };
-    _ = match &staged.head {
-        Some((head, _)) => writeln!(text, "Unsafe head: block {} {}", head.number, head.hash),
-        None => writeln!(text, "Unsafe head: none, so op-conductor is started with --paused"),
-    };
+    if !staged.warnings.is_empty() {
+        text += "\n";
+        text.extend(staged.warnings.iter().map(|warning| filled("", 2, &describe_warning(warning))));
+    }
     text
 }
 
-fn member(staged: &StateCopy, server: &Server) -> Vec<String> {
-    let moved = staged.moved.iter().find(|moved| moved.id == server.id);
-    let address = moved.map_or(&server.address, |moved| &moved.from);
-    let started = if staged.nodes.contains(&server.id) { "" } else { " (not started: it has no directory)" };
-    vec![server.id.clone(), server.suffrage.to_string(), format!("{address}{started}")]
+pub(super) fn describe_warning(warning: &Finding) -> String {
+    let place = warning.place.to_string();
+    let separator = if place.is_empty() { "" } else { ": " };
+    format!("warning[{}]: {place}{separator}{}", warning.id, warning.message)
 }
 
-/// What is worth knowing about a target besides its checks.
-fn notes(report: &TargetReport) -> String {
+fn target_heading(report: &TargetReport) -> String {
+    format!("\n{}: {} ({:.1} s)\n", report.target, report.outcome.word(), report.seconds)
+}
+
+/// Renders the checks that were not reached, the images and the notes of a target.
+fn target_details(report: &TargetReport) -> String {
     let mut text = String::new();
-    report.images.iter().for_each(|image| text += &filled("  image                  ", INDENT, &image.to_string()));
-    report.notes().iter().for_each(|note| text += &filled("  note                   ", INDENT, note));
+    let unreached: Vec<&str> =
+        report.checks[report.reached_checks().len()..].iter().map(|check| check.name.as_ref()).collect();
+    if !unreached.is_empty() {
+        text += &row(symbol(Status::Skipped), "skipped", &unreached.join(", "));
+    }
+    for image in &report.images {
+        text += &filled("  image: ", 4, &image.to_string());
+    }
+    for note in report.notes() {
+        text += &filled("  note: ", 4, &note);
+    }
     if let Some(kept) = &report.kept {
         _ = writeln!(text, "  kept: docker ps --all --filter label=op-conductor-init.cluster={kept}");
     }
     text
 }
 
-/// A check, and whose it is where several run at the same time.
-pub(super) fn row(target: &str, check: &Check) -> String {
-    let (sign, name) = (sign(check.outcome), &check.name);
-    let target = if target.is_empty() { String::new() } else { format!("{}: ", short(target)) };
-    filled(&format!("  {sign} {:<8}{name:<14}", check.outcome.word()), INDENT, &format!("{target}{}", check.detail))
+fn next_steps(outcome: &Outcome<'_>) -> String {
+    let mut text = String::new();
+    let failed = outcome.reports.iter().flat_map(|report| &report.checks).find(|check| check.outcome == Status::Failed);
+    if let Some(check) = failed {
+        _ = writeln!(text, "\nFor help, run: op-conductor-init explain {}", check.name);
+        if outcome.reports.iter().any(|report| report.logs.is_some()) {
+            text += "The report of --html FILE contains the full logs.\n";
+        }
+    }
+    if !outcome.next.is_empty() {
+        text += "\nTo test a release that cannot be built from source, use its image:\n";
+        for command in outcome.next {
+            _ = writeln!(text, "  {command}");
+        }
+    }
+    text
 }
 
-/// A sign that needs no colour.
-pub(super) const fn sign(status: Status) -> &'static str {
+/// Renders one check. `target` is given if the checks of several targets may be interleaved.
+pub(super) fn check_row(target: Option<&str>, check: &Check) -> String {
+    let mut detail = target.map(|target| format!("{}: ", short_name(target))).unwrap_or_default();
+    if check.outcome != Status::Passed {
+        _ = write!(detail, "{}: ", check.outcome.word());
+    }
+    row(symbol(check.outcome), &check.name, &(detail + &check.detail))
+}
+
+fn row(symbol: &str, name: &str, detail: &str) -> String {
+    filled(&format!("  {symbol} {name:<14}"), DETAIL_COLUMN, detail)
+}
+
+/// Returns a symbol that shows the status without colour.
+pub(super) const fn symbol(status: Status) -> &'static str {
     match status {
         Status::Passed => "\u{2713}",
         Status::Failed => "\u{2717}",
-        Status::Skipped => "\u{2013}",
+        Status::Skipped => "-",
         Status::Unknown => "?",
     }
 }

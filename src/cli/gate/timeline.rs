@@ -16,11 +16,11 @@ const RIGHT: f64 = WIDTH - 20.0;
 /// Width of a letter of a name, which is about as wide as the others.
 const LETTER: f64 = 7.0;
 
-/// A drawing with one row a server, and the same as a list.
-pub(super) fn timeline(html: &mut String, moments: &[Moment]) {
+/// Writes a drawing with one row per server, which extends to `end`, and the same events as a list.
+pub(super) fn timeline(html: &mut String, moments: &[Moment], end: Option<jiff::Timestamp>) {
     let (Some(first), Some(last)) = (moments.first(), moments.last()) else { return };
     let longest = moments.iter().map(|moment| moment.server.chars().count()).max().unwrap_or_default();
-    let scale = Scale::new(first.time, last.time, longest);
+    let scale = Scale::new(first.time, end.map_or(last.time, |end| end.max(last.time)), longest);
     let mut servers: BTreeMap<&str, Vec<&Moment>> = BTreeMap::new();
     for moment in moments {
         servers.entry(&moment.server).or_default().push(moment);
@@ -93,8 +93,8 @@ fn axis(html: &mut String, scale: &Scale, height: f64) {
 fn row(html: &mut String, scale: &Scale, top: f64, server: &str, moments: &[&Moment]) {
     let middle = top + ROW / 2.0 - 6.0;
     _ = writeln!(html, "<text class=\"server\" x=\"4\" y=\"{:.1}\">{}</text>", middle + 4.0, escape(server));
-    let mut state: Option<(&str, f64)> = None;
-    let mut sequencing: Option<(&str, f64)> = None;
+    let mut state: Option<(Band, f64)> = None;
+    let mut sequencing: Option<(Band, f64)> = None;
     for moment in moments {
         let at = scale.after(moment.time);
         let next = state_after(&moment.what);
@@ -103,7 +103,7 @@ fn row(html: &mut String, scale: &Scale, top: f64, server: &str, moments: &[&Mom
             state = next.map(|next| (next, at));
         }
         match moment.what {
-            Happened::Sequencing => sequencing = sequencing.or(Some(("sequencing", at))),
+            Happened::Sequencing => sequencing = sequencing.or(Some((Band::Sequencing, at))),
             Happened::SequencingStopped => bar(html, scale, middle, sequencing.take(), at),
             _ => {}
         }
@@ -133,23 +133,33 @@ fn tag(image: &str) -> &str {
     tag.rsplit_once('-').filter(|_| is_ours).map_or(tag, |(tag, _)| tag)
 }
 
-/// The state of raft that begins at a moment.
-fn state_after(what: &Happened) -> Option<&'static str> {
+/// A period that is drawn as a bar.
+#[derive(Debug, Clone, Copy)]
+enum Band {
+    Follower,
+    Candidate,
+    Leader,
+    Sequencing,
+}
+
+/// Returns the Raft state that begins with this event.
+fn state_after(what: &Happened) -> Option<Band> {
     match what {
-        Happened::Follower => Some("follower"),
-        Happened::Candidate => Some("candidate"),
-        Happened::Leader => Some("leader"),
+        Happened::Follower => Some(Band::Follower),
+        Happened::Candidate => Some(Band::Candidate),
+        Happened::Leader => Some(Band::Leader),
         _ => None,
     }
 }
 
 /// A bar from one time to another: the state of raft, or below it that the sequencer runs.
-fn bar(html: &mut String, scale: &Scale, middle: f64, bar: Option<(&str, f64)>, until: f64) {
-    let Some((what, since)) = bar else { return };
-    let (top, height) = match what {
-        "leader" => (-BAND / 2.0, BAND),
-        "sequencing" => (BAND / 2.0 + 3.0, 3.0),
-        _ => (-BAND / 6.0, BAND / 3.0),
+fn bar(html: &mut String, scale: &Scale, middle: f64, bar: Option<(Band, f64)>, until: f64) {
+    let Some((band, since)) = bar else { return };
+    let (what, top, height) = match band {
+        Band::Follower => ("follower", -BAND / 6.0, BAND / 3.0),
+        Band::Candidate => ("candidate", -BAND / 6.0, BAND / 3.0),
+        Band::Leader => ("leader", -BAND / 2.0, BAND),
+        Band::Sequencing => ("sequencing", BAND / 2.0 + 3.0, 3.0),
     };
     let (x, y, width) = (scale.x(since), middle + top, (scale.x(until) - scale.x(since)).max(1.0));
     _ = writeln!(
@@ -178,7 +188,7 @@ fn mark(html: &mut String, scale: &Scale, middle: f64, moment: &Moment) {
 fn moment_list(html: &mut String, first: &Moment, moments: &[Moment]) {
     _ = writeln!(
         html,
-        "<details><summary>The same as a list: {} moments from {}</summary>\n<ol>",
+        "<details><summary>List of {} events, starting at {}</summary>\n<ol>",
         moments.len(),
         first.time
     );

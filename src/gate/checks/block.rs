@@ -1,59 +1,71 @@
-//! `next-block`, and the blocks that later checks commit.
+//! The `next-block` check, and the blocks that later checks commit.
 
-use super::{Seen, Stop, Trial, refused};
+use super::{CheckContext, CheckResult, fail};
 use crate::gate::timeline::Happened;
 use crate::payload::{Envelope, Head};
 
-impl Trial<'_> {
-    /// Commits a block on top of the head.
-    pub(super) async fn next_block(&mut self) -> Seen {
-        let leader = self.leader.as_ref().map(|leader| leader.node.clone()).unwrap_or_default();
-        let number = self.commit_next(&leader).await?;
-        Ok(if self.nodes.make_blocks() {
-            format!("{leader} made block {number}, and all execution clients have it")
+impl CheckContext<'_> {
+    /// Commits a block on top of the unsafe head.
+    pub(super) async fn check_next_block(&mut self) -> CheckResult {
+        let leader = self.first_leader_id().to_owned();
+        let number = self.commit_next_block(&leader).await?;
+        if self.nodes.make_blocks() {
+            Ok(format!("{leader} produced block {number}, and all execution clients have it"))
         } else {
-            format!("{leader} committed block {number} on top of it")
-        })
+            Ok(format!("block {number} committed"))
+        }
     }
 
-    /// Commits the next block through node `leader`; its number.
-    pub(super) async fn commit_next(&mut self, leader: &str) -> Seen<u64> {
+    /// Commits the next block through `leader`, and returns the block's number.
+    pub(super) async fn commit_next_block(&mut self, leader: &str) -> CheckResult<u64> {
         let (head, bytes) = if self.nodes.make_blocks() {
-            self.made_next(leader).await?
+            self.wait_for_produced_block(leader).await?
         } else {
-            let next = Envelope::decode(self.tip.as_deref().unwrap_or(self.staged.payload())).and_then(|it| it.child());
-            let next = next.or_else(|error| refused(format!("no block can be put on top of the head: {error}")))?;
-            self.nodes.commit(leader, &next).await.map_err(Stop::of_call)?;
-            (next.head(), next.encode())
+            self.commit_empty_block(leader).await?
         };
         self.nodes.note(leader, Happened::Committed { block: head.number });
         self.tip = Some(bytes);
         Ok(head.number)
     }
 
-    /// Waits for a block that the leader's op-node makes, and until all execution clients that run have it, on top of the
-    /// last one.
-    async fn made_next(&self, leader: &str) -> Seen<(Head, Vec<u8>)> {
-        let last = self.last_block().or(self.staged.head.as_ref().map(|(head, _)| *head));
-        let after = last.map_or(0, |last| last.number);
-        let maker = self.nodes.companion(leader)?;
-        let made = || async { Ok(Some(maker.newest_block().await?).filter(|made| made.head.number > after)) };
-        let made = self.within(&format!("{leader} made no block after {after}"), made).await?;
+    /// Builds a child of the last block and commits it, as op-node would.
+    async fn commit_empty_block(&self, leader: &str) -> CheckResult<(Head, Vec<u8>)> {
+        let parent = self.tip.as_deref().unwrap_or(self.staged.payload());
+        let block = match Envelope::decode(parent).and_then(|parent| parent.child()) {
+            Ok(block) => block,
+            Err(error) => return fail(format!("cannot build a block on the unsafe head: {error}")),
+        };
+        if let Err(error) = self.nodes.commit(leader, &block).await {
+            return Err(self.call_error(error).await);
+        }
+        Ok((block.head(), block.encode()))
+    }
+
+    /// Waits until the leader's op-node produces a block, and every running execution client has it without a reorg.
+    async fn wait_for_produced_block(&self, leader: &str) -> CheckResult<(Head, Vec<u8>)> {
+        let previous = self.last_block().or(self.staged.head.as_ref().map(|(head, _)| *head));
+        let previous_number = previous.map_or(0, |head| head.number);
+        let producer = self.nodes.companion(leader)?;
+        let block = self
+            .require(&format!("{leader} produced no block after block {previous_number}"), || async {
+                Ok(Some(producer.newest_block().await?).filter(|block| block.head.number > previous_number))
+            })
+            .await?;
+
         for (id, companion) in &self.nodes.companions {
             if !companion.node.is_running().await? {
                 continue;
             }
-            let has_it = || async { Ok(companion.has_block(&made.head).await?.then_some(())) };
-            let Head { number, hash, .. } = made.head;
-            self.within(&format!("the execution client of {id} got no block {number} {hash} of {leader}"), has_it)
-                .await?;
-            if let Some(last) = &last
-                && !companion.has_block(last).await?
+            let Head { number, hash, .. } = block.head;
+            let failure = format!("the execution client of {id} did not receive block {number} {hash}");
+            self.require(&failure, || async { Ok(companion.has_block(&block.head).await?.then_some(())) }).await?;
+            if let Some(previous) = &previous
+                && !companion.has_block(previous).await?
             {
-                let Head { number, hash, .. } = last;
-                return refused(format!("a reorg: the execution client of {id} has lost block {number} {hash}"));
+                let Head { number, hash, .. } = previous;
+                return fail(format!("the execution client of {id} lost block {number} {hash} in a reorg"));
             }
         }
-        Ok((made.head, made.bytes))
+        Ok((block.head, block.bytes))
     }
 }

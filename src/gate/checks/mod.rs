@@ -1,207 +1,247 @@
-//! The checks of one target on one state, as one table.
+//! The checks that the gate runs for one job, and the helpers that they share.
 
 mod block;
 mod final_state;
+mod health;
+mod kind;
+mod own_log;
 mod restart;
 mod start;
+mod state;
 mod upgrade;
 
 use std::time::Duration;
 
+use tempfile::TempDir;
 use tokio::time::Instant;
 
 use super::cluster::Campaign;
 use super::conductor::Conductors;
-use super::options::{GateOptions, Stack};
+use super::options::GateOptions;
 use super::program::ConductorImage;
 use super::staged::StateCopy;
 use super::target::Job;
 use super::{Error, wait};
 use crate::payload::Head;
 use crate::report::with_sources;
-pub(super) use start::state;
+pub(super) use kind::plan;
+pub(crate) use kind::{CheckKind, Direction};
+pub(super) use state::check_state;
 pub(super) use upgrade::SNAPSHOT_FLAGS;
 
-/// Time to keep watching after there is a leader: a second sequencer would start at the next health check. What was
-/// committed reaches all servers sooner.
+/// Time in which every server runs a health check (one per second) and receives the committed entries.
 const SETTLE: Duration = Duration::from_secs(2);
 
-/// Names of the checks of a job on this number of servers, each of which builds on those before it. They are stable, and
-/// docs/CHECKS.md explains them.
-pub(super) fn plan(job: &Job, stack: Stack, servers: usize) -> Vec<String> {
-    let round = |step: &str| (1..=servers).map(|number| format!(" {step}-{number}")).collect::<String>();
-    let middle = match job {
-        Job::Boot(_) => "transfer failover restart restored".to_owned(),
-        Job::Upgrade(it) if it.rollback => format!("snapshot{} new-snapshot{}", round("upgrade"), round("rollback")),
-        Job::Upgrade(_) => format!("snapshot{}", round("upgrade")),
-    };
-    let is_done = |name: &&str| match *name {
-        // Raft alone sequences nothing, and snapshots of the oracle's state machine are not op-conductor's.
-        "sequencing" | "snapshot" | "new-snapshot" => job.from().has_conductor(),
-        "chain" | "transfer" | "failover" | "restored" => stack == Stack::Real,
-        _ => true,
-    };
-    let all = format!("state boot first-leader members sequencing next-block chain {middle} state-left");
-    all.split(' ').filter(is_done).map(str::to_owned).collect()
-}
-
-/// Reason why a check didn't see what it looked for.
+/// The ways in which a check does not pass.
 #[derive(Debug)]
-pub(super) enum Stop {
-    /// The release refuses the state, or didn't do in its time what it should.
-    Refused(String),
-    /// Nobody can say: Docker, an image or this machine failed.
-    Unable(Error),
+pub(super) enum CheckError {
+    /// The release misbehaved, or did not do what it should before the timeout.
+    Failed(String),
+    /// The state has a fault that is independent of the release.
+    InvalidState(String),
+    /// The check cannot run on this cluster. Later checks still run.
+    Skipped(String),
+    /// The result is unknown, for example because Docker failed.
+    Inconclusive(Error),
 }
 
-impl<E: Into<Error>> From<E> for Stop {
-    fn from(error: E) -> Stop {
-        Stop::Unable(error.into())
+impl<E: Into<Error>> From<E> for CheckError {
+    fn from(error: E) -> CheckError {
+        CheckError::Inconclusive(error.into())
     }
 }
 
-impl Stop {
-    /// An error of a call to a node, which should have answered; others are of this machine.
-    fn of_call(error: Error) -> Stop {
-        match error {
-            Error::Call { .. } | Error::Ended { .. } => Stop::Refused(with_sources(&error)),
-            _ => Stop::Unable(error),
-        }
-    }
-
-    /// The same, with what was seen before.
-    fn after(self, seen: &str) -> Stop {
+impl CheckError {
+    /// Prefixes a failure with the step that preceded it.
+    fn after(self, step: &str) -> CheckError {
         match self {
-            Stop::Refused(why) => Stop::Refused(format!("{seen}, but {why}")),
-            unable @ Stop::Unable(_) => unable,
+            CheckError::Failed(reason) => CheckError::Failed(format!("{step}, but {reason}")),
+            CheckError::InvalidState(_) | CheckError::Skipped(_) | CheckError::Inconclusive(_) => self,
         }
     }
 }
 
-/// Observation of a check, in one sentence, or why there is none.
-pub(super) type Seen<T = String> = Result<T, Stop>;
+/// The result of a check. By default, success carries a description of what was observed.
+pub(super) type CheckResult<T = String> = Result<T, CheckError>;
 
-/// The release refuses the state, for this reason.
-fn refused<T>(why: impl Into<String>) -> Seen<T> {
-    Err(Stop::Refused(why.into()))
+fn fail<T>(reason: impl Into<String>) -> CheckResult<T> {
+    Err(CheckError::Failed(reason.into()))
 }
 
-/// One target on one state, and what the checks have seen so far.
-pub(super) struct Trial<'a> {
-    pub staged: &'a StateCopy,
-    pub job: &'a Job,
-    /// Programs that the nodes are started from: that of the first target, and that of the one that takes its place.
-    pub programs: &'a [ConductorImage],
-    pub options: GateOptions,
+/// A running cluster, and what the checks have observed so far.
+pub(super) struct CheckContext<'a> {
+    staged: &'a StateCopy,
+    job: &'a Job,
+    /// The release that starts on the state.
+    old_program: &'a ConductorImage,
+    /// The release that an upgrade installs. Without an upgrade, it is the same as `old_program`.
+    new_program: &'a ConductorImage,
+    options: GateOptions,
     pub nodes: Conductors,
-    /// The first leader, from `first-leader` on.
-    pub leader: Option<Campaign>,
-    /// Time at which it was seen.
-    pub led: Instant,
-    /// The envelope of the last block that was committed, from `next-block` on.
-    pub tip: Option<Vec<u8>>,
-    /// Servers that are still to be replaced, the next one first; filled when a round begins.
-    pub to_replace: Vec<String>,
+    /// The first leader. `boot` sets it.
+    first_leader: Option<Campaign>,
+    /// The time at which the first leader was observed.
+    elected_at: Instant,
+    /// The envelope of the last committed block. `next-block` sets it.
+    tip: Option<Vec<u8>>,
+    /// The servers that the current round has yet to replace, in order.
+    to_replace: Vec<String>,
+    /// The servers that the current round has replaced, each with the state that the previous release left.
+    replaced: Vec<(String, TempDir)>,
+    /// The logs of the isolated servers of a failed `own-log` check.
+    pub isolated_logs: String,
 }
 
-impl Trial<'_> {
-    /// Does a check of the [`plan`], from `boot` on. Those before it must have passed.
-    pub(super) async fn check(&mut self, name: &str) -> Seen {
-        match name {
-            "boot" => self.boot().await,
-            "first-leader" => self.first_leader().await,
-            "members" => self.members().await,
-            "sequencing" => self.sequencing().await,
-            "next-block" => self.next_block().await,
-            "chain" => self.chain().await,
-            "transfer" => self.transfer().await,
-            "failover" => self.failover().await,
-            "restart" => self.restart().await,
-            "restored" => self.restored().await,
-            "snapshot" | "new-snapshot" => self.snapshot().await,
-            "state-left" => self.state_left().await,
-            numbered => self.replace_next(numbered.starts_with("upgrade-")).await,
+impl<'a> CheckContext<'a> {
+    /// Creates the context for servers that have just been started. `programs` is the old and the new release.
+    pub(super) fn new(
+        staged: &'a StateCopy,
+        job: &'a Job,
+        programs: (&'a ConductorImage, &'a ConductorImage),
+        options: GateOptions,
+        nodes: Conductors,
+    ) -> CheckContext<'a> {
+        CheckContext {
+            staged,
+            job,
+            old_program: programs.0,
+            new_program: programs.1,
+            options,
+            nodes,
+            first_leader: None,
+            elected_at: Instant::now(),
+            tip: None,
+            to_replace: Vec::new(),
+            replaced: Vec::new(),
+            isolated_logs: String::new(),
         }
     }
 
-    /// All that comes before, on a chain of its own.
-    async fn chain(&mut self) -> Seen {
-        self.boot().await?;
-        let led = self.first_leader().await?;
-        self.members().await?;
-        self.sequencing().await?;
-        Ok(format!("with a copy on a chain of its own: {led}; {}", self.next_block().await?))
+    /// Runs one check of the [`plan`]. No earlier check may have failed.
+    pub(super) async fn run(&mut self, check: CheckKind) -> CheckResult {
+        match check {
+            CheckKind::State => check_state(self.staged, self.job),
+            CheckKind::Boot => self.check_boot().await,
+            CheckKind::FirstLeader => self.check_first_leader().await,
+            CheckKind::Members => self.check_members().await,
+            CheckKind::Health | CheckKind::NewHealth => self.check_health().await,
+            CheckKind::Sequencing => self.check_sequencing().await,
+            CheckKind::NextBlock => self.check_next_block().await,
+            CheckKind::Chain => self.check_chain().await,
+            CheckKind::Soak => self.check_soak().await,
+            CheckKind::Transfer => self.check_transfer().await,
+            CheckKind::Failover => self.check_failover().await,
+            CheckKind::Restart => self.check_restart().await,
+            CheckKind::Restored => self.check_restored().await,
+            CheckKind::Snapshot | CheckKind::NewSnapshot => self.check_snapshot().await,
+            CheckKind::Replace(direction, _) => self.replace_next_server(direction).await,
+            CheckKind::OwnLog(direction) => self.check_own_log(direction).await,
+            CheckKind::StateLeft => self.check_final_state().await,
+            CheckKind::CleanUp => Err(CheckError::Skipped("the cluster is still in use".to_owned())),
+        }
     }
 
-    /// The last block that was committed, once there is one.
+    /// Repeats the checks of the first start with real op-nodes and execution clients.
+    async fn check_chain(&mut self) -> CheckResult {
+        self.check_boot().await?;
+        self.check_first_leader().await?;
+        self.check_members().await?;
+        self.check_sequencing().await?;
+        Ok(format!("on a test chain, {}", self.check_next_block().await?))
+    }
+
+    /// Returns the release that servers run after they were replaced in this direction.
+    fn program(&self, direction: Direction) -> &'a ConductorImage {
+        match direction {
+            Direction::Upgrade => self.new_program,
+            Direction::Rollback => self.old_program,
+        }
+    }
+
     fn last_block(&self) -> Option<Head> {
         Head::peek(self.tip.as_deref()?).ok()
     }
 
-    fn seconds(&self) -> u64 {
+    fn timeout_secs(&self) -> u64 {
         self.options.timeout.as_secs()
     }
 
-    /// Whether a leader starts its sequencer: not raft alone, nor an op-conductor that is paused for want of a head.
-    fn sequences(&self) -> bool {
+    /// Returns whether the leader should start its sequencer. Raft alone and a paused op-conductor do not.
+    fn expects_sequencer(&self) -> bool {
         self.job.from().has_conductor() && self.staged.head.is_some()
     }
 
-    /// What a leader does, in words.
-    fn work(&self) -> &'static str {
-        if self.sequences() { "leads and sequences" } else { "leads" }
+    /// Returns the name of the leader's role, for messages.
+    fn leader_role(&self) -> &'static str {
+        if self.expects_sequencer() { "active sequencer" } else { "leader" }
     }
 
-    /// The server that leads, and whose sequencer is the only active one when there are any.
-    async fn working_leader(&self) -> Seen<Option<String>> {
-        Ok(if self.sequences() { self.nodes.sequencing_leader().await? } else { self.nodes.leader().await? })
+    /// Returns the leader. If a sequencer is expected, the leader's must be the only active one.
+    async fn working_leader(&self) -> CheckResult<Option<String>> {
+        if self.expects_sequencer() {
+            Ok(self.nodes.sequencing_leader().await?)
+        } else {
+            Ok(self.nodes.leader().await?)
+        }
     }
 
-    /// The same, as soon as there is one.
-    async fn wait_for_leader(&self) -> Seen {
-        // Raft can't do it at all in some upgrades.
+    /// Waits until there is a [working leader](Self::working_leader).
+    async fn wait_for_leader(&self) -> CheckResult {
+        if let Some(leader) = self.poll(|| self.working_leader()).await? {
+            return Ok(leader);
+        }
         let limit = self.job.known_limit().map(|limit| format!("; {limit}")).unwrap_or_default();
-        let leader = self.until(|| self.working_leader()).await?;
-        leader.ok_or_else(|| Stop::Refused(format!("nobody {} within {} s{limit}", self.work(), self.seconds())))
+        fail(format!("there was no {} within {} s{limit}", self.leader_role(), self.timeout_secs()))
     }
 
-    /// The same, once it is another than `old`, to which this happened.
-    async fn next_leader(&self, old: &str, happened: &str) -> Seen {
-        let next = || async { Ok(self.working_leader().await?.filter(|next| next != old)) };
-        self.within(&format!("{old} {happened}, and nobody took its place"), next).await
+    /// Waits until a server other than `previous` is the working leader. `event` is what happened to `previous`.
+    async fn wait_for_next_leader(&self, previous: &str, event: &str) -> CheckResult {
+        self.require(&format!("{previous} {event}, and no other server took over"), || async {
+            Ok(self.working_leader().await?.filter(|leader| leader != previous))
+        })
+        .await
     }
 
-    /// Looks until there is something; when the time is over, the release is refused with these words.
-    async fn within<T, F: Future<Output = Seen<Option<T>>>>(&self, missing: &str, look: impl Fn() -> F) -> Seen<T> {
-        self.until(look).await?.ok_or_else(|| Stop::Refused(format!("{missing} within {} s", self.seconds())))
+    /// Polls until `probe` returns a value. On timeout, the check fails with `failure` as the reason.
+    async fn require<T, F>(&self, failure: &str, probe: impl Fn() -> F) -> CheckResult<T>
+    where
+        F: Future<Output = CheckResult<Option<T>>>,
+    {
+        match self.poll(probe).await? {
+            Some(value) => Ok(value),
+            None => fail(format!("{failure} within {} s", self.timeout_secs())),
+        }
     }
 
-    /// Looks until there is something; none when the time is over.
-    async fn until<T, F: Future<Output = Seen<Option<T>>>>(&self, look: impl Fn() -> F) -> Seen<Option<T>> {
-        let look = || async {
-            self.all_run().await?;
-            look().await
-        };
-        wait(self.options.timeout, look).await
+    /// Polls until `probe` returns a value, or returns `None` on timeout. Fails as soon as a server exits.
+    async fn poll<T, F>(&self, probe: impl Fn() -> F) -> CheckResult<Option<T>>
+    where
+        F: Future<Output = CheckResult<Option<T>>>,
+    {
+        wait(self.options.timeout, || async {
+            ensure_running(&self.nodes).await?;
+            probe().await
+        })
+        .await
     }
 
-    /// Sees that no server ended by itself; otherwise its own words say why.
-    async fn all_run(&self) -> Seen<()> {
-        let Some((id, code)) = self.nodes.ended().await? else { return Ok(()) };
-        refused(format!("{id} ended with exit code {code}: {}", self.nodes.last_words(&id).await?))
+    /// Classifies the error of an RPC call that a server should have served.
+    async fn call_error(&self, error: Error) -> CheckError {
+        if !matches!(error, Error::Call { .. } | Error::Ended { .. }) {
+            return CheckError::Inconclusive(error);
+        }
+        // A crash explains more than the connection error that it causes.
+        match ensure_running(&self.nodes).await {
+            Ok(()) => CheckError::Failed(with_sources(&error)),
+            Err(crash) => crash,
+        }
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::report::explain::find_check;
-
-    #[test]
-    fn every_check_is_explained() {
-        let jobs = [Job::Boot("v0.9.4".parse().unwrap()), Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap())];
-        for name in jobs.iter().flat_map(|job| plan(job, Stack::Real, 12)) {
-            assert!(find_check(&name).is_some(), "{name}");
-        }
+/// Fails if a server has exited without being stopped.
+async fn ensure_running(nodes: &Conductors) -> CheckResult<()> {
+    match nodes.find_exited().await? {
+        Some((id, code)) => fail(format!("{id} exited with code {code}: {}", nodes.exit_reason(&id).await?)),
+        None => Ok(()),
     }
 }

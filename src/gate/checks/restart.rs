@@ -1,4 +1,4 @@
-//! Whether the cluster goes on: `restart`, and on the real stack `transfer`, `failover` and `restored`.
+//! The checks that interrupt the cluster: `restart`, and on the real stack `transfer`, `failover` and `restored`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -6,93 +6,148 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::{Seen, Stop, Trial, refused};
+use super::{CheckContext, CheckError, CheckResult, SETTLE, ensure_running, fail};
 use crate::backup::{self, Form};
+use crate::gate::exit::Shutdown;
 use crate::gate::sweep::temp_dir;
+use crate::gate::{Error, wait};
 use crate::report::{FindingId, with_sources};
 use crate::restore;
 
-impl Trial<'_> {
-    /// Stops all and starts all again: somebody must lead, and sequence if it did before.
-    pub(super) async fn restart(&self) -> Seen {
-        self.stop_all().await?;
-        // Counted, because the daemon's clock may not be ours.
-        let before = self.nodes.leaders().await?.len();
+impl CheckContext<'_> {
+    /// Stops and starts all servers. They must shut down cleanly, elect a leader and resume sequencing.
+    pub(super) async fn check_restart(&self) -> CheckResult {
+        let shutdown_note = self.stop_cluster().await?;
+        // Elections are counted rather than timed, because the daemon's clock may differ from ours.
+        let election_count = self.nodes.leaders().await?.len();
         self.nodes.start_all().await?;
-        let (what, seconds) = ("all were stopped and started again", self.seconds());
-        let next = || async { Ok(self.nodes.leaders().await?.into_iter().nth(before)) };
-        let leader = self.within(&format!("{what}, but nobody led"), next).await?.node;
-        if !self.sequences() {
-            return Ok(format!("{what}, and {leader} led"));
+        let leader =
+            self.wait_for_recovery(election_count).await.map_err(|error| error.after("all servers restarted"))?;
+        Ok(format!("{leader} is the {}{shutdown_note}", self.leader_role()))
+    }
+
+    /// Waits for an election after the first `election_count`, for every server's RPC, and for a working leader.
+    async fn wait_for_recovery(&self, election_count: usize) -> CheckResult {
+        let election = self.poll(|| async { Ok(self.nodes.leaders().await?.into_iter().nth(election_count)) }).await?;
+        let Some(election) = election else { return Err(self.no_leader_error().await) };
+        // This also keeps a later SIGTERM from reaching a server that is still starting, which would exit with an error.
+        self.check_members().await?;
+        if let Some(leader) = self.poll(|| self.working_leader()).await? {
+            return Ok(leader);
         }
-        if let Some(node) = self.until(|| self.working_leader()).await? {
-            return Ok(format!("{what}, and {node} leads and sequences"));
-        }
-        let (active, last) = (self.nodes.active().await?, self.nodes.last_words(&leader).await?);
-        refused(format!(
-            "{what}, and {leader} leads, but the active sequencers are {active:?} after {seconds} s; {leader} said last: {last}"
+        let leader = election.node;
+        let active = self.nodes.active().await?;
+        let active = if active.is_empty() { "none".to_owned() } else { active.join(", ") };
+        fail(format!(
+            "the leader {leader} was not the only active sequencer within {} s (active: {active}); it logged: {}",
+            self.timeout_secs(),
+            self.nodes.exit_reason(&leader).await?
         ))
     }
 
-    /// Lets the leader give leadership away.
-    pub(super) async fn transfer(&mut self) -> Seen {
-        let leader = self.wait_for_leader().await?;
-        let moved = self.move_leadership(&leader).await?;
-        self.goes_on_after(&moved).await
+    /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an empty string.
+    pub(super) async fn stop_cluster(&self) -> CheckResult {
+        // Give the last block time to reach every log. If it does not, a later check reports that.
+        wait(SETTLE, || async { Ok::<_, Error>(self.verify_cluster_state().await.ok()) }).await?;
+        ensure_running(&self.nodes).await?;
+        self.nodes.stop_all().await?;
+        let mut notes = String::new();
+        for id in &self.staged.nodes {
+            notes += &self.check_shutdown(id).await?;
+        }
+        Ok(notes)
     }
 
-    /// Kills the leader with its op-node and its execution client, and starts them again once another one goes on.
-    pub(super) async fn failover(&mut self) -> Seen {
-        let voters = self.staged.members.voters().count();
-        if voters < 3 || self.staged.nodes.len() <= self.staged.members.quorum() {
-            return Ok("not tried: a quorum needs all of these servers".to_owned());
+    /// Fails if a stopped server crashed. Returns a note if it had to be killed, or an empty string.
+    pub(super) async fn check_shutdown(&self, id: &str) -> CheckResult {
+        match self.nodes.shutdown(id).await? {
+            Shutdown::Clean => Ok(String::new()),
+            // Raft waits for connection attempts to stopped peers, so a slow shutdown does not prove a fault.
+            Shutdown::Killed => Ok(format!("; {id} did not exit on SIGTERM and was killed")),
+            Shutdown::Crashed { code } => {
+                fail(format!("{id} crashed at shutdown with exit code {code}: {}", self.nodes.exit_reason(id).await?))
+            }
+        }
+    }
+
+    /// Transfers leadership, and checks that the next leader produces a block.
+    pub(super) async fn check_transfer(&mut self) -> CheckResult {
+        if self.started_voter_count() < 2 {
+            return Err(CheckError::Skipped("there is no other voter".to_owned()));
+        }
+        let leader = self.wait_for_leader().await?;
+        let transfer = self.transfer_leadership(&leader).await?;
+        self.expect_block_after(&transfer).await
+    }
+
+    /// Kills the leader with its op-node and execution client, and starts them again after the failover.
+    pub(super) async fn check_failover(&mut self) -> CheckResult {
+        if self.started_voter_count() <= self.staged.members.quorum() {
+            return Err(CheckError::Skipped("the quorum requires every started voter".to_owned()));
         }
         let leader = self.wait_for_leader().await?;
         self.nodes.kill(&leader).await?;
         self.nodes.companion(&leader)?.kill().await?;
-        let killed = Instant::now();
-        let next = self.next_leader(&leader, "was killed").await?;
-        let after = killed.elapsed().as_secs_f64();
-        let seen = format!("{leader} was killed, {next} took its place after {after:.1} s");
-        let seen = self.goes_on_after(&seen).await?;
+        let killed_at = Instant::now();
+        let next = self.wait_for_next_leader(&leader, "was killed").await?;
+        let failover = format!("{leader} was killed, {next} took over in {:.1} s", killed_at.elapsed().as_secs_f64());
+        let detail = self.expect_block_after(&failover).await?;
+
         self.nodes.companion(&leader)?.restart().await?;
         self.nodes.restart(&leader).await?;
-        self.goes_on_after(&seen).await?;
-        Ok(format!("{seen}; {leader} came back and has the chain"))
+        self.expect_block_after(&format!("{leader} was restarted after the failover")).await?;
+        Ok(format!("{detail}; {leader} rejoined"))
     }
 
-    /// Whoever leads now makes a block, and no execution client has lost the last one.
-    pub(super) async fn goes_on_after(&mut self, what: &str) -> Seen {
-        let leader = self.wait_for_leader().await.map_err(|stop| stop.after(what))?;
-        let number = self.commit_next(&leader).await.map_err(|stop| stop.after(what))?;
-        Ok(format!("{what}, and {leader} made block {number} without a reorg"))
+    pub(super) fn started_voter_count(&self) -> usize {
+        self.staged.members.voters().filter(|voter| self.staged.nodes.contains(&voter.id)).count()
     }
 
-    /// Kills all servers while they work, backs up what they leave, restores it elsewhere, and starts new ones there. The
-    /// files of a container can't be read from here while it runs; these are as they were in that moment.
-    pub(super) async fn restored(&mut self) -> Seen {
-        let (left, backups, restored) = (temp_dir()?, temp_dir()?, temp_dir()?);
+    /// Checks that the current leader produces a block without a reorg. `step` describes what preceded it.
+    async fn expect_block_after(&mut self, step: &str) -> CheckResult {
+        let leader = self.wait_for_leader().await.map_err(|error| error.after(step))?;
+        let number = self.commit_next_block(&leader).await.map_err(|error| error.after(step))?;
+        Ok(format!("{step}, and {leader} produced block {number} without a reorg"))
+    }
+
+    /// Kills all servers, backs up their state, restores it elsewhere, and starts new servers on it.
+    ///
+    /// The servers are killed because a container's files cannot be backed up consistently while it runs.
+    pub(super) async fn check_restored(&mut self) -> CheckResult {
+        let state = temp_dir()?;
+        let backups = temp_dir()?;
+        let restored = temp_dir()?;
         try_join_all(self.staged.nodes.iter().map(|id| self.nodes.kill(id))).await?;
         for id in &self.staged.nodes {
-            self.nodes.take_away(id, &left.path().join(id)).await?;
+            self.nodes.remove_stopped(id, &state.path().join(id)).await?;
         }
-        back_up_and_restore(left.path(), backups.path(), restored.path()).map_err(Stop::Refused)?;
+        back_up_and_restore(state.path(), backups.path(), restored.path()).map_err(CheckError::Failed)?;
         for id in &self.staged.nodes {
-            self.start(id, &restored.path().join(id), true, &[]).await?;
+            self.start_server(id, &restored.path().join(id), self.old_program, &[]).await?;
         }
-        self.goes_on_after("all were killed, backed up, restored and started").await
+        let detail = self.expect_block_after("all servers were restored from a backup").await?;
+        // The next check sends SIGTERM, so every server must have finished starting.
+        self.check_members().await?;
+        Ok(detail)
     }
 }
 
-/// Backs up the state and restores it; the error is the reason why that didn't work.
-fn back_up_and_restore(state: &Path, backups: &Path, to: &Path) -> Result<(), String> {
-    let made = backup::backup(state, backups, Form::Directory, Duration::ZERO, &());
-    let made = made.map_err(|error| format!("no backup could be made: {}", with_sources(&error)))?;
-    // That a server is missing was said before.
+/// Backs up `state` into `backups` and restores it to `destination`. The error is the reason for the failure.
+fn back_up_and_restore(state: &Path, backups: &Path, destination: &Path) -> Result<(), String> {
+    let backup = backup::backup(state, backups, Form::Directory, Duration::ZERO, &())
+        .map_err(|error| format!("the backup failed: {}", with_sources(&error)))?;
+    // The report already states that a server is missing.
     let allow = [FindingId::RestoreSingleServer.code().to_owned()];
-    let options = restore::RestoreOptions { allow: &allow, ..restore::RestoreOptions::new(&made.path, to) };
-    let fail = |error: restore::Error| format!("the backup could not be restored: {}", with_sources(&error));
-    let (plan, committed) = restore::prepare(&options, &()).map_err(fail)?.commit();
-    committed.map_err(fail)?;
-    if plan.refused_by.is_empty() { Ok(()) } else { Err(format!("restore refuses: {}", plan.refused_by.join(", "))) }
+    let options = restore::RestoreOptions { allow: &allow, ..restore::RestoreOptions::new(&backup.path, destination) };
+    let plan = restore::prepare(&options, &())
+        .and_then(|prepared| {
+            let (plan, committed) = prepared.commit();
+            committed.map(|_| plan)
+        })
+        .map_err(|error| format!("the restore failed: {}", with_sources(&error)))?;
+    if plan.refused_by.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("the restore was refused: {}", plan.refused_by.join(", ")))
+    }
 }

@@ -1,110 +1,172 @@
-//! The first start: `state`, `boot`, `first-leader`, `members` and `sequencing`.
+//! The checks of the first start: `boot`, `first-leader`, `members` and `sequencing`.
 
 use std::collections::BTreeSet;
 
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
-use super::{SETTLE, Seen, Stop, Trial, refused};
+use super::state::membership_warning;
+use super::{CheckContext, CheckError, CheckResult, SETTLE, fail};
 use crate::gate::event::Member;
-use crate::gate::{Job, StateCopy};
+use crate::raft::Configuration;
 
-/// Sees that `verify` finds no error, and that the releases of the job read the blocks.
-pub(in crate::gate) fn state(staged: &StateCopy, job: &Job) -> Seen {
-    if let [first, others @ ..] = staged.errors.as_slice() {
-        let more = if others.is_empty() { String::new() } else { format!("; and {} more", others.len()) };
-        return refused(format!("verify finds {first}{more}"));
-    }
-    let targets = job.targets();
-    let releases = targets.iter().filter_map(|target| target.release());
-    for (release, (head, _)) in releases.zip(staged.head.iter().cycle()) {
-        if !release.can_read(head.version) {
-            let it = if targets.len() == 1 { "it" } else { release.name };
-            return refused(format!("{it} can't read its blocks ({})", head.version));
-        }
-    }
-    Ok("verify finds no error".to_owned())
-}
-
-impl Trial<'_> {
-    /// Waits for a first leader: a node that can't use its state ends before there is one.
-    pub(super) async fn boot(&mut self) -> Seen {
-        self.leader = self.until(|| async { Ok(self.nodes.leaders().await?.into_iter().next()) }).await?;
-        self.led = Instant::now();
-        Ok(format!("{} servers run", self.staged.nodes.len()))
+impl CheckContext<'_> {
+    /// Waits for the first leader, because a server that cannot use its state exits before there is one.
+    pub(super) async fn check_boot(&mut self) -> CheckResult {
+        self.first_leader = self.poll(|| async { Ok(self.nodes.leaders().await?.into_iter().next()) }).await?;
+        self.elected_at = Instant::now();
+        Ok(format!("{} of {} servers started", self.staged.nodes.len(), self.staged.members.servers.len()))
     }
 
-    pub(super) async fn first_leader(&mut self) -> Seen {
-        let Some(leader) = &self.leader else {
-            return refused(format!("nobody led within {} s", self.seconds()));
-        };
-        let after = self.nodes.started(&leader.node).await?.map(|it| leader.time.duration_since(it).as_secs_f64());
-        let after = after.map_or("at an unknown time".to_owned(), |after| format!("{after:.1} s after its start"));
-        let seen = format!("{} led first, {after}", leader.node);
+    /// Checks that the first leader is a server that the state allows to win.
+    pub(super) async fn check_first_leader(&self) -> CheckResult {
+        let Some(election) = &self.first_leader else { return Err(self.no_leader_error().await) };
+        let leader = &election.node;
         let candidates = &self.staged.candidates;
-        if !candidates.contains(&leader.node) {
-            return refused(format!("{seen}, but with this state only {} can win", candidates.join(", ")));
+        if !candidates.contains(leader) {
+            return fail(format!("{leader} won the first election, but only {} should win", candidates.join(", ")));
         }
-        let [named] = candidates.as_slice() else {
-            return Ok(format!("{seen}; with this state, {} could", candidates.join(", ")));
-        };
-        let campaigns = self.nodes.campaigns().await?.into_iter();
-        let before = campaigns.filter(|campaign| campaign.time <= leader.time && campaign.node != *named);
-        let others: BTreeSet<String> = before.map(|campaign| campaign.node).collect();
-        if !others.is_empty() {
-            let others: Vec<String> = others.into_iter().collect();
-            return refused(format!("{seen}, but {} had asked for votes before", others.join(", ")));
+        if candidates.len() > 1 {
+            return Ok(format!("{leader}, one of {} possible winners", candidates.len()));
         }
-        Ok(format!("{seen}, as named, and nobody else had asked for votes"))
+
+        let campaigns = self.nodes.campaigns().await?;
+        let rivals: BTreeSet<&str> = campaigns
+            .iter()
+            .filter(|campaign| campaign.time <= election.time && campaign.node != *leader)
+            .map(|campaign| campaign.node.as_str())
+            .collect();
+        if !rivals.is_empty() {
+            let rivals = Vec::from_iter(rivals).join(", ");
+            return fail(format!("{leader} won the first election, but {rivals} requested votes earlier"));
+        }
+        if !self.nodes.logs_raft_states(leader).await? {
+            return Ok(format!("{leader}, as expected (read over RPC, because the release has no Raft log lines)"));
+        }
+        Ok(format!("{leader}, as expected"))
     }
 
-    /// Asks until all servers see the members that the state has.
-    pub(super) async fn members(&self) -> Seen {
-        let expected: BTreeSet<Member> = self.staged.members.servers.iter().map(|server| Member::of(server)).collect();
+    /// Returns the failure for an election that timed out, with the cause if a server has no members.
+    pub(super) async fn no_leader_error(&self) -> CheckError {
+        let timeout = format!("no leader was elected within {} s", self.timeout_secs());
         for id in &self.staged.nodes {
-            // A node's RPC comes up a moment after raft, so an error isn't the end.
-            let sees = || async { Ok(self.nodes.members(id).await.is_ok_and(|seen| seen == expected).then_some(())) };
-            if self.until(sees).await?.is_none() {
-                let seen = self.nodes.members(id).await.map_err(Stop::of_call)?;
-                return refused(format!("{id} sees {}, expected {}", list(&seen), list(&expected)));
+            if self.nodes.members(id).await.is_ok_and(|members| members.is_empty()) {
+                return CheckError::Failed(format!("{timeout}: {id} {NO_MEMBERS}"));
             }
         }
-        let (count, voters) = (self.staged.nodes.len(), self.staged.members.voters().count());
-        Ok(format!("all {count} servers see the same members, {voters} of them voters"))
+        CheckError::Failed(timeout)
     }
 
-    pub(super) async fn sequencing(&self) -> Seen {
-        let leader = self.leader.as_ref().map(|leader| leader.node.as_str()).unwrap_or_default();
-        let Some((head, _)) = &self.staged.head else {
-            sleep(SETTLE).await;
-            return match self.nodes.sequencing().await?.first() {
-                None => {
-                    Ok("nobody sequences, because op-conductor was started with --paused; `handover` begins it".into())
-                }
-                Some(started) => refused(format!("{} sequences, though op-conductor is paused", started.node)),
+    /// Waits until every server reports the members that the state contains.
+    pub(super) async fn check_members(&self) -> CheckResult {
+        let expected = self.expected_members();
+        for id in &self.staged.nodes {
+            // The RPC server starts shortly after Raft, so an error is retried.
+            let agreement = self
+                .poll(|| async { Ok(self.nodes.members(id).await.ok().filter(|members| *members == expected)) })
+                .await?;
+            if agreement.is_some() {
+                continue;
+            }
+            let reported = match self.nodes.members(id).await {
+                Ok(members) => members,
+                Err(error) => return Err(self.call_error(error).await),
             };
-        };
-        let first = self.until(|| async { Ok(self.nodes.sequencing().await?.into_iter().next()) }).await?;
-        let Some(first) = first else {
-            let (seconds, last) = (self.seconds(), self.nodes.last_words(leader).await?);
-            return refused(format!("no sequencer was started within {seconds} s; {leader} said last: {last}"));
-        };
-        sleep_until(self.led + SETTLE).await;
-        if let Some(other) = self.nodes.sequencing().await?.iter().find(|started| started.node != leader) {
-            return refused(format!("the sequencer of {} was started, but {leader} leads", other.node));
+            let Some(difference) = describe_difference(&reported, &expected) else { continue };
+            // A membership that the state itself contains is not the release's fault.
+            if !self.staged.stored_configurations.iter().any(|stored| member_set(stored) == reported) {
+                return fail(format!("{id} {difference}"));
+            }
+            let cause = membership_warning(self.staged)
+                .unwrap_or_else(|| "the servers' logs disagree about the last membership change".to_owned());
+            return Err(CheckError::InvalidState(format!("{id} {difference}; {cause}")));
         }
-        let block = format!("block {} {}", head.number, head.hash);
-        if first.hash != head.hash.to_string() {
-            return refused(format!("started on {}, expected {block}", first.hash));
+        Ok("same on all servers".to_owned())
+    }
+
+    pub(super) fn expected_members(&self) -> BTreeSet<Member> {
+        member_set(&self.staged.members)
+    }
+
+    /// Checks that only the leader starts its sequencer, and that it starts on the unsafe head.
+    pub(super) async fn check_sequencing(&self) -> CheckResult {
+        let leader = self.first_leader_id();
+        let Some((head, _)) = &self.staged.head else {
+            sleep_until(self.elected_at + SETTLE).await;
+            if let Some(start) = self.nodes.sequencing().await?.first() {
+                return fail(format!("{} started its sequencer although op-conductor is paused", start.node));
+            }
+            return Err(CheckError::Skipped("the state has no unsafe head".to_owned()));
+        };
+        let first_start = self.poll(|| async { Ok(self.nodes.sequencing().await?.into_iter().next()) }).await?;
+        let Some(first_start) = first_start else {
+            let log_line = self.nodes.exit_reason(leader).await?;
+            return fail(format!("no sequencer started within {} s; {leader} logged: {log_line}", self.timeout_secs()));
+        };
+
+        // A second sequencer would start at its next health check.
+        sleep_until(self.elected_at + SETTLE).await;
+        if let Some(other) = self.nodes.sequencing().await?.iter().find(|start| start.node != leader) {
+            return fail(format!("{} started its sequencer, but {leader} is the leader", other.node));
         }
-        // Two clocks: that of the one who led, and that of its stub.
-        let led = self.leader.as_ref().map_or(first.time, |leader| leader.time);
-        let after = first.time.duration_since(led).as_secs_f64().max(0.0);
-        Ok(format!("on {leader} and nobody else, on {block}, {after:.1} s after it led"))
+        if first_start.hash != head.hash.to_string() {
+            let expected = format!("block {} {}", head.number, head.hash);
+            return fail(format!("the sequencer started on {}, expected {expected}", first_start.hash));
+        }
+        Ok(format!("{leader}, from block {}", head.number))
+    }
+
+    pub(super) fn first_leader_id(&self) -> &str {
+        self.first_leader.as_ref().map_or("", |election| &election.node)
     }
 }
 
-fn list(members: &BTreeSet<Member>) -> String {
-    let word = |suffrage| if suffrage == 0 { "voter" } else { "nonvoter" };
-    let described = members.iter().map(|it| format!("{} {} {}", word(it.suffrage), it.id, it.address));
-    described.collect::<Vec<_>>().join(", ")
+fn member_set(configuration: &Configuration) -> BTreeSet<Member> {
+    configuration.servers.iter().map(|server| Member::of(server)).collect()
+}
+
+const NO_MEMBERS: &str = "has no members, so it did not load its state";
+
+/// Describes how a server's membership differs from the expected one. The text continues after the server's id.
+pub(super) fn describe_difference(reported: &BTreeSet<Member>, expected: &BTreeSet<Member>) -> Option<String> {
+    if reported == expected {
+        return None;
+    }
+    if reported.is_empty() {
+        return Some(NO_MEMBERS.to_owned());
+    }
+    let mut differences = Vec::new();
+    for member in expected.difference(reported) {
+        let id = &member.id;
+        differences.push(match reported.iter().find(|other| other.id == *id) {
+            None => format!("{id} as missing"),
+            Some(other) if other.address != member.address => {
+                format!("{id} at {} instead of {}", other.address, member.address)
+            }
+            Some(other) => format!("{id} as a {} instead of a {}", other.suffrage_name(), member.suffrage_name()),
+        });
+    }
+    for member in reported {
+        if expected.iter().all(|other| other.id != member.id) {
+            differences.push(format!("{} as an extra member", member.id));
+        }
+    }
+    Some(format!("reports {}", differences.join(", ")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(id: &str, suffrage: u8) -> Member {
+        Member { id: id.to_owned(), address: format!("{id}:1"), suffrage }
+    }
+
+    #[test]
+    fn a_difference_names_only_the_members_that_differ() {
+        let expected = BTreeSet::from([member("same", 0), member("demoted", 1), member("absent", 0)]);
+        let reported = BTreeSet::from([member("same", 0), member("demoted", 0), member("added", 0)]);
+        let text = describe_difference(&reported, &expected).unwrap();
+        assert!(["demoted", "absent", "added"].iter().all(|id| text.contains(id)) && !text.contains("same"), "{text}");
+        assert_eq!(describe_difference(&expected, &expected), None);
+    }
 }

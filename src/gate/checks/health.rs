@@ -1,0 +1,75 @@
+//! The `health`, `new-health` and `soak` checks.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::{CheckContext, CheckError, CheckResult, SETTLE, ensure_running, fail};
+
+/// Time between two blocks of the soak test.
+const SOAK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl CheckContext<'_> {
+    /// Waits until every server reports that its sequencer is healthy. Every RPC server must already be up.
+    pub(super) async fn check_health(&self) -> CheckResult {
+        if !self.can_be_healthy() {
+            return Err(CheckError::Skipped("a single op-node has no peers, so it cannot be healthy".to_owned()));
+        }
+        // Every release reports `true` until its first health check has run, one interval after the RPC server
+        // starts. (op-conductor/conductor/service.go NewOpConductor, health/monitor.go loop)
+        sleep(SETTLE).await;
+        self.wait_until_healthy().await?;
+        Ok("all servers report healthy".to_owned())
+    }
+
+    /// Commits blocks for the time given by `--soak`, and checks that the servers keep running and end healthy.
+    pub(super) async fn check_soak(&mut self) -> CheckResult {
+        let duration = self.options.soak.unwrap_or_default();
+        let start = Instant::now();
+        match self.soak(duration).await {
+            Ok(block) => Ok(format!("ran for {} s, up to block {block}", start.elapsed().as_secs())),
+            Err(error) => Err(error.after(&format!("the cluster ran for {} s", start.elapsed().as_secs()))),
+        }
+    }
+
+    /// Returns the number of the last committed block.
+    async fn soak(&mut self, duration: Duration) -> CheckResult<u64> {
+        let start = Instant::now();
+        let last_block = loop {
+            let leader = self.wait_for_leader().await?;
+            let block = self.commit_next_block(&leader).await?;
+            if start.elapsed() >= duration {
+                break block;
+            }
+            sleep(SOAK_INTERVAL).await;
+        };
+        if self.job.from().has_conductor() && self.can_be_healthy() {
+            self.wait_until_healthy().await?;
+        }
+        ensure_running(&self.nodes).await?;
+        Ok(last_block)
+    }
+
+    /// Returns false for a single real op-node, which never reaches the minimum peer count of 1.
+    fn can_be_healthy(&self) -> bool {
+        !self.nodes.make_blocks() || self.staged.nodes.len() > 1
+    }
+
+    async fn wait_until_healthy(&self) -> CheckResult<()> {
+        for id in &self.staged.nodes {
+            let healthy = self.poll(|| async { Ok(self.nodes.is_healthy(id).await.ok().filter(|healthy| *healthy)) });
+            if healthy.await?.is_some() {
+                continue;
+            }
+            if let Err(error) = self.nodes.is_healthy(id).await {
+                return Err(self.call_error(error).await);
+            }
+            let log_line = self.nodes.exit_reason(id).await?;
+            return fail(format!(
+                "{id} did not report healthy within {} s; it logged: {log_line}",
+                self.timeout_secs()
+            ));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,157 @@
+//! The `own-log` and `rollback-log` checks: a release must load the state that the previous release left.
+//!
+//! A running cluster hides a release that discards its state, because the leader refills the emptied server. So the
+//! release is also started on a copy of that state, in a network in which it cannot reach any peer.
+
+use std::path::Path;
+
+use tempfile::TempDir;
+
+use super::start::describe_difference;
+use super::{CheckContext, CheckResult, Direction, ensure_running, fail};
+use crate::gate::companion::{ChainHead, Companion};
+use crate::gate::conductor::Conductors;
+use crate::gate::container::Storage;
+use crate::gate::program::{ConductorImage, ROLLUP_PATH};
+use crate::gate::site::Site;
+use crate::gate::sweep::temp_dir;
+use crate::gate::{Error, Image, wait};
+use crate::report::with_sources;
+use crate::state::{Depth, Node, StateDir};
+
+/// The values of a server's state that never decrease while it runs alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Watermarks {
+    /// The last index in the log or in the newest snapshot.
+    last_index: u64,
+    term: u64,
+    /// The number of the unsafe head.
+    head: Option<u64>,
+}
+
+impl Watermarks {
+    fn read(directory: &Path) -> CheckResult<Watermarks> {
+        let node = match Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}) {
+            Ok(node) => node,
+            Err(error) => return fail(format!("the state is unreadable: {}", with_sources(&error))),
+        };
+        let log_index = node.log.last.map_or(0, |(index, _)| index.0);
+        let snapshot_index = node.snapshots.listed.first().map_or(0, |snapshot| snapshot.index.0);
+        Ok(Watermarks {
+            last_index: log_index.max(snapshot_index),
+            term: node.stable.current_term.map_or(0, |term| term.0),
+            head: node.head.map(|stored| stored.head.number),
+        })
+    }
+
+    /// Describes what was lost since `before`, if anything was.
+    fn describe_loss(self, before: Watermarks) -> Option<String> {
+        if self.last_index < before.last_index {
+            Some(format!("its last index went from {} to {}", before.last_index, self.last_index))
+        } else if self.term < before.term {
+            Some(format!("its term went from {} to {}", before.term, self.term))
+        } else if self.head < before.head {
+            Some("its unsafe head was lost".to_owned())
+        } else {
+            None
+        }
+    }
+}
+
+impl CheckContext<'_> {
+    /// Checks every server that the last round replaced.
+    pub(super) async fn check_own_log(&mut self, direction: Direction) -> CheckResult {
+        let states = std::mem::take(&mut self.replaced);
+        let mut isolated = Conductors::new(Site::create().await?);
+        let result = self.load_in_isolation(&mut isolated, self.program(direction), &states).await;
+        if result.is_err() {
+            self.isolated_logs = format!("==== servers started in isolation\n{}", isolated.logs().await);
+        }
+        let removal = isolated.end().await;
+        result.map_err(|error| error.after(&format!("{} was started without peers", self.target_name(direction))))?;
+        removal?;
+        Ok("every server loaded its own log without peers".to_owned())
+    }
+
+    async fn load_in_isolation(
+        &self,
+        isolated: &mut Conductors,
+        program: &ConductorImage,
+        states: &[(String, TempDir)],
+    ) -> CheckResult<()> {
+        self.start_isolated(isolated, program, states).await?;
+        let isolated = &*isolated;
+        let copies = temp_dir()?;
+        for (id, state) in states {
+            // The membership shows that the server opened its state, and the files show that it kept all of it.
+            let members = wait(self.options.timeout, || async {
+                ensure_running(isolated).await?;
+                CheckResult::Ok(isolated.members(id).await.ok())
+            });
+            let Some(members) = members.await? else {
+                return fail(format!("{id} did not report its members within {} s", self.timeout_secs()));
+            };
+            if let Some(difference) = describe_difference(&members, &self.expected_members()) {
+                return fail(format!("{id} {difference}"));
+            }
+
+            let copy = copies.path().join(id);
+            isolated.kill(id).await?;
+            isolated.copy_out(id, &copy).await?;
+            let before = Watermarks::read(&state.path().join(id))?;
+            if let Some(loss) = Watermarks::read(&copy)?.describe_loss(before) {
+                return fail(format!("{id} discarded state: {loss}"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts each server under a host name that is not in the configuration, so that no server finds another.
+    async fn start_isolated(
+        &self,
+        isolated: &mut Conductors,
+        program: &ConductorImage,
+        states: &[(String, TempDir)],
+    ) -> Result<(), Error> {
+        // The servers are paused, so they can share one stub.
+        let mut urls = <[String; 2]>::default();
+        if !program.is_raft() {
+            let image = Image::stub(&|_| ()).await?;
+            let host = isolated.site().next_name("stub");
+            let stub =
+                Companion::stub(isolated.site(), &host, &image, self.staged.payload(), ChainHead::Seeded).await?;
+            urls = stub.urls();
+            isolated.companions.insert("all servers".to_owned(), stub);
+        }
+
+        let hosts: Vec<String> = (1..=states.len()).map(|number| format!("isolated-{number}.gate.test")).collect();
+        let directories: Vec<_> = states.iter().map(|(id, state)| state.path().join(id)).collect();
+        let mut launches = Vec::new();
+        for (index, (id, _)) in states.iter().enumerate() {
+            let (_, port) = self.staged.address(id)?;
+            let address = (hosts[index].as_str(), port);
+            let arguments = program.arguments(id, address, &urls, &["--paused"]);
+            launches.push(((id.as_str(), address, Storage::Copy(&directories[index])), arguments));
+        }
+        isolated.launch_each(&program.image, launches, &[(ROLLUP_PATH, &program.rollup)]).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn any_decrease_is_a_loss_and_progress_is_not() {
+        let before = Watermarks { last_index: 20, term: 5, head: Some(110) };
+        assert_eq!(before.describe_loss(before), None);
+        assert_eq!(Watermarks { last_index: 21, term: 6, ..before }.describe_loss(before), None);
+        for after in [
+            Watermarks { last_index: 19, ..before },
+            Watermarks { term: 0, ..before },
+            Watermarks { head: None, ..before },
+        ] {
+            assert!(after.describe_loss(before).is_some(), "{after:?}");
+        }
+    }
+}

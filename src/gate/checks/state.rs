@@ -1,0 +1,38 @@
+//! The `state` check, which needs no container.
+
+use super::{CheckError, CheckResult, fail};
+use crate::gate::staged::describe_finding;
+use crate::gate::{Error, Job, StateCopy};
+use crate::report::FindingId;
+
+/// Checks that `verify` finds no error, and that this program and the job's releases can decode the unsafe head.
+pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult {
+    if let [first, others @ ..] = staged.errors.as_slice() {
+        let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        return Err(CheckError::InvalidState(format!("{first}{more}")));
+    }
+    if let Some(reason) = &staged.head_error {
+        return Err(Error::UndecodableHead { reason: reason.clone() }.into());
+    }
+    if let Some((head, _)) = &staged.head {
+        for release in job.targets().iter().filter_map(|target| target.release()) {
+            if !release.can_read(head.version) {
+                return fail(format!("{} cannot decode {} blocks", release.name, head.version));
+            }
+        }
+    }
+    Ok(match staged.warnings.as_slice() {
+        [] => "no errors or warnings".to_owned(),
+        [warning] => format!("no errors, 1 warning ({})", warning.id),
+        warnings => format!("no errors, {} warnings", warnings.len()),
+    })
+}
+
+/// Returns `verify`'s warning about a server with outdated membership, if there is one.
+pub(super) fn membership_warning(staged: &StateCopy) -> Option<String> {
+    staged
+        .warnings
+        .iter()
+        .find(|warning| warning.is_any(&[FindingId::MembershipOutdated, FindingId::AddressChanged]))
+        .map(describe_finding)
+}

@@ -1,0 +1,88 @@
+//! Interprets the exit code and the last log lines of a server.
+
+/// The exit code of a process that SIGKILL ended.
+const KILLED: i64 = 128 + 9;
+/// The exit code of a process that SIGTERM ended, such as a wrapper script without a signal handler.
+const TERMINATED: i64 = 128 + 15;
+
+/// How a server reacted to SIGTERM.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Shutdown {
+    Clean,
+    /// The server was still running after the grace period.
+    Killed,
+    Crashed {
+        code: i64,
+    },
+}
+
+impl Shutdown {
+    /// Classifies a shutdown from the exit code and the lines logged since the server started.
+    ///
+    /// Every known release exits with 0 after SIGTERM. (op-service/cliapp/lifecycle.go LifecycleCmd)
+    pub(super) fn classify(code: i64, lines: &[String]) -> Shutdown {
+        // A wrapper script can hide the exit code of a panic.
+        let has_panicked = lines.iter().any(|line| line.starts_with("panic:") || line.starts_with("fatal error:"));
+        match code {
+            0 | TERMINATED if !has_panicked => Shutdown::Clean,
+            KILLED if !has_panicked => Shutdown::Killed,
+            _ => Shutdown::Crashed { code },
+        }
+    }
+}
+
+/// Returns the log line that best explains a failure: the first line of a crash, the last error, or the last line.
+pub(super) fn find_reason(lines: &[String]) -> Option<String> {
+    const CRASH_MARKERS: [&str; 4] = ["panic:", "fatal error:", "lvl=crit", "level=crit"];
+    const ERROR_MARKERS: [&str; 3] = ["lvl=error", "level=error", "[ERROR]"];
+    let line = lines
+        .iter()
+        .find(|line| contains_any(line, &CRASH_MARKERS))
+        .or_else(|| lines.iter().rfind(|line| contains_any(line, &ERROR_MARKERS)))
+        .or(lines.last())?;
+    // op-conductor's errors include their stack trace, with escaped line breaks.
+    let line = line.split("\\n").next().unwrap_or_default().trim();
+
+    // A fatal error is logged as `msg="Application failed" message="..."`. (op-conductor/cmd/main.go)
+    if let Some((_, message)) = line.split_once(" message=\"") {
+        return Some(message.strip_suffix('"').unwrap_or(message).replace("\\\"", "\""));
+    }
+    Some(line.find("msg=").map_or(line, |start| &line[start..]).to_owned())
+}
+
+fn contains_any(line: &str, markers: &[&str]) -> bool {
+    markers.iter().any(|marker| line.contains(marker))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(texts: &[&str]) -> Vec<String> {
+        texts.iter().map(ToString::to_string).collect()
+    }
+
+    fn reason(texts: &[&str]) -> String {
+        find_reason(&lines(texts)).unwrap()
+    }
+
+    #[test]
+    fn a_crash_is_explained_by_its_first_line() {
+        let crash = ["lvl=error msg=x", "panic: invalid page type", "goroutine 1 [running]:", "main.go:71 +0x1ce"];
+        assert_eq!(reason(&crash), "panic: invalid page type");
+        assert_eq!(reason(&["lvl=info msg=a", r"lvl=crit msg=b err=c\nstack", "lvl=info msg=closing"]), "msg=b err=c");
+        assert_eq!(reason(&[r#"t=1 lvl=crit msg="Application failed" message="open \"a\": no""#]), r#"open "a": no"#);
+        assert_eq!(reason(&["lvl=error msg=a", "lvl=error msg=b", "last"]), "msg=b");
+        assert_eq!(reason(&["first", "last"]), "last");
+        assert_eq!(find_reason(&[]), None);
+    }
+
+    #[test]
+    fn an_error_code_or_a_panic_at_shutdown_is_a_crash() {
+        assert_eq!(Shutdown::classify(0, &lines(&["lvl=error msg=x"])), Shutdown::Clean);
+        assert_eq!(Shutdown::classify(143, &[]), Shutdown::Clean);
+        assert_eq!(Shutdown::classify(137, &[]), Shutdown::Killed);
+        assert_eq!(Shutdown::classify(2, &[]), Shutdown::Crashed { code: 2 });
+        assert_eq!(Shutdown::classify(0, &lines(&["panic: closed channel"])), Shutdown::Crashed { code: 0 });
+    }
+}

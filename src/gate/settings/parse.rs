@@ -1,0 +1,415 @@
+//! Finds op-conductor's flags and environment variables in a settings file.
+//!
+//! The file can be a command line, an environment file, a systemd unit, or YAML for Compose or Kubernetes. One
+//! tokenizer serves all of them, because the values that the gate applies never contain spaces or quotes.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+/// Prefix of op-conductor's environment variables.
+pub(super) const VARIABLE_PREFIX: &str = "OP_CONDUCTOR_";
+/// Prefix of this program's own environment variables, which can appear in the same manifest.
+const OWN_VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_";
+/// The flags of op-conductor whose names contain no dot. (op-conductor/flags/flags.go)
+const UNDOTTED_FLAGS: [&str; 2] = ["paused", "network"];
+/// Keys of a systemd unit whose commands are not op-conductor.
+const OTHER_COMMANDS: [&str; 5] = ["ExecCondition", "ExecStartPre", "ExecStartPost", "ExecReload", "ExecStop"];
+/// The token for the start of a YAML list item or of an inline map.
+const ITEM_START: &str = "-";
+
+/// A flag or an environment variable of op-conductor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Setting {
+    /// The name, such as `--raft.trailing-logs` or `OP_CONDUCTOR_RAFT_TRAILING_LOGS`.
+    pub name: String,
+    pub value: Value,
+    /// The number of the line that contains the name, counted from 1.
+    pub line: usize,
+}
+
+/// The value of a [`Setting`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Value {
+    Literal(String),
+    /// The value comes from outside the file: `$NAME`, a template or `valueFrom`.
+    External,
+}
+
+/// The content of a settings file.
+#[derive(Debug, Default)]
+pub(super) struct ParsedFile {
+    pub settings: Vec<Setting>,
+    /// Numbers of the lines that are not blank, not comments and not part of a setting.
+    pub other_lines: Vec<usize>,
+}
+
+/// A settings file cannot be used. Messages omit the line's text, which may contain a secret.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum SettingsError {
+    #[error("line {line}: expected --flag=value, NAME=value or NAME: value")]
+    Syntax { line: usize },
+    #[error("line {line}: the value of {name} is not a number, a Go duration or a boolean")]
+    InvalidValue { line: usize, name: String },
+}
+
+#[derive(Debug)]
+struct Token {
+    text: String,
+    line: usize,
+}
+
+/// Parses a settings file.
+pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
+    let text = text.trim_start_matches('\u{feff}');
+    let lines: Vec<&str> = text.lines().map(strip_comment).collect();
+    let skipped = lines_of_other_programs(&lines);
+    let mut tokens = Vec::new();
+    for (index, line) in lines.iter().enumerate() {
+        if !skipped.contains(&index) {
+            tokens.extend(split_words(line).into_iter().map(|text| Token { text, line: index + 1 }));
+        }
+    }
+
+    let mut parser = Parser { tokens: &tokens, ..Parser::default() };
+    parser.run()?;
+
+    let is_script = text.starts_with("#!");
+    let mut other_lines = Vec::new();
+    for (number, line) in (1..).zip(&lines) {
+        if line.trim().is_empty() || parser.used_lines.contains(&number) {
+            continue;
+        }
+        if !is_script && is_prose(line) {
+            return Err(SettingsError::Syntax { line: number });
+        }
+        other_lines.push(number);
+    }
+    Ok(ParsedFile { settings: parser.settings, other_lines })
+}
+
+/// A Kubernetes `env` item whose `name` or `value` has not been read yet.
+#[derive(Debug, Default)]
+struct EnvItem<'a> {
+    name: Option<&'a Token>,
+    /// The value and its line number.
+    value: Option<(Value, usize)>,
+}
+
+#[derive(Debug, Default)]
+struct Parser<'a> {
+    /// The tokens that have not been read yet.
+    tokens: &'a [Token],
+    env_item: EnvItem<'a>,
+    settings: Vec<Setting>,
+    used_lines: BTreeSet<usize>,
+}
+
+impl<'a> Parser<'a> {
+    fn run(&mut self) -> Result<(), SettingsError> {
+        while let Some((token, rest)) = self.tokens.split_first() {
+            self.tokens = rest;
+            let line = token.line;
+            match strip_wrapper(&token.text) {
+                ITEM_START => self.finish_env_item(),
+                "name:" => self.env_item.name = self.next_on_line(line),
+                "value:" => self.env_item.value = Some((self.value_on_line(line), line)),
+                "valueFrom:" => self.env_item.value = Some((Value::External, line)),
+                // The key of a ConfigMap or a Secret is often named after the variable.
+                "key:" => _ = self.next_on_line(line),
+                word if is_variable(word) => self.read_variable(word, line)?,
+                word if self.is_flag(word, line) => self.read_flag(word, line),
+                word if is_malformed_setting(word) => return Err(SettingsError::Syntax { line }),
+                _ => {}
+            }
+            if self.env_item.name.is_some() && self.env_item.value.is_some() {
+                self.finish_env_item();
+            }
+        }
+        self.finish_env_item();
+        Ok(())
+    }
+
+    fn finish_env_item(&mut self) {
+        let EnvItem { name: Some(name), value } = std::mem::take(&mut self.env_item) else { return };
+        if is_variable(&name.text) {
+            let (value, value_line) = value.unwrap_or((Value::Literal(String::new()), name.line));
+            self.used_lines.insert(value_line);
+            self.add(name.text.clone(), value, name.line);
+        }
+    }
+
+    /// Reads `NAME=value`, `NAME: value`, `NAME = value`, or a bare `NAME` that passes a variable through.
+    fn read_variable(&mut self, word: &str, line: usize) -> Result<(), SettingsError> {
+        let name_len = word.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(word.len());
+        let (name, rest) = word.split_at(name_len);
+        let value = match rest {
+            "" => match self.next_on_line(line).map(|token| token.text.as_str()) {
+                None => Value::External,
+                Some("=" | ":") => self.value_on_line(line),
+                Some(_) => return Err(SettingsError::Syntax { line }),
+            },
+            ":" => self.value_on_line(line),
+            _ => parse_value(rest.strip_prefix(['=', ':']).ok_or(SettingsError::Syntax { line })?),
+        };
+        self.add(name.to_owned(), value, line);
+        Ok(())
+    }
+
+    /// Returns whether `word` is a flag of op-conductor.
+    ///
+    /// Go accepts one dash as well as two, but in `set -eu` or `sh -c` one dash marks another program's option.
+    fn is_flag(&self, word: &str, line: usize) -> bool {
+        let name = word.trim_start_matches('-');
+        if name == word || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
+            return false;
+        }
+        let follows_flag = self.settings.last().is_some_and(|last| last.line == line && last.name.starts_with('-'));
+        word.starts_with("--") || name.contains(['.', '=']) || UNDOTTED_FLAGS.contains(&name) || follows_flag
+    }
+
+    /// Reads `--name=value`, `--name value` or a boolean `--name`.
+    fn read_flag(&mut self, word: &str, line: usize) {
+        let flag = word.trim_start_matches('-');
+        let (name, value) = match flag.split_once('=') {
+            Some((name, value)) => (name, value),
+            None => (flag, self.next_flag_value().unwrap_or("true")),
+        };
+        self.add(format!("--{name}"), parse_value(value), line);
+    }
+
+    /// Takes the next word if it can be a flag's value. In a YAML list, the value is the next item.
+    fn next_flag_value(&mut self) -> Option<&'a str> {
+        let position = self.tokens.iter().position(|token| token.text != ITEM_START)?;
+        let token = &self.tokens[position];
+        if token.text.starts_with('-') || token.text.ends_with(':') || token.text.contains('=') {
+            return None;
+        }
+        if is_variable(&token.text) {
+            return None;
+        }
+        self.tokens = &self.tokens[position + 1..];
+        self.used_lines.insert(token.line);
+        Some(&token.text)
+    }
+
+    fn next_on_line(&mut self, line: usize) -> Option<&'a Token> {
+        let (token, rest) = self.tokens.split_first()?;
+        if token.line != line || token.text == ITEM_START {
+            return None;
+        }
+        self.tokens = rest;
+        Some(token)
+    }
+
+    fn value_on_line(&mut self, line: usize) -> Value {
+        parse_value(self.next_on_line(line).map_or("", |token| &token.text))
+    }
+
+    fn add(&mut self, name: String, value: Value, line: usize) {
+        self.used_lines.insert(line);
+        self.settings.push(Setting { name, value, line });
+    }
+}
+
+fn parse_value(text: &str) -> Value {
+    if text.contains('$') { Value::External } else { Value::Literal(text.to_owned()) }
+}
+
+fn is_variable(word: &str) -> bool {
+    word.starts_with(VARIABLE_PREFIX) && !word.starts_with(OWN_VARIABLE_PREFIX)
+}
+
+/// Returns whether `word` names a setting in a form that this parser does not support.
+fn is_malformed_setting(word: &str) -> bool {
+    let is_flag_without_dashes = word.starts_with("raft.") && (word.contains('=') || word.ends_with(':'));
+    let contains_variable = word.contains(VARIABLE_PREFIX) && !word.contains(OWN_VARIABLE_PREFIX);
+    is_flag_without_dashes || (contains_variable && !word.contains('$'))
+}
+
+/// Returns whether `line` is a sentence rather than a line of any supported format.
+fn is_prose(line: &str) -> bool {
+    let has_syntax = line.starts_with([' ', '\t']) || line.contains(['=', ':', '[', '{', '\\', '/', '$', '-']);
+    !has_syntax && line.split_whitespace().count() > 1
+}
+
+/// Removes the key from `Environment=NAME=value` or `FLAGS=--name=value`.
+fn strip_wrapper(word: &str) -> &str {
+    match word.split_once('=') {
+        Some((key, rest)) if !key.contains('.') && !is_variable(key) => {
+            let is_flag = rest.starts_with('-') && rest.contains('.') && !key.starts_with('-');
+            if is_variable(rest) || (is_flag && !rest.starts_with("-/")) { rest } else { word }
+        }
+        _ => word,
+    }
+}
+
+fn strip_comment(line: &str) -> &str {
+    if line.trim_start().starts_with(['#', ';']) {
+        return "";
+    }
+    let comment_start = [" #", "\t#"].iter().filter_map(|marker| line.find(marker)).min();
+    &line[..comment_start.unwrap_or(line.len())]
+}
+
+/// Splits a line into words, without quotes, brackets and commas. A template becomes `$`.
+fn split_words(line: &str) -> Vec<String> {
+    let line = line.replace("${", "$").replace("{{", "$").replace("\":", "\": ").replace('{', " - ");
+    let characters: Vec<char> = line.chars().filter(|c| !matches!(c, '"' | '\'')).collect();
+    let mut spaced = String::new();
+    for (index, &character) in characters.iter().enumerate() {
+        // `10,240` is one invalid number, not the number 10.
+        let is_within_number = spaced.ends_with(|c: char| c.is_ascii_digit())
+            && characters.get(index + 1).is_some_and(char::is_ascii_digit);
+        let is_separator = matches!(character, '[' | ']' | '}' | '\\') || (character == ',' && !is_within_number);
+        spaced.push(if is_separator { ' ' } else { character });
+    }
+    spaced.split_whitespace().map(str::to_owned).collect()
+}
+
+/// Returns the indexes of the lines that configure other programs: systemd's auxiliary commands, and containers
+/// that have no variable and no Raft flag of op-conductor.
+fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
+    let mut skipped = BTreeSet::new();
+    let mut container_end = 0;
+    for (index, line) in lines.iter().enumerate() {
+        let is_continuation = index > 0 && skipped.contains(&(index - 1)) && lines[index - 1].ends_with('\\');
+        if is_continuation || OTHER_COMMANDS.iter().any(|key| line.trim_start().starts_with(key)) {
+            skipped.insert(index);
+        } else if index >= container_end && line[key_column(line)..].starts_with("image:") {
+            let container = enclosing_map(lines, index);
+            container_end = container.end;
+            if !lines[container.clone()].iter().any(|line| configures_conductor(line)) {
+                skipped.extend(container);
+            }
+        }
+    }
+    skipped
+}
+
+fn configures_conductor(line: &str) -> bool {
+    let is_conductor_image = line.contains("image:") && line.contains("conductor") && !line.contains("conductor-init");
+    is_conductor_image || line.contains("-raft.") || split_words(line).iter().any(|word| is_variable(word))
+}
+
+/// Returns the lines of the YAML map that contains the key in line `index`.
+fn enclosing_map(lines: &[&str], index: usize) -> Range<usize> {
+    let column = key_column(lines[index]);
+    let mut start = index;
+    // The first key of a list item follows the dash, so that line is indented less than the others.
+    while start > 0 && is_indented_to(lines[start], column) {
+        let previous = lines[start - 1];
+        if !is_indented_to(previous, column) && key_column(previous) != column {
+            break;
+        }
+        start -= 1;
+    }
+    let following_count = lines[index + 1..].iter().take_while(|line| is_indented_to(line, column)).count();
+    start..index + 1 + following_count
+}
+
+fn is_indented_to(line: &str, column: usize) -> bool {
+    line.trim().is_empty() || line.len() - line.trim_start().len() >= column
+}
+
+/// Returns the offset of a YAML line's key, after the indentation and a list item's dash.
+fn key_column(line: &str) -> usize {
+    let content = line.trim_start();
+    line.len() - content.strip_prefix("- ").unwrap_or(content).trim_start().len()
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Returns the settings in `text` as `name=value`, with `$` for an external value.
+    fn settings(text: &str) -> Vec<String> {
+        let mut found = Vec::new();
+        for setting in parse(text).unwrap().settings {
+            match setting.value {
+                Value::Literal(value) => found.push(format!("{}={value}", setting.name)),
+                Value::External => found.push(format!("{}=$", setting.name)),
+            }
+        }
+        found
+    }
+
+    #[test]
+    fn a_variable_is_read_in_every_form() {
+        for form in [
+            "NAME=5s",
+            "\u{feff}export NAME=\"5s\" # comment\r\n",
+            "NAME: '5s'",
+            "NAME = \"5s\"",
+            "{\"NAME\":\"5s\"}",
+            "environment:\n  - NAME=5s",
+            "[Service]\nEnvironment=NAME=5s",
+            "Environment=\"OTHER=1\" \"NAME=5s\"",
+            "env:\n  - name: OTHER\n    value: 1s\n  - name: NAME\n    value: \"5s\"",
+            "env:\n  - value: 5s\n    name: NAME\n  - value: 1s\n    name: OTHER",
+            "env: [{ name: NAME, value: 5s }, { name: OTHER, value: 1s }]",
+            "docker run -e NAME=5s image",
+        ] {
+            let text = form.replace("NAME", "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT");
+            assert_eq!(settings(&text), ["OP_CONDUCTOR_RAFT_LEASE_TIMEOUT=5s"], "{form}");
+        }
+    }
+
+    #[test]
+    fn a_flag_is_read_in_every_form() {
+        for form in [
+            "--raft.lease-timeout=5s --paused",
+            "-raft.lease-timeout 5s -paused",
+            "#!/bin/sh\nset -eu\nsleep 1\nexec op-conductor \\\n  --raft.lease-timeout \\\n  5s --paused",
+            "ExecStartPre=/bin/true \\\n --other\nExecStart=/bin/op-conductor -raft.lease-timeout=5s -paused\nUser=x",
+            "args:\n  - --raft.lease-timeout\n  - \"5s\"\n  - --paused\nports: []",
+            "args: [\"--raft.lease-timeout=5s\",\"--paused\"]",
+            "FLAGS=\"--raft.lease-timeout=5s --paused\"",
+        ] {
+            assert_eq!(settings(form), ["--raft.lease-timeout=5s", "--paused=true"], "{form}");
+        }
+    }
+
+    #[test]
+    fn a_value_from_outside_the_file_is_marked() {
+        for form in [
+            "NAME=${TIMEOUT}",
+            "NAME: {{ .Values.timeout }}",
+            "- NAME",
+            "- name: NAME\n  valueFrom:\n    configMapKeyRef: { name: settings, key: NAME, optional: true }",
+        ] {
+            assert_eq!(settings(&form.replace("NAME", "OP_CONDUCTOR_X")), ["OP_CONDUCTOR_X=$"], "{form}");
+        }
+    }
+
+    #[test]
+    fn the_shipped_manifests_yield_only_settings_of_op_conductor() {
+        let found = settings(include_str!("../../../deploy/kubernetes/statefulset.yaml"));
+        assert!(found.contains(&"OP_CONDUCTOR_RAFT_BOOTSTRAP=false".to_owned()), "{found:?}");
+        assert!(found.iter().all(|setting| is_variable(setting)), "{found:?}");
+        assert_eq!(settings(include_str!("../../../deploy/systemd/op-conductor.service")), [""; 0]);
+    }
+
+    #[test]
+    fn flags_of_a_sidecar_are_not_settings() {
+        let pod = "containers:\n- args:\n  - --l1=x\n  image: op-node\n- image: ha\n  args: [--raft.trailing-logs=1]";
+        assert_eq!(settings(pod), ["--raft.trailing-logs=1"]);
+        assert_eq!(parse(pod).unwrap().other_lines, [1, 2, 3, 4, 5]);
+    }
+
+    #[test]
+    fn a_line_that_cannot_be_parsed_is_an_error() {
+        for line in ["OP_CONDUCTOR_X 5s", "raft.lease-timeout=5s", "env.OP_CONDUCTOR_X: 5s", "lease of five seconds"] {
+            let error = parse(&format!("# comment\n{line}")).unwrap_err();
+            assert_eq!(error, SettingsError::Syntax { line: 2 }, "{line}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn no_input_causes_a_panic(text in "(OP_CONDUCTOR_|image:|name:|value:|- |\n|[ -~]|\u{a0}|\u{b5}){0,40}") {
+            let _ = parse(&text);
+        }
+    }
+}
