@@ -144,6 +144,7 @@ mod tests {
             let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
             let is_built_or_test = [
                 "bin",
+                "broken",
                 "manifests",
                 "nfs",
                 "testdata",

@@ -25,6 +25,7 @@ mod devnet;
 mod differential;
 mod first_terms;
 mod gate;
+mod gate_coverage;
 mod handover;
 mod lines;
 mod live;
