@@ -1,0 +1,60 @@
+//! The `state-left` check, and the inspection of the servers' files that upgrade steps also use.
+
+use futures_util::future::try_join_all;
+use tempfile::TempDir;
+
+use super::{CheckContext, CheckResult, fail};
+use crate::gate::Error;
+use crate::gate::staged::describe_finding;
+use crate::gate::sweep::temp_dir;
+use crate::report::{Severity, with_sources};
+use crate::verify::{self, Report};
+
+impl CheckContext<'_> {
+    /// Stops all servers and verifies the state that they leave.
+    pub(super) async fn check_final_state(&self) -> CheckResult {
+        let shutdown_note = self.stop_cluster().await?;
+        Ok(self.verify_cluster_state().await? + &shutdown_note)
+    }
+
+    /// Checks that `verify` finds no error for any release of the job, and that every server has the last block.
+    /// The servers may be running.
+    pub(super) async fn verify_cluster_state(&self) -> CheckResult {
+        let directory = self.copy_cluster_state().await?;
+        let mut detail = String::new();
+        for target in self.job.targets() {
+            detail = match verify::verify(directory.path(), target.release(), &()) {
+                Ok(report) => self.evaluate_report(&report)?,
+                Err(error) => return fail(with_sources(&error)),
+            };
+        }
+        Ok(detail)
+    }
+
+    /// Copies the directories of all servers into a temporary directory.
+    pub(super) async fn copy_cluster_state(&self) -> Result<TempDir, Error> {
+        let directory = temp_dir()?;
+        let root = directory.path();
+        try_join_all(self.staged.nodes.iter().map(|id| async move { self.nodes.copy_out(id, &root.join(id)).await }))
+            .await?;
+        Ok(directory)
+    }
+
+    fn evaluate_report(&self, report: &Report) -> CheckResult {
+        if let Some(error) = report.findings.iter().find(|finding| finding.severity == Severity::Error) {
+            return fail(format!("verify reports {}", describe_finding(error)));
+        }
+        let Some(expected) = self.last_block() else { return fail("no block was committed") };
+        // Real op-nodes keep producing blocks while the state is copied.
+        let allows_newer = self.nodes.make_blocks();
+        for node in &report.nodes {
+            let has_block = node.head.is_some_and(|stored| {
+                stored.head == expected || (allows_newer && stored.head.number > expected.number)
+            });
+            if !has_block {
+                return fail(format!("block {} is not the unsafe head of {}", expected.number, node.id));
+            }
+        }
+        Ok(format!("no errors, block {} on all servers", expected.number))
+    }
+}
