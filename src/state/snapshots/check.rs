@@ -87,7 +87,7 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
     }
     match StateFile::read(&directory.join(name)) {
         Err(error) => {
-            add(FindingId::SnapshotStateUnreadable, bad, format!("{STATE_FILE}: {error}: raft can't load it"))
+            add(FindingId::SnapshotStateUnreadable, bad, format!("{STATE_FILE}: {error}: raft can't load it"));
         }
         Ok(state) => check_state(meta, state, bad, &mut add),
     }
