@@ -116,7 +116,7 @@ cluster-differential N:
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture
 
-# Let real op-conductors work for HOURS while all that the command does with their state is tried and compared (docs/TESTING.md).
+# Let real op-conductors work for HOURS while all that the command does with their state is tried and compared (docs/development/testing.md).
 soak HOURS:
     SOAK_MINUTES="$(({{HOURS}} * 60))" SOAK_SEED="${SOAK_SEED:-$(date +%s)}" \
         cargo test --features gate --test oracle at_work -- --nocapture
@@ -130,7 +130,7 @@ pages *ARGS:
     ./tests/pages.sh {{ARGS}}
 
 # Boot the sample cluster on every release that builds, and roll it from each to the next and back (a quarter of an hour;
-# the first time, builds take two minutes each besides). docs/TESTING.md has the result.
+# the first time, builds take two minutes each besides). docs/development/testing.md has the result.
 releases:
     cargo run --features gate -- gate --target v0.1.0,v1.12.2,v0.7.3,v0.9.3,v0.9.4,v1.19.6 \
         --upgrade v0.1.0..v1.12.2,v1.12.2..v0.7.3,v0.7.3..v0.9.3,v0.9.3..v0.9.4,v0.9.4..v1.19.6,v0.1.0..v1.19.6 \

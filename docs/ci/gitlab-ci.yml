@@ -4,7 +4,7 @@
 #     - local: ci/gitlab-ci.yml # where this file is
 #       inputs: { image: ghcr.io/OWNER/op-conductor-init:VERSION-ci, state-dir: raft-state }
 #
-# Variables of the project, such as TARGETS, count where an input is empty. docs/ci/README.md says more.
+# Variables of the project, such as TARGETS, count where an input is empty. docs/guides/ci.md says more.
 spec:
   inputs:
     image:

@@ -23,7 +23,7 @@ Examples:
   journalctl -u op-conductor -n 200 | op-conductor-init explain -
   op-conductor-init explain --format json
 
-The same as pages: docs/FINDINGS.md, docs/CHECKS.md and docs/SYMPTOMS.md.
+The same as pages: docs/reference/error-codes.md, docs/reference/gate-checks.md and docs/runbooks/log-messages.md.
 
 Exit status: 0 explained; 2 neither the id nor the words are known.")]
 pub(super) struct Options {

@@ -170,7 +170,7 @@ impl HeadOptions {
         let error = anyhow!(
             "{CLIENT}: the chain goes on: block {newest} came after block {number}, and no server would sequence on a head that is not the last one"
         );
-        let hint = "leave --execution-rpc out, and move the chain to the new cluster with `handover` (docs/ONE-TO-THREE.md); or stop the sequencer first (admin_stopSequencer), which halts the chain";
+        let hint = "leave --execution-rpc out, and move the chain to the new cluster with `handover` (docs/guides/migrate-to-ha.md); or stop the sequencer first (admin_stopSequencer), which halts the chain";
         Err(Failure::refused(error).hint(hint))
     }
 

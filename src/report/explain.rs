@@ -1,12 +1,12 @@
-//! Explanation of each finding: docs/FINDINGS.md, entry by entry. docs/CHECKS.md has the same for the checks of `gate`.
+//! Explanation of each finding: docs/reference/error-codes.md, entry by entry. docs/reference/gate-checks.md has the same for the checks of `gate`.
 
 use std::sync::LazyLock;
 
 use serde::Serialize;
 
 /// The page that people read is the source.
-const PAGE: &str = include_str!("../../docs/FINDINGS.md");
-const CHECKS_PAGE: &str = include_str!("../../docs/CHECKS.md");
+const PAGE: &str = include_str!("../../docs/reference/error-codes.md");
+const CHECKS_PAGE: &str = include_str!("../../docs/reference/gate-checks.md");
 
 /// One kind of finding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]

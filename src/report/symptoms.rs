@@ -1,4 +1,4 @@
-//! Symptoms in the logs of op-conductor and op-node, and what to do: docs/SYMPTOMS.md, entry by entry.
+//! Symptoms in the logs of op-conductor and op-node, and what to do: docs/runbooks/log-messages.md, entry by entry.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -8,9 +8,9 @@ use serde::Serialize;
 use super::explain::one_line;
 
 /// The page that people read is the source.
-const PAGE: &str = include_str!("../../docs/SYMPTOMS.md");
+const PAGE: &str = include_str!("../../docs/runbooks/log-messages.md");
 /// Where cures send people for steps that several of them need.
-const STEPS: &str = include_str!("../../docs/OPERATING.md");
+const STEPS: &str = include_str!("../../docs/guides/operations.md");
 /// Shorter parts of a phrase are in too many of them.
 const MIN_LEN: usize = 4;
 
@@ -28,13 +28,13 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    /// The sections of docs/OPERATING.md that the cure refers to.
+    /// The sections of docs/guides/operations.md that the cure refers to.
     pub(crate) fn steps(&self) -> impl Iterator<Item = &'static str> {
-        self.cure.split("](OPERATING.md#").skip(1).filter_map(|link| section(link.split(')').next()?))
+        self.cure.split("](../guides/operations.md#").skip(1).filter_map(|link| section(link.split(')').next()?))
     }
 }
 
-/// The section of docs/OPERATING.md that a link means, from its title on.
+/// The section of docs/guides/operations.md that a link means, from its title on.
 fn section(anchor: &str) -> Option<&'static str> {
     let is_meant = |title: &str| title.to_lowercase().replace(' ', "-") == anchor;
     STEPS.split("\n## ").skip(1).find(|section| section.lines().next().is_some_and(is_meant))
@@ -98,7 +98,7 @@ mod tests {
         let headings = PAGE.lines().filter(|line| line.starts_with("## ")).count();
         assert_eq!(all().len(), headings, "a section has another form");
         for symptom in all() {
-            let links = symptom.cure.matches("](OPERATING.md#").count();
+            let links = symptom.cure.matches("](../guides/operations.md#").count();
             assert_eq!(symptom.steps().count(), links, "a link leads nowhere: {}", symptom.cure);
         }
         assert!(function().contains("curl"));

@@ -1,5 +1,5 @@
 //! Doubts about saved state: what may have been lost, and why that can't be determined. Each kind is a finding that
-//! docs/FINDINGS.md explains.
+//! docs/reference/error-codes.md explains.
 
 use super::blocks::Judged;
 use super::snapshot::Rebuilt;

@@ -32,7 +32,7 @@ pub(crate) fn run(dir: &Path, args: &[&str]) -> Output {
     output
 }
 
-/// Each finding has a severity that docs/FINDINGS.md gives it.
+/// Each finding has a severity that docs/reference/error-codes.md gives it.
 fn check_severities(output: &Output) {
     fn walk(value: &Value) {
         match value {
@@ -73,7 +73,7 @@ fn judge_guards(plan: &Map<String, Value>) {
     }
 }
 
-/// Fails unless docs/FINDINGS.md gives this severity to findings of this id.
+/// Fails unless docs/reference/error-codes.md gives this severity to findings of this id.
 pub(crate) fn judge_severity(severity: &str, id: &str) {
     let Some(known) = explain::find(id) else { return };
     assert!(

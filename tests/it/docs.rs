@@ -1,4 +1,4 @@
-//! README.md and docs/ agree with the command line: the commands that they show, in both shells, and the flags in docs/CLI.md.
+//! README.md and docs/ agree with the command line: the commands that they show, in both shells, and the flags in docs/reference/cli.md.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -61,7 +61,7 @@ fn flags(help: &str) -> Vec<(String, Option<String>)> {
     options.map(flag).collect()
 }
 
-/// A row of the table in docs/CLI.md.
+/// A row of the table in docs/reference/cli.md.
 struct Row<'a> {
     commands: Vec<&'a str>,
     flags: Vec<&'a str>,
@@ -78,7 +78,7 @@ fn row(line: &str) -> Option<Row<'_>> {
 
 #[test]
 fn the_page_of_the_command_line_has_each_flag_with_its_default() {
-    let page = fs::read_to_string("docs/CLI.md").unwrap();
+    let page = fs::read_to_string("docs/reference/cli.md").unwrap();
     let rows: Vec<Row<'_>> = page.split_once("\n## Flags\n").unwrap().1.lines().filter_map(row).collect();
     let (mut commands, mut known) = (vec![String::new()], BTreeSet::new());
     while let Some(command) = commands.pop() {
@@ -89,9 +89,12 @@ fn the_page_of_the_command_line_has_each_flag_with_its_default() {
         for (flag, default) in flags(&help).into_iter().filter(|(flag, _)| flag != "--help") {
             let of = |name| rows.iter().find(|row| row.commands.contains(&name) && row.flags.contains(&flag.as_str()));
             let row = [command.as_str(), verb, "several"].into_iter().find_map(of);
-            let cell = row.unwrap_or_else(|| panic!("docs/CLI.md has no {flag} of {command}")).default;
+            let cell = row.unwrap_or_else(|| panic!("docs/reference/cli.md has no {flag} of {command}")).default;
             let default = default.unwrap_or_default();
-            assert!(cell.contains(&default), "{command} {flag}: the default is {default:?}, docs/CLI.md has {cell:?}");
+            assert!(
+                cell.contains(&default),
+                "{command} {flag}: the default is {default:?}, docs/reference/cli.md has {cell:?}"
+            );
             known.insert((verb.to_owned(), flag));
         }
     }

@@ -1,5 +1,5 @@
 //! Each finding of `verify` that isn't of a bolt page happens, on a cluster that was generated and then changed; those of
-//! bolt pages happen in tests/it/damage.rs. Together they are all that docs/FINDINGS.md has.
+//! bolt pages happen in tests/it/damage.rs. Together they are all that docs/reference/error-codes.md has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File, Permissions};

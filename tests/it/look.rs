@@ -164,7 +164,7 @@ fn the_ids_of_directories_are_checked_also_from_inside() {
 
 #[test]
 fn the_docs_show_what_verify_prints() {
-    let page = fs::read_to_string("docs/INSPECT.md").unwrap();
+    let page = fs::read_to_string("docs/guides/inspecting-state.md").unwrap();
     let dir = temp_dir();
     let nodes = ["--nodes", "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050"];
     assert!(run(dir.path(), &[&["generate"], &nodes[..], &THREE[2..]].concat()).status.success());

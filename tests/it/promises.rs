@@ -1,4 +1,4 @@
-//! docs/PROMISES.md links each promise to the tests that would fail without it: here the links are followed.
+//! docs/development/guarantees.md links each promise to the tests that would fail without it: here the links are followed.
 
 use std::fs;
 
@@ -50,7 +50,7 @@ fn has_test(text: &str, name: &str) -> bool {
 
 #[test]
 fn each_promise_has_its_tests() {
-    let page = fs::read_to_string("docs/PROMISES.md").unwrap();
+    let page = fs::read_to_string("docs/development/guarantees.md").unwrap();
     assert!(rows(&page).len() > 100, "the tables are found: {}", rows(&page).len());
     assert_eq!(faults(&page), [""; 0]);
 }

@@ -403,7 +403,7 @@ fn repairs_random_clusters(scenarios: &[Scenario]) {
             while outcomes.lock().unwrap().len() < count {
                 let seed = seed.fetch_add(1, Ordering::Relaxed);
                 let outcome = random(&mut oracle, &bytes, seed, scenario);
-                // Timers make another history of one seed each time, and a few of all histories aren't mended (docs/DIFFERENTIAL.md).
+                // Timers make another history of one seed each time, and a few of all histories aren't mended (docs/development/differential-testing.md).
                 if matches!(outcome, Some(Err(_)))
                     && matches!(random(&mut oracle, &bytes, seed, scenario), Some(Err(_)))
                 {

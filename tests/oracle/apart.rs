@@ -1,5 +1,5 @@
 //! Execution clients and raft's state that disagree: a chain of real programs stands still, and goes on by the commands of
-//! docs/OPERATING.md to which op-conductor's log leads, or by those of `verify --execution-rpc`.
+//! docs/guides/operations.md to which op-conductor's log leads, or by those of `verify --execution-rpc`.
 
 use std::fs;
 use std::process::Command;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::common::SLOTS;
 use crate::devnet::{Devnet, PATIENCE, ask};
 
-const PAGE: &str = include_str!("../../docs/OPERATING.md");
+const PAGE: &str = include_str!("../../docs/guides/operations.md");
 const MISMATCH: &str = "unsafe head mismatch";
 const NODE: u16 = 9545;
 const CLIENT: u16 = 8545;
@@ -266,7 +266,7 @@ fn all_ways() {
     it.start_nodes(&[0, 1]);
     it.start_conductors();
     assert!(it.stands_still(0, u64::MAX));
-    assert!(cure().contains("(OPERATING.md#start-by-hand)"));
+    assert!(cure().contains("(../guides/operations.md#start-by-hand)"));
     let last = it.block(2, "latest").unwrap();
     it.start_by_hand();
     let leader = it.goes_on("the head was read while the chain went on");
@@ -282,7 +282,7 @@ fn all_ways() {
 
     let (last, stands_still) = it.set_back(&SERVERS, None);
     assert!(stands_still, "no client has the blocks");
-    assert!(cure().contains("(OPERATING.md#give-back-blocks)"));
+    assert!(cure().contains("(../guides/operations.md#give-back-blocks)"));
     for server in SERVERS {
         let directory = format!("raft-state/sequencer-{server}");
         let commands = commands("Give back blocks").replace("/data/raft/sequencer-1", &directory);

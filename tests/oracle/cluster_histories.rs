@@ -2,7 +2,7 @@
 //! boot for real. What `verify` finds nothing in loses nothing, and the first leader is one that it named.
 //!
 //! Go is the oracle's `history`, of raft 1.7.3 and 1.8.0. CLUSTER_HISTORIES and CLUSTER_SEED in the environment run more,
-//! or others; docs/DIFFERENTIAL.md has the table of a long run and says what it means.
+//! or others; docs/development/differential-testing.md has the table of a long run and says what it means.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

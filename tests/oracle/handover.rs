@@ -1,5 +1,5 @@
 //! `handover` on real programs, which fail at the worst moments; and the rules of op-node and op-conductor on which it rests
-//! (docs/CONTRACTS.md).
+//! (docs/development/upstream-contracts.md).
 
 use std::fs;
 use std::process::Command;
@@ -134,7 +134,7 @@ async fn whatever_the_new_op_node_does_the_chain_goes_on_with_one_sequencer() {
 }
 
 fn faults() {
-    let page = fs::read_to_string("docs/ONE-TO-THREE.md").unwrap();
+    let page = fs::read_to_string("docs/guides/migrate-to-ha.md").unwrap();
     let mut reader = Reader::new(&page);
     let arrivals = [0, 1, 2].map(|server| watch(&reader.devnet.server(server)));
     let steps = blocks(&page, "The steps");
@@ -241,11 +241,14 @@ fn between_clusters(site: &mut Site, alone: &[String]) {
     }
 }
 
-/// A row of docs/CONTRACTS.md.
+/// A row of docs/development/upstream-contracts.md.
 fn holds(rule: &str, is_so: bool) {
-    let page = include_str!("../../docs/CONTRACTS.md");
-    assert!(page.contains(&format!("| {rule} |")), "docs/CONTRACTS.md has no row {rule:?}");
-    assert!(is_so, "a rule has changed: docs/CONTRACTS.md, and `handover` with it, are wrong: {rule}");
+    let page = include_str!("../../docs/development/upstream-contracts.md");
+    assert!(page.contains(&format!("| {rule} |")), "docs/development/upstream-contracts.md has no row {rule:?}");
+    assert!(
+        is_so,
+        "a rule has changed: docs/development/upstream-contracts.md, and `handover` with it, are wrong: {rule}"
+    );
 }
 
 fn rules(site: &mut Site) {

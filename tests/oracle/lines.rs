@@ -9,7 +9,7 @@ const RELEASE: &str = "v0.9.4";
 const OPTIMISM: &str = "github.com/ethereum-optimism/optimism";
 const RAFT: &str = "github.com/hashicorp/raft";
 
-/// Words of docs/SYMPTOMS.md that aren't in the sources of this release: plain complaints, the system's own errors, a panic, and a line of older
+/// Words of docs/runbooks/log-messages.md that aren't in the sources of this release: plain complaints, the system's own errors, a panic, and a line of older
 /// releases.
 const NOT_UPSTREAMS: [&str; 24] = [
     "op-conductor hangs",
@@ -135,5 +135,5 @@ fn each_complaint_has_a_cause_and_a_cure_or_a_reason_why_not() {
     let is_excused = |line: &str| WITHOUT.iter().flat_map(|(_, lines)| *lines).any(|known| line.contains(known));
     let mut unknown: Vec<&str> = complaints;
     unknown.retain(|line| symptoms::in_line(line).is_empty() && !is_excused(line));
-    assert!(unknown.is_empty(), "docs/SYMPTOMS.md doesn't have {unknown:#?}");
+    assert!(unknown.is_empty(), "docs/runbooks/log-messages.md doesn't have {unknown:#?}");
 }

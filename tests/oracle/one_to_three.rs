@@ -1,4 +1,4 @@
-//! docs/ONE-TO-THREE.md and docs/OPERATING.md: their commands, taken out of the pages and run on real programs, from one sequencer to
+//! docs/guides/migrate-to-ha.md and docs/guides/operations.md: their commands, taken out of the pages and run on real programs, from one sequencer to
 //! three, back, and there again; then what people do most with three.
 
 use std::collections::BTreeMap;
@@ -199,7 +199,7 @@ async fn the_page_leads_from_one_sequencer_to_three_and_back_without_a_missed_bl
 }
 
 fn there_and_back() {
-    let page = fs::read_to_string("docs/ONE-TO-THREE.md").unwrap();
+    let page = fs::read_to_string("docs/guides/migrate-to-ha.md").unwrap();
     let mut reader = Reader::new(&page);
     let arrivals = [0, 1, 2].map(|server| watch(&reader.devnet.server(server)));
     wait_for("blocks", || arrivals[0].lock().unwrap().range(3..).next().map(drop));
@@ -241,9 +241,9 @@ fn there_and_back() {
     }
 }
 
-/// docs/OPERATING.md on the three servers: the lead moves, each is restarted, and then all at once.
+/// docs/guides/operations.md on the three servers: the lead moves, each is restarted, and then all at once.
 fn operate(reader: &mut Reader, arrivals: &[Arrivals; 3]) {
-    let page = fs::read_to_string("docs/OPERATING.md").unwrap();
+    let page = fs::read_to_string("docs/guides/operations.md").unwrap();
     reader.names = blocks(&page, "# Running a cluster")[0].commands.to_owned();
     let start = Instant::now();
     let done = |what: &str, start: Instant| {

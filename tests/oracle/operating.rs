@@ -1,4 +1,4 @@
-//! The calls of docs/OPERATING.md, as they stand there, change a cluster of real op-conductors that runs.
+//! The calls of docs/guides/operations.md, as they stand there, change a cluster of real op-conductors that runs.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::common::{SLOTS, nothing_left};
 
-const PAGE: &str = include_str!("../../docs/OPERATING.md");
+const PAGE: &str = include_str!("../../docs/guides/operations.md");
 const HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 const PATIENCE: Duration = Duration::from_secs(40);
 const PAUSE: Duration = Duration::from_millis(100);

@@ -1,9 +1,9 @@
-//! What docs/FINDINGS.md says that op-conductor does, beside the lines of its source that do it.
+//! What docs/reference/error-codes.md says that op-conductor does, beside the lines of its source that do it.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const FINDINGS: &str = include_str!("../../docs/FINDINGS.md");
+const FINDINGS: &str = include_str!("../../docs/reference/error-codes.md");
 
 /// A sentence of the page, a file of the module `optimism`, and what is in that.
 const CLAIMS: [(&str, &str, &str); 19] = [
@@ -110,7 +110,7 @@ fn each_sentence_about_op_conductor_has_its_place_in_the_source() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let (findings, source) = (words(FINDINGS), source());
     for (sentence, file, text) in CLAIMS {
-        assert!(findings.contains(sentence), "docs/FINDINGS.md no longer says {sentence:?}");
+        assert!(findings.contains(sentence), "docs/reference/error-codes.md no longer says {sentence:?}");
         let code = std::fs::read_to_string(source.join(file)).unwrap();
         assert!(code.contains(text), "{file} has no {text:?}, so this may be wrong: {sentence}");
     }

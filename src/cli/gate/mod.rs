@@ -73,9 +73,9 @@ Exit status:
   130  interrupted by Ctrl-C; the containers are removed
   143  interrupted by SIGTERM; the containers are removed";
 
-/// Returns the help text, with the titles of the checks from docs/CHECKS.md.
+/// Returns the help text, with the titles of the checks from docs/reference/gate-checks.md.
 fn help() -> String {
-    let checks: String = include_str!("../../../docs/CHECKS.md")
+    let checks: String = include_str!("../../../docs/reference/gate-checks.md")
         .lines()
         .filter_map(|line| line.strip_prefix("## ")?.split_once(": "))
         .map(|(name, title)| format!("  {name:<14}{title}\n"))

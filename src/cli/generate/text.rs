@@ -70,7 +70,7 @@ fn steps(plan: &Plan<'_>, options: &Options) -> String {
     let start = step(2, "Start op-conductor on the new servers only, with");
     let when = step(3, &format!("When {} leads, a new server, `handover` moves the chain to it.", leader.id));
     let last = step(4, "As that page says, take --paused out of all flags, and add the old server.");
-    let title = "Next steps, for a chain that runs on one sequencer (docs/ONE-TO-THREE.md)";
+    let title = "Next steps, for a chain that runs on one sequencer (docs/guides/migrate-to-ha.md)";
     format!("{title}\n{place}{start}{flags} --paused\n{when}{last}")
 }
 

@@ -12,7 +12,7 @@ pub(crate) enum Direction {
     Rollback,
 }
 
-/// A check of the gate. Its `Display` form is the stable name that reports and docs/CHECKS.md use.
+/// A check of the gate. Its `Display` form is the stable name that reports and docs/reference/gate-checks.md use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CheckKind {
     State,

@@ -106,7 +106,7 @@ fn cells(release: Release) -> String {
 
 #[test]
 fn the_table_in_the_docs_is_that_of_the_code() {
-    let docs = include_str!("../../../docs/RELEASES.md");
+    let docs = include_str!("../../../docs/reference/compatibility.md");
     let rows: Vec<&str> = docs.lines().filter(|line| line.starts_with("| v")).collect();
     assert_eq!(rows, RELEASES.map(cells));
 }

@@ -2,7 +2,7 @@
 //!
 //! Go is the oracle's `judge`: raft-boltdb's reads, a start of raft, a few writes, and bbolt 1.4.3's check, each on a copy, in
 //! a child process. DIFFERENTIAL_COUNT and DIFFERENTIAL_SEED in the environment run more, or others; DIFFERENTIAL_ONLY=N makes
-//! one, judges it and leaves it; docs/DIFFERENTIAL.md has the table of a long run and says what it means.
+//! one, judges it and leaves it; docs/development/differential-testing.md has the table of a long run and says what it means.
 
 mod directory;
 pub(crate) mod judge;
