@@ -1,7 +1,7 @@
 //! Findings, for people.
 
 use super::output::set_quiet_summary;
-use super::text::{listed, wrapped};
+use super::text::{filled, listed};
 use crate::report::{Finding, FindingId, Severity, one_line};
 
 /// Findings, of which those that differ in their servers alone are one.
@@ -35,15 +35,21 @@ pub(super) fn summarize_for_quiet<'a>(findings: impl IntoIterator<Item = &'a Fin
     }
 }
 
+/// Renders a finding like a compiler diagnostic, followed by an empty line.
 pub(super) fn finding_text(finding: &Finding) -> String {
-    let times = if finding.count > 1 { format!(" ({} times)", finding.count) } else { String::new() };
+    let mut headline = format!("{}[{}]: ", finding.severity, finding.id);
     let place = one_line(&finding.place.to_string());
-    let head = format!("{}  {}  {place}{times}", finding.severity, finding.id);
-    let mut text = head.trim_end().to_owned() + "\n";
-    text += &wrapped(&finding.message);
+    if !place.is_empty() {
+        headline += &format!("{place}: ");
+    }
+    headline += &finding.message;
+    if finding.count > 1 {
+        headline += &format!(" ({} occurrences)", finding.count);
+    }
+    let mut text = filled("", 2, &headline);
     if let Some(hint) = &finding.hint {
         let flags = finding.kind().and_then(flags).map_or_else(String::new, |flags| format!(" ({flags})"));
-        text += &wrapped(&format!("hint: {hint}{flags}"));
+        text += &filled("  fix: ", 7, &format!("{hint}{flags}"));
     }
     text + "\n"
 }

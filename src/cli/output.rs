@@ -8,13 +8,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use anyhow::Context;
 use serde::Serialize;
 
+use super::color;
 use super::failure::Failure;
+use super::text::filled;
 use crate::report::printable;
 
 /// The output that `--quiet` holds back. It is `None` without that flag.
 static HELD_BACK: Mutex<Option<HeldBack>> = Mutex::new(None);
-/// Beginnings of the lines that are bold on a terminal.
-const BOLD: [&str; 3] = ["Verdict:", "What to do", "THE CHAIN"];
 
 /// Version of the answers of all verbs. Keys are only ever added while it is 1.
 const FORMAT_VERSION: u32 = 1;
@@ -89,13 +89,11 @@ pub(super) fn print(text: &str) -> Result<(), Failure> {
 
 /// Writes to stdout what the next question is about.
 pub(super) fn print_before_question(text: &str) -> Result<(), Failure> {
-    let is_set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty() && value != "dumb");
-    let has_bold = io::stdout().is_terminal() && is_set("TERM") && !is_set("NO_COLOR");
-    let line = |line: &str| match has_bold && BOLD.iter().any(|start| line.starts_with(start)) {
-        true => format!("\x1b[1m{line}\x1b[0m"),
-        false => line.to_owned(),
-    };
-    write_stdout(plain_text(text).split('\n').map(line).collect::<Vec<_>>().join("\n").as_bytes())
+    let mut text = plain_text(text);
+    if io::stdout().is_terminal() && color::is_allowed() {
+        text = color::highlight(&text);
+    }
+    write_stdout(text.as_bytes())
 }
 
 /// Writes commands for GitHub to stdout, which `github` has made.
@@ -142,8 +140,32 @@ pub(super) fn error_if_quiet(line: impl Display) {
 
 /// Writes an error to stderr.
 pub(super) fn error(line: impl Display) {
+    let mut text = line.to_string();
+    // Logs get each message on one line, so that they can be searched.
+    let is_terminal = io::stderr().is_terminal();
+    if is_terminal {
+        text = wrap_prose(&text);
+    }
+    text = plain_text(&text);
+    if is_terminal && color::is_allowed() {
+        text = color::highlight(&text);
+    }
     // There is no way to report that stderr is gone.
-    let _ = writeln!(io::stderr().lock(), "{}", plain_text(&line.to_string()));
+    let _ = writeln!(io::stderr().lock(), "{text}");
+}
+
+/// Wraps long lines between words. Indented lines are left alone, because they hold commands to paste.
+fn wrap_prose(text: &str) -> String {
+    let mut wrapped = String::new();
+    for line in printable(text).lines() {
+        if line.starts_with(' ') {
+            wrapped += line;
+            wrapped += "\n";
+        } else {
+            wrapped += &filled("", 2, line);
+        }
+    }
+    wrapped.trim_end_matches('\n').to_owned()
 }
 
 /// Prints clap's help or version text.

@@ -8,7 +8,47 @@ use crate::raft::LogSummary;
 use crate::report::{one_line, printable};
 use comfy_table::{Table, presets};
 
-/// A table without lines, indented by two spaces.
+/// The word that begins the output of a command. Each word means the same in every command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ResultWord {
+    /// The command did its work and found no problem.
+    Ok,
+    /// The command did its work, but something needs attention.
+    Warning,
+    /// The command found an error.
+    Failed,
+    /// A safety check stopped the command before it changed anything.
+    Refused,
+    /// The command could not check or read everything.
+    Incomplete,
+}
+
+impl ResultWord {
+    pub(super) const ALL: [ResultWord; 5] =
+        [ResultWord::Ok, ResultWord::Warning, ResultWord::Failed, ResultWord::Refused, ResultWord::Incomplete];
+
+    pub(super) fn as_str(self) -> &'static str {
+        match self {
+            ResultWord::Ok => "OK",
+            ResultWord::Warning => "WARNING",
+            ResultWord::Failed => "FAILED",
+            ResultWord::Refused => "REFUSED",
+            ResultWord::Incomplete => "INCOMPLETE",
+        }
+    }
+}
+
+/// Renders the first line of a command's output, such as `OK: 3 servers checked`.
+pub(super) fn result_line(word: ResultWord, summary: &str) -> String {
+    paragraph(&format!("{}: {summary}", word.as_str()))
+}
+
+/// Wraps unindented text at 80 columns.
+pub(super) fn paragraph(text: &str) -> String {
+    filled("", 0, text)
+}
+
+/// Renders a table without borders.
 pub(super) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_style(presets::NOTHING).set_header(header.to_vec());
@@ -18,7 +58,7 @@ pub(super) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
-    let lines: Vec<String> = table.to_string().lines().map(|line| format!("  {}\n", line.trim_end())).collect();
+    let lines: Vec<String> = table.to_string().lines().map(|line| format!("{}\n", line.trim_end())).collect();
     lines.concat()
 }
 
@@ -35,7 +75,7 @@ pub(super) fn narrow_table(header: &[&str], rows: impl IntoIterator<Item = Vec<S
         };
         let name = header.remove(widest).to_lowercase();
         for (row, below) in rows.iter_mut().zip(&mut below[1..]).filter(|(row, _)| widest < row.len()) {
-            *below += &filled("    ", 6, &format!("{name}: {}", one_line(&row.remove(widest))));
+            *below += &filled("  ", 4, &format!("{name}: {}", one_line(&row.remove(widest))));
         }
     }
 }
@@ -45,10 +85,15 @@ pub(super) fn or_dash(value: Option<impl std::fmt::Display>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
-/// Names and values, one below the other.
+/// Renders one `Name:  value` line per field, with the values aligned.
 pub(super) fn fields(fields: &[(&str, String)]) -> String {
-    let width = fields.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-    fields.iter().map(|(name, value)| format!("  {name:<width$}  {value}\n")).collect()
+    let width = fields.iter().map(|(name, _)| name.len() + 1).max().unwrap_or_default();
+    let mut text = String::new();
+    for (name, value) in fields {
+        let label = if name.is_empty() { String::new() } else { format!("{name}:") };
+        text += &format!("{label:<width$}  {value}\n");
+    }
+    text
 }
 
 /// Lines of at most 80 columns, indented by two.

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::cli::findings::findings_text;
+use crate::cli::next_steps::{Step, next_steps};
 use crate::cli::output_file::free_plan;
-use crate::cli::text::{filled, listed, narrow_table, or_dash, path_word, word};
+use crate::cli::text::{filled, listed, narrow_table, or_dash, paragraph, path_word, word};
 use crate::raft::{Server, Suffrage};
 use crate::recover::{Origin, PlanFile, Planned, PlannedHead, PlannedInput};
 use crate::report::{Finding, Severity, flag_with_value};
@@ -29,40 +30,6 @@ pub(super) fn plan(planned: &Planned, output: Option<&Path>) -> String {
     text += "\n";
     text += &findings_text(&planned.findings);
     text + &next_steps(&plan_steps(file, output))
-}
-
-/// Wraps unindented text to the width of the terminal output.
-pub(super) fn paragraph(text: &str) -> String {
-    filled("", 0, text)
-}
-
-/// One instruction for the operator, and the commands that carry it out.
-pub(super) struct Step {
-    instruction: String,
-    commands: Vec<String>,
-}
-
-impl Step {
-    pub(super) fn new(instruction: impl Into<String>) -> Step {
-        Step { instruction: instruction.into(), commands: Vec::new() }
-    }
-
-    pub(super) fn with_command(mut self, command: String) -> Step {
-        self.commands.push(command);
-        self
-    }
-}
-
-/// Renders steps as a numbered list. Commands are not wrapped, so that they can be pasted.
-pub(super) fn next_steps(steps: &[Step]) -> String {
-    let mut text = "Next steps:\n".to_owned();
-    for (number, step) in (1..).zip(steps) {
-        text += &filled(&format!("  {number}. "), 5, &step.instruction);
-        for command in &step.commands {
-            text += &format!("       {command}\n");
-        }
-    }
-    text
 }
 
 fn result_line(planned: &Planned, output: Option<&Path>) -> String {
