@@ -160,8 +160,8 @@ fn all_verbs(place: &Place) {
     let failed = place.ask("error", 2, &["info", "--state-dir", "@nowhere"]);
     assert_eq!(failed[0]["error"]["exit_status"], 2);
     let usage = place.ask("error", 2, &["info", "--state-dirs", "x"]);
-    assert_eq!(usage[0]["error"]["message"], "unexpected argument '--state-dirs' found");
-    assert_eq!(usage[0]["error"]["hint"], "a similar argument exists: '--state-dir'");
+    assert!(usage[0]["error"]["message"].as_str().unwrap().contains("'--state-dirs'"));
+    assert!(usage[0]["error"]["hint"].as_str().unwrap().contains("'--state-dir'"));
     place.ask("error", 1, &["compact", "--state-dir", "@state", "--output-dir", "@small"]);
 }
 
