@@ -37,8 +37,7 @@ extras() {
     gzip -9n "$place"/man/*.1
     cargo about generate --frozen --features gate --config deploy/about.toml --output-file "$place/THIRD-PARTY.txt" deploy/about.hbs
     cp README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT "$place"
-    mkdir "$place/docs"
-    cp docs/*.md "$place/docs"
+    cp -R docs "$place/docs"
 }
 
 # archive DIRECTORY: a .tar.gz without times, owners and an order of its own.

@@ -1,4 +1,4 @@
-# For jobs of CI: the program, the scripts of docs/ci, and the client of Docker. publish.sh makes it.
+# The image for CI jobs, which contains the tool, the scripts in docs/ci, and the Docker client. publish.sh builds it.
 ARG BASE=docker:cli
 FROM $BASE
 COPY op-conductor-init check.sh images.sh /usr/local/bin/
