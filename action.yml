@@ -1,66 +1,66 @@
 name: op-conductor-init gate
-description: Verifies the raft state of an op-conductor cluster and boots it on real releases, in containers
+description: Verify the Raft state of an op-conductor cluster, and test it with real op-conductor releases in containers
 inputs:
   state-dir:
-    description: Directory with a directory for each server, or a backup; default is that of the file, or else raft-state
+    description: State to test, either a directory with one subdirectory per server or a backup. Defaults to the value in the configuration file, or to raft-state.
     default: ""
   sample:
-    description: "true: boot a sample cluster, and no state of yours"
+    description: Set to true to test a sample cluster instead of your own state.
     default: ""
   config:
-    description: File with flags of verify and gate, for those who share them; default is gate.toml, when there is one
+    description: TOML file with flags for the verify and gate commands. Defaults to gate.toml if that file exists.
     default: ""
   targets:
-    description: Releases of op-conductor, such as v0.9.4, or raft:<version>, with commas; default is the newest that can be built
+    description: Comma-separated op-conductor releases, such as v0.9.4, or Raft versions, such as raft:1.7.3. Defaults to the latest release that can be built from source.
     default: ""
   images:
-    description: Any images of op-conductor, with commas
+    description: Comma-separated op-conductor container images to test.
     default: ""
   newest:
-    description: "true: boot the newest release of op-conductor, by its image"
+    description: Set to true to test the container image of the latest op-conductor release.
     default: ""
   upgrades:
-    description: Upgrades to try, as v0.9.3..v0.9.4, with commas
+    description: Comma-separated rolling upgrades to test, such as v0.9.3..v0.9.4.
     default: ""
   no-rollback:
-    description: "true: skip the way back after an upgrade"
+    description: Set to true to skip the rollback after each upgrade.
     default: ""
   stack:
-    description: What op-conductor talks to, stub or real
+    description: Set to real to run op-conductor with a real op-node and op-geth, or to stub to simulate them.
     default: ""
   timeout:
-    description: How long to wait for each expected event, such as 60s
+    description: How long to wait for each expected event, such as 60s.
     default: ""
   parallel:
-    description: How many targets run at a time
+    description: Number of targets to test at the same time.
     default: ""
   for:
-    description: Release whose reading of the blocks verify checks
+    description: The op-conductor release that must be able to read the stored blocks. The verify command checks this.
     default: ""
   expect:
-    description: File that lists who should be in the cluster
+    description: File that lists the expected cluster members.
     default: ""
   ignore:
-    description: Ids of findings that verify leaves out, with commas
+    description: Comma-separated ids of the findings that the verify command ignores.
     default: ""
   fail-on:
-    description: From which finding of verify on the job fails, error or warning
+    description: Lowest severity of a finding that fails the job, either error or warning.
     default: ""
   version:
-    description: Release of this tool; default is the action's own version, which is built from source when it has no release
+    description: Release of op-conductor-init to use. Defaults to the version of this action, which is built from source if it has no published release.
     default: ""
   reports:
-    description: Directory for verify.xml, gate.xml and gate.html
+    description: Directory for the JUnit and HTML reports.
     default: reports
   artifact:
-    description: Name of the artifact with the reports
+    description: Name of the workflow artifact that contains the reports.
     default: gate
 outputs:
   verdict:
-    description: The answer in one sentence, such as "v0.9.4 accepts raft-state"
+    description: The result of the gate command in one sentence.
     value: ${{ steps.gate.outputs.verdict }}
   failed:
-    description: Targets that did not pass, with commas; all when the state is refused
+    description: Comma-separated targets that did not pass. If the state itself is invalid, this lists all targets.
     value: ${{ steps.gate.outputs.failed }}
 runs:
   using: composite
@@ -70,19 +70,19 @@ runs:
       shell: bash
       env:
         VERSION: ${{ inputs.version }}
-        # The runner empties GITHUB_ACTION_REPOSITORY in the steps of an action like this one.
+        # The runner clears GITHUB_ACTION_REPOSITORY in the steps of a composite action.
         REPOSITORY: ${{ github.action_repository }}
         WHAT: ${{ inputs.targets }} ${{ inputs.upgrades }} ${{ inputs.stack }}
         CONFIG: ${{ inputs.config || 'gate.toml' }}
       run: |
         place=$RUNNER_TEMP/op-conductor-init
-        # Also for a branch or the hash of a commit.
+        # Read the version from Cargo.toml, which also works if the action is pinned to a branch or a commit.
         own=$(sed -n 's/^version = "\(.*\)"/\1/p' "$GITHUB_ACTION_PATH/Cargo.toml" | head -1)
         releases=$GITHUB_SERVER_URL/$REPOSITORY/releases/download
         status=0
         "$GITHUB_ACTION_PATH/docs/ci/install.sh" "$releases" "${VERSION:-$own}" "$place/release" || status=$?
         if [ "$status" = 3 ] && [ -z "$VERSION" ]; then
-          # There, so that rust-toolchain.toml and .cargo/config.toml of the workspace don't count.
+          # Build in the action's directory, so that the workspace's rust-toolchain.toml and .cargo/config.toml do not apply.
           (cd "$GITHUB_ACTION_PATH" && cargo build --release --locked --features gate --target-dir "$place")
         elif [ "$status" != 0 ]; then
           echo "::error::op-conductor-init ${VERSION:-$own} could not be installed from $releases"
@@ -93,14 +93,14 @@ runs:
         targets=$( (echo "$WHAT"; IFS=:; cat $CONFIG 2>/dev/null || true) | sha256sum | cut -c1-12)
         echo "key=$version-$RUNNER_ARCH-$targets" >>"$GITHUB_OUTPUT"
         echo "any=$version-$RUNNER_ARCH-" >>"$GITHUB_OUTPUT"
-    - name: Find the images of releases that were built before
+    - name: Restore cached op-conductor images
       id: cache
       uses: actions/cache/restore@v5
       with:
         path: ${{ runner.temp }}/op-conductor-images.tar
         key: ${{ steps.install.outputs.key }}
         restore-keys: ${{ steps.install.outputs.any }}
-    - name: Boot
+    - name: Test the state with op-conductor
       id: gate
       if: ${{ !cancelled() && steps.install.outcome == 'success' }}
       shell: bash
@@ -122,7 +122,7 @@ runs:
         OP_CONDUCTOR_INIT_GATE_TIMEOUT: ${{ inputs.timeout }}
         OP_CONDUCTOR_INIT_GATE_PARALLEL: ${{ inputs.parallel }}
     - name: Verify
-      # After the verdict, which is so the first of the errors that GitHub keeps.
+      # GitHub keeps only the first annotations. This step runs after gate, so that gate's result is among them.
       if: ${{ !cancelled() && steps.install.outcome == 'success' && inputs.sample != 'true' }}
       shell: bash
       run: $GITHUB_ACTION_PATH/docs/ci/check.sh verify
@@ -135,8 +135,9 @@ runs:
         OP_CONDUCTOR_INIT_VERIFY_FOR: ${{ inputs.for }}
         OP_CONDUCTOR_INIT_VERIFY_EXPECT: ${{ inputs.expect }}
         OP_CONDUCTOR_INIT_VERIFY_IGNORE: ${{ inputs.ignore }}
-    # Pull requests can read what the main branch saved, and not what other pull requests did. What is saved can't be changed, so
-    # it must be complete. A schedule is always of the main branch, and its event names no repository.
+    # Save the images only on the default branch, because pull requests can read its cache but not the caches of other pull requests.
+    # A saved cache cannot be updated, so save it only after a successful run. A scheduled run always uses the default branch, but its
+    # event does not include the repository.
     - name: Collect the images
       id: images
       if: >-
@@ -144,13 +145,13 @@ runs:
         (github.event_name == 'schedule' || github.ref_name == github.event.repository.default_branch) }}
       shell: bash
       run: $GITHUB_ACTION_PATH/docs/ci/images.sh save "$RUNNER_TEMP/op-conductor-images.tar"
-    - name: Keep the images
+    - name: Cache the images
       if: ${{ !cancelled() && steps.images.outcome == 'success' }}
       uses: actions/cache/save@v5
       with:
         path: ${{ runner.temp }}/op-conductor-images.tar
         key: ${{ steps.install.outputs.key }}
-    - name: Keep the reports
+    - name: Upload the reports
       if: always()
       uses: actions/upload-artifact@v6
       with:

@@ -1,7 +1,8 @@
-# Three unmodified op-conductors on generated state, each with a stub in place of its op-node and execution client.
+# Runs three unmodified op-conductors on generated state. A stub simulates the op-node and the execution client of each one.
 #
-# For a devnet of your own: take the three sequencers, point --node.rpc and --execution.rpc at your op-node and execution
-# client, --rollup.config at your chain's, and generate the state with your chain's head (docker/README.md).
+# To build your own devnet, copy the three sequencer services. Set --node.rpc to your op-node, --execution.rpc to your execution
+# client, and --rollup.config to your chain's rollup configuration. Generate the state with your chain's unsafe head.
+# See docker/README.md.
 version: "3.8"
 
 x-stub: &stub
@@ -12,7 +13,7 @@ x-stub: &stub
 x-sequencer: &sequencer
   image: op-conductor-init/op-conductor:${RELEASE:-v0.9.4}
   volumes:
-    # What `generate` wrote: --raft.storage.dir is the directory that holds <server id>/.
+    # The output of `generate`. --raft.storage.dir must be the parent of the <server id>/ directories.
     - ./work/raft-state:/data
     - ../oracle/op-conductor/rollup.json:/rollup.json:ro
 

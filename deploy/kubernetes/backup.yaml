@@ -1,4 +1,4 @@
-# Each night the state of one running server, of which two weeks are kept.
+# Backs up one running server every night, and keeps the backups of the last two weeks.
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -6,7 +6,7 @@ metadata:
 spec:
   schedule: 17 3 * * *
   concurrencyPolicy: Forbid
-  # While a finished job is kept, the claim of the server's volume can't be deleted.
+  # Delete finished jobs, because their pods prevent the deletion of the server's PersistentVolumeClaim.
   successfulJobsHistoryLimit: 0
   jobTemplate:
     spec:
@@ -21,7 +21,7 @@ spec:
             fsGroup: 1000
             fsGroupChangePolicy: OnRootMismatch
             seccompProfile: { type: RuntimeDefault }
-          # The server's volume can be mounted only where the server runs.
+          # The server's volume can be mounted only on the Kubernetes node that runs the server.
           affinity:
             podAffinity:
               requiredDuringSchedulingIgnoredDuringExecution:

@@ -1,5 +1,5 @@
-# The servers of the first start. It counts for that alone: later, members are added and removed through op-conductor's RPC,
-# and this stays as it is.
+# The cluster members at the first start. To add or remove members later, use op-conductor's RPC API, and leave this
+# ConfigMap unchanged.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -8,7 +8,7 @@ data:
   OP_CONDUCTOR_INIT_GENERATE_SERVER_IDS: op-conductor-0,op-conductor-1,op-conductor-2
   OP_CONDUCTOR_INIT_GENERATE_NODES: op-conductor-0.op-conductor:50050,op-conductor-1.op-conductor:50050,op-conductor-2.op-conductor:50050
   OP_CONDUCTOR_INIT_GENERATE_INITIAL_LEADER: op-conductor-0
-  # The same file for all pods: heads that differ would give the servers different blocks.
+  # All pods must use the same file. Otherwise, the servers would store different blocks at the same log index.
   OP_CONDUCTOR_INIT_GENERATE_UNSAFE_HEAD: /chain/head.json
-  # Who is asked whether the cluster has run, when a pod finds no state on its volume.
+  # If a pod finds no state on its volume, it queries these op-conductors to learn whether the cluster has already been used.
   OP_CONDUCTOR_INIT_GENERATE_PEER_RPC: http://op-conductor-0.op-conductor:8547,http://op-conductor-1.op-conductor:8547,http://op-conductor-2.op-conductor:8547

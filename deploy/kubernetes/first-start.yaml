@@ -1,6 +1,7 @@
-# Whether all servers are down or none has ever run looks the same from inside a pod. These two jobs say it: the first writes
-# the marker `first-start`, and fails without harm if there is one already; the second takes it back once all servers run, as many
-# as statefulset.yaml has replicas.
+# From inside a pod, a new cluster looks the same as an existing cluster whose servers are all down. These two jobs manage a
+# marker that tells the difference. The first job creates the ConfigMap with `first-start=true`; if the ConfigMap already exists,
+# the job fails and changes nothing. The second job sets the marker to false as soon as all pods are ready. The number of pods
+# that it waits for must equal `replicas` in statefulset.yaml.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -50,7 +51,7 @@ kind: Role
 metadata:
   name: op-conductor-first-start
 rules:
-  # A name can't be asked for before the object is there.
+  # Kubernetes cannot restrict the `create` permission to one resource name.
   - { apiGroups: [""], resources: [configmaps], verbs: [create] }
   - { apiGroups: [""], resources: [configmaps], resourceNames: [op-conductor-first-start], verbs: [get, patch] }
   - { apiGroups: [apps], resources: [statefulsets], verbs: [get, list, watch] }

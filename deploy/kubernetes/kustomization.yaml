@@ -1,4 +1,4 @@
-# kubectl apply -k deploy/kubernetes: see README.md first.
+# Read docs/guides/kubernetes.md first. Then run: kubectl apply -k deploy/kubernetes
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

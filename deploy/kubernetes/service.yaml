@@ -1,18 +1,18 @@
-# Gives each pod its name: op-conductor-0.op-conductor, and so on.
+# This headless service gives each pod a DNS name, such as op-conductor-0.op-conductor.
 apiVersion: v1
 kind: Service
 metadata:
   name: op-conductor
 spec:
   clusterIP: None
-  # Servers must find each other before any of them is ready.
+  # The servers must be able to resolve each other before any of them is ready.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: op-conductor }
   ports:
     - { name: raft, port: 50050 }
     - { name: rpc, port: 8547 }
 ---
-# One server at a time may be taken down for maintenance.
+# Allow only one server at a time to be evicted for maintenance.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

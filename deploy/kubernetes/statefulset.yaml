@@ -5,20 +5,20 @@ metadata:
 spec:
   serviceName: op-conductor
   replicas: 3
-  # A server that waits for a leader in its init container must not keep the others from starting.
+  # Start all pods in parallel, so that an init container that waits for a leader does not block the other pods.
   podManagementPolicy: Parallel
-  # Pods get a new template when they are deleted, one by one: README.md, "A new image". With RollingUpdate some releases of
-  # Kubernetes don't wait minReadySeconds between pods of this policy, and some delete all that aren't ready at once.
-  # (kubernetes pkg/controller/statefulset/stateful_set_control.go)
+  # To roll out a new template, delete the pods one at a time, as docs/guides/kubernetes.md describes. RollingUpdate is not safe
+  # with parallel pod management: some Kubernetes releases do not wait minReadySeconds between pods, and some delete all unready
+  # pods at once. See pkg/controller/statefulset/stateful_set_control.go in the Kubernetes source.
   updateStrategy: { type: OnDelete }
   selector: { matchLabels: { app.kubernetes.io/name: op-conductor } }
   template:
     metadata:
       labels: { app.kubernetes.io/name: op-conductor }
     spec:
-      # Variables of services look like flags of op-conductor.
+      # op-conductor would mistake the environment variables that Kubernetes sets for services for its own settings.
       enableServiceLinks: false
-      # One user for both containers: the databases are readable only by their owner.
+      # Both containers must run as the same user, because only the owner of the databases can read them.
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -34,7 +34,7 @@ spec:
                 topologyKey: kubernetes.io/hostname
                 labelSelector: { matchLabels: { app.kubernetes.io/name: op-conductor } }
       initContainers:
-        # Runs at each start. State that is there is never touched.
+        # This container runs at every start of the pod. It never changes existing state.
         - name: state
           image: op-conductor-init
           securityContext: { allowPrivilegeEscalation: false, capabilities: { drop: [ALL] } }
@@ -44,7 +44,7 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # first-start.yaml says true, and false once all servers run.
+            # The jobs in first-start.yaml set this value to true, and then to false as soon as all pods are ready.
             - name: OP_CONDUCTOR_INIT_GENERATE_FIRST_START
               valueFrom: { configMapKeyRef: { name: op-conductor-first-start, key: first-start, optional: true } }
           volumeMounts:
@@ -64,11 +64,12 @@ spec:
             - { name: OP_CONDUCTOR_RAFT_BOOTSTRAP, value: "false" }
             - { name: OP_CONDUCTOR_CONSENSUS_ADDR, value: 0.0.0.0 }
             - { name: OP_CONDUCTOR_CONSENSUS_PORT, value: "50050" }
-            # Its own address, from the pod's hosts file: DNS may not have it yet, or still have the one from before a restart.
+            # The pod name resolves through the pod's own hosts file. DNS may not have the pod's address yet, or may still have
+            # the address from before a restart.
             - { name: OP_CONDUCTOR_CONSENSUS_ADVERTISED, value: "$(POD_NAME):50050" }
             - { name: OP_CONDUCTOR_RPC_ADDR, value: 0.0.0.0 }
             - { name: OP_CONDUCTOR_RPC_PORT, value: "8547" }
-            # Yours: each op-conductor has an op-node and an execution client of its own.
+            # Adapt these settings to your deployment. Each op-conductor needs its own op-node and execution client.
             - { name: OP_CONDUCTOR_NODE_RPC, value: "http://op-node-$(POD_INDEX).op-node:8545" }
             - { name: OP_CONDUCTOR_EXECUTION_RPC, value: "http://op-reth-$(POD_INDEX).op-reth:8545" }
             - { name: OP_CONDUCTOR_ROLLUP_CONFIG, value: /chain/rollup.json }
@@ -83,7 +84,7 @@ spec:
             - { name: data, mountPath: /data }
             - { name: chain, mountPath: /chain, readOnly: true }
       volumes:
-        # rollup.json, and head.json for the first start: README.md says how to make it.
+        # Contains rollup.json, and head.json for the first start. docs/guides/kubernetes.md explains how to create them.
         - name: chain
           configMap: { name: op-conductor-chain }
   volumeClaimTemplates:

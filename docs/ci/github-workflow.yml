@@ -1,9 +1,10 @@
-# A workflow for GitHub: copy it to .github/workflows/, and set the repository and the version of the action.
+# An example workflow for GitHub Actions. Copy it to .github/workflows/, and replace OWNER and REF with the owner and the
+# version of the action.
 name: op-conductor state
 on:
-  # For all paths: a required check that is not started keeps a pull request from being merged.
+  # Do not filter by path here, because a required check that never starts prevents a pull request from being merged.
   pull_request:
-  # On the main branch the images of releases are saved, for all pull requests.
+  # Runs on the main branch cache the op-conductor images for all pull requests.
   push:
     branches: [main]
     paths: [raft-state/**, gate.toml]
@@ -20,7 +21,7 @@ jobs:
           state-dir: raft-state
           targets: v0.9.3,v0.9.4
           upgrades: v0.9.3..v0.9.4
-  # The day after a release of op-conductor, it is known whether it takes the state.
+  # This nightly job tests your state with the latest op-conductor release.
   newest:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-latest

@@ -1,25 +1,25 @@
-# A job for GitLab. In .gitlab-ci.yml:
+# A job template for GitLab CI. Include it in your .gitlab-ci.yml:
 #
 #   include:
-#     - local: ci/gitlab-ci.yml # where this file is
+#     - local: ci/gitlab-ci.yml # the path of this file
 #       inputs: { image: ghcr.io/OWNER/op-conductor-init:VERSION-ci, state-dir: raft-state }
 #
-# Variables of the project, such as TARGETS, count where an input is empty. docs/guides/ci.md says more.
+# If an input is empty, the job uses the matching project variable, such as TARGETS. See docs/guides/ci.md.
 spec:
   inputs:
     image:
-      description: The image for CI that each release publishes
+      description: The CI image of op-conductor-init, which is published with each release
     state-dir:
-      description: Directory with a directory for each server, or a backup
+      description: State to test, either a directory with one subdirectory per server or a backup
       default: ""
     targets:
-      description: Releases of op-conductor, with commas
+      description: Comma-separated op-conductor releases to test
       default: ""
     upgrades:
-      description: FROM..TO, with commas
+      description: Comma-separated upgrades to test, each in the form FROM..TO
       default: ""
     config:
-      description: File with flags of verify and gate
+      description: TOML file with flags for the verify and gate commands
       default: ""
 ---
 op-conductor-state:
@@ -40,7 +40,7 @@ op-conductor-state:
     - check.sh
   after_script:
     - images.sh save .op-conductor-images/images.tar
-  # One for all branches; GitLab keeps another one for protected branches.
+  # All unprotected branches share this cache. GitLab keeps a separate cache for protected branches.
   cache:
     key: op-conductor-images
     paths: [.op-conductor-images]
@@ -50,7 +50,7 @@ op-conductor-state:
     paths: [reports]
     reports:
       junit: reports/*.xml
-# In a scheduled pipeline: the day after a release of op-conductor, it is known whether it takes the state.
+# In a scheduled pipeline, this job tests your state with the latest op-conductor release.
 op-conductor-newest:
   extends: op-conductor-state
   variables:
