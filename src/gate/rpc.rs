@@ -59,7 +59,7 @@ fn exchange(request: ureq::http::Result<Request<String>>) -> Result<Value, Cause
         .proxy(None)
         .http_status_as_error(false)
         .allow_non_standard_methods(true);
-    let mut answer = ureq::Agent::from(config.build()).run(request.map_err(ureq::Error::Http)?)?;
+    let mut answer = crate::head::new_agent(config.build()).run(request.map_err(ureq::Error::Http)?)?;
     let status = answer.status();
     let text = answer.body_mut().read_to_string()?;
     if !status.is_success() {
