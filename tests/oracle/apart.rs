@@ -196,9 +196,10 @@ impl Cluster {
         (last, stands_still)
     }
 
-    /// Follows "Start by hand".
+    /// Follows "Start the sequencer manually".
     fn start_by_hand(&self) {
-        let lines: Vec<&str> = section("Start by hand").lines().filter(|line| line.starts_with("rpc ")).collect();
+        let lines: Vec<&str> =
+            section("Start the sequencer manually").lines().filter(|line| line.starts_with("rpc ")).collect();
         let [pause, status, transfer, start, resume] = lines[..] else { panic!("{lines:?}") };
         self.on_all(pause);
         let heads = self.on_all(status).into_iter().map(|answer| {
@@ -233,9 +234,10 @@ impl Cluster {
         let report = self.paste(0, "op-conductor-init verify --state-dir raft-state --execution-rpc URL --format json");
         let report: Value = serde_json::from_str(&report).unwrap();
         let steps = report["what_to_do"]["steps"].as_array().unwrap();
-        let is_reorg = |it: &&Value| it["condition"].as_str().is_none_or(|it| !it.starts_with("no other sequencer"));
-        let does = steps.iter().map(|step| step.get("only_if").unwrap_or(step));
-        let commands: Vec<&str> = does.filter(is_reorg).filter_map(|it| it["command"].as_str()).collect();
+        let actions = steps.iter().map(|step| step.get("only_if").unwrap_or(step));
+        let mut commands: Vec<&str> = actions.filter_map(|action| action["command"].as_str()).collect();
+        // `verify` offers two alternatives, a replay of the missing blocks and a reorg. This case follows the reorg.
+        commands.retain(|command| !command.contains("admin_postUnsafePayload"));
         assert!(!commands.is_empty(), "{steps:#?}");
         commands.iter().for_each(|command| drop(self.paste(0, command)));
         self.start_conductors();
@@ -266,7 +268,7 @@ fn all_ways() {
     it.start_nodes(&[0, 1]);
     it.start_conductors();
     assert!(it.stands_still(0, u64::MAX));
-    assert!(cure().contains("(../guides/operations.md#start-by-hand)"));
+    assert!(cure().contains("(../guides/operations.md#start-the-sequencer-manually)"));
     let last = it.block(2, "latest").unwrap();
     it.start_by_hand();
     let leader = it.goes_on("the head was read while the chain went on");
@@ -282,10 +284,10 @@ fn all_ways() {
 
     let (last, stands_still) = it.set_back(&SERVERS, None);
     assert!(stands_still, "no client has the blocks");
-    assert!(cure().contains("(../guides/operations.md#give-back-blocks)"));
+    assert!(cure().contains("(../guides/operations.md#replay-blocks)"));
     for server in SERVERS {
         let directory = format!("raft-state/sequencer-{server}");
-        let commands = commands("Give back blocks").replace("/data/raft/sequencer-1", &directory);
+        let commands = commands("Replay blocks").replace("/data/raft/sequencer-1", &directory);
         it.paste(server, &commands.replace("1058", &(last.0 - 2).to_string()));
     }
     let leader = it.goes_on("all clients lost blocks that raft has");

@@ -17,7 +17,8 @@ use crate::devnet::{Devnet, PATIENCE, ask, wait_for};
 /// What a reader types in place of a program that runs for long: noted here, and started when the commands have ended.
 const SHIM: &str = "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
 
-/// Commands of the page that are run together, and what their answer has.
+/// A code block of a guide. The paragraph before the block names the servers to run it on, as in `**on seq-1**`, and the
+/// expected output after the words "the response contains".
 pub(crate) struct Block<'a> {
     pub commands: &'a str,
     answer: Option<&'a str>,
@@ -35,7 +36,7 @@ pub(crate) fn blocks<'a>(page: &'a str, title: &str) -> Vec<Block<'a>> {
         let after = |start: &str, end: &str| words.split_once(start)?.1.split(end).next();
         let names = after("**on ", "**").unwrap_or_default();
         let on = (0..3).filter(|server| names.contains(&format!("seq-{}", server + 1))).collect();
-        Some(Block { commands, answer: after("the answer is `", "`"), on })
+        Some(Block { commands, answer: after("the response contains `", "`"), on })
     };
     parts.chunks(2).filter_map(block).collect()
 }
@@ -206,7 +207,7 @@ fn there_and_back() {
 
     let mut gaps = Vec::new();
     let mut handovers = Vec::new();
-    for title in ["The steps", "Back to one", "The steps"] {
+    for title in ["The steps", "Roll back to one sequencer", "The steps"] {
         let steps = blocks(&page, title);
         assert!(steps.len() > 1, "{title}: the commands are found");
         for block in steps {
@@ -216,7 +217,7 @@ fn there_and_back() {
                 gaps.push(longest(&arrivals, start));
                 handovers.push(block.commands.to_owned());
             }
-            if title == "Back to one" && handovers.len() == 2 {
+            if title == "Roll back to one sequencer" && handovers.len() == 2 {
                 let both = std::mem::take(&mut handovers);
                 for commands in (1..number("HANDOVERS", 1)).flat_map(|_| &both) {
                     let start = Instant::now();
@@ -224,7 +225,7 @@ fn there_and_back() {
                     gaps.push(longest(&arrivals, start));
                 }
             }
-            if title == "Back to one" && block.commands.contains("\nmv ") {
+            if title == "Roll back to one sequencer" && block.commands.contains("\nmv ") {
                 // Where `generate` was called.
                 fs::remove_dir_all(reader.devnet.path().join("raft-state")).unwrap();
             }
@@ -244,7 +245,7 @@ fn there_and_back() {
 /// docs/guides/operations.md on the three servers: the lead moves, each is restarted, and then all at once.
 fn operate(reader: &mut Reader, arrivals: &[Arrivals; 3]) {
     let page = fs::read_to_string("docs/guides/operations.md").unwrap();
-    reader.names = blocks(&page, "# Running a cluster")[0].commands.to_owned();
+    reader.names = blocks(&page, "# Operate a cluster")[0].commands.to_owned();
     let start = Instant::now();
     let done = |what: &str, start: Instant| {
         let newest = || arrivals.iter().map(|it| *it.lock().unwrap().last_key_value().unwrap().0).max();
@@ -260,7 +261,7 @@ fn operate(reader: &mut Reader, arrivals: &[Arrivals; 3]) {
     leads(false);
     done("the lead moves at any time", start);
     let start = Instant::now();
-    blocks(&page, "Who leads").iter().for_each(|block| reader.follow(block));
+    blocks(&page, "Transfer leadership").iter().for_each(|block| reader.follow(block));
     leads(true);
     done("the lead moves", start);
     let hosts = [0, 1, 2].map(|server| reader.devnet.server(server));
@@ -288,7 +289,7 @@ fn operate(reader: &mut Reader, arrivals: &[Arrivals; 3]) {
             _ => {}
         }
     }
-    blocks(&page, "Restart everything").iter().for_each(|block| reader.follow(block));
+    blocks(&page, "Restart all servers at once").iter().for_each(|block| reader.follow(block));
     done("everything is restarted", start);
 }
 

@@ -122,7 +122,7 @@ async fn a_running_cluster_is_changed_by_the_calls_of_the_page() {
     cluster.leader(|leader| leader == "s1").await;
 
     let moved = |method: &str| method == "conductor_transferLeaderToServer";
-    cluster.follow("Who leads", "", moved).await;
+    cluster.follow("Transfer leadership", "", moved).await;
     cluster.leader(|leader| leader == "s2").await;
     let leads = cluster.conductors.call("s2", "conductor_leaderWithID", &json!([])).await.unwrap();
     // A leader knows itself by its resolved address, by which the others reach it too.
@@ -140,7 +140,7 @@ async fn a_running_cluster_is_changed_by_the_calls_of_the_page() {
         assert_eq!(cluster.ids().await, ["s1", "s2", "s4"]);
     }
     cluster.start("s3", empty.path()).await;
-    cluster.follow("Replace a machine", "", |method| method == "conductor_addServerAsVoter").await;
+    cluster.follow("Re-add a removed server", "", |method| method == "conductor_addServerAsVoter").await;
     assert_eq!(cluster.ids().await, ["s1", "s2", "s4", "s3"]);
 
     cluster.conductors.call("s2", "conductor_transferLeader", &json!([])).await.unwrap();
