@@ -1,0 +1,343 @@
+//! The output that README.md and the runbooks show is the output of the program.
+//!
+//! Each test prepares the situation that a document describes, and runs the document's commands in order. A `text` block that
+//! follows an `sh` block is the expected output of that block. A last line of `...` omits the rest of the output, and
+//! every timestamp is shown as the last second of January 31, 2026.
+//!
+//! To rewrite the blocks after a change of the output, run `UPDATE_DOCS_OUTPUT=1 cargo test --test it docs_output`. A block that
+//! ends with `...` keeps its number of paragraphs.
+
+use std::fs::{self, File, OpenOptions};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use op_conductor_init::raft::{CONF_BUCKET, CURRENT_TERM, LogType};
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use tempfile::TempDir;
+
+use crate::client::client_with;
+use crate::common::state::{V3_FILE, append, put, run_in};
+use crate::common::temp_dir;
+
+const UPDATE_VARIABLE: &str = "UPDATE_DOCS_OUTPUT";
+const ELLIPSIS: &str = "...";
+const SERVERS: [&str; 3] = ["sequencer-1", "sequencer-2", "sequencer-3"];
+const DOCUMENTED_CLIENT_URL: &str = "http://seq-1.example:8545";
+const BLOCK_101: &str = include_str!("../vectors/payload/v4.block.json");
+const PAGE_SIZE: usize = 4096;
+
+/// The placeholder for each format of timestamp that the program prints.
+const SAMPLE_TIMES: [&str; 3] = ["20260131-235959", "2026-01-31 23:59:59", "2026-01-31T23:59:59Z"];
+
+/// The commands of an `sh` block, and the output that the document shows for them.
+struct Example {
+    commands: String,
+    /// The lines of the document that contain the output.
+    output_lines: Option<Range<usize>>,
+}
+
+/// Returns the examples of a Markdown document, in order.
+fn parse_examples(lines: &[&str]) -> Vec<Example> {
+    let fences: Vec<usize> = (0..lines.len()).filter(|index| lines[*index].trim_start().starts_with("```")).collect();
+    let mut examples: Vec<Example> = Vec::new();
+    for fence_pair in fences.chunks_exact(2) {
+        let content = fence_pair[0] + 1..fence_pair[1];
+        match lines[fence_pair[0]].trim() {
+            "```sh" => examples.push(Example { commands: lines[content].join("\n"), output_lines: None }),
+            "```text" => {
+                // A `text` block before the first command is a diagram.
+                if let Some(example) = examples.last_mut() {
+                    assert!(example.output_lines.is_none(), "two outputs follow the command {}", example.commands);
+                    example.output_lines = Some(content);
+                }
+            }
+            _ => {}
+        }
+    }
+    examples
+}
+
+/// Returns whether `text` starts with a timestamp that differs from `sample` only in its digits.
+fn starts_with_time(text: &str, sample: &str) -> bool {
+    text.len() >= sample.len()
+        && text.bytes().zip(sample.bytes()).all(|(byte, expected)| match expected {
+            b'0'..=b'9' => byte.is_ascii_digit(),
+            _ => byte == expected,
+        })
+}
+
+/// Replaces each timestamp with the sample of the same format.
+fn mask_times(text: &str) -> String {
+    let mut masked = String::new();
+    let mut rest = text;
+    while let Some(character) = rest.chars().next() {
+        if let Some(sample) = SAMPLE_TIMES.iter().find(|sample| starts_with_time(rest, sample)) {
+            masked.push_str(sample);
+            rest = &rest[sample.len()..];
+        } else {
+            masked.push(character);
+            rest = &rest[character.len_utf8()..];
+        }
+    }
+    masked
+}
+
+/// Returns the block that a document must show for `output`, abridged in the same way as the `documented` block.
+fn expected_block(documented: &str, output: &str) -> String {
+    let Some(shown) = documented.strip_suffix(ELLIPSIS) else {
+        return output.to_owned();
+    };
+    let shown_count = shown.trim_end().split("\n\n").count();
+    let paragraphs: Vec<&str> = output.split("\n\n").collect();
+    if paragraphs.len() <= shown_count {
+        return output.to_owned();
+    }
+    format!("{}\n{ELLIPSIS}", paragraphs[..shown_count].join("\n\n"))
+}
+
+/// A document whose commands are run in order.
+struct Document {
+    path: &'static str,
+    text: String,
+    remaining: std::vec::IntoIter<Example>,
+    /// The output blocks that differ from the real output, each with its correct content.
+    corrections: Vec<(Range<usize>, String)>,
+}
+
+impl Document {
+    fn open(path: &'static str) -> Document {
+        let text = fs::read_to_string(path).unwrap();
+        let examples = parse_examples(&text.lines().collect::<Vec<_>>());
+        Document { path, text, remaining: examples.into_iter(), corrections: Vec::new() }
+    }
+
+    /// Returns the next example whose commands contain `fragment`. Only examples without output may be skipped.
+    fn next_example(&mut self, fragment: &str) -> Example {
+        for example in self.remaining.by_ref() {
+            if example.commands.contains(fragment) {
+                return example;
+            }
+            assert!(example.output_lines.is_none(), "{}: no test runs {}", self.path, example.commands);
+        }
+        panic!("{}: no further command contains {fragment:?}", self.path);
+    }
+
+    /// Runs the next commands that contain `fragment`, and checks their exit status and their documented output.
+    #[track_caller]
+    fn run(&mut self, host: &Host, fragment: &str, expected_status: i32) {
+        let example = self.next_example(fragment);
+        let (status, output) = host.run_shell(&example.commands);
+        assert_eq!(status, expected_status, "{}: {}\n{output}", self.path, example.commands);
+
+        if let Some(range) = example.output_lines {
+            let documented = self.text.lines().collect::<Vec<_>>()[range.clone()].join("\n");
+            let expected = expected_block(&documented, &output);
+            if documented != expected {
+                self.corrections.push((range, expected));
+            }
+        }
+    }
+
+    /// Fails if an output block is outdated or was not checked. In update mode, rewrites the outdated blocks instead.
+    #[track_caller]
+    fn finish(self) {
+        for example in self.remaining {
+            assert!(example.output_lines.is_none(), "{}: no test runs {}", self.path, example.commands);
+        }
+        let Some((first_range, first_output)) = self.corrections.first() else {
+            return;
+        };
+        assert!(
+            std::env::var_os(UPDATE_VARIABLE).is_some(),
+            "{}:{}: the documented output is outdated. Set {UPDATE_VARIABLE}=1 to replace it with:\n{first_output}",
+            self.path,
+            first_range.start + 1
+        );
+
+        let mut lines: Vec<&str> = self.text.lines().collect();
+        for (range, output) in self.corrections.iter().rev() {
+            lines.splice(range.clone(), output.lines());
+        }
+        fs::write(self.path, lines.join("\n") + "\n").unwrap();
+    }
+}
+
+/// The working directory of a reader, and the mock that represents the reader's execution client.
+struct Host {
+    dir: TempDir,
+    client_url: String,
+}
+
+impl Host {
+    /// Creates an empty host whose execution client is at block 101.
+    fn new() -> Host {
+        Host { dir: temp_dir(), client_url: client_with(vec![serde_json::from_str(BLOCK_101).unwrap()]) }
+    }
+
+    /// Creates a host whose `raft-state` holds three stopped servers that have elected a leader at block 100.
+    fn with_used_cluster() -> Host {
+        const LEADER_TERM: u64 = 1005;
+
+        let host = Host::new();
+        let nodes = "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050";
+        let ids = SERVERS.join(",");
+        let cluster = ["--nodes", nodes, "--server-ids", &ids, "--initial-leader", SERVERS[0]];
+        host.prepare(&[&["generate", "--unsafe-head", V3_FILE], &cluster[..]].concat());
+        for id in SERVERS {
+            let server = host.path("raft-state").join(id);
+            append(&server.join(LOG_FILE), 3, 4, LogType::Noop, None);
+            append(&server.join(LOG_FILE), 4, LEADER_TERM, LogType::Noop, None);
+            put(&server.join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &LEADER_TERM.to_be_bytes());
+        }
+        host
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.dir.path().join(name)
+    }
+
+    /// Runs the program to prepare a situation.
+    #[track_caller]
+    fn prepare(&self, args: &[&str]) {
+        let (status, stdout, stderr) = run_in(self.dir.path(), args);
+        assert_eq!(status, 0, "{args:?}: {stdout}{stderr}");
+    }
+
+    /// Runs documented commands in a shell. Returns the exit status, and both output streams as a terminal shows them.
+    fn run_shell(&self, commands: &str) -> (i32, String) {
+        let script = commands.replace("cargo run --", "op-conductor-init");
+        let script = script.replace(DOCUMENTED_CLIENT_URL, &self.client_url);
+        let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init")).parent().unwrap();
+        let terminal = tempfile::NamedTempFile::new().unwrap();
+        let stdout = terminal.reopen().unwrap();
+        let stderr = stdout.try_clone().unwrap();
+
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", &script]).current_dir(self.dir.path());
+        shell.env_clear().env("PATH", format!("{}:{}", program_dir.display(), std::env::var("PATH").unwrap()));
+        let status = shell.stdin(Stdio::null()).stdout(stdout).stderr(stderr).status().unwrap();
+
+        let output = fs::read_to_string(terminal.path()).unwrap().replace(&self.client_url, DOCUMENTED_CLIENT_URL);
+        (status.code().unwrap(), mask_times(output.trim_end()))
+    }
+
+    fn open_log(&self, id: &str) -> File {
+        OpenOptions::new().write(true).open(self.path("raft-state").join(id).join(LOG_FILE)).unwrap()
+    }
+
+    /// Overwrites the header of the freelist page that the current transaction of a server's log refers to.
+    fn corrupt_freelist(&self, id: &str) {
+        const FREELIST_OFFSET: usize = 48;
+        const TRANSACTION_ID_OFFSET: usize = 64;
+
+        let bytes = fs::read(self.path("raft-state").join(id).join(LOG_FILE)).unwrap();
+        let meta_pages = bytes.chunks(PAGE_SIZE).take(2);
+        let meta = meta_pages.max_by_key(|page| read_u64(page, TRANSACTION_ID_OFFSET)).unwrap();
+        let freelist_offset = read_u64(meta, FREELIST_OFFSET) * u64::try_from(PAGE_SIZE).unwrap();
+        self.open_log(id).write_all_at(&[0; 16], freelist_offset).unwrap();
+    }
+}
+
+fn read_u64(page: &[u8], offset: usize) -> u64 {
+    u64::from_le_bytes(page[offset..offset + 8].try_into().unwrap())
+}
+
+#[test]
+fn readme_shows_the_output_of_the_quick_start() {
+    let host = Host::new();
+    fs::create_dir(host.path("examples")).unwrap();
+    fs::copy("examples/sample-block.json", host.path("examples/sample-block.json")).unwrap();
+
+    let mut readme = Document::open("README.md");
+    readme.run(&host, "cargo run -- generate", 0);
+    readme.run(&host, "cargo run -- verify", 0);
+    readme.finish();
+}
+
+#[test]
+fn replace_server_runbook_shows_the_output_of_its_commands() {
+    let host = Host::with_used_cluster();
+    host.open_log("sequencer-3").set_len(10_000).unwrap();
+
+    let mut runbook = Document::open("docs/runbooks/replace-server.md");
+    runbook.run(&host, "op-conductor-init verify", 1);
+    runbook.run(&host, "mv ", 0);
+    runbook.finish();
+}
+
+#[test]
+fn corrupt_database_runbook_shows_the_output_of_its_commands() {
+    let host = Host::with_used_cluster();
+    host.corrupt_freelist("sequencer-1");
+
+    let mut runbook = Document::open("docs/runbooks/corrupt-database.md");
+    runbook.run(&host, "op-conductor-init verify", 1);
+    runbook.run(&host, "--output-dir", 0);
+    runbook.run(&host, "--in-place", 0);
+    runbook.run(&host, "op-conductor-init verify", 0);
+    runbook.finish();
+}
+
+#[test]
+fn disaster_recovery_runbook_shows_the_output_of_its_commands() {
+    let mut runbook = Document::open("docs/runbooks/disaster-recovery.md");
+
+    // Only sequencer-1 has survived.
+    let host = Host::with_used_cluster();
+    for id in &SERVERS[1..] {
+        fs::remove_dir_all(host.path("raft-state").join(id)).unwrap();
+    }
+    assert_eq!(host.run_shell("mkdir survivors; cp -Rp raft-state/sequencer-1 survivors").0, 0);
+    runbook.run(&host, "recover plan survivors", 1);
+    runbook.run(&host, "--allow", 0);
+    runbook.run(&host, "recover apply", 0);
+    runbook.run(&host, "--expect", 0);
+
+    // Only a backup is left.
+    let host = Host::with_used_cluster();
+    host.prepare(&["backup", "raft-state", "backups"]);
+    fs::remove_dir_all(host.path("raft-state")).unwrap();
+    runbook.run(&host, "recover plan backups", 1);
+    runbook.run(&host, "--allow", 0);
+
+    // The databases are gone, and there is no backup.
+    let host = Host::new();
+    fs::create_dir_all(host.path("raft-state/sequencer-1/snapshots")).unwrap();
+    runbook.run(&host, "mv ", 0);
+    runbook.run(&host, "op-conductor-init generate", 0);
+    runbook.finish();
+}
+
+/// `status` needs a running cluster, so this runbook describes its exit status and quotes none of its output.
+#[test]
+fn chain_halted_runbook_shows_no_unchecked_output() {
+    Document::open("docs/runbooks/chain-halted.md").finish();
+}
+
+#[test]
+fn inspection_guide_shows_the_output_of_verify() {
+    let host = Host::new();
+    let nodes = "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050";
+    host.prepare(&["generate", "--nodes", nodes, "--server-ids", &SERVERS.join(","), "--initial-leader", SERVERS[0]]);
+
+    let mut guide = Document::open("docs/guides/inspecting-state.md");
+    guide.run(&host, "op-conductor-init verify", 0);
+    guide.finish();
+}
+
+#[test]
+fn ellipsis_omits_only_the_paragraphs_after_the_documented_ones() {
+    let output = "OK\n\ntable\n\nsteps";
+    assert_eq!(expected_block("OK\n\ntable\n...", output), "OK\n\ntable\n...");
+    assert_eq!(expected_block("FAILED\n...", output), "OK\n...");
+    assert_eq!(expected_block("OK", output), output);
+    assert_eq!(expected_block("OK\n...", "OK"), "OK");
+}
+
+#[test]
+fn only_timestamps_are_masked() {
+    let masked = mask_times("block 20271224 in .replaced-20271224-080910 at 2027-12-24 08:09:10");
+    assert_eq!(masked, "block 20271224 in .replaced-20260131-235959 at 2026-01-31 23:59:59");
+}
