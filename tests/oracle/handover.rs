@@ -158,7 +158,7 @@ fn faults() {
     assert_eq!(site.active(), [0]);
     let is_unpublished =
         matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Unpublished { .. }));
-    holds("It goes on when nobody takes its blocks, as with another `--p2p.sequencer.key`.", is_unpublished);
+    holds("op-node continues to sequence even if no peer accepts its blocks, for example because `--p2p.sequencer.key` is wrong.", is_unpublished);
     site.goes_on(start, "a wrong key");
     site.restart(1, |flag| key(flag, &wrong, &right));
 
@@ -174,7 +174,7 @@ fn faults() {
         }
         site.goes_on(start, "the new op-node ends");
         holds(
-            "It publishes no block that its op-conductor doesn't accept, and that accepts none unless it leads.",
+            "op-node publishes a block only after its op-conductor has accepted it, and op-conductor accepts blocks only while it is the leader.",
             site.is_one_chain(),
         );
         site.restart(1, |flag| flag);
@@ -260,40 +260,40 @@ fn rules(site: &mut Site) {
     let own = ask(&new, "opp2p_self", &json!([])).unwrap()["addresses"].to_string();
     let refused = start(&new).contains("hash does not match");
     holds(
-        "A start with a hash that isn't its newest block's is refused, and has no effect.",
+        "op-node rejects `admin_startSequencer` if the hash is not that of its unsafe head, and the call has no effect.",
         refused && site.active() == [0],
     );
     holds(
-        "A start where its op-conductor doesn't lead is refused: \"not the leader\".",
+        "op-node rejects `admin_startSequencer` with \"not the leader\" if its op-conductor is not the leader.",
         start(&other).contains("not the leader"),
     );
-    holds("A second start is refused: \"already running\".", start(&old).contains("already running"));
+    holds("op-node rejects `admin_startSequencer` with \"already running\" if it is already sequencing.", start(&old).contains("already running"));
     holds(
-        "`rpc_modules` names `admin`. kona-node, which in some releases starts whatever the hash is, has no such method.",
+        "op-node lists `admin` in its response to `rpc_modules`. kona-node lacks that method, and some of its releases start sequencing without checking the hash.",
         has(&old, "admin"),
     );
     holds(
-        "`opp2p_self` has the addresses of its machine.",
+        "op-node returns the addresses of its host from `opp2p_self`.",
         own.contains(&format!("/ip4/{}/", site.reader.devnet.server(1))),
     );
     holds(
-        "op-conductor asks its execution client for `eth_getBlockByNumber`, and a follower refuses then: \"non-leader\".",
+        "The leader's op-conductor forwards `eth_getBlockByNumber` to its execution client. A follower rejects the call with \"non-leader\".",
         has(&site.conductor(1), "eth") && block(1).is_empty() && block(2).contains("non-leader"),
     );
     holds(
-        "A leading op-conductor passes `optimism_rollupConfig` on to its op-node.",
+        "The leader's op-conductor forwards `optimism_rollupConfig` to its op-node.",
         chain(&site.conductor(1)) == chain(&old),
     );
     let head = &ask(&old, "optimism_syncStatus", &json!([])).unwrap()["unsafe_l2"];
     let peers = ask(&old, "opp2p_peerStats", &json!([])).unwrap()["connected"].as_u64();
     holds(
-        "`optimism_syncStatus` has the number, hash and time of its newest block, and `opp2p_peerStats` its connected peers.",
+        "op-node returns the number, hash and time of its unsafe head from `optimism_syncStatus`, and its peer count from `opp2p_peerStats`.",
         head["number"].is_u64() && head["hash"].is_string() && head["timestamp"].is_u64() && peers > Some(0),
     );
     let members = || ask(&site.conductor(1), "conductor_clusterMembership", &json!([])).unwrap()["servers"].clone();
     let (all, removed) = (members(), ask(&site.conductor(1), "conductor_removeServer", &json!(["nobody", 0])));
     holds(
-        "op-conductor removes nobody for an id that is not in its cluster, and answers no error.",
+        "If the server id is not a member of the cluster, `conductor_removeServer` changes nothing and returns no error.",
         removed.is_some() && members() == all,
     );
     let host = site.reader.devnet.server(2);
@@ -307,15 +307,15 @@ fn rules(site: &mut Site) {
     let before = paused(&awake);
     ask(&url, "conductor_pause", &json!([])).unwrap();
     let forgets = before == false && paused(&awake) == false && paused(&waits) == true;
-    holds("op-conductor keeps no pause: one that restarts without `--paused` is awake.", forgets);
+    holds("op-conductor does not store its paused state, so it resumes if it restarts without `--paused`.", forgets);
     site.restart(1, |flag| flag);
-    holds("With `--conductor.enabled` it starts stopped, whatever it did before.", site.active() == [0]);
+    holds("With `--conductor.enabled`, op-node always starts with its sequencer stopped.", site.active() == [0]);
     let flags = site.reader.devnet.flags(&host, "op-node");
     let is_sequencer = |flag: &&String| flag.starts_with("--sequencer") || flag.starts_with("--conductor");
     let without: Vec<String> = flags.iter().filter(|flag| !is_sequencer(flag)).cloned().collect();
     site.reader.devnet.run(&host, "op-node", &without);
     wait_for("op-node", || ask(&other, "optimism_rollupConfig", &json!([])));
-    holds("A start without `--sequencer.enabled` is refused: \"not enabled\".", start(&other).contains("not enabled"));
+    holds("op-node rejects `admin_startSequencer` with \"not enabled\" if it runs without `--sequencer.enabled`.", start(&other).contains("not enabled"));
     let kept = [&flags[..], &["--rpc.admin-state=admin-state.json".to_owned()]].concat();
     let starts = [(); 2].map(|()| {
         site.reader.devnet.run(&host, "op-node", &kept);
@@ -326,9 +326,9 @@ fn rules(site: &mut Site) {
             (runs || is_refused).then_some(runs)
         })
     });
-    holds("With `--conductor.enabled` and `--rpc.admin-state` it starts only once.", starts == [true, false]);
+    holds("With both `--conductor.enabled` and `--rpc.admin-state`, op-node starts once, but fails at every restart.", starts == [true, false]);
     site.reader.devnet.run(&host, "op-node", &flags);
     let stops = std::fs::read_to_string(crate::upstream::source().join("op-node/node/node.go")).unwrap();
     let (rpc, sequencer) = (stops.find("n.server.Stop()"), stops.find("n.l2Driver.StopSequencer(ctx)"));
-    holds("It closes its RPC before it stops sequencing.", rpc.is_some() && rpc < sequencer);
+    holds("During shutdown, op-node closes its RPC server before it stops sequencing.", rpc.is_some() && rpc < sequencer);
 }

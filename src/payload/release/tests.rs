@@ -97,8 +97,8 @@ fn cells(release: Release) -> String {
     let reads = release.reads.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let (from, with) = match release.tried {
         Tried::Built { module, with } => (module.to_owned(), with.unwrap_or_default()),
-        Tried::Before { release } | Tried::Between { release } => (release.to_owned(), "its code"),
-        Tried::Like { release } => (format!("like {release}"), ""),
+        Tried::Before { release } | Tried::Between { release } => (format!("assumed to be {release}"), ""),
+        Tried::Like { release } => (format!("unavailable, closest is {release}"), ""),
     };
     let Release { name, date, raft, store, .. } = release;
     format!("| {name} | {also} | {date} | {raft} | {store} | {reads} | {from} | {with} |").replace("|  |", "| |")
