@@ -1,8 +1,8 @@
-# Shows the recipes.
+# List the recipes.
 default:
     @{{just_executable()}} --list
 
-# Build the program for use.
+# Build the release binary.
 build:
     cargo build --release
 
@@ -18,7 +18,7 @@ test-extended:
 ci:
     .ci/run
 
-# Build, then generate the state of an example cluster and verify it.
+# Build the tool, generate the state of an example cluster, and verify it.
 test-run:
     #!/usr/bin/env bash
     set -euo pipefail
@@ -30,41 +30,45 @@ test-run:
         --server-ids sequencer-1,sequencer-2,sequencer-3 --initial-leader sequencer-1 --output-dir "$state"
     "$run" verify --state-dir "$state"
 
-# Check the format, and let clippy look at everything.
+# Check the formatting and run clippy on all targets.
 lint:
     cargo fmt --check
     cargo clippy --all-targets --features gate -- -D warnings
 
-# Take what the program prints now as the snapshots; then read `git diff tests/it/snapshots` like code.
+# Update the snapshots from the current output. Review `git diff tests/it/snapshots` afterwards.
 bless *ARGS:
     INSTA_UPDATE=always INSTA_FORCE_PASS=1 cargo test --test it {{ARGS}}
     git diff --stat -- 'tests/*/snapshots'
 
-# Look at what has changed in the snapshots one by one, and accept or reject it (needs cargo-insta).
+# Review changed snapshots one by one (needs cargo-insta).
 review *ARGS:
     cargo insta test --review --test it {{ARGS}}
+
+# Regenerate the command reference in docs/reference/cli.md from the help text.
+cli-reference:
+    UPDATE_CLI_REFERENCE=1 cargo test --features gate --lib cli::reference
 
 # Format the code.
 fmt:
     cargo fmt
 
-# Run the benches (about a minute); a filter as in `just bench entry/encode`.
+# Run the benchmarks in about a minute, or only some, as in `just bench entry/encode`.
 bench *ARGS:
     cargo bench -- {{ARGS}}
 
-# Compare with Go, on the same work in the same run; options as in `just bench-go --rounds 15`.
+# Benchmark the same operations in Rust and Go. Accepts options, as in `just bench-go --rounds 15`.
 bench-go *ARGS:
     test -x oracle/bin/oracle-raft-1.7.3 || oracle/build.sh 1.7.3
     cargo run --release --example bench-go -- {{ARGS}}
 
-# Compare long logs with Go, and whole commands with the machine's limits, and write both tables (on an idle machine only).
+# Rewrite benches/RESULTS.md and benches/PROCESSES.md with new measurements (needs an idle host).
 bench-compare:
     oracle/build.sh 1.7.3 blocks
     cargo build --release --bins --examples
     target/release/examples/bench-go --entries 100000 --rounds 5 --results benches/RESULTS.md
     target/release/examples/bench-processes --results benches/PROCESSES.md
 
-# Compare whole commands with those of another revision, as in `just bench-diff main`; options as in `just bench-diff main verify`.
+# Compare the speed of commands with another revision, as in `just bench-diff main` or `just bench-diff main verify`.
 bench-diff REV *ARGS:
     #!/usr/bin/env bash
     set -euo pipefail
@@ -76,76 +80,75 @@ bench-diff REV *ARGS:
     cargo build --release --bins --example bench-processes
     target/release/examples/bench-processes --beside target/other/release/op-conductor-init {{ARGS}}
 
-# Build the Go oracle (all versions, or as in `just oracle 1.7.3`).
+# Build all versions of the Go oracle, or only one, as in `just oracle 1.7.3`.
 oracle *ARGS:
     oracle/build.sh {{ARGS}}
 
-# Fuzz a target for so many seconds, as in `just fuzz bolt_check 60` (needs nightly Rust and cargo-fuzz).
+# Run one fuzz target, as in `just fuzz bolt_check 60` (needs nightly Rust and cargo-fuzz).
 fuzz TARGET SECONDS:
     #!/usr/bin/env bash
     set -euo pipefail
-    # In memory, where there is such a place: targets write many small files.
+    # Use a memory file system if there is one, because the targets write many small files.
     if [ -d /dev/shm ]; then export TMPDIR=/dev/shm; fi
     cargo +nightly fuzz run --fuzz-dir fuzz/.package --sanitizer none --codegen-units 16 {{TARGET}} fuzz/corpus/{{TARGET}} -- -max_total_time={{SECONDS}} -max_len=65536 -timeout=10 -rss_limit_mb=512
 
-# Change the code in one place at a time, and see that a test notices, as in `just mutants src/bolt` (needs cargo-mutants;
-# a minute a change).
+# Run mutation tests, as in `just mutants src/bolt` (needs cargo-mutants, and about a minute per mutation).
 mutants PATH *ARGS:
     cargo mutants --file '{{PATH}}' --file '{{PATH}}/**' {{ARGS}}
 
-# Fuzz all targets, one after the other, for so many seconds each.
+# Run each fuzz target in turn for SECONDS seconds.
 fuzz-all SECONDS:
     cargo +nightly fuzz build --fuzz-dir fuzz/.package --sanitizer none --codegen-units 16
     for target in $(cargo +nightly fuzz list --fuzz-dir fuzz/.package); do {{just_executable()}} fuzz "$target" {{SECONDS}} || exit; done
 
-# Check the plans in a model of raft within wide bounds (tests/model/README.md has the table).
+# Check the generated state in a model of Raft, with wide bounds (see tests/model/README.md).
 model *ARGS:
     MODEL=long cargo test -p raft-model -- --nocapture --test-threads 1 {{ARGS}}
 
-# Let Go and verify judge N changed directories, and print the table (20,000 take about five minutes).
+# Compare `verify` with the Go code on N corrupt directories (20,000 take about five minutes).
 differential N:
     test -x oracle/bin/oracle-raft-1.8.0 || oracle/build.sh 1.8.0
     DIFFERENTIAL_COUNT={{N}} cargo test --features gate --test oracle differential -- --nocapture
 
-# Let N real clusters live, damage their disks, let verify look and boot what is left (5,000 take a quarter of an hour).
+# Compare the forecast of `verify` with N real clusters that have disk faults (5,000 take about 15 minutes).
 cluster-differential N:
     oracle/build.sh 1.7.3 1.8.0
     CLUSTER_HISTORIES={{N}} cargo test --features gate --test oracle cluster_histories -- --nocapture
 
-# Damage N logs and N databases of votes in every way, and hold what salvage makes of them against their histories (a minute each 1,000).
+# Test `salvage` on N corrupt logs and N corrupt stable stores (1,000 take about a minute).
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture
 
-# Let real op-conductors work for HOURS while all that the command does with their state is tried and compared (docs/development/testing.md).
+# Test reads, backups and restores on a busy cluster for HOURS hours (see docs/development/measurements.md).
 soak HOURS:
     SOAK_MINUTES="$(({{HOURS}} * 60))" SOAK_SEED="${SOAK_SEED:-$(date +%s)}" \
         cargo test --features gate --test oracle at_work -- --nocapture
 
-# Recover a cluster of the newest op-conductor, which has no release of its own yet (its build takes some minutes).
+# Test a recovery with op-conductor built from v1.19.6 of the Optimism module (the build takes several minutes).
 recover-newest:
     cargo test --features gate --test oracle v1_19_6 -- --ignored --nocapture
 
-# Render the gate's page in headless Chromium, to look at in target/pages; arguments are gate's.
+# Render gate's HTML report with headless Chromium into target/pages. Arguments are passed to `gate`.
 pages *ARGS:
     ./tests/pages.sh {{ARGS}}
 
-# Boot the sample cluster on every release that builds, and roll it from each to the next and back (a quarter of an hour;
-# the first time, builds take two minutes each besides). docs/development/testing.md has the result.
+# The first run also builds each release, which takes about two minutes. docs/development/measurements.md has the results.
+# Test every buildable op-conductor release, and the upgrades and rollbacks between them (about 15 minutes).
 releases:
     cargo run --features gate -- gate --target v0.1.0,v1.12.2,v0.7.3,v0.9.3,v0.9.4,v1.19.6 \
         --upgrade v0.1.0..v1.12.2,v1.12.2..v0.7.3,v0.7.3..v0.9.3,v0.9.3..v0.9.4,v0.9.4..v1.19.6,v0.1.0..v1.19.6 \
         --html target/releases.html
 
-# Let the gate judge a state with each damage of tests/common/damage, and boot those in which `verify` finds no error.
+# Run `gate` on each kind of corruption in tests/common/damage, and start the states in which `verify` finds no error.
 damage-verdicts:
     ALL_DAMAGE=1 cargo test --features gate --test oracle verdicts::damage -- --nocapture
 
-# Play the action, the workflows and the template for GitLab (docs/ci) as their runners would.
+# Test the GitHub action and the CI templates in docs/ci by simulating their runners.
 templates *ARGS:
     cargo build --features gate
     ./tests/templates.sh {{ARGS}}
 
-# Kill the verbs that write, and let their calls fail, at each place they can (as root; tests/attack/README.md).
+# Kill the commands that write state, and inject I/O errors, at every possible point (as root; see tests/attack/README.md).
 attack ROUNDS="200":
     #!/usr/bin/env bash
     set -euo pipefail
@@ -154,7 +157,7 @@ attack ROUNDS="200":
     python3 tests/attack/kill.py {{ROUNDS}}
     for attack in twice mounts guard share full_disk fault; do python3 "tests/attack/$attack.py"; done
 
-# Keep what a new release stores and does for `cargo test`, as in `just release-fixture 0.3.0` (CONTRIBUTING.md, "Releases").
+# Record the files and the behavior of a release for the compatibility tests, as in `just release-fixture 0.3.0`.
 release-fixture VERSION:
     #!/usr/bin/env bash
     set -euo pipefail
@@ -178,10 +181,10 @@ semver BASELINE="":
     # Without --release-type, the step from 0.4 to 0.5 counts as a major release, which may break anything.
     cargo semver-checks --package op-conductor-init --baseline-rev "$baseline" --release-type minor --all-features
 
-# Make the packages of a release in dist/: archives, .deb, bill of materials, checksums (CONTRIBUTING.md has the steps).
+# Build the release archives, .deb packages, bill of materials and checksums in dist/ (see CONTRIBUTING.md).
 dist *TARGETS:
     deploy/dist.sh {{TARGETS}}
 
-# Check licences, known faults and sources of the dependencies (needs cargo-deny).
+# Check the licenses, security advisories and sources of the dependencies (needs cargo-deny).
 deny:
     cargo deny check

@@ -38,6 +38,8 @@ mod progress;
 mod prompt;
 mod recover;
 mod redact;
+#[cfg(test)]
+mod reference;
 mod replaced;
 mod report_files;
 mod restore;

@@ -1,6 +1,7 @@
-//! README.md and docs/ agree with the command line: the commands that they show, in both shells, and the flags in docs/reference/cli.md.
+//! The documentation agrees with the program: its commands parse and work in bash and zsh, and its links resolve.
+//!
+//! `src/cli/reference.rs` checks the generated part of docs/reference/cli.md.
 
-use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -9,105 +10,78 @@ use std::process::Command;
 use crate::common::command::run;
 use crate::common::temp_dir;
 
-/// README.md and the pages of docs/.
-fn pages() -> Vec<PathBuf> {
-    let docs = fs::read_dir("docs").unwrap().map(|entry| entry.unwrap().path());
-    docs.chain([PathBuf::from("README.md")]).filter(|path| path.extension().is_some_and(|it| it == "md")).collect()
+/// Directories that contain build output or test data instead of documents.
+const SKIPPED_DIRECTORIES: [&str; 6] = [".git", "target", "dist", "corpus", "mutants.out", "mutants.out.old"];
+
+/// Returns all Markdown files in a directory and its subdirectories.
+fn markdown_files(directory: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(directory).unwrap() {
+        let entry = entry.unwrap();
+        let path = entry.path();
+        if entry.file_type().unwrap().is_dir() {
+            if !SKIPPED_DIRECTORIES.iter().any(|name| entry.file_name() == *name) {
+                files.extend(markdown_files(&path));
+            }
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            files.push(path);
+        }
+    }
+    files.sort();
+    files
 }
 
-/// What `--help` of a command prints, such as `log search`.
-fn help(command: &str) -> String {
-    let words: Vec<&str> = command.split_whitespace().chain(["--help"]).collect();
-    let output = run(Path::new("."), &words);
-    assert_eq!(output.status.code(), Some(0), "{command}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
+/// Returns the documents whose commands users paste. The commands in docs/development build and test the project instead.
+fn user_documents() -> Vec<PathBuf> {
+    let mut documents = vec![PathBuf::from("README.md")];
+    for directory in ["docs", "deploy", "docker"] {
+        documents.extend(markdown_files(Path::new(directory)));
+    }
+    documents.retain(|path| !path.starts_with("docs/development"));
+    documents
+}
+
+/// Returns the arguments of each invocation of the program in the code blocks of a document.
+fn invocations(document: &str) -> Vec<Vec<String>> {
+    // The generated reference repeats the help, whose usage lines are not commands.
+    let handwritten = document.split("<!-- The rest of this file is generated.").next().unwrap();
+    let text = handwritten.replace("\\\n", " ");
+    let code_lines = text.split("```").skip(1).step_by(2).flat_map(str::lines);
+
+    let mut invocations = Vec::new();
+    for line in code_lines {
+        let line = line.trim_start().trim_start_matches("$ ").trim_start_matches("sudo ");
+        let Some(arguments) = line.strip_prefix("op-conductor-init ").or(line.strip_prefix("cargo run -- ")) else {
+            continue;
+        };
+        let arguments = arguments.split_whitespace().take_while(|word| !["#", ">", "|", "&&", "||"].contains(word));
+        invocations.push(arguments.filter(|word| *word != "...").map(str::to_owned).collect());
+    }
+    invocations
 }
 
 #[test]
 fn every_command_in_the_docs_is_understood() {
-    let mut found = 0;
-    for page in pages() {
-        let text = fs::read_to_string(&page).unwrap().replace("\\\n", " ");
-        // Every second part is a block of code.
-        let lines = text.split("```").skip(1).step_by(2).flat_map(str::lines).map(str::trim_start);
-        let commands = lines.filter_map(|line| line.trim_start_matches("$ ").strip_prefix("op-conductor-init "));
-        // A build without the gate has none of its flags.
-        for command in commands.filter(|command| !command.starts_with("gate ")) {
-            let words = command.split_whitespace().take_while(|word| !["#", ">", "|"].contains(word));
-            // What is wrong before it is reported instead of the help.
-            help(&words.filter(|word| *word != "...").collect::<Vec<_>>().join(" "));
-            found += 1;
-        }
-    }
-    assert!(found > 20, "the commands are found: {found}");
-}
-
-/// The commands below a command, by the lists in its help.
-fn below(help: &str) -> Vec<&str> {
-    let lists = help.split("\nOptions:\n").next().unwrap().lines();
-    let names = lists.filter_map(|line| line.strip_prefix("  ")?.split_once("  ")).map(|(name, _)| name);
-    names.filter(|name| !["", "help"].contains(name) && name.bytes().all(|byte| byte.is_ascii_lowercase())).collect()
-}
-
-/// The flags in the help of a command, each with its default.
-fn flags(help: &str) -> Vec<(String, Option<String>)> {
-    let options = help.split("\nExamples:\n").next().unwrap().split("\n      --").skip(1);
-    let flag = |option: &str| {
-        let name = format!("--{}", option.split(['[', ' ', '\n']).next().unwrap());
-        let text = option.split_whitespace().collect::<Vec<_>>().join(" ");
-        let default = text.split_once("[default: ").map(|(_, rest)| rest.split(']').next().unwrap().to_owned());
-        (name, default)
-    };
-    options.map(flag).collect()
-}
-
-/// A row of the table in docs/reference/cli.md.
-struct Row<'a> {
-    commands: Vec<&'a str>,
-    flags: Vec<&'a str>,
-    default: &'a str,
-}
-
-fn row(line: &str) -> Option<Row<'_>> {
-    let [commands, flags, default, ..] = line.strip_prefix("| ")?.split(" |").collect::<Vec<_>>()[..] else {
-        return None;
-    };
-    let flags: Vec<&str> = flags.split('`').filter(|word| word.starts_with("--")).collect();
-    (!flags.is_empty()).then(|| Row { commands: commands.split(", ").collect(), flags, default })
-}
-
-#[test]
-fn the_page_of_the_command_line_has_each_flag_with_its_default() {
-    let page = fs::read_to_string("docs/reference/cli.md").unwrap();
-    let rows: Vec<Row<'_>> = page.split_once("\n## Flags\n").unwrap().1.lines().filter_map(row).collect();
-    let (mut commands, mut known) = (vec![String::new()], BTreeSet::new());
-    while let Some(command) = commands.pop() {
-        let help = help(&command);
-        commands.extend(below(&help).iter().map(|name| format!("{command} {name}").trim().to_owned()));
-        // Flags of `log search` may be with `log`, or with those of several commands.
-        let verb = command.split(' ').next().unwrap();
-        for (flag, default) in flags(&help).into_iter().filter(|(flag, _)| flag != "--help") {
-            let of = |name| rows.iter().find(|row| row.commands.contains(&name) && row.flags.contains(&flag.as_str()));
-            let row = [command.as_str(), verb, "several"].into_iter().find_map(of);
-            let cell = row.unwrap_or_else(|| panic!("docs/reference/cli.md has no {flag} of {command}")).default;
-            let default = default.unwrap_or_default();
-            assert!(
-                cell.contains(&default),
-                "{command} {flag}: the default is {default:?}, docs/reference/cli.md has {cell:?}"
-            );
-            known.insert((verb.to_owned(), flag));
-        }
-    }
-    for row in &rows {
-        // Not each build has the flags of the gate.
-        let is_built = |command: &&&str| **command != "several" && (**command != "gate" || cfg!(feature = "gate"));
-        for command in row.commands.iter().filter(is_built) {
-            let verb = command.split(' ').next().unwrap();
-            for flag in &row.flags {
-                assert!(known.contains(&(verb.to_owned(), (*flag).to_owned())), "{command} has no {flag}");
+    let mut count = 0;
+    let mut failures = Vec::new();
+    for path in user_documents() {
+        for invocation in invocations(&fs::read_to_string(&path).unwrap()) {
+            // A build without the feature does not know the flags of `gate`.
+            if !cfg!(feature = "gate") && invocation.first().is_some_and(|command| command == "gate") {
+                continue;
             }
+            // The program reports an invalid argument instead of printing the help.
+            let arguments: Vec<&str> = invocation.iter().map(String::as_str).chain(["--help"]).collect();
+            let output = run(Path::new("."), &arguments);
+            if !output.status.success() {
+                let error = String::from_utf8_lossy(&output.stderr);
+                failures.push(format!("{}: {}\n{error}", path.display(), invocation.join(" ")));
+            }
+            count += 1;
         }
     }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert!(count > 20, "only {count} commands were found");
 }
 
 /// The blocks of commands of a page, without the indentation that they have in a list.
@@ -183,8 +157,7 @@ fn pasted(lines: &str) -> Result<usize, String> {
 #[test]
 #[ignore = "extended: needs zsh"]
 fn every_block_of_the_docs_does_the_same_at_the_prompts_of_bash_and_zsh() {
-    let others = ["docs/ci", "deploy/kubernetes", "deploy/systemd", "docker"].map(|it| Path::new(it).join("README.md"));
-    for page in pages().into_iter().chain(others) {
+    for page in user_documents() {
         let (lines, page) = (blocks(&fs::read_to_string(&page).unwrap()), page.display());
         assert!(!lines.contains(">/") && !lines.contains("> /"), "{page}: this would write outside of the test");
         if !lines.is_empty() {
@@ -203,22 +176,65 @@ fn what_zsh_reads_in_another_way_is_found() {
     }
 }
 
-#[test]
-fn every_link_between_the_pages_leads_to_a_heading() {
-    let anchor = |title: &str| {
-        let kept = title.trim_start_matches(['#', ' ']).chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
-        kept.collect::<String>().to_lowercase().replace(' ', "-")
-    };
-    for page in pages() {
-        let text = fs::read_to_string(&page).unwrap();
-        for link in text.split("](").skip(1).filter_map(|rest| rest.split(')').next()).filter(|it| !it.contains(':')) {
-            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
-            let path = if file.is_empty() { page.clone() } else { page.with_file_name(file) };
-            let has_heading = || {
-                let text = fs::read_to_string(&path).unwrap();
-                text.lines().any(|line| line.starts_with('#') && anchor(line) == heading)
-            };
-            assert!(path.exists() && (heading.is_empty() || has_heading()), "{}: {link}", page.display());
+/// Returns the lines of a document that are outside of fenced code blocks.
+fn prose_lines(document: &str) -> Vec<&str> {
+    let mut lines = Vec::new();
+    let mut is_code = false;
+    for line in document.lines() {
+        if line.trim_start().starts_with("```") {
+            is_code = !is_code;
+        } else if !is_code {
+            lines.push(line);
         }
     }
+    lines
+}
+
+/// Returns the anchor that GitHub gives to a heading.
+fn anchor(heading: &str) -> String {
+    let title = heading.trim_start_matches(['#', ' ']).to_lowercase();
+    let kept = title.chars().filter(|character| character.is_alphanumeric() || " -_".contains(*character));
+    kept.collect::<String>().replace(' ', "-")
+}
+
+/// Returns the relative links of a document whose file or heading does not exist.
+fn broken_links(path: &Path) -> Vec<String> {
+    let prose = prose_lines(&fs::read_to_string(path).unwrap()).join("\n");
+    let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+    links.filter(|link| !link.contains(':') && !link_resolves(path, link)).map(str::to_owned).collect()
+}
+
+fn link_resolves(source: &Path, link: &str) -> bool {
+    let (file, fragment) = link.split_once('#').unwrap_or((link, ""));
+    let target = if file.is_empty() { source.to_owned() } else { source.with_file_name(file) };
+    if fragment.is_empty() {
+        return target.exists();
+    }
+    let Ok(document) = fs::read_to_string(target) else {
+        return false;
+    };
+    prose_lines(&document).iter().any(|line| line.starts_with('#') && anchor(line) == fragment)
+}
+
+#[test]
+fn every_link_between_the_pages_leads_to_a_heading() {
+    let documents = markdown_files(Path::new("."));
+    assert!(documents.contains(&PathBuf::from("./docs/reference/cli.md")), "{documents:?}");
+
+    let mut failures = Vec::new();
+    for path in documents {
+        for link in broken_links(&path) {
+            failures.push(format!("{}: {link}", path.display()));
+        }
+    }
+    assert!(failures.is_empty(), "broken links:\n{}", failures.join("\n"));
+}
+
+#[test]
+fn links_to_missing_files_and_headings_are_found() {
+    let directory = temp_dir();
+    let path = directory.path().join("a.md");
+    let links = "[1](a.md#the-title) [2](b.md) [3](#comment) [4](https://example.org)";
+    fs::write(&path, format!("# The title\n```sh\n# comment\n```\n{links}\n")).unwrap();
+    assert_eq!(broken_links(&path), ["b.md", "#comment"]);
 }

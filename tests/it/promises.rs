@@ -1,11 +1,11 @@
-//! docs/development/guarantees.md links each promise to the tests that would fail without it: here the links are followed.
+//! Checks that every guarantee in docs/development/guarantees.md names tests that exist and are run.
 
 use std::fs;
 
 /// The rows of all tables: each promise, and its tests as `FILE::TEST`.
 fn rows(page: &str) -> Vec<(&str, Vec<&str>)> {
     let rows = page.lines().filter_map(|line| line.strip_prefix("| ")?.split_once('|'));
-    rows.filter(|(promise, _)| promise.trim() != "Promise")
+    rows.filter(|(promise, _)| promise.trim() != "Guarantee")
         .map(|(promise, tests)| (promise.trim(), tests.split('`').skip(1).step_by(2).collect()))
         .collect()
 }
@@ -57,7 +57,7 @@ fn each_promise_has_its_tests() {
 
 #[test]
 fn a_promise_without_a_test_is_found() {
-    let faults_of = |tests: &str| faults(&format!("| Promise | Test |\n|---|---|\n| It works. | {tests} |\n"));
+    let faults_of = |tests: &str| faults(&format!("| Guarantee | Tests |\n|---|---|\n| It works. | {tests} |\n"));
     let here = "tests/it/promises.rs";
     assert_eq!(faults_of(&format!("`{here}::each_promise_has_its_tests`")), [""; 0]);
     assert_eq!(faults_of(""), ["It works.: no test"]);

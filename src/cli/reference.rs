@@ -1,0 +1,162 @@
+//! Generates the "Commands" section of docs/reference/cli.md from the clap definitions, and tests that it is current.
+//!
+//! `just cli-reference` runs the test with `UPDATE_CLI_REFERENCE=1`, which rewrites the section.
+
+use std::fs;
+
+use clap::builder::StyledStr;
+use clap::{Arg, Command};
+
+const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
+/// The generated text follows this line, and extends to the end of the document.
+const MARKER: &str =
+    "<!-- The rest of this file is generated. Edit the help in src/cli, then run `just cli-reference`. -->\n";
+/// Flags that every command has. The introduction of the document describes them.
+const COMMON_FLAGS: [&str; 3] = ["help", "version", "quiet"];
+
+/// Returns the Markdown reference of all commands that this build supports.
+fn render_reference() -> String {
+    let mut program = super::variables::documented(super::command(), &[]).disable_help_subcommand(true);
+    program.build();
+    let commands: Vec<&Command> = visible_subcommands(&program)
+        .filter(|command| cfg!(feature = "gate") || command.get_name() != "gate")
+        .collect();
+
+    let mut text = String::from("\n| Command | Description |\n|---|---|\n");
+    for command in &commands {
+        let name = command.get_name();
+        text += &format!("| [`{name}`](#{name}) | {} |\n", escape(&to_plain(command.get_about())));
+    }
+    for command in commands {
+        text += &render_command(command, command.get_name());
+    }
+    text
+}
+
+fn visible_subcommands(command: &Command) -> impl Iterator<Item = &Command> {
+    command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && subcommand.get_name() != "help")
+}
+
+/// Returns the section of a command, followed by those of its subcommands. `path` is the full name, such as `log search`.
+fn render_command(command: &Command, path: &str) -> String {
+    let level = if path.contains(' ') { "####" } else { "###" };
+    let about = to_plain(command.get_long_about().or(command.get_about()));
+    let mut text = format!("\n{level} {path}\n\n{}\n", escape(&about));
+    for alias in command.get_visible_aliases() {
+        text += &format!("\nAlias: `{alias}`\n");
+    }
+
+    let usage = command.clone().render_usage().to_string();
+    text += &format!("\n```text\n{}\n```\n", usage.trim_end());
+
+    let arguments: Vec<&Arg> = command.get_arguments().filter(|argument| is_documented(argument)).collect();
+    if !arguments.is_empty() {
+        text.push('\n');
+    }
+    for argument in arguments {
+        text += &render_argument(argument);
+    }
+
+    let notes = to_plain(command.get_after_long_help().or(command.get_after_help()));
+    if !notes.is_empty() {
+        text += &format!("\n```text\n{notes}\n```\n");
+    }
+    for subcommand in visible_subcommands(command) {
+        text += &render_command(subcommand, &format!("{path} {}", subcommand.get_name()));
+    }
+    text
+}
+
+fn is_documented(argument: &Arg) -> bool {
+    !argument.is_hide_set() && !argument.get_long().is_some_and(|long| COMMON_FLAGS.contains(&long))
+}
+
+/// Returns a list item with the description, the possible values, the default and the environment variables of an argument.
+fn render_argument(argument: &Arg) -> String {
+    let help = to_plain(argument.get_long_help().or(argument.get_help()));
+    let mut paragraphs = Vec::new();
+    let mut variables = Vec::new();
+    for line in help.lines().filter(|line| !line.is_empty()) {
+        match line.strip_prefix("[env: ") {
+            Some(name) => variables.push(format!("`{}`", name.trim_end_matches(']'))),
+            None => paragraphs.push(escape(line)),
+        }
+    }
+
+    let name = argument.to_string().replace("[=<BOOL>]", "");
+    let mut text = format!("- `{name}`: {}\n", paragraphs.join("\n\n  "));
+    if !argument.is_hide_possible_values_set() {
+        for value in argument.get_possible_values().iter().filter(|value| !value.is_hide_set()) {
+            text += &match value.get_help() {
+                Some(help) => format!("  - Value `{}`: {}\n", value.get_name(), escape(&help.to_string())),
+                None => format!("  - Value `{}`\n", value.get_name()),
+            };
+        }
+    }
+    if !argument.is_hide_default_value_set() {
+        for default in argument.get_default_values() {
+            text += &format!("  - Default: `{}`\n", default.to_string_lossy());
+        }
+    }
+    if !variables.is_empty() {
+        text += &format!("  - Environment: {}\n", variables.join(", "));
+    }
+    text
+}
+
+fn to_plain(text: Option<&StyledStr>) -> String {
+    text.map(ToString::to_string).unwrap_or_default().trim_end().to_owned()
+}
+
+/// Escapes the characters that Markdown would interpret, except inside code spans.
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    let mut is_code = false;
+    for character in text.chars() {
+        if character == '`' {
+            is_code = !is_code;
+        } else if !is_code && "<*~|".contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
+}
+
+/// Removes the section and the table row of `gate`, whose flags exist only in a build with that feature.
+fn remove_gate(reference: &str) -> String {
+    let sections: Vec<&str> = reference.split("\n### ").filter(|section| !section.starts_with("gate\n")).collect();
+    sections.join("\n### ").split_inclusive('\n').filter(|line| !line.starts_with("| [`gate`]")).collect()
+}
+
+#[test]
+fn the_reference_matches_the_command_line() {
+    let document = fs::read_to_string(DOCUMENT).unwrap();
+    let (introduction, stored) = document.split_once(MARKER).expect("the document contains the marker");
+    let current = render_reference();
+
+    if std::env::var_os("UPDATE_CLI_REFERENCE").is_some() {
+        assert!(current.contains("\n### gate\n"), "the complete reference requires --features gate");
+        fs::write(DOCUMENT, format!("{introduction}{MARKER}{current}")).unwrap();
+        return;
+    }
+
+    let stored = if cfg!(feature = "gate") { stored.to_owned() } else { remove_gate(stored) };
+    let first_difference = stored.lines().zip(current.lines()).find(|(stored, current)| stored != current);
+    assert!(
+        stored == current,
+        "docs/reference/cli.md is out of date; run `just cli-reference`\nfirst difference: {first_difference:#?}"
+    );
+}
+
+#[test]
+fn a_build_without_gate_still_compares_all_other_commands() {
+    let complete = "\n| [`info`](#info) |\n| [`gate`](#gate) |\n\n### info\n\nA\n\n### gate\n\nB\n\n### man\n\nC\n";
+    assert_eq!(remove_gate(complete), "\n| [`info`](#info) |\n\n### info\n\nA\n\n### man\n\nC\n");
+    assert_eq!(remove_gate("\n### man\n\nC\n\n### gate\n\nB\n"), "\n### man\n\nC\n");
+}
+
+#[test]
+fn markup_is_escaped_only_outside_code_spans() {
+    assert_eq!(escape("<dir> `<id>` ~10"), "\\<dir> `<id>` \\~10");
+}
