@@ -1,34 +1,36 @@
-//! Explanation of each finding: docs/reference/error-codes.md, entry by entry. docs/reference/gate-checks.md has the same for the checks of `gate`.
+//! The error catalog, parsed from docs/reference/error-codes.md, and the checks of `gate`, parsed from
+//! docs/reference/gate-checks.md.
 
 use std::sync::LazyLock;
 
 use serde::Serialize;
 
-/// The page that people read is the source.
 const PAGE: &str = include_str!("../../docs/reference/error-codes.md");
 const CHECKS_PAGE: &str = include_str!("../../docs/reference/gate-checks.md");
+/// Shorter fragments occur in too many titles and phrases to be useful.
+pub(super) const MIN_FRAGMENT_LEN: usize = 4;
 
-/// One kind of finding.
+/// The catalog entry for one kind of finding.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Explanation {
     /// Stable id, such as `BOLT-017`.
     pub id: &'static str,
-    /// A few words.
+    /// Short description.
     pub title: &'static str,
-    /// `error`, `warning`, `note`, or on what that depends.
+    /// `error`, `warning`, `note`, or the conditions that select between them.
     pub severity: &'static str,
     /// Meaning of the finding.
     pub meaning: String,
-    /// An example of how it can look or come about.
+    /// An example of how the finding can occur.
     pub example: String,
-    /// Consequence if nothing is done.
+    /// The impact if no action is taken, in Markdown.
     pub consequence: String,
-    /// The next step.
+    /// The fix, in Markdown. Links are relative to docs/reference/.
     pub cure: String,
 }
 
 impl Explanation {
-    /// Whether its findings can have this severity.
+    /// Returns whether findings of this kind can have this severity.
     pub fn allows(&self, severity: &str) -> bool {
         self.severity.split([' ', ',']).any(|word| word == severity)
     }
@@ -41,32 +43,37 @@ fn sections(page: &'static str) -> Vec<Explanation> {
     page.split("\n## ").skip(1).filter_map(parse).collect()
 }
 
-/// Steps to add a server again, which many cures ask for.
-pub(crate) fn add_again() -> String {
-    one_line(PAGE.split("\n\n").find(|text| text.starts_with("\"Add the server again\"")).unwrap_or_default())
-}
-
+/// Joins wrapped lines and collapses repeated whitespace.
 pub(super) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// All kinds of findings, in the order of the page.
+/// Returns whether `fragment` occurs in `text` at the start of a word, ignoring case.
+pub(super) fn contains_at_word_start(text: &str, fragment: &str) -> bool {
+    let text = text.to_lowercase();
+    text.match_indices(&fragment.to_lowercase()).any(|(start, _)| !text[..start].ends_with(char::is_alphanumeric))
+}
+
+/// Returns all entries of the catalog, in document order.
 pub fn all() -> &'static [Explanation] {
     &ALL
 }
 
-/// The kinds whose titles have these words.
+/// Returns the entries whose title contains `words`.
 pub(crate) fn titled(words: &str) -> Vec<&'static Explanation> {
-    let words = words.trim().to_lowercase();
-    all().iter().filter(|explanation| !words.is_empty() && explanation.title.to_lowercase().contains(&words)).collect()
+    let words = one_line(words);
+    if words.len() < MIN_FRAGMENT_LEN {
+        return Vec::new();
+    }
+    all().iter().filter(|explanation| contains_at_word_start(explanation.title, &words)).collect()
 }
 
-/// The kind with this id, in capitals or not.
+/// Returns the entry with this id, ignoring case.
 pub fn find(id: &str) -> Option<&'static Explanation> {
     all().iter().find(|explanation| explanation.id.eq_ignore_ascii_case(id))
 }
 
-/// The check of `gate` with this name; those that come several times have a number, as in `upgrade-2`, or `-N` in help.
+/// Returns the `gate` check with this name. A repeated check has a suffix, as in `upgrade-2` or `upgrade-N`.
 pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
     let name = name.to_ascii_lowercase();
     let kind = name.strip_suffix("-n").unwrap_or(&name);
@@ -87,8 +94,9 @@ fn parse(section: &'static str) -> Option<Explanation> {
     let mut paragraphs = body.split("\n\n").map(str::trim).filter(|text| !text.is_empty());
     let severity = paragraphs.next()?.strip_prefix("Severity: ")?;
     let meaning = one_line(paragraphs.next()?);
-    let mut part = |label: &str| Some(one_line(paragraphs.next()?.strip_prefix(label)?.strip_prefix(':')?));
-    let (example, consequence, cure) = (part("Example")?, part("Consequence")?, part("Cure")?);
+    let example = one_line(paragraphs.next()?.strip_prefix("Example:")?);
+    let consequence = one_line(paragraphs.next()?.strip_prefix("Impact:")?);
+    let cure = one_line(paragraphs.next()?.strip_prefix("Fix:")?);
     Some(Explanation { id, title, severity, meaning, example, consequence, cure })
 }
 
@@ -118,13 +126,12 @@ mod tests {
             let Explanation { id, severity, cure, .. } = explanation;
             let known = ["error", "warning", "note", "the worst"];
             assert!(known.iter().any(|word| severity.starts_with(word)), "{id}: {severity}");
-            // What it refers to is there.
+            // Every id that the fix mentions exists.
             for other in cure.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| word.contains("-0")) {
                 assert!(find(other).is_some(), "{id}: {other}");
             }
         }
-        assert!(add_again().contains("conductor_removeServer"));
-        assert_eq!(find("bolt-017").unwrap().title, "keys are not in order");
+        assert_eq!(find("bolt-017").unwrap().id, "BOLT-017");
         assert_eq!(find("BOLT-999"), None);
         assert!(["upgrade-N", "rollback-2", "clean-up"].iter().all(|name| find_check(name).is_some()));
         assert_eq!(CHECKS.len(), CHECKS_PAGE.matches("\n## ").count(), "a check has another form");

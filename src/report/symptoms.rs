@@ -1,118 +1,269 @@
-//! Symptoms in the logs of op-conductor and op-node, and what to do: docs/runbooks/log-messages.md, entry by entry.
+//! The troubleshooting entries of docs/runbooks/log-messages.md, and the search over them.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use serde::Serialize;
 
-use super::explain::one_line;
+use super::explain::{MIN_FRAGMENT_LEN, contains_at_word_start, one_line};
 
-/// The page that people read is the source.
-const PAGE: &str = include_str!("../../docs/runbooks/log-messages.md");
-/// Where cures send people for steps that several of them need.
-const STEPS: &str = include_str!("../../docs/guides/operations.md");
-/// Shorter parts of a phrase are in too many of them.
-const MIN_LEN: usize = 4;
+const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
+const OPERATIONS_GUIDE: &str = include_str!("../../docs/guides/operations.md");
+/// The start of a Markdown link to a section of the operations guide.
+const PROCEDURE_LINK: &str = "](../guides/operations.md#";
+/// Words that a keyword search ignores.
+const STOP_WORDS: [&str; 17] =
+    ["a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i", "to", "of", "op"];
 
-/// Words of a log, with their cause and cure.
+/// A symptom or log message, with its cause and its fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Symptom {
-    /// The phrases, the most usual first.
+    /// The phrases that identify the symptom. The first one is the title.
     pub phrases: Vec<&'static str>,
     /// The cause.
     pub meaning: String,
-    /// A command that shows it, or the place where it is said.
+    /// How to confirm the cause.
     pub look: String,
-    /// The way out. Each item of a list is a line.
+    /// The fix, in Markdown with one line per list item. Links are relative to docs/runbooks/.
     pub cure: String,
 }
 
 impl Symptom {
-    /// The sections of docs/guides/operations.md that the cure refers to.
-    pub(crate) fn steps(&self) -> impl Iterator<Item = &'static str> {
-        self.cure.split("](../guides/operations.md#").skip(1).filter_map(|link| section(link.split(')').next()?))
+    /// Returns the sections of the operations guide that the fix links to, each starting with its title.
+    pub(crate) fn procedures(&self) -> impl Iterator<Item = &'static str> {
+        self.cure.split(PROCEDURE_LINK).skip(1).filter_map(|link| procedure(link.split(')').next()?))
     }
 }
 
-/// The section of docs/guides/operations.md that a link means, from its title on.
-fn section(anchor: &str) -> Option<&'static str> {
-    let is_meant = |title: &str| title.to_lowercase().replace(' ', "-") == anchor;
-    STEPS.split("\n## ").skip(1).find(|section| section.lines().next().is_some_and(is_meant))
+fn procedure(anchor: &str) -> Option<&'static str> {
+    OPERATIONS_GUIDE.split("\n## ").skip(1).find(|section| {
+        let title = section.lines().next().unwrap_or_default();
+        title.to_lowercase().replace(' ', "-") == anchor
+    })
 }
 
-/// The shell function `rpc`, in which cures have their calls.
-pub(crate) fn function() -> &'static str {
-    STEPS.lines().find(|line| line.starts_with("rpc() ")).unwrap_or_default()
+/// Returns the definition of the shell function `rpc`, which the fixes use.
+pub(crate) fn rpc_function() -> &'static str {
+    OPERATIONS_GUIDE.lines().find(|line| line.starts_with("rpc() ")).unwrap_or_default()
 }
 
-static ALL: LazyLock<Vec<Symptom>> = LazyLock::new(|| PAGE.split("\n## ").skip(1).filter_map(parse).collect());
+/// An entry that can be found by keyword. Keywords are too general to be matched against log lines.
+struct KeywordEntry {
+    keywords: Vec<&'static str>,
+    symptom: Symptom,
+}
 
-/// All symptoms, in the order of the page.
+static ALL: LazyLock<Vec<Symptom>> = LazyLock::new(|| sections().filter_map(parse_symptom).collect());
+
+static KEYWORD_ENTRIES: LazyLock<Vec<KeywordEntry>> = LazyLock::new(|| {
+    let symptoms = sections().filter_map(parse_keyword_entry);
+    let topics = DOCUMENT.lines().filter_map(parse_topic_row);
+    symptoms.chain(topics).collect()
+});
+
+/// Returns all symptoms, in document order.
 pub fn all() -> &'static [Symptom] {
     &ALL
 }
 
-/// The symptoms with a phrase that is in `line`; if there are none, those with a phrase that has all of `line` in it.
+/// Returns the symptoms that have a phrase in `line`. If there are none, returns those with a phrase that contains `line`.
 pub fn in_line(line: &str) -> Vec<&'static Symptom> {
+    let found = with_phrase_in(line);
+    if found.is_empty() { with_fragment(line) } else { found }
+}
+
+/// Returns the symptoms that have a whole phrase in `line`.
+///
+/// A phrase does not count if it is part of a longer phrase that also matches. For example, "safe head is not
+/// progressing" is part of "unsafe head is not progressing", which has a different cause.
+pub(crate) fn with_phrase_in(line: &str) -> Vec<&'static Symptom> {
     let line = one_line(line).to_lowercase();
-    let having = |fits: &dyn Fn(&str) -> bool| -> Vec<&'static Symptom> {
-        all().iter().filter(|symptom| symptom.phrases.iter().any(|phrase| fits(&phrase.to_lowercase()))).collect()
-    };
-    let found = having(&|phrase| line.contains(phrase));
-    if found.is_empty() && line.len() >= MIN_LEN { having(&|phrase| phrase.contains(&line)) } else { found }
+    let mut matches = Vec::new();
+    for symptom in all() {
+        for phrase in &symptom.phrases {
+            let phrase = phrase.to_lowercase();
+            if line.contains(&phrase) {
+                matches.push((phrase, symptom));
+            }
+        }
+    }
+
+    let mut found = Vec::new();
+    for (phrase, symptom) in &matches {
+        let is_part_of_longer = matches.iter().any(|(other, _)| other != phrase && other.contains(phrase));
+        if !is_part_of_longer && !found.contains(symptom) {
+            found.push(*symptom);
+        }
+    }
+    found
 }
 
-/// The phrase that has most words of `line`, two at least.
+/// Returns the symptoms with a phrase that contains `fragment`.
+pub(crate) fn with_fragment(fragment: &str) -> Vec<&'static Symptom> {
+    let fragment = one_line(fragment);
+    if fragment.len() < MIN_FRAGMENT_LEN {
+        return Vec::new();
+    }
+    all()
+        .iter()
+        .filter(|symptom| symptom.phrases.iter().any(|phrase| contains_at_word_start(phrase, &fragment)))
+        .collect()
+}
+
+/// Returns the symptoms and topics with a keyword that equals `query`, ignoring word order and inflection.
+pub(crate) fn with_keyword(query: &str) -> Vec<&'static Symptom> {
+    let query = search_terms(query);
+    KEYWORD_ENTRIES
+        .iter()
+        .filter(|entry| entry.keywords.iter().any(|keyword| search_terms(keyword) == query))
+        .map(|entry| &entry.symptom)
+        .collect()
+}
+
+/// Returns the symptoms and topics with the longest keyword that is part of `query`.
+///
+/// The keyword must make up at least half of the query, so that one word of an unknown log line selects nothing.
+pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
+    let query = search_terms(query);
+    let mut best_len = query.len().div_ceil(2);
+    let mut found = Vec::new();
+    for entry in KEYWORD_ENTRIES.iter() {
+        let keywords = entry.keywords.iter().map(|keyword| search_terms(keyword));
+        let Some(len) = keywords.filter(|terms| terms.is_subset(&query)).map(|terms| terms.len()).max() else {
+            continue;
+        };
+        if len > best_len {
+            best_len = len;
+            found.clear();
+        }
+        if len == best_len {
+            found.push(&entry.symptom);
+        }
+    }
+    found
+}
+
+/// Splits `text` into lower-case word stems, without stop words.
+fn search_terms(text: &str) -> BTreeSet<String> {
+    text.to_lowercase()
+        .split(|character: char| !character.is_alphanumeric())
+        .filter(|word| !word.is_empty() && !STOP_WORDS.contains(word))
+        .map(|word| stem(word).to_owned())
+        .collect()
+}
+
+/// Removes a common English suffix, so that "pause", "paused" and "pausing" compare equal.
+fn stem(word: &str) -> &str {
+    ["ing", "ed", "es", "e", "s"]
+        .iter()
+        .filter_map(|suffix| word.strip_suffix(suffix))
+        .find(|stem| stem.len() >= 3)
+        .unwrap_or(word)
+}
+
+/// Returns the phrase that shares the most words with `line`, if it shares at least two.
 pub(crate) fn nearest(line: &str) -> Option<&'static str> {
-    let words = |text: &str| -> BTreeSet<String> {
-        let words = text.to_lowercase().split(|letter: char| !letter.is_alphanumeric()).map(str::to_owned).collect();
-        BTreeSet::into_iter(words).filter(|word| word.len() >= MIN_LEN).collect()
-    };
-    let of_line = words(line);
-    let common = |phrase: &str| words(phrase).intersection(&of_line).count();
-    let phrases = all().iter().flat_map(|symptom| &symptom.phrases).map(|phrase| (common(phrase), *phrase));
-    phrases.filter(|(common, _)| *common >= 2).max_by_key(|(common, _)| *common).map(|(_, phrase)| phrase)
+    let line_words = long_words(line);
+    all()
+        .iter()
+        .flat_map(|symptom| &symptom.phrases)
+        .map(|phrase| (long_words(phrase).intersection(&line_words).count(), *phrase))
+        .filter(|(shared_count, _)| *shared_count >= 2)
+        .max_by_key(|(shared_count, _)| *shared_count)
+        .map(|(_, phrase)| phrase)
 }
 
-fn parse(section: &'static str) -> Option<Symptom> {
-    let (words, body) = section.split_once('\n')?;
-    let part = |label: &str| {
-        body.split("\n\n").find_map(|text| text.trim().strip_prefix(label)?.strip_prefix(':')).map(str::trim)
-    };
-    let also = part("Also").into_iter().flat_map(|text| text.split('`').skip(1).step_by(2));
-    let text = |label| part(label).map(|text| text.split("\n- ").map(one_line).collect::<Vec<_>>().join("\n- "));
+fn long_words(text: &str) -> BTreeSet<String> {
+    text.split(|character: char| !character.is_alphanumeric())
+        .filter(|word| word.len() >= MIN_FRAGMENT_LEN)
+        .map(str::to_lowercase)
+        .collect()
+}
+
+fn sections() -> impl Iterator<Item = &'static str> {
+    DOCUMENT.split("\n## ").skip(1)
+}
+
+fn parse_symptom(section: &'static str) -> Option<Symptom> {
+    let mut phrases = vec![section.lines().next()?];
+    phrases.extend(code_spans(labeled_paragraph(section, "Also:").unwrap_or_default()));
     Some(Symptom {
-        phrases: std::iter::once(words).chain(also).collect(),
-        meaning: text("Meaning")?,
-        look: text("Look")?,
-        cure: text("Cure")?,
+        phrases,
+        meaning: unwrap_lines(labeled_paragraph(section, "Meaning:")?),
+        look: unwrap_lines(labeled_paragraph(section, "Check:")?),
+        cure: unwrap_lines(labeled_paragraph(section, "Fix:")?),
     })
+}
+
+fn parse_keyword_entry(section: &'static str) -> Option<KeywordEntry> {
+    let symptom = parse_symptom(section)?;
+    let mut keywords = code_spans(labeled_paragraph(section, "Keywords:")?);
+    keywords.extend(symptom.phrases.first());
+    Some(KeywordEntry { keywords, symptom })
+}
+
+/// Parses a row of the table "Other topics". A topic has nothing to check, so its `look` is empty.
+fn parse_topic_row(row: &'static str) -> Option<KeywordEntry> {
+    let cells: Vec<&str> = row.strip_prefix("| ")?.split(" | ").collect();
+    let [task, guide, keywords] = cells[..] else { return None };
+    let keywords = code_spans(keywords);
+    if keywords.is_empty() {
+        return None;
+    }
+    let symptom =
+        Symptom { phrases: keywords.clone(), meaning: task.to_owned(), look: String::new(), cure: guide.to_owned() };
+    Some(KeywordEntry { keywords, symptom })
+}
+
+fn labeled_paragraph(section: &'static str, label: &str) -> Option<&'static str> {
+    section.split("\n\n").find_map(|paragraph| paragraph.trim().strip_prefix(label))
+}
+
+fn code_spans(text: &'static str) -> Vec<&'static str> {
+    text.split('`').skip(1).step_by(2).collect()
+}
+
+/// Joins wrapped lines, but keeps each list item on its own line.
+fn unwrap_lines(paragraph: &str) -> String {
+    paragraph.split("\n- ").map(one_line).collect::<Vec<_>>().join("\n- ")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn titles(line: &str) -> Vec<&'static str> {
+        in_line(line).iter().map(|symptom| symptom.phrases[0]).collect()
+    }
+
     #[test]
     fn each_section_of_the_page_is_whole() {
-        let headings = PAGE.lines().filter(|line| line.starts_with("## ")).count();
-        assert_eq!(all().len(), headings, "a section has another form");
+        let entry_count = sections().filter(|section| !section.starts_with("Other topics")).count();
+        assert_eq!(all().len(), entry_count, "an entry cannot be parsed");
         for symptom in all() {
-            let links = symptom.cure.matches("](../guides/operations.md#").count();
-            assert_eq!(symptom.steps().count(), links, "a link leads nowhere: {}", symptom.cure);
+            let link_count = symptom.cure.matches(PROCEDURE_LINK).count();
+            assert_eq!(symptom.procedures().count(), link_count, "a link is broken: {}", symptom.cure);
         }
-        assert!(function().contains("curl"));
+        assert!(rpc_function().contains("curl"));
     }
 
     #[test]
     fn a_line_of_a_log_finds_its_symptom_and_a_part_of_a_phrase_all_that_have_it() {
-        let first = |line: &str| in_line(line).iter().map(|symptom| symptom.phrases[0]).collect::<Vec<_>>();
         let line =
             "lvl=error msg=\"failed to execute step, queueing another one to retry\" err=\"Unsafe  head mismatch\"";
-        assert_eq!(first(line), ["unsafe head mismatch"]);
-        assert_eq!(first("latest unsafe block in consensus"), ["unsafe head mismatch"]);
-        assert!(first("unsafe head").starts_with(&["no unsafe head", "unsafe head mismatch"]));
+        assert_eq!(titles(line), ["unsafe head mismatch"]);
+        assert_eq!(titles("latest unsafe block in consensus"), ["unsafe head mismatch"]);
+        assert!(titles("unsafe head").starts_with(&["no unsafe head", "unsafe head mismatch"]));
         assert_eq!(nearest("could not send the snapshot to n2"), Some("failed to send snapshot to"));
-        assert!(first("hea").is_empty() && first("").is_empty() && first("all is well").is_empty());
+        assert!(titles("hea").is_empty() && titles("").is_empty() && titles("all is well").is_empty());
+    }
+
+    #[test]
+    fn every_phrase_finds_only_its_own_entry() {
+        for symptom in all() {
+            for phrase in &symptom.phrases {
+                assert_eq!(titles(phrase), [symptom.phrases[0]], "{phrase}");
+            }
+        }
     }
 }

@@ -7,11 +7,30 @@ use op_conductor_init::report::symptoms;
 
 const RELEASE: &str = "v0.9.4";
 const OPTIMISM: &str = "github.com/ethereum-optimism/optimism";
+const BOLT: &str = "github.com/boltdb/bolt";
+const BBOLT: &str = "go.etcd.io/bbolt";
 const RAFT: &str = "github.com/hashicorp/raft";
 
-/// Words of docs/runbooks/log-messages.md that aren't in the sources of this release: plain complaints, the system's own errors, a panic, and a line of older
-/// releases.
-const NOT_UPSTREAMS: [&str; 24] = [
+/// Phrases of docs/runbooks/log-messages.md that are not in the source of this release: descriptions of symptoms,
+/// errors of Go and the operating system, a stack frame, and messages of other releases.
+const NOT_UPSTREAMS: &[&str] = &[
+    "conductor paused",
+    "sequencer down",
+    "corrupt database",
+    "unexpected fault address",
+    "SIGBUS",
+    "missing port in address",
+    "too many colons in address",
+    "unknown port",
+    "read-only file system",
+    "input/output error",
+    "disk quota exceeded",
+    "i/o timeout",
+    // go-msgpack builds this message from parts.
+    "msgpack decode error",
+    // Messages of later bbolt releases.
+    "Page expected to be",
+    "has unexpected type/flags",
     "op-conductor hangs",
     "op-conductor logs nothing",
     "unknown field",
@@ -73,7 +92,6 @@ const WITHOUT: [(&str, &[&str]); 6] = [
         &[
             "got unexpected command",
             "expected heartbeat, got",
-            "failed to decode incoming command",
             "failed to flush response",
             "peer sees incorrect leader",
         ],
@@ -111,7 +129,9 @@ fn upstream(modules: &[(&str, &[&str])]) -> String {
 #[test]
 fn the_words_of_symptoms_are_in_upstreams_code() {
     let text = upstream(&[
-        (OPTIMISM, &["op-conductor", "op-node"]),
+        (OPTIMISM, &["op-conductor", "op-node", "op-service/dial"]),
+        (BOLT, &[""]),
+        (BBOLT, &[""]),
         ("github.com/ethereum/go-ethereum", &["rpc"]),
         (RAFT, &[""]),
     ]);
@@ -136,4 +156,15 @@ fn each_complaint_has_a_cause_and_a_cure_or_a_reason_why_not() {
     let mut unknown: Vec<&str> = complaints;
     unknown.retain(|line| symptoms::in_line(line).is_empty() && !is_excused(line));
     assert!(unknown.is_empty(), "docs/runbooks/log-messages.md doesn't have {unknown:#?}");
+}
+
+#[test]
+fn every_formatted_bolt_panic_is_explained() {
+    let text = upstream(&[(BOLT, &[""]), (BBOLT, &[""])]);
+    let calls = text.split("panic(fmt.Sprintf(\"").skip(1);
+    let mut messages: Vec<&str> = calls.filter_map(|call| call.split('"').next()).collect();
+    assert!(messages.len() > 10, "only {} panics were found", messages.len());
+    // This prefix is followed by the text of the assertion, which has its own phrase.
+    messages.retain(|message| *message != "assertion failed: " && symptoms::in_line(message).is_empty());
+    assert!(messages.is_empty(), "docs/runbooks/log-messages.md lacks {messages:#?}");
 }

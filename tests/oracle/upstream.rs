@@ -8,12 +8,12 @@ const FINDINGS: &str = include_str!("../../docs/reference/error-codes.md");
 /// A sentence of the page, a file of the module `optimism`, and what is in that.
 const CLAIMS: [(&str, &str, &str); 19] = [
     (
-        "op-conductor can't open the file and does not start",
+        "op-conductor cannot open the file and does not start",
         "op-conductor/consensus/raft.go",
         "return nil, fmt.Errorf(`boltdb.NewBoltStore(%q): %w`, logStorePath, err)",
     ),
     (
-        "op-conductor can't restore it and doesn't start",
+        "op-conductor cannot restore the snapshot and does not start",
         "op-conductor/consensus/raft.go",
         "return nil, fmt.Errorf(\"failed to create raft: %w\", err)",
     ),
@@ -27,29 +27,33 @@ const CLAIMS: [(&str, &str, &str); 19] = [
         "op-conductor/consensus/raft_fsm.go",
         "t.unsafeHead = data\n\treturn nil",
     ),
-    ("op-conductor finds \"no unsafe head\"", "op-conductor/conductor/service.go", "return nil, nil, ErrNoUnsafeHead"),
     (
-        "op-conductor ignores it, and its log has no line about it",
+        "op-conductor reports \"no unsafe head\"",
+        "op-conductor/conductor/service.go",
+        "return nil, nil, ErrNoUnsafeHead",
+    ),
+    (
+        "op-conductor ignores the entry and does not log an error",
         "op-conductor/consensus/raft_fsm.go",
         "bytes.NewReader(l.Data)); err != nil {\n\t\t\treturn err",
     ),
     (
-        "op-conductor keeps the higher one",
+        "op-conductor keeps the higher block as its unsafe head",
         "op-conductor/consensus/raft_fsm.go",
         "t.unsafeHead.ExecutionPayload.BlockNumber < data.ExecutionPayload.BlockNumber",
     ),
     (
-        "op-conductor keeps the first one, until a higher block is committed",
+        "op-conductor keeps the first block as its unsafe head until a higher block is committed",
         "op-conductor/consensus/raft_fsm.go",
         "t.unsafeHead.ExecutionPayload.BlockNumber < data.ExecutionPayload.BlockNumber",
     ),
     (
-        "client is at the first one's parent posts the first one",
+        "a leader whose client is at the parent block posts the first block to it",
         "op-conductor/conductor/service.go",
         "uint64(unsafeInCons.ExecutionPayload.BlockNumber)-unsafeInNode.NumberU64() == 1",
     ),
     (
-        "op-node refuses it when op-conductor posts it to a client that is behind",
+        "op-node rejects the block if op-conductor posts it to an execution client that is behind",
         "op-conductor/conductor/service.go",
         "oc.ctrl.PostUnsafePayload(ctx, unsafeInCons)",
     ),
@@ -58,30 +62,34 @@ const CLAIMS: [(&str, &str, &str); 19] = [
         "op-conductor/consensus/raft.go",
         "filepath.Join(cfg.StorageDir, cfg.ServerID)",
     ),
-    ("op-conductor makes an empty one", "op-conductor/consensus/raft.go", "boltdb.NewBoltStore(stableStorePath)"),
+    (
+        "op-conductor creates an empty database",
+        "op-conductor/consensus/raft.go",
+        "boltdb.NewBoltStore(stableStorePath)",
+    ),
     (
         "op-conductor uses the directory that `--raft.server.id` names",
         "op-conductor/consensus/raft.go",
         "filepath.Join(cfg.StorageDir, cfg.ServerID)",
     ),
-    ("op-conductor makes one every 8,192", "op-conductor/flags/flags.go", "Value:   8192,"),
+    ("op-conductor takes a snapshot every 8,192", "op-conductor/flags/flags.go", "Value:   8192,"),
     (
-        "`conductor_demoteVoter` (op-conductor from v0.9.3 on)",
+        "`conductor_demoteVoter` (op-conductor v0.9.3 and later)",
         "op-conductor/rpc/backend.go",
         "func (api *APIBackend) DemoteVoter(",
     ),
     (
-        "op-conductor starts to sequence only where its execution client is at the head or at its parent",
+        "op-conductor starts sequencing only if its execution client is at the unsafe head or at its parent",
         "op-conductor/conductor/service.go",
         "unsafeInCons.ExecutionPayload.BlockHash != unsafeInNode.Hash()",
     ),
     (
-        "a head in a snapshot that can't be decoded stops op-conductor when it starts",
+        "op-conductor exits at startup if it cannot decode the block in a snapshot",
         "op-conductor/consensus/raft_fsm.go",
         "bytes.NewReader(buf.Bytes())); err != nil {\n\t\t\treturn err",
     ),
     (
-        "op-conductor leads and never sequences (\"unsafe head mismatch\")",
+        "the leader reports \"unsafe head mismatch\" and never starts sequencing",
         "op-conductor/conductor/service.go",
         "errors.New(\"unsafe head mismatch\")",
     ),
