@@ -67,10 +67,11 @@ pub fn cut_log(
 }
 
 fn guard(first: Index, last: Index) -> Finding {
-    let message =
-        "these entries may be committed: if this server has confirmed them, it could elect a leader without them";
+    let message = "these entries may be committed. If this server has acknowledged them and loses them, it could help to elect a leader that lacks them";
     let finding = Finding::error(FindingId::CutMayLoseEntries, message).in_file(LOG_FILE).at_indexes(first.0, last.0);
-    finding.hint("run `verify` on all servers first. If this server has the only copy of the log, keep its directory")
+    finding.hint(
+        "run `verify` on all servers first. If this server has the only copy of the log, keep a copy of its directory",
+    )
 }
 
 /// Copies the entries up to `last` to `file`; returns the first and the last of the others.

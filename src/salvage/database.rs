@@ -46,7 +46,7 @@ impl<'p> Database<'p> {
     pub(super) fn open(path: &Path, progress: &'p dyn Progress) -> Result<Option<Database<'p>>, bolt::Error> {
         let input = match Input::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            input => input.map_err(|source| bolt::Error::Io { what: "opening the file", source })?,
+            input => input.map_err(|source| bolt::Error::Io { what: "cannot open the file", source })?,
         };
         let check = bolt::check(input.clone())?;
         let (page_size, last, before) = match Reader::open(input.clone()) {

@@ -38,15 +38,15 @@ pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
     let mut doubts: Vec<Finding> = metas.into_iter().filter_map(of_metas).collect();
     if let Some(first) = trees.first() {
         let more = trees.len() as u64 - 1 + check.omitted;
-        let more = if more > 0 { format!("; {more} more problems") } else { String::new() };
+        let more = if more > 0 { format!(". Further problems: {more}") } else { String::new() };
         doubts.push(Finding::error(
             FindingId::SalvageLastStateCorrupt,
-            format!("the last state is damaged: {}{more}", describe_damage(first)),
+            format!("the current database version is corrupt: {}{more}", describe_damage(first)),
         ));
     } else if check.omitted > 0 {
         doubts.push(Finding::error(
             FindingId::SalvageLastStateCorrupt,
-            "it has more problems than are kept, and the last state may be damaged",
+            "the current database version may be corrupt, because the file has too many problems to list",
         ));
     }
     doubts
@@ -55,14 +55,14 @@ pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
 fn of_metas(problem: &Problem) -> Option<Finding> {
     Some(match problem.kind.finding_id() {
         FindingId::EmptyFile => {
-            Finding::error(FindingId::SalvageLastStateUnknown, "the file is empty: nothing of it is left")
+            Finding::error(FindingId::SalvageLastStateUnknown, "the file is empty, so no data can be salvaged from it")
         }
         FindingId::NoValidMeta | FindingId::PageSizeInvalid => {
-            let message = "neither meta page can be used, so nothing says which state was the last: what is taken is the newest that was found";
+            let message = "the last transaction cannot be identified because both meta pages are unusable. The latest data found on any page was used";
             Finding::error(FindingId::SalvageLastStateUnknown, message)
         }
         FindingId::NewerMetaInvalid => {
-            let message = "a meta page is not valid, and may have been the newer one: what the last transaction wrote may be missing";
+            let message = "the data of the last transaction may be missing, because one meta page is corrupt and may have been the newer one";
             Finding::error(FindingId::SalvageNewerMetaLost, message)
         }
         _ => return None,
@@ -71,41 +71,43 @@ fn of_metas(problem: &Problem) -> Option<Finding> {
 
 /// Bytes that the disk doesn't give.
 pub(super) fn unreadable(bytes: u64) -> Finding {
-    Finding::error(FindingId::SalvageLastStateCorrupt, format!("the disk could not read {bytes} bytes of it"))
+    Finding::error(FindingId::SalvageLastStateCorrupt, format!("the disk could not read {bytes} bytes of the file"))
 }
 
 /// A last state whose pages are sound, and that doesn't lead to all of its entries.
 pub(super) fn not_whole() -> Finding {
     Finding::error(
         FindingId::SalvageLastStateCorrupt,
-        "the last state doesn't lead to all of its entries, or some can't be read",
+        "some entries of the current database version are unreachable or cannot be decoded",
     )
 }
 
 /// Entries that are nowhere.
 pub(super) fn missing(first: u64, last: u64) -> Finding {
-    let message = "no page has these entries: raft can't use what comes after them";
+    let message = "these entries were not found on any page, so Raft cannot use the entries after them";
     Finding::error(FindingId::SalvageEntriesMissing, message).at_indexes(first, last)
 }
 
 /// Entries that can't be a part of the same log as those that were taken.
 pub(super) fn unused(first: u64, last: u64) -> Finding {
-    let message = "these entries were found too, and are left out: no log can have them together with the others";
+    let message = "these entries were found but not used, because they cannot be joined to the salvaged log";
     Finding::warning(FindingId::SalvageEntriesOmitted, message).at_indexes(first, last)
 }
 
 /// A newer entry than the last state has.
 pub(super) fn newer(index: Index, term: Term, last: Option<(Index, Term)>) -> Finding {
-    let last = last.map_or_else(|| "has none".to_owned(), |(index, term)| format!("ends at {index} of term {term}"));
+    let last = last
+        .map_or_else(|| "has no entries".to_owned(), |(index, term)| format!("ends at index {index} (term {term})"));
     let message = format!(
-        "entry {index} of term {term} was found outside of the last state, which {last}: raft removed it, or a write of the last state was lost"
+        "entry {index} (term {term}) was found outside the current database version, which {last}. Either Raft deleted the entry, or the disk lost a write"
     );
     Finding::error(FindingId::SalvageNewerEntryFound, message).at_index(index.0)
 }
 
 /// A last state that no transaction of raft makes of the one before.
 pub(super) fn step(what: &str) -> Finding {
-    let message = format!("{what}: no call of raft does that, so a write of the last state may have been lost");
+    let message =
+        format!("{what}. Raft does not normally leave a database in this state, so the disk may have lost a write");
     Finding::error(FindingId::SalvageStatesInconsistent, message)
 }
 
@@ -117,11 +119,11 @@ pub(super) fn vote(message: impl Into<String>) -> Finding {
 /// Blocks that aren't what they were, and a chain that doesn't hold together.
 pub(super) fn blocks(judged: &Judged) -> Vec<Finding> {
     let changed = judged.wrong.keys().next().zip(judged.wrong.keys().next_back()).map(|(first, last)| {
-        let message = "bytes of an entry were changed: its block doesn't have the hash that it claims, and there is no better copy";
+        let message = "the content of an entry is corrupt (a wrong block hash or undecodable data), and the file has no intact copy of it";
         Finding { count: judged.wrong.len() as u64, ..Finding::error(FindingId::SalvageEntryAltered, message).at_indexes(first.0, last.0) }
     });
     let broken = judged.broken_chain.as_ref().map(|broken| {
-        let message = format!("{}; or pages of another log are in this one", broken.message);
+        let message = format!("{}. The file may contain pages of another log", broken.message);
         Finding {
             place: broken.place.clone(),
             count: broken.count,
@@ -133,8 +135,7 @@ pub(super) fn blocks(judged: &Judged) -> Vec<Finding> {
 
 /// Two entries of one index and term.
 pub(super) fn contradiction(index: Index) -> Finding {
-    let message =
-        "the state before the last has another entry with this index and term: pages of another log are in this one";
+    let message = "the previous database version has a different entry with the same index and term, so the file contains pages of another log";
     Finding::error(FindingId::SalvageForeignPages, message).at_index(index.0)
 }
 
@@ -142,12 +143,12 @@ pub(super) fn contradiction(index: Index) -> Finding {
 pub(super) fn older([older, last]: [Ends; 2]) -> Finding {
     let text = |ends: Ends| {
         ends.map_or_else(
-            || "no entry".to_owned(),
-            |[first, last]| format!("{} to {} of term {}", first.index, last.index, last.term),
+            || "no entries".to_owned(),
+            |[first, last]| format!("entries {} to {} (last term {})", first.index, last.index, last.term),
         )
     };
     let message = format!(
-        "the log of the transaction before the last was asked for: it has {}, the last one {}",
+        "the log was read from the previous database version, as requested. That version has {}, and the current version has {}",
         text(older),
         text(last)
     );
@@ -159,17 +160,16 @@ pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool)
     let broken = |why| {
         Finding::error(
             FindingId::SalvageSnapshotCorrupt,
-            format!("a file of the newest snapshot is gone or changed, and {why}"),
+            format!("a file of the latest snapshot is missing or corrupt, and {why}"),
         )
     };
     let finding = match rebuilt {
-        None => broken("can't be made anew: raft can't load it"),
-        Some(_) if is_in_place => {
-            broken("is not replaced in place").hint("run this with --output-dir instead: it makes that file anew")
-        }
+        None => broken("cannot be rebuilt, so Raft cannot load the snapshot"),
+        Some(_) if is_in_place => broken("an in-place salvage does not modify snapshots")
+            .hint("to rebuild the file, run `salvage` with --output-dir instead of --in-place"),
         Some(Rebuilt { path, .. }) => Finding::note(
             FindingId::SalvageSnapshotFileRebuilt,
-            format!("{path} was gone or changed, and was made anew"),
+            format!("{path} was missing or corrupt, and has been rebuilt"),
         ),
     };
     finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
@@ -182,11 +182,14 @@ pub(super) fn no_file() -> Finding {
 
 /// State that was salvaged, and had forgotten something then.
 pub(super) fn salvaged_before() -> Finding {
-    Finding::error(FindingId::SalvagedBefore, "this state was salvaged before, and something may have been lost then")
+    Finding::error(FindingId::SalvagedBefore, "this state comes from an earlier salvage that may have lost data")
 }
 
 /// A log whose beginning is nowhere.
 pub(super) fn no_beginning(first: u64) -> Finding {
-    let message = format!("the log begins at {first}, and no snapshot reaches {}: raft can't start on it", first - 1);
+    let message = format!(
+        "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft cannot start",
+        first - 1
+    );
     Finding::error(FindingId::SalvageLogStartMissing, message).at_index(first)
 }

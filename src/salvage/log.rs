@@ -91,8 +91,10 @@ impl FoundLog {
             self.pieces.at(index.0).is_some_and(|piece| piece.origin == Origin::LastState && piece.term == *term)
         };
         let is_old = self.too_early.iter().any(|entry| is_taken(&entry));
-        let wrong =
-            self.step.wrong(covered).or(is_old.then_some("what the last transaction appended is on older pages"));
+        let wrong = self
+            .step
+            .wrong(covered)
+            .or(is_old.then_some("entries that the last transaction appended also appear on older pages"));
         doubts.extend(wrong.map(doubt::step));
         wrong.is_none().then(|| range.map(|(first, last)| self.continued(first, last, covered)))
     }

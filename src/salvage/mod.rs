@@ -109,11 +109,11 @@ pub enum Error {
     Io(#[from] IoError),
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
-    #[error("{}: no valid meta page of the transaction before the last", path.display())]
+    #[error("{} has no valid meta page for the previous transaction", path.display())]
     NoOlder { path: PathBuf },
-    #[error("{}: the two databases have each other's names", path.display())]
+    #[error("the two database files in {} are swapped", path.display())]
     Exchanged { path: PathBuf },
-    #[error("{} has {count} servers: name the directory of one", path.display())]
+    #[error("{} contains {count} servers; pass the directory of a single server", path.display())]
     Several { path: PathBuf, count: usize },
 }
 

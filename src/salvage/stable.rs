@@ -48,7 +48,7 @@ impl FoundStable {
         let is_proven = found.origin == Some(Origin::LastState);
         found.doubts = doubts;
         if !is_proven && found.doubts.is_empty() && found.origin.is_some() {
-            let message = "a page that the last state doesn't lead to has a newer term or vote";
+            let message = "a newer term or vote was found on a page outside the current database version";
             found.doubts.push(doubt::vote(message));
         }
         found.raise(last);
@@ -60,7 +60,7 @@ impl FoundStable {
         let Some((index, term)) = last.filter(|(_, term)| *term > self.state.term()) else { return };
         let found = self.state.term();
         let message = format!(
-            "entry {index} has term {term}, and the highest that was found is {found}: the term is set to {term}, and the vote in it is unknown"
+            "entry {index} has term {term}, but the highest stored term is {found}. The current term was set to {term}, and the vote in that term is unknown"
         );
         self.doubts.push(doubt::vote(message));
         (self.state.current_term, self.origin) = (Some(term), None);
@@ -134,7 +134,7 @@ fn wrong_step(database: &Database<'_>) -> Option<Finding> {
     ];
     let is_lower = last.current_term < before.current_term || last.last_vote_term < before.last_vote_term;
     let is_wrong = is_lower || changes.iter().filter(|changed| **changed).count() > 1;
-    is_wrong.then(|| doubt::step("the last state of term and vote doesn't continue the one before"))
+    is_wrong.then(|| doubt::step("the last transaction lowered a term, or changed several stable store keys at once"))
 }
 
 fn pairs(state: &State) -> Option<StableState> {

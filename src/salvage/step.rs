@@ -62,8 +62,8 @@ impl Step {
         let is_cut = after[1] == before[1] && after[0].index > before[0].index;
         match after[1].index < before[1].index {
             _ if is_appended || is_cut => None,
-            true => Some("the last transaction removed the newest entries"),
-            false => Some("the last state doesn't continue the one before"),
+            true => Some("the last transaction removed the latest entries"),
+            false => Some("the last transaction changed the log in a way that is neither an append nor a truncation"),
         }
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn write_log(database: &Database<'_>, taken: &[Piece], file: &File) -
     if copies.is_empty() {
         return Ok(judged);
     }
-    file.set_len(0).map_err(|source| bolt::Error::Io { what: "writing the log", source })?;
+    file.set_len(0).map_err(|source| bolt::Error::Io { what: "cannot write the log", source })?;
     write_entries(database, taken, &copies, file)?;
     Blocks::judge(file)
 }
@@ -46,7 +46,7 @@ pub(super) fn contradiction(database: &Database<'_>, file: &File) -> Result<Opti
 }
 
 fn write_entries(database: &Database<'_>, taken: &[Piece], copies: &Copies, file: &File) -> Result<(), bolt::Error> {
-    let file = file.try_clone().map_err(|source| bolt::Error::Io { what: "writing the log", source })?;
+    let file = file.try_clone().map_err(|source| bolt::Error::Io { what: "cannot write the log", source })?;
     let mut writer = BulkWriter::new(file, database.page_size())?;
     let mut logs = writer.bucket(LOGS_BUCKET, 0)?;
     let mut leaves = database.leaves()?;

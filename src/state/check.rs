@@ -57,7 +57,7 @@ fn downgrade_gaps_before_snapshot(node: &mut Node) {
         if finding.place.first_index.is_some_and(|index| index <= snapshot.saturating_add(1)) {
             finding.severity = Severity::Note;
             finding.message = format!(
-                "entries are missing before this one, and the snapshot up to {snapshot} has them: this is normal after a leader sent a snapshot"
+                "the log has a gap before this entry, but the snapshot at index {snapshot} covers it. This is normal after a leader has sent a snapshot"
             );
         }
     }
@@ -73,16 +73,16 @@ fn misplaced(node: &Node) -> Vec<Finding> {
                 if name != SNAPSHOTS_DIR && node.path.join(&target).parent().is_some_and(Path::is_dir) {
                     return None;
                 }
-                let message = format!("a symbolic link to {}, which isn't there", target.display());
-                (FindingId::DanglingSymlink, message, "mount the volume that the link leads to")
+                let message = format!("the symbolic link points to {}, which does not exist", target.display());
+                (FindingId::DanglingSymlink, message, "mount the volume that the link points to")
             }
             (Ok(metadata), _) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
-                let hint = "move it away, and bring the directory back if there was one";
-                (FindingId::NotARegularFile, "a file, and no directory".to_owned(), hint)
+                let hint = "move the file away. If the server had a snapshots directory, put that directory back";
+                (FindingId::NotARegularFile, "the path is a file instead of a directory".to_owned(), hint)
             }
             _ => return None,
         };
-        let message = format!("{message}: op-conductor can't open it, and doesn't start");
+        let message = format!("{message}, so op-conductor cannot start");
         Some(Finding::error(id, message).in_file(name).hint(hint))
     };
     [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter_map(finding).collect()
@@ -98,11 +98,14 @@ fn missing_files(node: &Node) -> Vec<Finding> {
     let exists = |name, store: &Store| store.file_len.is_some() || is_misplaced(name);
     let (file, consequence) = match (exists(LOG_FILE, &node.log_store), exists(STABLE_FILE, &node.stable_store)) {
         (true, true) => return Vec::new(),
-        (true, false) => (STABLE_FILE, "the server forgets its term and its vote and could vote twice"),
-        (false, true) => (LOG_FILE, "the server forgets its log but keeps its vote"),
-        (false, false) => (LOG_FILE, "only snapshots are left: the server forgets its term, vote and log"),
+        (true, false) => (STABLE_FILE, "the server would lose its term and its vote, and could vote twice in one term"),
+        (false, true) => (LOG_FILE, "the server would lose its log but keep its vote"),
+        (false, false) => {
+            (LOG_FILE, "the server would lose its term, its vote and its log, because only its snapshots are left")
+        }
     };
-    let message = format!("the file is missing: op-conductor would make an empty one, and {consequence}");
+    let message =
+        format!("the file is missing. If op-conductor starts, it creates an empty database, and {consequence}");
     vec![Finding::error(FindingId::DatabaseMissing, message).in_file(file).hint(ADD_AGAIN)]
 }
 
@@ -121,10 +124,12 @@ fn log_start(node: &Node) -> Vec<Finding> {
     if first <= 1 || newest.is_some_and(|index| index.saturating_add(1) >= first) {
         return Vec::new();
     }
-    let message =
-        format!("the log begins at {first} and no snapshot reaches {}: raft panics with \"log not found\"", first - 1);
+    let message = format!(
+        "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft panics with \"log not found\"",
+        first - 1
+    );
     let finding = Finding::error(FindingId::LogStartUncovered, message).in_file(LOG_FILE);
-    vec![finding.hint("put back the snapshots directory that belongs to this log, if you still have it")]
+    vec![finding.hint("if you still have the snapshots directory that belongs to this log, put it back")]
 }
 
 fn ignored_snapshots(node: &Node) -> Vec<Finding> {
@@ -135,7 +140,7 @@ fn ignored_snapshots(node: &Node) -> Vec<Finding> {
     {
         let size: u64 = old.iter().map(|(name, _)| dir_len(&node.path.join(SNAPSHOTS_DIR).join(name))).sum();
         let message = format!(
-            "raft ignores {} snapshots of {size} bytes, from {first} to {last}; the first: {reason}",
+            "Raft ignores {} snapshots ({size} bytes in total), from {first} to {last}. Reason for the first one: {reason}",
             old.len()
         );
         let finding = Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);
@@ -152,7 +157,7 @@ fn many_snapshots(node: &Node) -> Vec<Finding> {
     }
     let size: u64 = node.snapshots.listed.iter().map(|meta| meta.size).sum();
     let message = format!(
-        "{count} snapshots of {size} bytes are here, and op-conductor keeps one: something prevents it from removing old ones; the newest {MOST_CHECKED} were checked"
+        "the server has {count} snapshots ({size} bytes in total) instead of one, so op-conductor is failing to delete old snapshots. At most the latest {MOST_CHECKED} were checked"
     );
     vec![Finding { count: count as u64, ..Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR) }]
 }
@@ -169,7 +174,7 @@ fn lost_log(node: &Node) -> Vec<Finding> {
     let Some(stable) = node.known_stable().filter(|_| node.is_empty()) else { return Vec::new() };
     let message = match stable.current_term {
         Some(term) => format!(
-            "CurrentTerm is {term}, but there is neither an entry nor a snapshot: the server was added a moment ago, or has lost both"
+            "the server is in term {term}, but has no log entries and no snapshot. Either it has just been added to the cluster, or it has lost its data"
         ),
         // What belongs there is in the other file.
         None if node
@@ -179,7 +184,7 @@ fn lost_log(node: &Node) -> Vec<Finding> {
         {
             return Vec::new();
         }
-        None => "there is neither a term nor an entry nor a snapshot: op-conductor was started on an empty directory"
+        None => "the server has no term, no log entries and no snapshot, because op-conductor was started on an empty directory"
             .to_owned(),
     };
     vec![Finding::warning(FindingId::NoEntriesOrSnapshots, message).in_file(LOG_FILE)]
@@ -191,10 +196,10 @@ fn directory_name(node: &Node) -> Vec<Finding> {
         return Vec::new();
     };
     let message = format!(
-        "the directory is {:?}, but no member of the latest configuration (entry {index}) has this id",
+        "the directory is named {:?}, but no member of the latest configuration (index {index}) has that id",
         node.id
     );
-    let hint = "op-conductor uses the directory that --raft.server.id names; the ids must be equal";
+    let hint = "make sure that the directory name and --raft.server.id both equal the id of a member";
     vec![Finding::warning(FindingId::DirectoryNotAMember, message).hint(hint)]
 }
 
@@ -230,7 +235,8 @@ mod tests {
         assert_eq!(ignored(&["1", "2", "3"], Duration::ZERO).len(), 3);
         let all = ignored(&["1", "2", "3", "4"], Duration::ZERO);
         let [Finding { count: 4, message, .. }] = &all[..] else { panic!("{all:?}") };
-        assert!(message.starts_with("raft ignores 4 snapshots of 8 bytes, from 1 to 4"), "{message}");
+        let numbers: Vec<&str> = message.matches(char::is_numeric).take(4).collect();
+        assert_eq!(numbers, ["4", "8", "1", "4"], "count, bytes, first name and last name: {message}");
     }
 
     #[test]

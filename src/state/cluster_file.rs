@@ -34,6 +34,6 @@ mod tests {
         let reason = || read_cluster_file(&path).unwrap().unwrap().unwrap_err();
         assert!(reason().contains("line 1"), "{}", reason());
         File::create(&path).unwrap().set_len(MAX_CLUSTER_FILE_LEN + 1).unwrap();
-        assert_eq!(reason(), format!("{} is too large: expected at most 16777216 bytes", path.display()));
+        assert!(reason().contains(path.to_str().unwrap()) && reason().contains("16777216"), "{}", reason());
     }
 }

@@ -53,7 +53,7 @@ fn each_in<E: From<IoError>>(directory: &Path, path: &Path, each: EachPart<'_, E
         if Part::of(&path) == Part::LostFound {
             continue;
         }
-        let kind = entry.file_type().map_err(IoError::when("looking at", &from))?;
+        let kind = entry.file_type().map_err(IoError::when("inspecting", &from))?;
         match kind {
             kind if kind.is_dir() => each_in(&from, &path, each)?,
             kind if kind.is_file() => each(CopiedAs::File, &from, &path)?,

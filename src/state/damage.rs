@@ -4,7 +4,7 @@ use crate::bolt::{Problem, ProblemKind};
 use crate::report::{Finding, FindingId, Severity};
 
 /// Advice for a damaged directory, as far as it can be given for one server alone.
-pub(crate) const ADD_AGAIN: &str = "keep a copy of the directory; if a quorum of the other servers is intact, remove this one from the cluster and add it again with an empty directory, else recover the cluster";
+pub(crate) const ADD_AGAIN: &str = "keep a copy of the directory. If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. Otherwise, follow docs/runbooks/disaster-recovery.md";
 
 /// Description of a problem of a bolt file: what is wrong, what that means, and where it is.
 pub fn describe_damage(problem: &Problem) -> String {
@@ -31,31 +31,37 @@ fn meaning(kind: &ProblemKind) -> Option<&'static str> {
         | ProblemKind::MetaPageSize { .. }
         | ProblemKind::LastTxId { .. }
         | ProblemKind::MetaHeader { .. } => return None,
-        ProblemKind::Empty => "bbolt would silently make it a new database, and the server would forget what it knew",
-        ProblemKind::NoMeta { .. } => "op-conductor can't open it and does not start",
-        ProblemKind::Truncated { .. } => "op-conductor crashes when it reads what is missing",
-        ProblemKind::Freelist(_) => "op-conductor panics when it starts, or writes over pages in use",
-        ProblemKind::FreelistBounds { .. } => "bbolt would write over a meta, or use one page for two things",
-        ProblemKind::AlreadyFreed => "bbolt would use it for two things at once",
-        ProblemKind::FreelistOrder { .. } => "bbolt sorts it when it opens the file",
-        ProblemKind::ReachableFreed => "bbolt writes over it sooner or later",
-        ProblemKind::UnreachableUnfreed { .. } => "space is lost, or a tree has lost entries",
-        ProblemKind::MultipleReferences => "a change through one of them damages the other",
-        ProblemKind::Cycle | ProblemKind::TooDeep => "op-conductor hangs or crashes when it searches the tree",
-        ProblemKind::Page(_) => "everything on it and below it is lost, and raft panics when it needs that",
+        ProblemKind::Empty => "bbolt would silently create a new database, and the server would lose its stored state",
+        ProblemKind::NoMeta { .. } => "op-conductor cannot open the database and does not start",
+        ProblemKind::Truncated { .. } => "op-conductor crashes when it reads a missing page",
+        ProblemKind::Freelist(_) => "op-conductor panics at startup or overwrites pages that are in use",
+        ProblemKind::FreelistBounds { .. } => "bbolt would overwrite a meta page or allocate one page twice",
+        ProblemKind::AlreadyFreed => "bbolt would allocate the page twice",
+        ProblemKind::FreelistOrder { .. } => "bbolt sorts the freelist when it opens the file",
+        ProblemKind::ReachableFreed => "bbolt will eventually overwrite the page",
+        ProblemKind::UnreachableUnfreed { .. } => "either disk space is wasted or a B+ tree has lost entries",
+        ProblemKind::MultipleReferences => "a write through one reference corrupts the data of the other",
+        ProblemKind::Cycle | ProblemKind::TooDeep => "op-conductor hangs or crashes when it searches the B+ tree",
+        ProblemKind::Page(_) => {
+            "the data on this page and its child pages is lost, and Raft panics when it needs that data"
+        }
         ProblemKind::EmptyLeaf => {
-            "its entries are lost, or the next one that bbolt puts there frees the page while the tree still has it"
+            "either the entries of the page are lost, or the next write to the page frees it while it is still in use"
         }
         ProblemKind::UncountedElements { .. } => {
             "the last keys of the bucket are hidden, and the next write destroys them"
         }
-        ProblemKind::KeyAboveParent { .. } => "bbolt frees another page than this one when it merges pages",
+        ProblemKind::KeyAboveParent { .. } => "bbolt frees the wrong page when it merges pages",
         ProblemKind::KeyOrder { .. } | ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveNext { .. } => {
-            "searches miss keys that are there, and raft treats their entries as lost"
+            "lookups miss existing keys, and Raft treats those entries as lost"
         }
         ProblemKind::EmptyKey { .. } => "bbolt panics when it writes this page",
-        ProblemKind::KeyTooLong { .. } | ProblemKind::ElementFlags { .. } => "no raft store has an element like this",
-        ProblemKind::Bucket { .. } | ProblemKind::InlineBucketInside { .. } => "raft can't read what is in it",
+        ProblemKind::KeyTooLong { .. } | ProblemKind::ElementFlags { .. } => {
+            "the element cannot have been written by Raft"
+        }
+        ProblemKind::Bucket { .. } | ProblemKind::InlineBucketInside { .. } => {
+            "Raft cannot read the content of the bucket"
+        }
         ProblemKind::Inline { inner, .. } => return meaning(inner),
     })
 }

@@ -65,7 +65,7 @@ impl Destination<'_> {
 /// one, or the directory above is not ours to write to.
 fn is_replaced_within(servers: &Servers) -> Result<bool, dir::Error> {
     let [dir] = servers.dirs() else { return Ok(false) };
-    let looking = IoError::when("looking at", dir.path());
+    let looking = IoError::when("inspecting", dir.path());
     Ok(servers.is_one() && (dir.target().is_some() || !dir.can_be_replaced().map_err(looking)?))
 }
 
@@ -80,7 +80,7 @@ fn refuse_interrupted(servers: &Servers, directory: &Path) -> Result<(), dir::Er
 
 /// A copy must not be inside a server's directory.
 fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
-    let looking = IoError::when("looking at", directory);
+    let looking = IoError::when("inspecting", directory);
     for dir in dirs {
         let copied: Vec<PathBuf> = dir.directories();
         if durable::is_within(directory, copied.iter().map(PathBuf::as_path)).map_err(&looking)? {

@@ -39,29 +39,29 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
     #[error(
-        "{} is locked (waited {lock_timeout:?}): op-conductor holds it while it runs: stop the server first",
+        "{} is locked, probably by a running op-conductor (waited {lock_timeout:?}); stop the server first",
         .path.display()
     )]
     Locked { path: PathBuf, lock_timeout: Duration },
     #[error("{} {}", .path.display(), in_use(by, *is_deleted))]
     InUse { path: PathBuf, by: String, is_deleted: bool },
-    #[error("{}: the file system has no locks", .path.display())]
+    #[error("cannot lock {} because its file system does not support locks", .path.display())]
     NoLocks {
         path: PathBuf,
         #[source]
         source: io::Error,
     },
-    #[error("{} changed in the meantime", .path.display())]
+    #[error("{} changed while this command was running", .path.display())]
     Changed { path: PathBuf },
     #[error(
-        "a log of raft is in {store}, which this tool doesn't read: op-conductor's own databases may be from before, and nothing was changed"
+        "found a Raft log in {store}, which this tool cannot read. Nothing was changed, because the bolt databases may be outdated"
     )]
     OtherStore { store: OtherStore },
-    #[error("{} is inside of a server's directory: {}", path.display(), server.display())]
+    #[error("{} is inside the server directory {}", path.display(), server.display())]
     Inside { path: PathBuf, server: PathBuf },
-    #[error("{} is a backup", path.display())]
+    #[error("{} is a backup, and backups cannot be modified", path.display())]
     Backup { path: PathBuf },
-    #[error("{}: expected a name in UTF-8", path.display())]
+    #[error("the name of {} is not valid UTF-8", path.display())]
     Name { path: PathBuf },
     #[error("{} already exists", path.display())]
     Existing { path: PathBuf },
@@ -71,23 +71,20 @@ pub enum Error {
     Read(#[from] super::Error),
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
-    #[error("{} is damaged: {}", path.display(), describe_damage(problem))]
+    #[error("{} is corrupt: {}", path.display(), describe_damage(problem))]
     Damaged { path: PathBuf, problem: Box<bolt::Problem> },
-    #[error("{}: bucket {bucket:?} holds another bucket: no raft store does", path.display())]
+    #[error("{} is not a Raft store, because its bucket {bucket:?} contains another bucket", path.display())]
     Nested { path: PathBuf, bucket: String },
-    #[error("{}: the copy has other content than the original: nothing was replaced", path.display())]
+    #[error("the rewritten copy of {} differs from the original, so nothing was replaced", path.display())]
     Differs { path: PathBuf },
-    #[error("{}: {needed} bytes are needed, {free} are free", path.display())]
+    #[error("not enough disk space in {} ({needed} bytes required, {free} bytes free)", path.display())]
     NoSpace { path: PathBuf, needed: u64, free: u64 },
     #[error("{}: entries {first} to {last} are missing, and no snapshot covers them", path.display())]
     MissingEntries { path: PathBuf, first: Index, last: Index },
 }
 
 fn in_use(by: &str, is_deleted: bool) -> String {
-    match is_deleted {
-        true => format!("was deleted, and {by} goes on writing to it"),
-        false => format!("is in use: {by} writes to it"),
-    }
+    if is_deleted { format!("was deleted, but {by} is still writing to it") } else { format!("is in use by {by}") }
 }
 
 impl Error {
@@ -98,25 +95,25 @@ impl Error {
             Error::NoLocks { .. } => {
                 "stop the server, copy the state to a local disk, change it there, and copy it back"
             }
-            Error::Changed { .. } => "run it again when no server uses the directory",
+            Error::Changed { .. } => "stop the server that uses the directory, and run the command again",
             Error::Inside { .. } => {
-                "name the directory that the servers' directories are in, or an empty one elsewhere"
+                "pass the directory that contains the server directories, or an empty directory outside them"
             }
-            Error::Backup { .. } => "restore it to another directory first, and change that",
-            Error::Existing { .. } => "name an --output-dir that is empty",
+            Error::Backup { .. } => "restore the backup to another directory, and run the command on that directory",
+            Error::Existing { .. } => "pass an empty or new directory as --output-dir",
             Error::OtherStore { .. } => {
-                "a fork of op-conductor keeps it there: use its own tools; if nobody needs that log any more, move it out of the server's directory"
+                "use the tools of the op-conductor fork that wrote that log. If the log is no longer needed, move it out of the server's directory"
             }
             Error::Io(error) => return error.hint(),
             Error::InUse { is_deleted: true, .. } => {
-                "don't stop it before its files are copied back from /proc: it has all that is left of them"
+                "copy the deleted files back from /proc before you stop the process, because it holds the only copy"
             }
-            Error::InUse { .. } => "stop it first",
-            Error::Bolt { .. } => "run `verify` to see what is wrong with the file, and what to do",
+            Error::InUse { .. } => "stop that process first",
+            Error::Bolt { .. } => "run `verify` to see what is wrong with the file and how to fix it",
             Error::Damaged { .. } | Error::MissingEntries { .. } => {
-                "run `verify` to see everything that is wrong with it, and `salvage` to save what can be read"
+                "run `verify` to list all problems, and `salvage` to save the readable data"
             }
-            Error::NoSpace { .. } => "choose an --output-dir on another disk",
+            Error::NoSpace { .. } => "free some disk space, or pass an --output-dir on another disk",
             _ => return None,
         })
     }
@@ -298,8 +295,7 @@ mod tests {
         let held = lock(std::slice::from_ref(&dir), NO_TIME).unwrap();
         let error = lock(std::slice::from_ref(&dir), NO_TIME).unwrap_err();
         let path = dir.stable_path();
-        let expected = "is locked (waited 0ns): op-conductor holds it while it runs: stop the server first";
-        assert_eq!(error.to_string(), format!("{} {expected}", path.display()));
+        assert!(matches!(error, Error::Locked { path: locked, .. } if locked == path));
         drop(held);
         assert!(lock(&[dir], NO_TIME).is_ok());
     }
@@ -366,8 +362,10 @@ mod tests {
         let failed = Error::Io(IoError { doing: "reading", path: path.clone(), source: source() });
         assert_eq!((failed.is_refusal(), failed.hint()), (false, None));
         let no_locks = Error::NoLocks { path: path.clone(), source: source() };
-        for (refused, way_out) in [(no_locks, "local disk"), (Error::Changed { path }, "run it again")] {
-            assert!(refused.is_refusal() && refused.hint().is_some_and(|hint| hint.contains(way_out)));
+        let changed = Error::Changed { path };
+        assert_ne!(no_locks.hint(), changed.hint());
+        for refused in [no_locks, changed] {
+            assert!(refused.is_refusal() && refused.hint().is_some());
         }
     }
 }

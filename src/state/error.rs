@@ -18,9 +18,9 @@ pub enum Error {
     Bolt { path: PathBuf, source: bolt::Error },
     #[error(transparent)]
     Entries(#[from] entries::Error),
-    #[error("{}: it changed during each of {attempts} attempts to read it", path.display())]
+    #[error("cannot read {} because the file changed during each of {attempts} attempts", path.display())]
     Moving { path: PathBuf, attempts: u32 },
-    #[error("{}: no raft state here: expected {LOG_FILE} and {STABLE_FILE}, or directories that hold them", path.display())]
+    #[error("no Raft state found in {} (expected {LOG_FILE} and {STABLE_FILE}, or server directories that contain them)", path.display())]
     NoState { path: PathBuf },
 }
 

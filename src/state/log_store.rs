@@ -103,10 +103,10 @@ fn read_in_chunks(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLo
         }
         let mut log = log.finish(store, Vec::new());
         if depth != Depth::Content {
-            let message = "the server commits faster than this file can be read at once: its entries were checked, its pages were not";
+            let message = "the entries were checked but the pages were not, because the running server changes the file faster than it can be read";
             log.findings.push(
                 Finding::note(FindingId::BusyLogNotChecked, message)
-                    .hint("to check the pages too, verify again when it commits less, or stop the server for as long"),
+                    .hint("to check the pages, run `verify` again when the server is less busy or stopped"),
             );
         }
         return Ok(log);

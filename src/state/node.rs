@@ -104,23 +104,31 @@ impl Node {
     pub fn candidacy(&self) -> Candidacy {
         if let Some(failure) = self.start_failure() {
             let file = failure.place.file.as_deref().unwrap_or("its directory");
-            return Candidacy { will: false, reason: format!("it can't start: {} in {file}", failure.id) };
+            return Candidacy {
+                will: false,
+                reason: format!("the server cannot start because of {} in {file}", failure.id),
+            };
         }
         let Some(latest) = self.latest_configuration() else {
-            return Candidacy { will: false, reason: "it has no configuration: it knows no peers".to_owned() };
+            return Candidacy {
+                will: false,
+                reason: "the server has no configuration, so it knows no peers".to_owned(),
+            };
         };
         let is_voter = |at: &ConfigurationAt| {
             at.configuration.server(&self.id).is_some_and(|server| server.suffrage == Suffrage::Voter)
         };
         if !is_voter(&latest) && self.members().as_ref().is_some_and(is_voter) {
-            let reason =
-                format!("it waits for the first leader: until then, entry {} makes it a Nonvoter", latest.index);
+            let reason = format!(
+                "the server waits for the initial leader, because entry {} makes it a nonvoter until then",
+                latest.index
+            );
             return Candidacy { will: false, reason };
         }
-        let from = format!("in its latest configuration (entry {})", latest.index);
+        let from = format!("in its latest configuration (index {})", latest.index);
         match latest.configuration.server(&self.id).map(|server| server.suffrage) {
-            Some(Suffrage::Voter) => Candidacy { will: true, reason: format!("it is a Voter {from}") },
-            Some(other) => Candidacy { will: false, reason: format!("it is a {other} {from}") },
+            Some(Suffrage::Voter) => Candidacy { will: true, reason: format!("the server is a voter {from}") },
+            Some(other) => Candidacy { will: false, reason: format!("the server has the suffrage {other} {from}") },
             None => Candidacy { will: false, reason: format!("{:?} is not a member {from}", self.id) },
         }
     }

@@ -62,7 +62,7 @@ impl fmt::Display for StoreWriter {
             StoreWriter::Lmdb => "LMDB",
             StoreWriter::Sqlite => "SQLite",
             StoreWriter::ConductorRs => "conductor-rs",
-            StoreWriter::Unknown => "another store than raft-boltdb",
+            StoreWriter::Unknown => "a store other than raft-boltdb",
         })
     }
 }
@@ -112,19 +112,19 @@ pub(super) fn check(directory: &Path) -> Vec<Finding> {
         let finding = match stores.iter().find(|store| store.path == path) {
             Some(store) if store.is_left_over(directory) => {
                 let message = format!(
-                    "a log of raft in another store ({}): raft-log.db was written long after it, and is in use",
+                    "this Raft log in another store ({}) is no longer in use, because raft-log.db was written much later",
                     store.writer
                 );
-                let hint = "move it out of the server's directory, so that nobody takes it for the server's log";
+                let hint = "move the unused store out of the server's directory, so that it is not mistaken for the current log";
                 Finding::note(FindingId::AbandonedStore, message).hint(hint)
             }
             None if Part::of(&name) == Part::Foreign
                 && is_long_after(&path, &directory.join(LOG_FILE))
                 && !is_for_people(&path) =>
             {
-                let message = "not one of raft's files, and written a day or more after raft-log.db: another op-conductor may keep the server's log in it";
+                let message = "this unknown file was written at least a day after raft-log.db, so a fork of op-conductor may be storing the server's log in it";
                 Finding::warning(FindingId::UnknownFileNewerThanLog, message)
-                    .hint("find out which program writes it before you rely on this state")
+                    .hint("before you rely on this state, find out which program writes the file")
             }
             _ => return None,
         };

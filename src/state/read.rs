@@ -23,14 +23,15 @@ impl Node {
     /// A server of which a file can't be opened or read, because of `error`: nothing is known of it.
     pub(crate) fn closed(dir: &StateDir, error: &IoError) -> Node {
         if is_no_file(error) {
-            let message = "a directory, or something else than a file: op-conductor can't open it, and doesn't start";
-            let hint = "Docker makes a directory where a file that is to be mounted is missing: remove it, and bring the file back";
+            let message =
+                "the path is a directory or a special file instead of a regular file, so op-conductor cannot start";
+            let hint = "remove the path and put the database file back. Docker creates a directory when the source of a file mount is missing";
             let finding = Finding::error(FindingId::NotARegularFile, message).hint(hint);
             let name = error.path.file_name().unwrap_or_default().to_string_lossy();
             return Node::unknown(dir, finding.in_file(&name));
         }
-        let message = format!("{} can't be read: {}", error.path.display(), error.source);
-        let hint = "run this as a user who may read it; if the disk fails, read it no more than needed";
+        let message = format!("cannot read {}: {}", error.path.display(), error.source);
+        let hint = "run the command as a user who can read the file. If the disk is failing, avoid unnecessary reads";
         Node::unknown(dir, Finding::error(FindingId::FileUnreadable, message).hint(hint))
     }
 
@@ -38,14 +39,15 @@ impl Node {
     pub(crate) fn elsewhere(dir: &StateDir, store: &OtherStore) -> Node {
         let name = store.path.file_name().unwrap_or_default().to_string_lossy();
         let stale = match (dir.log_path().exists(), store.is_newer(dir.path())) {
-            (true, true) => "; raft-log.db is from before, and was not checked",
+            (true, true) => ". The older raft-log.db was not checked",
             (true, false) => {
-                "; raft-log.db has about the same time, so which of them is in use can't be told, and was not checked"
+                ". It is unclear which log is in use, because raft-log.db was modified at about the same time. raft-log.db was not checked"
             }
             (false, _) => "",
         };
-        let message = format!("the server's log is here ({}), which op-conductor doesn't read{stale}", store.writer);
-        let hint = "ask whoever made the op-conductor that writes it, and start no other one on this directory";
+        let message =
+            format!("the server's log is in a store that upstream op-conductor cannot read ({}){stale}", store.writer);
+        let hint = "contact the maintainers of the op-conductor fork that writes this store, and do not start any other op-conductor on this directory";
         Node::unknown(dir, Finding::error(FindingId::UnsupportedStore, message).in_file(&name).hint(hint))
     }
 

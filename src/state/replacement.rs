@@ -80,7 +80,7 @@ impl Places {
     /// Refuses when a replacement was interrupted in another directory than the root: the command that began it must finish it.
     fn refuse_interrupted(&self) -> Result<(), dir::Error> {
         let above = if self.is_within {
-            Some(parent_and_name(&self.root).map_err(IoError::when("looking at", &self.root))?.0)
+            Some(parent_and_name(&self.root).map_err(IoError::when("inspecting", &self.root))?.0)
         } else {
             None
         };

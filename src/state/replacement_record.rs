@@ -80,9 +80,9 @@ pub(crate) enum RecordError {
     Version(#[from] Newer),
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    #[error("{name:?} is not a valid name of an entry or a server")]
+    #[error("{name:?} is not a valid file name or server id")]
     Name { name: String },
-    #[error("it lists {count} servers for the directory of one server")]
+    #[error("the record lists {count} servers, but the directory belongs to a single server")]
     ServerCount { count: usize },
 }
 

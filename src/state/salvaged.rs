@@ -69,18 +69,21 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
     let (severity, message) = match SalvageMark::read(&node.path) {
         Ok(None) => return Vec::new(),
         Ok(Some(mark)) if mark.nothing_lost => {
-            (Severity::Note, "salvaged from damaged databases: all that they had is here".to_owned())
+            (Severity::Note, "this state was salvaged from corrupt databases, and no data was lost".to_owned())
         }
         Ok(Some(mark)) => {
-            let first = mark.doubts.first().map_or_else(String::new, |doubt| format!(": {doubt}"));
+            let first = mark.doubts.first().map_or_else(String::new, |doubt| format!(". First reason: {doubt}"));
             let message = format!(
-                "salvaged from damaged databases, and it may have forgotten an entry or a vote: the server could help to elect a second leader{first}"
+                "this state was salvaged from corrupt databases and may have lost a log entry or a vote, so the server could help to elect a second leader{first}"
             );
             (Severity::Error, message)
         }
         Err(error) => {
             let error = with_sources(&error);
-            (Severity::Error, format!("salvaged, and what may have been lost can't be read: {error}"))
+            (
+                Severity::Error,
+                format!("this state was salvaged, but the record of possible data loss cannot be read: {error}"),
+            )
         }
     };
     let finding = Finding::with_severity(FindingId::SalvagedState, severity, message).in_file(SALVAGE_FILE);

@@ -81,7 +81,9 @@ fn each_pair(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<Option<
         Err(bolt::Error::NoBucket { name }) => Ok(Some(no_bucket(&name))),
         Err(error @ bolt::Error::Io { .. }) => Err(error),
         Err(error) => {
-            let message = format!("the bucket can't be read to its end: {error}: raft panics when it needs the rest");
+            let message = format!(
+                "the bucket cannot be read completely ({error}), so Raft panics when it needs the unreadable part"
+            );
             Ok(Some(Finding::error(FindingId::BucketUnreadable, message)))
         }
     }
@@ -93,7 +95,8 @@ fn no_buckets(reader: &Database) -> Vec<Finding> {
     let is_none = |name: &&[u8]| matches!(reader.bucket(name), Err(bolt::Error::Incompatible { .. }));
     let finding = |name: &[u8]| {
         let name = String::from_utf8_lossy(name);
-        let message = format!("the key {name:?} is not a bucket: raft-boltdb refuses to open the file");
+        let message =
+            format!("the key {name:?} is a plain value instead of a bucket, so raft-boltdb refuses to open the file");
         Finding::error(FindingId::KeyShadowsBucket, message)
     };
     [LOGS_BUCKET, CONF_BUCKET].iter().filter(|name| is_none(name)).map(|name| finding(name)).collect()
@@ -102,9 +105,9 @@ fn no_buckets(reader: &Database) -> Vec<Finding> {
 fn no_bucket(name: &[u8]) -> Finding {
     let name = String::from_utf8_lossy(name);
     let message = format!(
-        "a bolt file without the bucket {name:?}: op-conductor would treat it as empty, and the server would forget what it knew"
+        "this bolt file has no bucket {name:?}, so op-conductor would treat it as empty and the server would lose its stored state"
     );
-    Finding::error(FindingId::NotARaftStore, message).hint("is this file the store of another program?")
+    Finding::error(FindingId::NotARaftStore, message).hint("check whether the file belongs to another program")
 }
 
 fn walk(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<(), bolt::Error> {
@@ -133,7 +136,7 @@ pub(super) fn read_store(
             Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
                 // bbolt never damages both metas at once when it writes.
                 let file = open_file(path).map_err(IoError::when("opening", path))?;
-                let file_len = Some(file.metadata().map_err(IoError::when("looking at", path))?.len());
+                let file_len = Some(file.metadata().map_err(IoError::when("inspecting", path))?.len());
                 let findings = structure(&bolt::check(file).map_err(fail)?);
                 return Ok((Store { file_len, ..Store::default() }, findings));
             }
@@ -261,7 +264,7 @@ pub(super) fn read_stable(path: &Path, depth: Depth) -> Result<(Store, StableSta
     let (store, mut findings) = read_store(path, depth, CONF_BUCKET, |pair| match pair {
         Some((key, value)) => {
             if let Err(error) = stable.insert(key, value) {
-                let message = format!("{error}: raft fails or reads another number");
+                let message = format!("{error}, so Raft fails or reads a wrong value");
                 unreadable.add(Finding::error(FindingId::StableKeyUnreadable, message));
             }
         }

@@ -24,13 +24,13 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
     let has_no_keys = *stable == StableState::default();
     if in_log > 0 && in_stable > 0 && has_no_entries && has_no_keys {
         let message = format!(
-            "{LOG_FILE} has a term and a vote and no entries, {STABLE_FILE} has {in_stable} entries and no term: the files are swapped, and raft would start as if it were new"
+            "the two database files are swapped, so Raft would start with empty state. {LOG_FILE} has the term and the vote but no entries, and {STABLE_FILE} has {in_stable} entries but no term"
         );
         let hint = "stop the server and swap the names of the two files";
         return vec![Finding::error(FindingId::DatabasesSwapped, message).hint(hint)];
     }
-    let keys = finding(LOG_FILE, in_log, "keys of a stable store", has_no_entries);
-    let entries = finding(STABLE_FILE, in_stable, "entries of a log", has_no_keys);
+    let keys = finding(LOG_FILE, in_log, "stable store keys", has_no_entries);
+    let entries = finding(STABLE_FILE, in_stable, "log entries", has_no_keys);
     keys.into_iter().chain(entries).collect()
 }
 
@@ -44,11 +44,12 @@ pub(crate) fn are_exchanged(dir: &StateDir) -> bool {
 }
 
 fn finding(file: &str, count: usize, what: &str, instead: bool) -> Option<Finding> {
-    let (severity, rest) = match instead {
-        true => (Severity::Error, "and nothing of its own: it looks like a copy of the other database"),
-        false => (Severity::Warning, "beside its own content: raft never reads them"),
+    let (severity, rest) = if instead {
+        (Severity::Error, "and none of its own data, so it is probably a copy of the other database")
+    } else {
+        (Severity::Warning, "that belong in the other database. Raft never reads them")
     };
-    let message = format!("it has {count} {what} {rest}");
+    let message = format!("the file contains {count} {what} {rest}");
     (count > 0).then(|| Finding::with_severity(FindingId::UnusedContent, severity, message).in_file(file))
 }
 

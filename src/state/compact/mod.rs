@@ -122,7 +122,7 @@ fn space(dirs: &[StateDir], replacement: &Replacement, target: Destination<'_>) 
 }
 
 fn metadata(path: &Path) -> Result<Metadata, IoError> {
-    path.metadata().map_err(IoError::when("looking at", path))
+    path.metadata().map_err(IoError::when("inspecting", path))
 }
 
 /// Copies all but the databases and what this tool left, modes and owners too. `inside` is the path of `from` in the server's

@@ -51,15 +51,17 @@ pub struct Filter {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum FilterError {
-    #[error("expected how many of the last entries, such as ~10")]
+    #[error("expected a number after ~, such as ~10 for the last 10 entries")]
     Last,
     #[error("expected a number, or a range such as 10..20, 10.. or ..20")]
     Span,
-    #[error("the range starts at {start} and ends at {end}")]
+    #[error("the start of the range ({start}) is greater than its end ({end})")]
     Backwards { start: u64, end: u64 },
-    #[error("expected a number, a range such as 10..20, or a hash that begins with 0x; ~10 shows the latest entries")]
+    #[error(
+        "expected a block number, a range such as 10..20, or a hash that starts with 0x. To list the latest entries, pass ~10 as RANGE instead"
+    )]
     WantedBlock,
-    #[error("expected a hash: 0x and up to 64 hexadecimal digits")]
+    #[error("expected a block hash (0x followed by up to 64 hexadecimal digits)")]
     Hash,
 }
 

@@ -36,11 +36,11 @@ pub enum Error {
     Io(#[from] IoError),
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
-    #[error("{}: the entry at index {index}", path.display())]
+    #[error("{}: cannot decode the entry at index {index}", path.display())]
     Entry { path: PathBuf, index: Index, source: raft::Error },
-    #[error("{}: the node replaced entries from index {index} on while they were read: read again", path.display())]
+    #[error("{}: the server replaced the entries from index {index} onwards while they were being read; run the command again", path.display())]
     Replaced { path: PathBuf, index: Index },
-    #[error("{}: it changed during each of {attempts} attempts to read a few entries", path.display())]
+    #[error("cannot read entries from {} because the file changed during each of {attempts} attempts", path.display())]
     Moving { path: PathBuf, attempts: u32 },
 }
 

@@ -59,20 +59,31 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
         add(
             FindingId::SnapshotIdMismatch,
             bad,
-            format!("its meta.json is that of {:?}: raft looks for it there", meta.id),
+            format!(
+                "meta.json has the snapshot id {:?}, so Raft looks for the snapshot in a directory of that name",
+                meta.id
+            ),
         );
     }
     if !meta.id.starts_with(&format!("{}-{}-", meta.term, meta.index)) {
-        let message =
-            format!("the name doesn't begin with term {} and index {} of its meta.json", meta.term, meta.index);
+        let message = format!(
+            "the snapshot's name does not start with the term ({}) and the index ({}) in meta.json",
+            meta.term, meta.index
+        );
         add(FindingId::SnapshotNameMismatch, Severity::Warning, message);
     }
     if let Err(error) = meta.configuration.check() {
-        add(FindingId::SnapshotConfigurationInvalid, bad, format!("the members in its meta.json: {error}"));
+        add(
+            FindingId::SnapshotConfigurationInvalid,
+            bad,
+            format!("the configuration in meta.json is invalid: {error}"),
+        );
     }
     if meta.configuration_index > meta.index {
-        let message =
-            format!("its members are of entry {}, after its own index {}", meta.configuration_index, meta.index);
+        let message = format!(
+            "the snapshot's configuration index ({}) is higher than its last index ({})",
+            meta.configuration_index, meta.index
+        );
         add(FindingId::SnapshotConfigurationTooNew, bad, message);
     }
     let voters: Vec<&str> = meta.configuration.voters().map(|server| server.address.as_str()).collect();
@@ -82,12 +93,16 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
         add(
             FindingId::SnapshotPeersMismatch,
             severity,
-            "Peers in its meta.json are not the addresses of its voters".to_owned(),
+            "the Peers field in meta.json differs from the addresses of the snapshot's voters".to_owned(),
         );
     }
     match StateFile::read(&directory.join(name)) {
         Err(error) => {
-            add(FindingId::SnapshotStateUnreadable, bad, format!("{STATE_FILE}: {error}: raft can't load it"));
+            add(
+                FindingId::SnapshotStateUnreadable,
+                bad,
+                format!("Raft cannot load the snapshot, because {STATE_FILE} cannot be read: {error}"),
+            );
         }
         Ok(state) => check_state(meta, state, bad, &mut add),
     }
@@ -103,21 +118,26 @@ fn check_state(meta: &SnapshotMeta, state: StateFile, bad: Severity, add: &mut d
     if meta.crc != state.crc.to_be_bytes() {
         let stored = const_hex::encode(&meta.crc);
         let message = format!(
-            "{STATE_FILE} has the checksum {:016x}, {META_FILE} says {}: raft doesn't load it, and op-conductor doesn't start",
+            "the checksum of {STATE_FILE} ({:016x}) differs from the one in {META_FILE} ({}), so Raft cannot load the snapshot and op-conductor does not start",
             state.crc,
             if stored.is_empty() { "none" } else { &stored }
         );
         add(FindingId::SnapshotChecksumMismatch, bad, message);
     }
     if meta.size != state.len {
-        let message = format!("{STATE_FILE} has {} bytes, {META_FILE} says {}", state.len, meta.size);
+        let message = format!(
+            "the size of {STATE_FILE} ({} bytes) differs from the size in {META_FILE} ({} bytes)",
+            state.len, meta.size
+        );
         add(FindingId::SnapshotSizeMismatch, Severity::Warning, message);
     }
     if let Err(error) = state.head {
         add(
             FindingId::SnapshotNotAPayload,
             bad,
-            format!("{STATE_FILE}: {error}: op-conductor can't restore it, and doesn't start"),
+            format!(
+                "op-conductor cannot restore the snapshot and does not start, because {STATE_FILE} is invalid: {error}"
+            ),
         );
     }
 }

@@ -44,11 +44,11 @@ pub struct Snapshots {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum Ignored {
-    #[error("being made, or left over from a snapshot that was never finished")]
+    #[error("the snapshot is still being written, or was never finished")]
     Unfinished,
-    #[error("{META_FILE}: {}", .0.source)]
+    #[error("cannot read {META_FILE}: {}", .0.source)]
     Unreadable(Arc<IoError>),
-    #[error("{META_FILE}: expected at most {limit} bytes")]
+    #[error("{META_FILE} is larger than the limit of {limit} bytes")]
     TooLarge { limit: u64 },
     #[error(transparent)]
     Meta(#[from] raft::Error),
@@ -57,7 +57,7 @@ pub enum Ignored {
 impl Ignored {
     /// That raft passes over the directory `name`.
     pub fn finding(&self, name: &str) -> Finding {
-        let message = format!("raft ignores this snapshot: {self}");
+        let message = format!("Raft ignores this snapshot: {self}");
         Finding::warning(FindingId::SnapshotIgnored, message).in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
     }
 

@@ -114,35 +114,35 @@ impl From<Time> for AppendedAt {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum LineError {
-    #[error("not the JSON of an entry: {}", without_position(cause))]
+    #[error("the line is not a valid JSON log entry: {}", without_position(cause))]
     Json { cause: serde_json::Error },
-    #[error("an entry as `log --format json` shows it, without its data: import what `log export` writes")]
+    #[error("the entry has no data because it comes from `log --format json`; use the output of `log export` instead")]
     Listing,
-    #[error("a list: expected an entry on each line, as `jq -c '.[]'` makes them of it")]
+    #[error("expected one entry per line, but found a JSON array; convert the array with `jq -c '.[]'`")]
     List,
     #[error(transparent)]
     Newer(#[from] Newer),
-    #[error("{field}: expected hexadecimal digits")]
+    #[error("the field {field} must consist of hexadecimal digits")]
     Digits { field: &'static str },
-    #[error("both data and data_file")]
+    #[error("the entry has both data and data_file, but only one of them is allowed")]
     TwiceData,
-    #[error("expected a line of less than {most} bytes")]
+    #[error("the line is too long (the limit is {most} bytes)")]
     TooLong { most: u64 },
-    #[error("data_file: the directory of payload files is missing")]
+    #[error("the entry has a data_file, but no payload directory was given")]
     NoPayloads,
-    #[error("data_file: expected the name of a file in the directory of payload files, found {name:?}")]
+    #[error("data_file must name a file in the payload directory, but is {name:?}")]
     OutsidePayloads { name: String },
-    #[error("data_file")]
+    #[error("cannot read the data_file")]
     Payload { source: ReadError },
-    #[error("data_file: expected {expected} bytes in {name}, found {found}: copy it again")]
+    #[error("the payload file {name} has {found} bytes instead of {expected}; copy the file again")]
     PayloadLen { name: String, expected: u64, found: u64 },
-    #[error("expected an index of 1 or more, found 0")]
+    #[error("the entry has index 0, but indexes start at 1")]
     IndexZero,
     #[error("index {index} appears twice")]
     Repeated { index: Index },
-    #[error("index {index}, but {missing} is missing")]
+    #[error("index {missing} is missing before index {index}")]
     Gap { index: Index, missing: u64 },
-    #[error("index {index} has term {term}, the one before it {before}: terms never go back")]
+    #[error("index {index} has term {term}, which is lower than the term of the previous entry ({before})")]
     Term { index: Index, term: Term, before: Term },
     #[error(transparent)]
     Decode(#[from] raft::Error),

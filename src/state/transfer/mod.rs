@@ -31,17 +31,17 @@ pub use line::{payload_directory, payload_directory as payload_folder};
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum Error {
-    #[error("reading line {line}")]
+    #[error("cannot read line {line}")]
     Read { line: u64, source: io::Error },
     #[error("line {line}")]
     Line { line: u64, source: LineError },
-    #[error("no entries: the input is empty")]
+    #[error("the input contains no entries")]
     Empty,
-    #[error("the scratch store (TMPDIR names another directory)")]
+    #[error("cannot create the temporary database (set TMPDIR to use another directory)")]
     Directory(#[from] IoError),
-    #[error("the scratch store in {} (TMPDIR names another directory)", path.display())]
+    #[error("cannot use the temporary database in {} (set TMPDIR to use another directory)", path.display())]
     Scratch { path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
-    #[error("writing the log")]
+    #[error("cannot write the log")]
     Bolt(#[from] bolt::Error),
 }
 
@@ -100,7 +100,7 @@ pub fn stable(term: Term, file: File, page_size: usize) -> Result<(), bolt::Erro
 }
 
 fn bolt_io(source: io::Error) -> Error {
-    Error::Bolt(bolt::Error::Io { what: "writing the log", source })
+    Error::Bolt(bolt::Error::Io { what: "I/O error", source })
 }
 
 #[cfg(test)]
@@ -187,30 +187,43 @@ mod tests {
 
     #[test]
     fn what_is_no_log_is_refused_with_its_line() {
-        let refused = |text: String| try_import(&text).unwrap_err();
-        let of = |indexes: &[(u64, u64)]| lines(indexes.iter().map(|(index, term)| log(*index, *term)));
-        assert_eq!(refused(of(&[(1, 1), (2, 1), (2, 1)])), "line 3: index 2 appears twice");
-        assert_eq!(refused(of(&[(1, 1), (4, 1), (2, 1)])), "line 2: index 4, but 3 is missing");
-        assert_eq!(
-            refused(of(&[(1, 2), (2, 1)])),
-            "line 2: index 2 has term 1, the one before it 2: terms never go back"
-        );
-        assert_eq!(
-            refused(of(&[(3, 3), (1, 1), (2, 4)])),
-            "line 1: index 3 has term 3, the one before it 4: terms never go back"
-        );
-        assert_eq!(refused(of(&[(0, 1)])), "line 1: expected an index of 1 or more, found 0");
-        assert_eq!(refused("\n\n".to_owned()), "no entries: the input is empty");
-        assert!(refused("{}".to_owned()).starts_with("line 1: not the JSON of an entry: missing field"));
+        assert!(matches!(reject_entries(&[(1, 1), (2, 1), (2, 1)]), (3, LineError::Repeated { index: Index(2) })));
+        assert!(matches!(
+            reject_entries(&[(1, 1), (4, 1), (2, 1)]),
+            (2, LineError::Gap { index: Index(4), missing: 3 })
+        ));
+        assert!(matches!(
+            reject_entries(&[(1, 2), (2, 1)]),
+            (2, LineError::Term { index: Index(2), term: Term(1), before: Term(2) })
+        ));
+        assert!(matches!(
+            reject_entries(&[(3, 3), (1, 1), (2, 4)]),
+            (1, LineError::Term { index: Index(3), term: Term(3), before: Term(4) })
+        ));
+        assert!(matches!(reject_entries(&[(0, 1)]), (1, LineError::IndexZero)));
+        assert!(matches!(import(&b"\n\n"[..], None, tempfile::tempfile().unwrap(), 4096, &()), Err(Error::Empty)));
+        assert!(matches!(reject("{}", None), (1, LineError::Json { .. })));
         let later = r#"{"format_version":2,"index":1,"kind":"command"}"#;
-        let expected = "line 1: format version 2 needs a newer op-conductor-init";
-        assert_eq!(refused(later.to_owned()), expected);
+        assert!(matches!(reject(later, None), (1, LineError::Newer(_))));
         for wrong in ["abc", "0xab", "ag"] {
             let line = format!(r#"{{"index":1,"term":1,"type":0,"data":"{wrong}"}}"#);
-            assert_eq!(refused(line), "line 1: data: expected hexadecimal digits");
+            assert!(matches!(reject(&line, None), (1, LineError::Digits { field: "data" })));
         }
         let apart = r#"{"index":1,"term":1,"type":0,"data_file":"x"}"#;
-        assert!(refused(apart.to_owned()).starts_with("line 1: data_file"));
+        assert!(matches!(reject(apart, None), (1, LineError::NoPayloads)));
+    }
+
+    /// Imports `text`, and returns the number of the rejected line and the reason.
+    fn reject(text: &str, payloads: Option<&Path>) -> (u64, LineError) {
+        match import(text.as_bytes(), payloads, tempfile::tempfile().unwrap(), 4096, &()) {
+            Err(Error::Line { line, source }) => (line, source),
+            other => panic!("expected a rejected line: {other:?}"),
+        }
+    }
+
+    /// Like [`reject`], for entries that are given as index and term.
+    fn reject_entries(entries: &[(u64, u64)]) -> (u64, LineError) {
+        reject(&lines(entries.iter().map(|(index, term)| log(*index, *term))), None)
     }
 
     #[test]
@@ -246,7 +259,8 @@ mod tests {
         };
         import(&line).unwrap();
         File::options().write(true).open(payloads.path().join("6.ssz")).unwrap().set_len(1).unwrap();
-        assert_eq!(import(&line).unwrap_err(), "line 1: data_file: expected 2 bytes in 6.ssz, found 1: copy it again");
+        let rejected = reject(&line, Some(payloads.path()));
+        assert!(matches!(rejected, (1, LineError::PayloadLen { name, expected: 2, found: 1 }) if name == "6.ssz"));
         import(&line.replace(r#","data_len":2"#, "")).expect("a line of an earlier release");
     }
 
@@ -256,7 +270,7 @@ mod tests {
         let text = pretty(log(1, 1)) + &lines([log(2, 1)].into_iter()) + &pretty(log(3, 1));
         assert_eq!(try_import(&text).unwrap().1.len(), 3);
         assert_eq!(try_import(&text.replace('\n', "\r\n")).unwrap().1.len(), 3);
-        assert!(try_import("{\n").unwrap_err().starts_with("line 1: not the JSON of an entry"));
+        assert!(matches!(reject("{\n", None), (1, LineError::Json { .. })));
     }
 
     #[test]
