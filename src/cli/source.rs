@@ -103,7 +103,7 @@ fn unpack(backup: &Path) -> Result<TempDir, Failure> {
     let refusing = plan.findings.iter().filter(|finding| plan.refused_by.contains(&finding.id));
     let reasons: Vec<String> = refusing.map(|finding| format!("{}: {}", finding.id, finding.message)).collect();
     let reasons = reasons.join("; ");
-    let hint = format!("`backups verify {}` says more", path_word(backup));
-    let error = anyhow::anyhow!("--state-dir: {}: this backup can't be restored: {reasons}", backup.display());
+    let hint = format!("for details, run `op-conductor-init backups verify {}`", path_word(backup));
+    let error = anyhow::anyhow!("--state-dir: the backup {} cannot be restored: {reasons}", backup.display());
     Err(Failure::refused(error).hint(hint))
 }

@@ -9,6 +9,19 @@ use crate::common::temp_dir;
 
 const GENERATE: &str = "generate --force --nodes a.example:50050,b.example:50050,c.example:50050 --server-ids a,b,c --initial-leader a --output-dir STATE";
 
+/// Returns `server/file` for each finding with this id in a JSON report of `verify`.
+fn places(report: &str, id: &str) -> Vec<String> {
+    let report: serde_json::Value = serde_json::from_str(report).unwrap();
+    let mut places = Vec::new();
+    for finding in report["findings"].as_array().unwrap() {
+        if finding["id"] == id {
+            let place = &finding["place"];
+            places.push(format!("{}/{}", place["node"].as_str().unwrap(), place["file"].as_str().unwrap()));
+        }
+    }
+    places
+}
+
 #[test]
 fn no_command_writes_to_a_server_that_has_its_log_elsewhere() {
     let dir = temp_dir();
@@ -59,8 +72,9 @@ fn a_store_that_is_left_over_is_in_nobodys_way() {
     old.set_modified(SystemTime::now() - Duration::from_hours(48)).unwrap();
     let text = |path: &Path| path.to_str().unwrap().to_owned();
     let (state, backups) = (text(&state), text(&dir.path().join("backups")));
-    let (code, stdout, _) = run(&["verify", "--state-dir", &state]);
-    assert!(code == 0 && stdout.contains("NODE-029  b/raft-wal") && !stdout.contains("NODE-022"), "{stdout}");
+    let (code, stdout, _) = run(&["verify", "--state-dir", &state, "--format", "json"]);
+    assert_eq!((code, places(&stdout, "NODE-029")), (0, vec!["b/raft-wal".to_owned()]), "{stdout}");
+    assert!(places(&stdout, "NODE-022").is_empty(), "{stdout}");
     let (code, _, stderr) = run(&["backup", "--state-dir", &state, "--backup-dir", &backups]);
     assert_eq!(code, 0, "{stderr}");
     let (code, _, stderr) = run(&["compact", "--state-dir", &state, "--in-place"]);
@@ -89,7 +103,8 @@ fn verify_says_which_store_has_the_log_and_nothing_of_the_old_one() {
         .map(|finding| finding["id"].as_str().unwrap())
         .collect();
     assert_eq!((code, errors), (1, vec!["NODE-022"; 3]), "{stdout}{stderr}");
-    assert!(stdout.contains("hashicorp/raft-wal") && stdout.contains("Change nothing"), "{stdout}");
+    assert!(stdout.contains("hashicorp/raft-wal"), "{stdout}");
+    insta::assert_snapshot!(format!("{:#}", report["what_to_do"]).replace(dir.path().to_str().unwrap(), "DIR"));
     assert!(tree(&state) == before);
 }
 
@@ -99,8 +114,9 @@ fn the_store_of_conductor_rs_is_named_and_no_backup_leaves_it_out() {
     let state = cluster(dir.path());
     fs::write(state.join("b/raft-store.json"), r#"{"vote":null}"#).unwrap();
     let (state, backups) = (state.to_str().unwrap(), dir.path().join("backups"));
-    let (code, stdout, _) = run(&["verify", state]);
-    assert!(code == 1 && stdout.contains("NODE-022  b/raft-store.json") && stdout.contains("conductor-rs"), "{stdout}");
+    let (code, stdout, _) = run(&["verify", state, "--format", "json"]);
+    assert_eq!((code, places(&stdout, "NODE-022")), (1, vec!["b/raft-store.json".to_owned()]), "{stdout}");
+    assert!(stdout.contains("conductor-rs"), "{stdout}");
     let (code, _, stderr) = run(&["backup", state, backups.to_str().unwrap()]);
     assert!(code == 1 && stderr.contains("raft-store.json") && !backups.exists(), "{stderr}");
 }
@@ -120,8 +136,9 @@ fn an_unknown_file_that_is_a_day_newer_than_the_log_is_a_warning_unless_it_is_fo
     let named_after = |hours| {
         let log = File::open(server.join("raft-log.db")).unwrap();
         log.set_modified(SystemTime::now() - Duration::from_hours(hours)).unwrap();
-        let (_, stdout, _) = run(&["verify", server.to_str().unwrap()]);
-        files.map(|(name, _)| stdout.contains(&format!("NODE-034  a/{name}")))
+        let (_, stdout, _) = run(&["verify", server.to_str().unwrap(), "--format", "json"]);
+        let reported = places(&stdout, "NODE-034");
+        files.map(|(name, _)| reported.contains(&format!("a/{name}")))
     };
     assert_eq!(named_after(23), [false; 5]);
     assert_eq!(named_after(25), [true, true, false, false, false]);

@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 use crate::common::command::{run, shown};
 use crate::common::temp_dir;
 use insta::assert_snapshot;
-use op_conductor_init::bolt::Db;
+use op_conductor_init::bolt::{Db, Reader};
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term};
 use serde_json::Value;
@@ -116,7 +116,8 @@ fn search_finds_blocks_and_says_when_there_is_none() {
     assert_eq!(indexes(&search(&["--type", "configuration", "--index", "1..2"])), [1]);
     let stopped = search(&["--type", "configuration", "--most", "1"]);
     assert_eq!(indexes(&stopped), [1]);
-    assert_eq!(String::from_utf8(stopped.stderr).unwrap(), "note: stopped after 1 entry (--most)\n");
+    assert!(String::from_utf8(stopped.stderr).unwrap().contains("--most"), "the limit is reported");
+    assert!(search(&["--type", "configuration"]).stderr.is_empty());
     assert_snapshot!(shown(&search(&["--block", "99"])));
     assert_eq!(search(&[]).status.code(), Some(2));
 }
@@ -148,17 +149,16 @@ fn entries_that_one_log_lacks_are_no_difference_and_no_whole_export() {
     assert_eq!(run(dir.path(), &["log", "diff", "node", "holed"]).status.code(), Some(2), "no snapshot has them");
     crate::common::state::snapshot(&dir.path().join("holed"), 30, 3);
     for order in [["node", "holed"], ["holed", "node"]] {
-        let output = run(dir.path(), &[&["log", "diff"], &order[..]].concat());
-        let text = shown(&output);
-        assert!(
-            output.status.code() == Some(0) && text.contains("20 entries are between these only in one of the logs"),
-            "{text}"
-        );
+        let output = run(dir.path(), &[&["log", "diff", "--format", "json"], &order[..]].concat());
+        assert_eq!(output.status.code(), Some(0), "{}", shown(&output));
+        let report: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!((&report["only_in_one"], &report["differs"]), (&Value::from(20), &Value::Null), "{report}");
     }
+    assert_snapshot!("diff_with_gap", shown(&run(dir.path(), &["log", "diff", "node", "holed"])));
     fs::remove_dir_all(dir.path().join("holed/snapshots")).unwrap();
     let output = run(dir.path(), &["log", "export", "--state-dir", "holed"]);
     assert_eq!((output.status.code(), output.stdout.iter().filter(|byte| **byte == b'\n').count()), (Some(2), 20));
-    assert!(shown(&output).contains("the last of them 11 to 30"), "{}", shown(&output));
+    assert_snapshot!("export_with_gap", String::from_utf8(output.stderr).unwrap());
     assert_eq!(run(dir.path(), &["log", "export", "--state-dir", "holed", "31.."]).status.code(), Some(0));
 }
 
@@ -172,9 +172,9 @@ fn a_damaged_meta_page_is_told_and_nothing_older_is_exported() {
     fs::write(&log, bytes).unwrap();
     let output = run(dir.path(), &["log", "export", "--state-dir", "node"]);
     assert!(output.status.code() == Some(2) && output.stdout.is_empty(), "{}", shown(&output));
-    assert!(shown(&output).contains("the newest entries may be missing"), "{}", shown(&output));
+    assert_snapshot!("export_with_corrupt_meta_page", shown(&output));
     let output = run(dir.path(), &["log", "--state-dir", "node"]);
-    assert!(shown(&output).contains("one of the two meta pages of raft-log.db is damaged"), "{}", shown(&output));
+    assert_snapshot!("log_with_corrupt_meta_page", shown(&output));
 }
 
 #[test]
@@ -186,7 +186,7 @@ fn databases_with_exchanged_names_are_not_salvaged() {
     }
     let output = run(dir.path(), &["salvage", "--state-dir", "raft-state/a", "--output-dir", "out"]);
     assert!(output.status.code() == Some(1) && !dir.path().join("out").exists(), "{}", shown(&output));
-    assert!(shown(&output).contains("swap the names"), "{}", shown(&output));
+    assert_snapshot!(shown(&output));
 }
 
 #[test]
@@ -194,10 +194,10 @@ fn stats_counts_by_type_and_term() {
     let dir = node(25, 10);
     let text = shown(&run(dir.path(), &["log", "stats", "--state-dir", "node"]));
     // How long that takes depends on this machine's disk.
-    let (growth, hours) = text.split_once("; without snapshots it is full in ").unwrap();
-    let (hours, rest) = hours.split_once(" hours").unwrap();
+    let (before, rest) = text.split_once(" hours").unwrap();
+    let (before, hours) = before.rsplit_once(' ').unwrap();
     assert!(hours.parse::<u64>().unwrap() > 0);
-    assert_snapshot!(format!("{growth}; without snapshots it is full in N hours{rest}"));
+    assert_snapshot!(format!("{before} N hours{rest}"));
 }
 
 #[test]
@@ -221,8 +221,8 @@ fn redaction_leaves_no_byte_of_a_value() {
     let list = run(dir.path(), &["pages", "node/raft-log.db"]);
     let list = String::from_utf8(list.stdout).unwrap();
     let leaves = list.lines().filter(|line| line.contains("leaf")).map(|line| line.split_whitespace().next().unwrap());
-    let tree = String::from_utf8(run(dir.path(), &["pages", "node/raft-log.db", "tree"]).stdout).unwrap();
-    let bucket_page = tree.strip_prefix("top level: leaf ").unwrap().split(':').next().unwrap();
+    let file = File::open(dir.path().join("node/raft-log.db")).unwrap();
+    let bucket_page = Reader::open(file).unwrap().meta().root.root.to_string();
     for leaf in leaves {
         let args = ["pages", "node/raft-log.db", "show", leaf, "--hex"];
         let open = String::from_utf8(run(dir.path(), &args).stdout).unwrap();
@@ -327,6 +327,24 @@ fn completions_and_man_pages_are_made() {
 }
 
 #[test]
+fn cut_prints_its_result_first() {
+    let dir = node(9, 10);
+    let nothing = run(dir.path(), &["log", "cut", "node", "--after", "9"]);
+    let refused = run(dir.path(), &["log", "cut", "node", "--after", "5"]);
+    assert_snapshot!(shown(&nothing) + "\n" + &shown(&refused));
+}
+
+#[test]
+fn salvage_prints_its_result_first() {
+    let dir = cluster();
+    let intact = run(dir.path(), &["salvage", "raft-state/a", "--output-dir", "intact"]);
+    fs::write(dir.path().join("raft-state/a/raft-stable.db"), "").unwrap();
+    let incomplete = run(dir.path(), &["salvage", "raft-state/a", "--output-dir", "incomplete"]);
+    let refused = run(dir.path(), &["salvage", "raft-state/a", "--in-place"]);
+    assert_snapshot!([intact, incomplete, refused].each_ref().map(shown).join("\n"));
+}
+
+#[test]
 fn export_and_import_make_the_same_log() {
     let dir = cluster();
     let export = run(dir.path(), &["log", "export", "--state-dir", "raft-state/b"]);
@@ -378,7 +396,8 @@ fn an_error_of_import_names_the_line_of_the_entry() {
     fs::write(dir.path().join("log.ndjson"), [(8, 2), (9, 2), (7, 3)].map(line).concat()).unwrap();
     let output = run(dir.path(), &["log", "import", "--state-dir", "new/b", "log.ndjson"]);
     let stderr = String::from_utf8(output.stderr).unwrap();
-    assert!(stderr.contains("line 1: index 8 has term 2"), "{stderr}");
+    let numbers: Vec<&str> = stderr.matches(char::is_numeric).collect();
+    assert_eq!(numbers, ["1", "8", "2", "3"], "line, index, term and previous term: {stderr}");
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn look(directory: &Path, known: &[&str]) {
             1 => &["info", "--state-dir", dir],
             2 => &["log", "--state-dir", dir, "--format", "json"],
             3 => &["log", "stats", "--state-dir", dir],
-            _ => &["pages", &log, "map"],
+            _ => &["pages", &log, "map", "--format", "json"],
         };
         let start = Instant::now();
         let output = run(args);
@@ -83,7 +83,10 @@ fn look(directory: &Path, known: &[&str]) {
                 let follows = |pair: &[u64]| pair[1] == pair[0] + 1 || pair[1] > pair[0] && is_front(pair[1]);
                 assert!(indexes.windows(2).all(follows), "gaps in {indexes:?}");
             }
-            4 => assert!(!stdout.contains("DAMAGED"), "{stdout}"),
+            4 => {
+                let map: Value = serde_json::from_str(&stdout).unwrap();
+                assert_eq!(map["damaged"], serde_json::json!([]), "{stdout}");
+            }
             _ => {}
         }
     }

@@ -10,7 +10,7 @@ use crate::state::{Completeness, StateDir, check_completeness};
 
 /// The hint for a log from which entries are missing.
 pub(super) const HINT: &str =
-    "run `verify` for details. `salvage --output-dir` saves the entries that are still in the file";
+    "run `verify` for details. To save the entries that are still in the file, run `salvage` with --output-dir";
 
 /// Fails if the log in `directory` may have entries within `range` that a reader does not find.
 ///
@@ -27,7 +27,7 @@ pub(super) fn ensure_complete(directory: &Path, range: &RangeInclusive<Index>, r
         Completeness::Incomplete(defect) => Err(Failure::unable(defect).at(path.display().to_string()).hint(HINT)),
         Completeness::Unchecked => {
             notice(format_args!(
-                "note: the pages of {} were not checked, because the server commits faster than they can be read",
+                "note: the pages of {} were not checked, because the running server changes the file faster than it can be read",
                 path.display()
             ));
             Ok(())

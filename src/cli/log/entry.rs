@@ -21,7 +21,7 @@ impl Columns {
 
     pub(super) fn header(self) -> String {
         let index = self.index;
-        format!("{:>index$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT", "INDEX", "TERM", "TYPE", "DATA", "APPENDED (UTC)")
+        format!("{:>index$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT", "INDEX", "TERM", "TYPE", "SIZE", "APPENDED (UTC)")
     }
 
     pub(super) fn row(self, log: &Log<'_>) -> String {
@@ -33,12 +33,17 @@ impl Columns {
             "{:>index$}  {:>4}  {:<13}  {:>7}  {time:<19}  {}",
             log.index,
             log.term,
-            log.kind,
+            type_name(log.kind),
             bytes(data.len() as u64),
             content(log.kind, data)
         );
         row.trim_end().to_owned()
     }
+}
+
+/// Returns the name of an entry type in lower case, as `--type` accepts it.
+pub(super) fn type_name(kind: LogType) -> String {
+    kind.to_string().to_lowercase()
 }
 
 /// What an entry carries, in a few words.
@@ -54,11 +59,14 @@ pub(in crate::cli) fn content(kind: LogType, data: &[u8]) -> String {
 }
 
 fn members(configuration: &Configuration) -> String {
-    let member = |server: &std::sync::Arc<crate::raft::Server>| match server.suffrage {
-        Suffrage::Voter => server.id.clone(),
-        other => format!("{} ({other})", server.id),
-    };
-    configuration.servers.iter().map(member).collect::<Vec<_>>().join(", ")
+    let mut names = Vec::new();
+    for server in &configuration.servers {
+        names.push(match server.suffrage {
+            Suffrage::Voter => server.id.clone(),
+            other => format!("{} ({})", server.id, other.to_string().to_lowercase()),
+        });
+    }
+    names.join(", ")
 }
 
 /// The block in full, as the engine API writes it.

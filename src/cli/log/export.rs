@@ -16,7 +16,7 @@ use crate::state::entries::Indexes;
 use crate::state::snapshots;
 use crate::state::transfer::{Line, payload_directory};
 
-/// Print complete entries as JSON lines, which log import reads
+/// Export log entries as JSON lines that `log import` can read
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -24,17 +24,19 @@ Examples:
   op-conductor-init log export --state-dir ./raft-state/sequencer-1 \\
     --payloads ./blocks 100..200 > some.ndjson
 
-Exit status: 0 exported; 2 no log, damage, missing entries that no
-snapshot has, or an I/O error.")]
+Exit status:
+  0  the entries were exported
+  2  the log is missing or corrupt, the log has a gap that no snapshot covers,
+     or an I/O error occurred")]
 pub(super) struct Options {
     #[command(flatten)]
     directory: StateDirOption,
 
-    /// Which indexes: 10..20 (both included), 10.., ..20, 15, or ~10 for the last ten [default: all]
+    /// Log indexes to export: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries [default: all]
     #[arg(value_name = "RANGE")]
     indexes: Option<Indexes>,
 
-    /// Write the data of each command to a file in this directory, which must not exist; the line names the file
+    /// Write each block payload to its own file in this new directory. The exported lines then refer to those files
     #[arg(long, value_name = "DIR")]
     payloads: Option<PathBuf>,
 }
@@ -44,16 +46,17 @@ impl Options {
         let directory = self.directory.path()?;
         if has_damaged_meta(&directory.join(LOG_FILE)) {
             let error = anyhow!(
-                "{}: one of the two meta pages is damaged, so the newest entries may be missing",
+                "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
                 directory.display()
             );
-            return Err(Failure::unable(error).hint("`verify` says more; `salvage --output-dir` saves all entries"));
+            return Err(Failure::unable(error)
+                .hint("run `verify` for details. To save all entries, run `salvage` with --output-dir"));
         }
         let bounds = open("--state-dir", directory, Index(0))?.bounds().map_err(failure)?;
         let range = self.indexes.clone().unwrap_or_default().within(bounds);
         let mut entries = open("--state-dir", directory, *range.start())?;
         let payloads = self.payloads.as_deref().map(payload_directory).transpose();
-        let payloads = payloads.context("--payloads: making the directory").map_err(Failure::unable)?;
+        let payloads = payloads.context("--payloads: cannot create the directory").map_err(Failure::unable)?;
         let mut output = Lines::new();
         let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
         let mut read_count = 0;
@@ -68,7 +71,9 @@ impl Options {
             previous = Some(log.index);
             read_count += 1;
             bar.advance(1);
-            let line = Line::new(&log, payloads.as_deref()).context("--payloads: writing").map_err(Failure::unable)?;
+            let line = Line::new(&log, payloads.as_deref())
+                .context("--payloads: cannot write a payload file")
+                .map_err(Failure::unable)?;
             if output.raw_json(&line)? == Reader::Gone {
                 return Ok(Verdict::Fine);
             }
@@ -89,12 +94,13 @@ impl Options {
 /// The file itself need not have this gap: a running server can truncate its log ahead of the export.
 fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
     let next = last.saturating_add(1);
-    let text =
-        format!("entries are missing, the last of them {first} to {last}: log import takes only those from {next} on");
+    let text = format!(
+        "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` accepts only the entries from index {next} onwards"
+    );
     let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::unable)?;
     if snapshots.listed.first().is_none_or(|newest| newest.index.0 < last) {
         return Err(Failure::unable(anyhow!(text)).hint(completeness::HINT));
     }
-    notice(format_args!("warning: {text}. A snapshot has the missing ones"));
+    notice(format_args!("warning: {text}. A snapshot covers the missing entries"));
     Ok(())
 }

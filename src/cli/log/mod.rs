@@ -28,26 +28,29 @@ use crate::state::{Servers, read_committed};
 
 const HELP: &str = "\
 Examples:
-  The last 20 entries:
+  Show the last 20 entries:
     op-conductor-init log ./raft-state/sequencer-1 '~20'
 
-  All blocks of the last ten minutes, one JSON object per line:
+  Show the blocks of the last 10 minutes, as one JSON object per line:
     op-conductor-init log --state-dir ./raft-state/sequencer-1 \\
       --type command --since 10m --format json
 
-  Where is block 1234567, and do two servers have the same log?
+  Find block 1234567:
     op-conductor-init log search --state-dir ./raft-state/sequencer-1 \\
       --block 1234567
+
+  Compare the logs of two servers:
     op-conductor-init log diff ./raft-state/sequencer-1 ./raft-state/sequencer-2
 
-Works on running servers: no lock is taken or waited for, nothing is changed.
+You can read the log of a running server, because reading takes no lock and
+changes no files. Only `log cut` requires a stopped server.
 
 Exit status:
-  0  shown
-  1  search: nothing was found; diff: the logs differ
-  2  inconclusive: no log, damage, wrong usage, or an I/O error";
+  0  success
+  1  `log search` found nothing, or `log diff` found a difference
+  2  the log is missing or corrupt, invalid usage, or an I/O error";
 
-/// Show the log of a server entry by entry; search, compare, count, export and import entries
+/// List, search, compare, export, import or cut a server's Raft log
 #[derive(Debug, Args)]
 #[command(after_help = HELP, args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub(super) struct Options {
@@ -84,19 +87,19 @@ impl Options {
 /// Conditions that entries are chosen by.
 #[derive(Debug, Args)]
 struct FilterOptions {
-    /// Only entries of this type. Repeatable
+    /// Select entries of this type. Can be repeated
     #[arg(long = "type", value_name = "TYPE", value_enum, value_delimiter = ',')]
     kinds: Vec<Kind>,
 
-    /// Only entries of this term, or of a range: 3..7
+    /// Select entries of this term, or of a range of terms such as 3..7
     #[arg(long, value_name = "TERM")]
     term: Option<Span>,
 
-    /// Only the entry of this block: a number, a range such as 10..20, or a hash (or its beginning)
+    /// Select entries by block number, by a range of numbers such as 10..20, or by block hash or hash prefix
     #[arg(long, value_name = "BLOCK")]
     block: Option<WantedBlock>,
 
-    /// Only entries appended since: a time such as 2026-11-23T03:00:00Z, or 10m for ten minutes ago
+    /// Select entries appended since this time, such as 2026-11-23T03:00:00Z, or 10m for 10 minutes ago
     #[arg(long, value_name = "TIME", value_parser = since)]
     since: Option<Timestamp>,
 }
@@ -104,13 +107,13 @@ struct FilterOptions {
 /// Types that an entry can have today.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Kind {
-    /// A payload for the state machine
+    /// An unsafe block payload
     Command,
-    /// Written by a new leader
+    /// An empty entry that a newly elected leader writes
     Noop,
-    /// Waits until all entries before it are applied
+    /// An entry that Raft uses to wait until all earlier entries are applied
     Barrier,
-    /// The members
+    /// A list of the cluster's members
     Configuration,
 }
 
@@ -123,7 +126,7 @@ impl FilterOptions {
                 let is_number = has_number && !has_hash(entries, &digits)?;
                 if is_number {
                     notice(format_args!(
-                        "note: {number:#x} is read as the number {number}; with .. behind it, a hash begins so"
+                        "note: {number:#x} is treated as block number {number}. To search for a hash prefix instead, append two dots (..) to the value"
                     ));
                 }
                 Some(WantedBlock::Either(number, digits).decided(is_number))
@@ -171,7 +174,7 @@ fn since(text: &str) -> Result<Timestamp, String> {
     let ago: Option<SignedDuration> = text.parse().ok();
     let ago = ago.map(|ago| if text.ends_with("ago") { ago.abs() } else { ago }).filter(|ago| !ago.is_negative());
     let time = ago.and_then(|ago| Timestamp::now().checked_sub(ago).ok());
-    time.ok_or_else(|| "expected a time such as 2026-11-23T03:00:00Z, or how long ago: 10m, 2h".to_owned())
+    time.ok_or_else(|| "expected a time such as 2026-11-23T03:00:00Z, or a duration such as 10m or 2h".to_owned())
 }
 
 /// Opens the log of one server.
@@ -179,7 +182,7 @@ fn open(flag: &str, directory: &Path, from: Index) -> Result<Entries, Failure> {
     one_server(flag, directory)?;
     if from == Index(0) && has_damaged_meta(&directory.join(LOG_FILE)) {
         notice(format_args!(
-            "note: {}: one of the two meta pages of {LOG_FILE} is damaged: the newest entries may not be shown; see `verify`",
+            "note: the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt. Run `verify` for details",
             directory.display()
         ));
     }
@@ -203,8 +206,11 @@ pub(super) fn one_server(flag: &str, directory: &Path) -> Result<(), Failure> {
     }
     let names: Vec<String> = servers.dirs().iter().map(|dir| dir.path().display().to_string()).collect();
     let (what, hint) = match names.as_slice() {
-        [only] => ("is a directory of servers".to_owned(), format!("name {only}")),
-        names => (format!("holds {} servers", names.len()), format!("name one of {}", names.join(", "))),
+        [only] => ("is the parent of a server directory".to_owned(), format!("pass the server's directory, {only}")),
+        names => (
+            format!("contains {} servers", names.len()),
+            format!("pass the directory of one server: {}", names.join(", ")),
+        ),
     };
     let error = anyhow!("{flag}: {} {what}", directory.display());
     Err(Failure::unable(error).hint(hint))
@@ -218,7 +224,7 @@ fn failure(error: entries::Error) -> Failure {
 /// The directory that all of these need.
 #[derive(Debug, Args)]
 struct StateDirOption {
-    /// A server's directory: <storage dir>/<server id>
+    /// Directory of one server (<storage dir>/<server id>)
     // An option, because the verbs below `log` have one of their own.
     #[arg(long, value_name = "DIR", required = true)]
     state_dir: Option<PathBuf>,
@@ -226,7 +232,7 @@ struct StateDirOption {
 
 impl StateDirOption {
     fn path(&self) -> Result<&Path, Failure> {
-        self.state_dir.as_deref().ok_or_else(|| Failure::unable(anyhow!("--state-dir is missing")))
+        self.state_dir.as_deref().ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))
     }
 }
 

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use super::{damaged, word};
 use crate::bolt::{PageUse, Survey};
+use crate::cli::text::table;
 
 /// Cells of a line.
 const WIDTH: u64 = 64;
@@ -48,11 +49,16 @@ pub(super) fn map(survey: &Survey) -> String {
     for (line, cells) in (0_u64..).zip(picture.chunks(64)) {
         _ = writeln!(text, "{:>10}  {}", line * WIDTH * scale, String::from_iter(cells));
     }
-    let each = if scale == 1 { "a page".to_owned() } else { format!("{scale} pages") };
-    _ = writeln!(text, "\nEach sign is {each}; a line begins with the number of its first page.");
-    for ((kind, sign), count) in SIGNS.into_iter().zip(counts).rev().filter(|(_, count)| *count > 0) {
-        _ = writeln!(text, "  {sign}  {:<9} {count:>9}  {:>3}%", word(kind), count * 100 / total.max(1));
+    let each = if scale == 1 { "one page".to_owned() } else { format!("{scale} pages") };
+    _ = writeln!(text, "\nEach symbol represents {each}. Each line starts with the id of its first page.\n");
+    let mut legend = Vec::new();
+    for ((kind, sign), count) in SIGNS.into_iter().zip(counts).rev() {
+        if count > 0 {
+            let share = format!("{}%", count * 100 / total.max(1));
+            legend.push(vec![sign.to_string(), word(kind), count.to_string(), share]);
+        }
     }
+    text += &table(&["SYMBOL", "TYPE", "PAGES", "SHARE"], legend);
     damaged(survey, &mut text);
     text
 }

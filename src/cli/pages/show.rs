@@ -19,25 +19,25 @@ const ELEMENT_LEN: usize = 16;
 pub(super) fn page(reader: &Database, id: PageId, hex: bool, redact: bool) -> Result<String, bolt::Error> {
     let view = reader.page(id)?;
     let header = view.header;
-    let kind = header.kind().map_or("of no known kind", PageKind::name);
+    let kind = header.kind().map_or("unknown type", PageKind::name);
     let used_for = reader.survey()?.use_of(id);
     if redact && used_for == PageUse::Overflow {
-        return Ok(format!("Page {id} is overflow of an earlier page's value: hidden.\n"));
+        return Ok(format!("Page {id} is hidden, because it continues a value from an earlier page.\n"));
     }
-    let mut text = format!("Page {id}: {kind}, {} long\n", bytes(view.bytes.len() as u64));
-    text += &fields(&[
-        ("used as", word(used_for)),
-        ("id", header.id.to_string()),
-        ("flags", format!("{:#06x}", header.flags)),
-        ("count", header.count.to_string()),
-        ("overflow", header.overflow.to_string()),
+    let mut text = fields(&[
+        ("Page", format!("{id} ({})", word(used_for))),
+        ("Size", bytes(view.bytes.len() as u64)),
+        ("Header id", header.id.to_string()),
+        ("Flags", format!("{:#06x} ({kind})", header.flags)),
+        ("Element count", header.count.to_string()),
+        ("Overflow pages", header.overflow.to_string()),
     ]);
     text.push('\n');
     match header.kind() {
         Some(PageKind::Meta) => text += &metas(reader.metas(), reader.file_len()),
         Some(PageKind::Freelist) => text += &free(&view.free),
-        Some(PageKind::Branch) => text += &table(&["ELEMENT", "KEY", "PAGE"], rows(&view, redact)),
-        Some(PageKind::Leaf) => text += &table(&["ELEMENT", "KEY", "LENGTH", "VALUE"], rows(&view, redact)),
+        Some(PageKind::Branch) => text += &table(&["ELEMENT", "KEY", "CHILD PAGE"], rows(&view, redact)),
+        Some(PageKind::Leaf) => text += &table(&["ELEMENT", "KEY", "SIZE", "VALUE"], rows(&view, redact)),
         None => {}
     }
     if hex {
@@ -73,7 +73,7 @@ fn rows(view: &PageView, redact: bool) -> Vec<Vec<String>> {
             None => {
                 let value = &view.bytes[element.value.clone()];
                 let shown = match (element.is_bucket, redact) {
-                    (true, _) => "(a bucket)".to_owned(),
+                    (true, _) => "(bucket)".to_owned(),
                     (false, true) => "(hidden)".to_owned(),
                     (false, false) => short(value),
                 };

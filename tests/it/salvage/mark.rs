@@ -124,9 +124,9 @@ fn in_place_the_databases_are_mended_and_the_old_ones_kept() {
     let bytes = lose_freelist(&log);
     let verify = ["verify", "--state-dir", state.to_str().unwrap()];
     assert_eq!(run(&verify).0, 1);
-    let (code, stdout, stderr) = run(&["salvage", "--in-place", "--state-dir", &path(&state, "a")]);
+    let (code, stdout, stderr) = run(&["salvage", "--in-place", "--format", "json", "--state-dir", &path(&state, "a")]);
     assert_eq!((code, stderr.as_str()), (0, ""), "{stdout}");
-    assert!(stdout.contains("Nothing was lost"), "{stdout}");
+    assert_eq!(serde_json::from_str::<Value>(&stdout).unwrap()["nothing_lost"], true, "{stdout}");
     assert_eq!(run(&verify).0, 0);
     assert_eq!(severity_of_mark(&state), None);
     let kept = fs::read_dir(&state).unwrap().flatten().map(|it| it.path());
@@ -148,7 +148,8 @@ fn the_log_of_the_older_meta_is_compared_with_the_last_and_the_vote_stays() {
     let answer: Value = serde_json::from_str(&stdout).unwrap();
     assert_eq!((&answer["entries"][0]["last_index"], &answer["vote"]["term"]), (&3.into(), &1004.into()));
     let message = answer["doubts"][0]["message"].as_str().unwrap();
-    assert!(message.ends_with("it has 1 to 3 of term 4, the last one 1 to 4 of term 4"), "{message}");
+    let numbers: Vec<&str> = message.matches(char::is_numeric).collect();
+    assert_eq!(numbers, ["1", "3", "4", "1", "4", "4"], "first index, last index and term of both logs: {message}");
 }
 
 #[test]

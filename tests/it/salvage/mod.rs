@@ -156,19 +156,10 @@ fn what_is_said_of_each_kind_of_damage() {
     insta::assert_snapshot!(answers.join("\n"));
 }
 
-/// The cure of a finding, by way of those that it refers to.
-fn cure(id: &str) -> String {
-    let cure = &explain::find(id).unwrap().cure;
-    match cure.split("s for ").nth(1).map(|rest| rest.chars().take(8).collect::<String>()) {
-        Some(other) if other.starts_with("BOLT-") => format!("{cure} {}", self::cure(&other)),
-        _ => cure.clone(),
-    }
-}
-
 #[test]
 fn the_cure_of_every_damaged_page_names_a_command() {
     for finding in explain::all().iter().filter(|finding| finding.id.starts_with("BOLT-")) {
-        let cure = cure(finding.id);
+        let cure = &finding.cure;
         assert!(["`salvage", "`compact`", "`verify`"].iter().any(|verb| cure.contains(verb)), "{}: {cure}", finding.id);
     }
 }
