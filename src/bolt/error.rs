@@ -9,19 +9,19 @@ use super::page::{MAX_DEPTH, MAX_KEY_LEN, MAX_PAGE_SIZE, MAX_VALUE_LEN, MIN_PAGE
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum MetaError {
-    #[error("expected 80 bytes, found {len}")]
+    #[error("only {len} of 80 bytes are present")]
     Short { len: usize },
-    #[error("expected magic 0xed0cdaed, found {found:#010x}")]
+    #[error("the magic number is {found:#010x} instead of 0xed0cdaed")]
     Magic { found: u32 },
-    #[error("magic 0xed0cdaed is byte-swapped: the file was written on a big-endian machine")]
+    #[error("the magic number is byte-swapped, so the file was written on a big-endian host")]
     BigEndian,
-    #[error("expected version 2, found {found}")]
+    #[error("the format version is {found} instead of 2")]
     Version { found: u32 },
-    #[error("expected checksum {expected:#018x}, found {found:#018x}")]
+    #[error("the checksum is {found:#018x} instead of {expected:#018x}")]
     Checksum { expected: u64, found: u64 },
-    #[error("expected a page size that is a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}, found {found}")]
+    #[error("the page size {found} is not a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}")]
     PageSize { found: u32 },
-    #[error("expected page size {expected}, at which the meta is, found {found}")]
+    #[error("the page size is {found}, but the position of the meta page implies {expected}")]
     OtherPageSize { expected: usize, found: u32 },
 }
 
@@ -30,31 +30,31 @@ pub enum MetaError {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum PageError {
-    #[error("no such page: expected one from 2 to below the high-water mark {high_water}")]
+    #[error("the page id is out of range (expected at least 2 and less than {high_water})")]
     OutOfBounds { high_water: PageId },
-    #[error("the page ends at {end}, the file at {file_len}")]
+    #[error("the page ends at byte {end}, but the file has only {file_len} bytes")]
     Truncated { end: u64, file_len: u64 },
-    #[error("expected a page header of 16 bytes, found {len} bytes")]
+    #[error("the page header is truncated ({len} of 16 bytes)")]
     Short { len: u64 },
-    #[error("the page's header has the id of page {found}")]
+    #[error("the page header contains the wrong page id {found}")]
     SelfId { found: PageId },
-    #[error("unexpected page flags {found:#06x}")]
+    #[error("the page has the wrong type (flags {found:#06x})")]
     Kind { found: u16 },
-    #[error("overflow of {overflow} pages goes past the high-water mark {high_water}")]
+    #[error("the page's {overflow} overflow pages extend past the last allocated page (high-water mark {high_water})")]
     Overflow { overflow: u32, high_water: PageId },
-    #[error("{count} elements do not fit into {run_len} bytes")]
+    #[error("the page header counts {count} elements, which do not fit in {run_len} bytes")]
     Count { count: u16, run_len: u64 },
-    #[error("{count} free page ids do not fit into {run_len} bytes")]
+    #[error("the freelist counts {count} page ids, which do not fit in {run_len} bytes")]
     FreelistCount { count: u64, run_len: u64 },
-    #[error("page referenced more than once, or the tree has a cycle")]
+    #[error("the page is referenced more than once, or the B+ tree has a cycle")]
     Repeated,
-    #[error("a branch page without elements")]
+    #[error("the branch page has no elements")]
     EmptyBranch,
-    #[error("element {index} ends at byte {end} of the page, the page at {run_len}")]
+    #[error("element {index} ends at byte {end}, but the page has only {run_len} bytes")]
     ElementBounds { index: usize, end: u64, run_len: u64 },
-    #[error("element {index} starts at byte {start} of the page, the data before it ends at {floor}")]
+    #[error("element {index} starts at byte {start} and overlaps the preceding data, which ends at byte {floor}")]
     ElementOverlap { index: usize, start: u64, floor: u64 },
-    #[error("a bucket of {len} bytes: expected 16, or a header with an inline page")]
+    #[error("the bucket value has {len} bytes (expected a 16-byte header, optionally followed by an inline page)")]
     BucketValue { len: u64 },
 }
 
@@ -71,37 +71,39 @@ pub enum Error {
     },
     #[error("the file is empty (0 bytes)")]
     Empty,
-    #[error("no valid meta page: page 0: {first}; page 1: {second}")]
+    #[error("both meta pages are invalid (page 0: {first}; page 1: {second})")]
     NoMeta { first: MetaError, second: MetaError },
     #[error("page {page}: {error} (offset {offset:#x})")]
     Page { page: PageId, offset: u64, error: PageError },
-    #[error("page {page}: reached again from below itself")]
+    #[error("page {page}: the B+ tree has a cycle that leads back to this page")]
     Cycle { page: PageId },
-    #[error("page {page}: deeper than {MAX_DEPTH} levels")]
+    #[error("page {page}: the B+ tree is more than {MAX_DEPTH} levels deep")]
     TooDeep { page: PageId },
-    #[error("page {page}: more pages reached than the file has: some are used more than once")]
+    #[error(
+        "page {page}: the B+ tree refers to more pages than the file has, so some pages are referenced more than once"
+    )]
     TooManyPages { page: PageId },
-    #[error("expected a page size that is a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}, found {found}")]
+    #[error("the page size {found} is not a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}")]
     PageSize { found: usize },
-    #[error("a key must have at least one byte")]
+    #[error("a key must not be empty")]
     EmptyKey,
-    #[error("a key of {len} bytes: the longest is {MAX_KEY_LEN}")]
+    #[error("the key is too long ({len} bytes, maximum {MAX_KEY_LEN})")]
     KeyTooLong { len: usize },
-    #[error("key {:?} is not greater than the key before it", String::from_utf8_lossy(.key))]
+    #[error("key {:?} is out of order, because it is not greater than the previous key", String::from_utf8_lossy(.key))]
     KeyOrder { key: Vec<u8> },
-    #[error("a value of {len} bytes: the longest is {MAX_VALUE_LEN}")]
+    #[error("the value is too long ({len} bytes, maximum {MAX_VALUE_LEN})")]
     ValueTooLong { len: usize },
-    #[error("no bucket {:?}", String::from_utf8_lossy(.name))]
+    #[error("bucket {:?} does not exist", String::from_utf8_lossy(.name))]
     NoBucket { name: Vec<u8> },
     #[error("key {:?} is {}", String::from_utf8_lossy(.key), if *.is_bucket { "a bucket" } else { "not a bucket" })]
     Incompatible { key: Vec<u8>, is_bucket: bool },
-    #[error("the last transaction has the highest txid there is")]
+    #[error("cannot start a transaction because the transaction id has reached its maximum")]
     LastTxId,
-    #[error("an earlier transaction failed: open the file again")]
+    #[error("the database must be reopened because an earlier transaction failed")]
     Broken,
-    #[error("opening the file")]
+    #[error("cannot open the file")]
     Open(#[source] io::Error),
-    #[error("it changed during each of {attempts} attempts to read it")]
+    #[error("the file changed during each of {attempts} attempts to read it")]
     Moving { attempts: u32 },
 }
 

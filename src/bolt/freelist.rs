@@ -11,7 +11,7 @@ const COUNT_ESCAPE: u16 = 0xFFFF;
 const ID_LEN: usize = size_of::<u64>();
 /// Bytes of the page header and the count that may follow it.
 pub(crate) const FREELIST_HEAD_LEN: usize = PAGE_HEADER_LEN + ID_LEN;
-const READING: &str = "reading the freelist";
+const READING: &str = "cannot read the freelist";
 
 /// A freelist page that was checked against the bounds of the file. Its ids are not read yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -130,7 +130,7 @@ impl Metas {
     /// # Errors
     /// [`Error::Empty`] and [`Error::NoMeta`] if it is not a bolt file.
     pub fn read<R: ReadAt + ?Sized>(source: &R) -> Result<Metas, Error> {
-        if source.byte_len().map_err(Error::io("reading the length of the file"))? == 0 {
+        if source.byte_len().map_err(Error::io("cannot read the size of the file"))? == 0 {
             return Err(Error::Empty);
         }
         let first = read_meta(source, 0)?;
@@ -163,7 +163,7 @@ type CheckedMeta = (Result<Meta, MetaError>, Option<TxId>);
 
 fn read_meta<R: ReadAt + ?Sized>(source: &R, offset: u64) -> Result<CheckedMeta, Error> {
     let mut head = [0; PAGE_HEADER_LEN + META_LEN];
-    let len = source.read_full_at(&mut head, offset).map_err(Error::io("reading a meta page"))?;
+    let len = source.read_full_at(&mut head, offset).map_err(Error::io("cannot read a meta page"))?;
     Ok((Meta::decode(&head[..len]), raw_txid(&head[..len])))
 }
 

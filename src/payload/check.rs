@@ -60,7 +60,7 @@ impl PayloadChecker {
                 return self.warn(
                     FindingId::CommandNotAPayload,
                     index,
-                    format!("{reason}: op-conductor ignores the entry"),
+                    format!("{reason}. op-conductor ignores this entry"),
                 );
             }
         };
@@ -81,18 +81,22 @@ impl PayloadChecker {
     fn check_chain(&mut self, last: Head, head: Head, index: u64) {
         let (before, number) = (last.number, head.number);
         if number < before {
-            let message =
-                format!("the block number goes back from {before} to {number}: op-conductor keeps the higher one");
+            let message = format!(
+                "the block number decreases from {before} to {number}, and op-conductor keeps the higher block \
+                     as its unsafe head"
+            );
             self.warn(FindingId::BlockNumberDecreases, index, message);
         } else if number == before && head.hash != last.hash {
             let message = format!(
-                "a second block {number} ({}), after {}: the chain was reorganized, or the entry was changed",
+                "block {number} appears twice, first with hash {1} and then with hash {0}. Either the chain had a \
+                 reorg, or the entry was modified",
                 head.hash, last.hash
             );
             self.warn(FindingId::DuplicateBlockNumber, index, message);
         } else if before.checked_add(1) == Some(number) && head.parent_hash != last.hash {
             let message = format!(
-                "block {number} follows {}, but block {before} before it is {}: the chain was reorganized, or an entry was changed",
+                "block {number} has the parent hash {}, but block {before} in the log has hash {}. Either the chain \
+                 had a reorg, or an entry was modified",
                 head.parent_hash, last.hash
             );
             self.warn(FindingId::ParentHashMismatch, index, message);

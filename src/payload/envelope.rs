@@ -43,11 +43,11 @@ pub enum RightHash {
 pub enum EnvelopeError {
     #[error(transparent)]
     NotAPayload(#[from] NotAPayload),
-    #[error("an execution payload that can't be decoded: {0}")]
+    #[error("cannot decode the execution payload: {0}")]
     Undecodable(PayloadError),
-    #[error("a block before Ecotone ({0}): it has no parent beacon block root, and op-conductor can't store it")]
+    #[error("op-conductor cannot store a pre-Ecotone block ({0}), because it has no parent beacon block root")]
     BeforeEcotone(Version),
-    #[error("block {number} claims the hash {claimed}, but its content has {computed}")]
+    #[error("block {number} has the hash {claimed}, but its content hashes to {computed}")]
     Hash { number: u64, claimed: Hash, computed: Hash },
 }
 
@@ -56,9 +56,9 @@ pub enum EnvelopeError {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum PayloadError {
-    #[error("its {list} don't fit their offsets")]
+    #[error("the offsets of the {list} are invalid")]
     Offset { list: &'static str },
-    #[error("{what}: expected at most {most}, found {found}")]
+    #[error("the block has {found} {what}, but the maximum is {most}")]
     TooMany { what: &'static str, most: usize, found: usize },
 }
 
@@ -229,7 +229,7 @@ mod tests {
         let with = |change: fn(&mut Block<'_>)| {
             let mut block = Block::decode(GO[0]).unwrap();
             change(&mut block);
-            Envelope::new(&block).map(|_| ()).map_err(|error| error.to_string())
+            Envelope::new(&block).map(|_| ())
         };
         const WITHDRAWAL: Withdrawal = Withdrawal {
             index: Number([1; 8]),
@@ -237,17 +237,11 @@ mod tests {
             address: Hex([3; 20]),
             amount: Number([4; 8]),
         };
-        let undecodable = |what: &str| Err(format!("an execution payload that can't be decoded: {what}"));
+        let too_many = |what, most, found| Err(EnvelopeError::Undecodable(PayloadError::TooMany { what, most, found }));
         assert_eq!(with(|block| block.header.extra_data = Hex(vec![1; 32])), Ok(()));
-        assert_eq!(
-            with(|block| block.header.extra_data = Hex(vec![1; 33])),
-            undecodable("bytes of extra data: expected at most 32, found 33")
-        );
+        assert_eq!(with(|block| block.header.extra_data = Hex(vec![1; 33])), too_many("bytes of extra data", 32, 33));
         assert_eq!(with(|block| block.withdrawals = vec![WITHDRAWAL; 16]), Ok(()));
-        assert_eq!(
-            with(|block| block.withdrawals = vec![WITHDRAWAL; 17]),
-            undecodable("withdrawals: expected at most 16, found 17")
-        );
+        assert_eq!(with(|block| block.withdrawals = vec![WITHDRAWAL; 17]), too_many("withdrawals", 16, 17));
     }
 
     #[test]

@@ -102,16 +102,18 @@ fn finding(judged: Result<RightHash, EnvelopeError>) -> Option<Finding> {
     Some(match judged {
         Ok(RightHash::ForAll) => return None,
         Ok(RightHash::OnlyAsIsthmus) => {
-            let message = "an Isthmus block of a chain that never had a withdrawal, in the form V3: op-conductor leads with it, but op-node refuses it when op-conductor posts it to catch up";
+            let message = "this Isthmus block is stored as payload V3 because the chain has never had a withdrawal. The leader \
+                 can build on it, but op-node rejects it if op-conductor posts it to an execution client that is \
+                 behind";
             Finding::warning(FindingId::IsthmusBlockInV3, message)
         }
         Err(error @ EnvelopeError::Hash { .. }) => {
-            let message = format!("{error}: the entry was changed, and no client will take this block");
-            let hint = "compare the entry with that of another server: log diff";
+            let message = format!("{error}. The entry is corrupt, so execution clients will reject this block");
+            let hint = "run `log diff` to compare the entry with another server's log";
             Finding::error(FindingId::BlockHashMismatch, message).hint(hint)
         }
         Err(error) => {
-            Finding::warning(FindingId::CommandNotAPayload, format!("{error}: op-conductor ignores the entry"))
+            Finding::warning(FindingId::CommandNotAPayload, format!("{error}. op-conductor ignores this entry"))
         }
     })
 }

@@ -96,14 +96,18 @@ pub struct Head {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum NotAPayload {
-    #[error("not an execution payload: {len} bytes, the smallest has {MIN_LEN}")]
+    #[error("the data is too short for an execution payload ({len} bytes, minimum {MIN_LEN})")]
     Short { len: usize },
-    #[error("not an execution payload: a fixed part of {found} bytes, expected 508, 512, 528 or 560 (offset 468)")]
+    #[error(
+        "the data is not an execution payload, because its fixed-size part has {found} bytes instead of 508, 512, \
+         528 or 560 (read at offset 468)"
+    )]
     FixedLen { found: u32 },
-    #[error("not an execution payload: {len} bytes, the fixed part of {version} ends at {end}")]
+    #[error("the execution payload is truncated ({len} bytes, but {version} needs at least {end})")]
     Cut { len: usize, version: Version, end: usize },
     #[error(
-        "an execution payload in the form of op-conductor before 2024-01-20 (a version byte first): no release reads it today"
+        "the execution payload starts with a version byte, a format that op-conductor used before 2024-01-20 and \
+         that no current release can read"
     )]
     VersionByte,
 }

@@ -100,7 +100,7 @@ impl<'de, const BYTES: usize> Deserialize<'de> for Number<BYTES> {
             type Value = Number<BYTES>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "a number of at most {BYTES} bytes, as 0x and hexadecimal digits")
+                write!(f, "a 0x-prefixed hexadecimal number of at most {BYTES} bytes")
             }
 
             fn visit_u64<E: Error>(self, number: u64) -> Result<Number<BYTES>, E> {

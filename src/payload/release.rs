@@ -65,10 +65,14 @@ impl Tried {
     /// Way in which it was tried, in a few words.
     pub fn words(&self) -> String {
         match self {
-            Tried::Built { .. } => "tried on generated state".to_owned(),
-            Tried::Before { release } => format!("taken for {release}, the release before it, not tried itself"),
-            Tried::Between { release } => format!("not known: {release} reads less, and later ones read these"),
-            Tried::Like { release } => format!("like {release}, the nearest known, not tried itself"),
+            Tried::Built { .. } => "tested on generated state".to_owned(),
+            Tried::Before { release } => format!("not tested; assumed to behave like the previous release, {release}"),
+            Tried::Between { release } => {
+                format!("not tested; {release} supports fewer payload versions, and later releases support these")
+            }
+            Tried::Like { release } => {
+                format!("not tested; assumed to behave like the closest known release, {release}")
+            }
         }
     }
 
@@ -85,9 +89,9 @@ const V3: &[Version] = &[Version::V3];
 const V3_V4: &[Version] = &[Version::V3, Version::V4];
 /// raft takes a snapshot of a state machine that holds no payload: nil pointer. (consensus/raft_fsm.go Persist, the same
 /// in all of them)
-const EMPTY_SNAPSHOT: &str = "crashes at the first snapshot when it holds no payload (optimism #13363)";
-const V3_ONLY: &str =
-    "reads Ecotone payloads (V3) only: with an Isthmus head (V4) nobody sequences, and no log line says why";
+const EMPTY_SNAPSHOT: &str = "crashes at the first snapshot if no block has been committed (optimism #13363)";
+const V3_ONLY: &str = "supports only Ecotone payloads (V3), so it does not sequence on an Isthmus unsafe head (V4) and does not log \
+     the reason";
 
 /// The releases, oldest first. What came before Ecotone has no beacon root, and none of them reads it.
 /// (op-conductor/consensus/raft_fsm.go unmarshalSSZ of each tag; the release notes for dates and names)
@@ -141,7 +145,7 @@ const IMAGES: &str = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conduct
 
 /// The name is not that of a release.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected a release of op-conductor, such as one of {}, found {found:?}", RELEASES.map(|release| release.name).join(", "))]
+#[error("expected a release of op-conductor, but found {found:?} (known releases: {})", RELEASES.map(|release| release.name).join(", "))]
 #[non_exhaustive]
 pub struct UnknownRelease {
     /// The name that was asked for.

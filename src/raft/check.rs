@@ -39,7 +39,8 @@ impl LogChecker {
         let index = match Index::from_key(key) {
             Ok(index) => index,
             Err(error) => {
-                let message = format!("{error}: raft-boltdb panics on it or reads another index");
+                let message =
+                    format!("a log key is not a valid index ({error}), so raft-boltdb panics or reads a wrong index");
                 return self.findings.add(Finding::error(FindingId::KeyNotAnIndex, message));
             }
         };
@@ -59,7 +60,7 @@ impl LogChecker {
         let form = match &decode_log(value) {
             Ok(log) => {
                 self.check(index, log);
-                let message = "not in the form that raft-boltdb writes, though raft >= 1.6 reads it";
+                let message = "the entry's encoding differs from raft-boltdb's, but Raft 1.6 and later can read it";
                 self.add(index, FindingId::EntryNotCanonical, Severity::Note, message);
                 then(log);
                 EntryForm::of_unusual(value)
@@ -69,7 +70,7 @@ impl LogChecker {
                     index,
                     FindingId::EntryUndecodable,
                     Severity::Error,
-                    format!("{error}: raft panics at its start"),
+                    format!("{error}. Raft panics on this entry at startup"),
                 );
                 self.count(index, self.summary.last.map(|last| last.1).unwrap_or_default());
                 EntryForm::of_undecodable(index, value)
@@ -112,27 +113,28 @@ impl LogChecker {
     fn check_position(&mut self, index: Index, said: Index, term: Term) {
         if said != index {
             let message = format!(
-                "the entry says that it is index {said}: raft takes that number and looks for entries that are not there"
+                "the entry contains index {said}, which differs from its key, so Raft will look for entries that do \
+                 not exist"
             );
             self.add(index, FindingId::EntryIndexMismatch, Severity::Error, message);
         }
         if index == Index(0) {
-            let message = "an entry at index 0: raft treats a log that begins there as empty";
+            let message = "the log has an entry at index 0, so Raft treats the log as empty";
             self.add(index, FindingId::EntryAtIndexZero, Severity::Error, message);
         }
         if index.0 > LAST_NUMBER || term.0 > LAST_NUMBER {
-            let message = format!(
-                "index {index} of term {term}: too close to 2^64: the next one overflows, and raft begins at 0 again"
-            );
+            let message =
+                format!("index {index} or term {term} is close to 2^64, so it will overflow and wrap around to 0");
             self.add(index, FindingId::CounterNearOverflow, Severity::Error, message);
         }
         let Some((last, before)) = self.summary.last else { return };
         if last.0.checked_add(1) != Some(index.0) {
-            let message = format!("a gap: the entry before is {last}; raft panics with \"log not found\"");
+            let message = format!("the log has a gap after index {last}, so Raft panics with \"log not found\"");
             self.add(index, FindingId::LogGap, Severity::Error, message);
         }
         if term < before {
-            let message = format!("the term goes back from {before} to {term}: no raft log does that");
+            let message =
+                format!("the term decreases from {before} to {term}, which is impossible in a valid Raft log");
             self.add(index, FindingId::TermDecreases, Severity::Error, message);
         }
     }
@@ -143,7 +145,8 @@ impl LogChecker {
         *self.summary.by_type.entry(kind.to_byte()).or_default() += 1;
         match kind {
             LogType::Unknown(byte) => {
-                let message = format!("unknown type {byte}: raft panics when it applies the entry");
+                let message =
+                    format!("the entry has the unknown type {byte}, so Raft panics when it applies the entry");
                 self.add(index, FindingId::EntryTypeUnknown, Severity::Error, message);
             }
             LogType::Configuration => match decode_configuration(data) {
@@ -153,7 +156,7 @@ impl LogChecker {
                         index,
                         FindingId::ConfigurationUndecodable,
                         Severity::Error,
-                        format!("{error}: raft panics at its start"),
+                        format!("{error}. Raft panics on this entry at startup"),
                     );
                 }
             },
@@ -164,7 +167,7 @@ impl LogChecker {
                         index,
                         FindingId::ConfigurationUndecodable,
                         Severity::Error,
-                        format!("{error}: raft refuses to start"),
+                        format!("{error}. Raft does not start with this entry"),
                     );
                 }
             },
@@ -178,7 +181,7 @@ impl LogChecker {
                 index,
                 FindingId::ConfigurationInvalid,
                 Severity::Error,
-                format!("the configuration breaks raft's own rules: {error}"),
+                format!("the cluster configuration is invalid: {error}"),
             );
         }
         let taken = ConfigurationAt { index, term, configuration: Arc::new(configuration) };

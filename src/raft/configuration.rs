@@ -112,17 +112,17 @@ impl FromIterator<Server> for Configuration {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum ConfigurationError {
-    #[error("empty id for address {address:?}")]
+    #[error("the server at {address:?} has an empty id")]
     EmptyId { address: String },
-    #[error("empty address for id {id:?}")]
+    #[error("server {id:?} has an empty address")]
     EmptyAddress { id: String },
-    #[error("duplicate id {id:?}")]
+    #[error("two servers have the id {id:?}")]
     DuplicateId { id: String },
-    #[error("duplicate address {address:?}")]
+    #[error("two servers have the address {address:?}")]
     DuplicateAddress { address: String },
-    #[error("no voter")]
+    #[error("no server is a voter")]
     NoVoter,
-    #[error("suffrage {suffrage} of {id:?}: expected 0, 1 or 2")]
+    #[error("server {id:?} has the unknown suffrage {suffrage} (expected 0, 1 or 2)")]
     UnknownSuffrage { id: String, suffrage: u8 },
 }
 

@@ -8,17 +8,17 @@ const MAX_MESSAGE_CHARS: usize = 200;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum Error {
-    #[error("expected a key of 8 bytes, found {len}")]
+    #[error("the key has {len} bytes instead of 8")]
     KeyLen { len: usize },
-    #[error("not a raft log entry: {0}")]
+    #[error("cannot decode the Raft log entry: {0}")]
     Log(DecodeError),
-    #[error("not a raft configuration: {0}")]
+    #[error("cannot decode the Raft configuration: {0}")]
     Configuration(DecodeError),
-    #[error("meta.json: {0}")]
+    #[error("cannot decode meta.json: {0}")]
     SnapshotMeta(DecodeError),
-    #[error("meta.json: expected version 0 or 1, found {version}")]
+    #[error("meta.json has the unsupported version {version} (expected 0 or 1)")]
     SnapshotVersion { version: i64 },
-    #[error("{key}: expected 8 bytes, found {len}")]
+    #[error("the value of {key} has {len} bytes instead of 8")]
     StableLen { key: &'static str, len: usize },
 }
 

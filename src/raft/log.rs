@@ -210,11 +210,11 @@ impl EntryForm {
 impl fmt::Display for EntryForm {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            EntryForm::Usual => "as raft-boltdb writes them (v1 and v2 alike)",
-            EntryForm::NewTime => "as raft-boltdb 2.3 writes them with MsgpackUseNewTimeFormat",
-            EntryForm::WithoutTime => "as raft before 1.3 wrote them",
-            EntryForm::GoTool => "as op-conductor-init 0.1.0 to 0.1.2 (the Go tool) wrote them: raft can't read them",
-            EntryForm::Other => "as no known program writes them",
+            EntryForm::Usual => "in the standard encoding of raft-boltdb v1 and v2",
+            EntryForm::NewTime => "in the encoding of raft-boltdb 2.3 with MsgpackUseNewTimeFormat",
+            EntryForm::WithoutTime => "in the encoding of Raft before 1.3",
+            EntryForm::GoTool => "in the encoding of the Go tool 0.1.0 to 0.1.2, which Raft cannot read",
+            EntryForm::Other => "in an unknown encoding",
         })
     }
 }

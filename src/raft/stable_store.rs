@@ -82,31 +82,34 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
     let mut add = |id, severity, message: String| findings.push(Finding::with_severity(id, severity, message));
     let current = stable.term();
     if current.0 > LAST_NUMBER {
-        let message = format!("CurrentTerm is {current}: too close to 2^64: the term of a next election overflows");
+        let message =
+            format!("CurrentTerm is {current}, which is so close to 2^64 that a later election will overflow it");
         add(FindingId::CounterNearOverflow, Severity::Error, message);
     }
     if let Some((index, term)) = last
         && current < term
     {
         let message = format!(
-            "CurrentTerm is {current}, below the term {term} of entry {index}: the server would take part in elections that are over"
+            "CurrentTerm is {current}, but log entry {index} has the later term {term}, so the server could vote \
+             again in past elections"
         );
         add(FindingId::CurrentTermBelowLog, Severity::Error, message);
     }
     if let Some(vote) = stable.last_vote_term
         && vote > current
     {
-        let message = format!("LastVoteTerm is {vote}, above CurrentTerm {current}");
+        let message = format!("LastVoteTerm ({vote}) is higher than CurrentTerm ({current})");
         // Heartbeats are handled beside the main thread, which stores the next term and votes in it. (hashicorp/raft
         // net_transport.go handleCommand, raft.go processHeartbeat, electSelf)
         if vote.0 - current.0 == 1 {
-            let reason = "a heartbeat of the last leader can set the term back while the server votes in the next one";
-            add(FindingId::VoteTermAboveCurrent, Severity::Warning, format!("{message}: {reason}"));
+            let reason = "Raft itself can cause this if a heartbeat from the previous leader arrives while the server is \
+                 voting";
+            add(FindingId::VoteTermAboveCurrent, Severity::Warning, format!("{message}. {reason}"));
         } else {
             add(
                 FindingId::VoteTermAboveCurrent,
                 Severity::Error,
-                format!("{message}: the server voted in a term that it forgot"),
+                format!("{message}, so the server has lost a term in which it voted"),
             );
         }
     }
@@ -115,18 +118,22 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
             add(
                 FindingId::VoteIncomplete,
                 Severity::Warning,
-                "LastVoteCand without LastVoteTerm: raft writes the term first".to_owned(),
+                "LastVoteCand is stored without LastVoteTerm, although Raft always writes LastVoteTerm first"
+                    .to_owned(),
             );
         }
         (Some(_), None) => {
             let message =
-                "LastVoteTerm without LastVoteCand: what a crash between raft's two writes of a vote leaves".to_owned();
+                "LastVoteTerm is stored without LastVoteCand, which happens if the server crashes while it stores a \
+                 vote"
+                    .to_owned();
             add(FindingId::VoteIncomplete, Severity::Note, message);
         }
         _ => {}
     }
     if !stable.other.is_empty() {
-        let message = format!("{} key(s) that raft up to 1.8.0 doesn't have: it ignores them", stable.other.len());
+        let message =
+            format!("the stable store has {} unknown key(s), which Raft 1.8.0 and earlier ignore", stable.other.len());
         add(FindingId::StableKeyUnknown, Severity::Note, message);
     }
     findings

@@ -317,7 +317,8 @@ mod tests {
         let list = findings.finish();
         assert_eq!(list.len(), MAX_FINDINGS + 2);
         assert_eq!(list[MAX_FINDINGS].place.first_index, Some(1998), "the last error is kept");
-        assert_eq!(list[MAX_FINDINGS + 1].message, "799 more findings in this file are not shown");
+        let omitted = &list[MAX_FINDINGS + 1];
+        assert!(omitted.is(FindingId::FindingsOmitted) && omitted.message.contains("799"), "{omitted:?}");
     }
 
     #[test]

@@ -55,7 +55,7 @@ impl User {
 pub(super) fn check(node: &Node) -> Vec<Finding> {
     let Ok(directory) = node.path.metadata() else { return Vec::new() };
     let owner = User::owning(&directory);
-    let who = format!("a server that runs as the directory's owner, {},", owner.owner());
+    let who = format!("op-conductor running as the directory's owner ({})", owner.owner());
     closed_to(&owner, node, Severity::Warning, &who)
 }
 
@@ -68,16 +68,18 @@ pub(crate) fn owner_of(node: &Node) -> Option<User> {
 
 /// Checks them for the user that op-conductor will run as.
 pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
-    let who = format!("op-conductor as {}", user.owner());
+    let who = format!("op-conductor running as {}", user.owner());
     let mut found = closed_to(user, node, Severity::Error, &who);
     let real = node.path.canonicalize().unwrap_or_default();
     let closed = |above: &&Path| above.metadata().is_ok_and(|metadata| !user.may(WAY, &metadata));
     if let Some(above) = real.ancestors().skip(1).find(closed) {
         let message = format!(
-            "{who} can't enter {}, so it can't open the state in it, unless a container mounts the state itself",
+            "{who} cannot open the state because it cannot enter {}. This does not apply if a container mounts the \
+             state directly",
             above.display()
         );
-        let hint = "if op-conductor runs in no container, give that directory to the user, or let others enter it";
+        let hint = "unless op-conductor runs in a container, make its user the owner of that directory, or run `chmod o+x` \
+             on the directory";
         found.push(Finding::warning(FindingId::FilesNotAccessible, message).in_node(&node.id).hint(hint));
     }
     found
@@ -94,12 +96,14 @@ pub(super) fn against_parent(node: &Node) -> Option<Finding> {
     })?;
     let metadata = node.path.join(name).metadata().ok()?;
     let message = format!(
-        "it belongs to {}, mode {:04o}, and the directory around the server's to {}: if op-conductor runs as that user, it can't open it",
+        "the file has owner {} and mode {:04o}, so op-conductor cannot open it if it runs as {}, the owner of the \
+         storage directory",
         User::owning(&metadata).owner(),
         metadata.mode() & 0o777,
         user.owner()
     );
-    let hint = format!("--user says who op-conductor runs as; chown -R {} gives it the files", user.owner());
+    let hint =
+        format!("pass op-conductor's user with --user, or run `chown -R {}` on the server's directory", user.owner());
     Some(Finding::warning(FindingId::FilesNotAccessible, message).in_node(&node.id).in_file(name).hint(hint))
 }
 
@@ -113,10 +117,18 @@ fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Fin
         if user.may(needed, &metadata) {
             continue;
         }
-        let owner = if metadata.uid() == user.uid { "its owner".to_owned() } else { User::owning(&metadata).owner() };
+        let owner = User::owning(&metadata).owner();
+        let subject = if metadata.is_dir() { "directory" } else { "file" };
         let purpose = if needed & 0o2 == 0 { "" } else { " for writing" };
-        let message = format!("mode {:04o} of {owner}: {who} can't open it{purpose}", metadata.mode() & 0o777);
-        let hint = format!("chown -R {} and chmod -R u+rwX, or the owner that op-conductor runs as", user.owner());
+        let message = format!(
+            "{who} cannot open this {subject}{purpose}, because it has mode {:04o} and owner {owner}",
+            metadata.mode() & 0o777
+        );
+        let hint = format!(
+            "run `chown -R {}` and `chmod -R u+rwX` on the server's directory. If op-conductor runs as another user, \
+             pass that user to chown",
+            user.owner()
+        );
         let finding =
             Finding::with_severity(FindingId::FilesNotAccessible, severity, message).in_node(&node.id).hint(hint);
         found.push(if name.is_empty() { finding } else { finding.in_file(&name) });
@@ -160,7 +172,7 @@ mod tests {
         assert_eq!(messages(), [""; 0]);
         fs::set_permissions(&log, Permissions::from_mode(0o400)).unwrap();
         assert_eq!(messages().len(), 1);
-        assert!(messages()[0].starts_with("mode 0400 of its owner: "), "{:?}", messages());
+        assert!(messages()[0].contains("0400"), "{:?}", messages());
         let place = || check(&node)[0].place.file.clone();
         assert_eq!(place().as_deref(), Some(LOG_FILE));
         fs::set_permissions(dir.path(), Permissions::from_mode(0o500)).unwrap();
@@ -178,10 +190,11 @@ mod tests {
         assert!(check(&node).is_empty(), "root can write to any file");
 
         chown(dir.path(), Some(1000), Some(1000)).unwrap();
-        let messages: Vec<String> = check(&node).into_iter().map(|finding| finding.message).collect();
-        let expected =
-            "mode 0644 of 0:0: a server that runs as the directory's owner, 1000:1000, can't open it for writing";
-        assert_eq!(messages, [expected]);
+        let [finding] = &check(&node)[..] else { panic!("expected one finding") };
+        assert_eq!((finding.id, finding.place.file.as_deref()), ("NODE-007", Some(LOG_FILE)));
+        for fact in ["0644", " 0:0", "1000:1000"] {
+            assert!(finding.message.contains(fact), "{}", finding.message);
+        }
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub(super) fn check(
         }
         Some(Err(reason)) => reason,
     };
-    let message = format!("not a description of the cluster, so the state was not compared with it: {reason}");
+    let message = format!("the file is invalid, so the state was not compared with it: {reason}");
     findings.push(Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE));
     Ok(())
 }
@@ -34,19 +34,22 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
     // Each recovery has an index of its own.
     let is_other = |node: &Node| node.is_recovered() && node.log.first.is_some_and(|(index, _)| index != first);
     if nodes.iter().any(is_other) {
-        let message = "it describes the cluster before its recovery, so the state was not compared with it";
+        let message = "the file describes the cluster before its recovery, so the state was not compared with it";
         let finding = Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE);
-        findings.push(finding.hint("remove it, or take the one that `recover apply` wrote"));
+        findings.push(finding.hint("delete the file, or replace it with the one that `recover apply` wrote"));
         return;
     }
     for node in nodes {
         let at_first = node.log.first_configuration.as_ref().filter(|at| at.index == first);
         if at_first.is_some_and(|at| *at.configuration != described) {
             let message = format!(
-                "the configuration at index {first} is not that of {CLUSTER_FILE}: this is the state of another cluster"
+                "the members at index {first} differ from those in {CLUSTER_FILE}, so the state and that file belong \
+                 to different clusters"
             );
             let finding = Finding::error(FindingId::ForeignState, message).in_node(&node.id).at_index(first.0);
-            findings.push(finding.hint("remove the description or the directories of the other cluster"));
+            findings.push(finding.hint(
+                "move either cluster.json or the server directories away, whichever belongs to the other cluster",
+            ));
         }
     }
     let whole = nodes.iter().all(Node::is_planned) && nodes.len() == description.servers.len();
@@ -57,13 +60,13 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
         && winners.iter().any(|id| *id != description.leader)
     {
         let message = format!(
-            "{CLUSTER_FILE} names {:?} as the first leader, but the election is open to: {}",
+            "{CLUSTER_FILE} names {:?} as the initial leader, but the first election can be won by {}",
             description.leader,
             winners.join(", ")
         );
         findings.push(
             Finding::error(FindingId::InitialLeaderUncertain, message)
-                .hint("generate all servers again, with one call"),
+                .hint("generate the state of all servers again with a single `generate` command"),
         );
     }
 }

@@ -26,7 +26,8 @@ pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
     let of_place = |(path, server): (&Path, Option<&str>)| match durable::pending(path) {
         Ok(all) => all.iter().map(|it| server.iter().fold(interruption(it), |it, id| it.in_node(id))).collect(),
         Err(error) => {
-            let message = format!("what an interrupted call left behind can't be read: {}", with_sources(&error));
+            let message =
+                format!("cannot read the files that an interrupted command left behind: {}", with_sources(&error));
             vec![Finding::warning(FindingId::CommandUnfinished, message)]
         }
     };
@@ -34,25 +35,34 @@ pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
 }
 
 fn interruption(pending: &Pending) -> Finding {
-    let half = |rest: &str| {
-        Finding::error(FindingId::ReplacementInterrupted, format!("a replacement was interrupted half-way{rest}"))
-    };
-    let unsure = |rest: &str| Finding::warning(FindingId::CommandUnfinished, format!("a command {rest}"));
     let finding = match &pending.decided {
-        Decided::Unknown if pending.is_trusted => half(", and its journal was removed"),
-        Decided::Unknown => unsure(&format!(
-            "of another user ({}) is running or was interrupted, and its staging directory can't be read",
-            pending.uid
-        )),
+        Decided::Unknown if pending.is_trusted => Finding::error(
+            FindingId::ReplacementInterrupted,
+            "a command was interrupted while it was replacing the state, and its journal has been deleted",
+        ),
+        Decided::Unknown => {
+            let message = format!(
+                "a command of another user (uid {}) is still running or was interrupted, and its staging directory \
+                 cannot be read",
+                pending.uid
+            );
+            Finding::warning(FindingId::CommandUnfinished, message)
+        }
         Decided::Entries(journal) => {
             let entries: Vec<&str> = journal.entries.iter().map(|entry| entry.name.as_str()).collect();
-            half(&format!(": some of {} may be old and some new", entries.join(", ")))
+            let message = format!(
+                "a command was interrupted while it was replacing {}, so old and new state may be mixed",
+                entries.join(", ")
+            );
+            Finding::error(FindingId::ReplacementInterrupted, message)
         }
-        Decided::Nothing => {
-            unsure("was interrupted before it changed anything or after it changed all, or is still running")
-        }
+        Decided::Nothing => Finding::warning(
+            FindingId::CommandUnfinished,
+            "this staging directory belongs to a command that is still running, or that was interrupted before or \
+             after it replaced the state",
+        ),
     };
-    let hint = "run the interrupted command again, or any command that writes: it cleans this up first";
+    let hint = "run the interrupted command again. Every command that writes state cleans up this directory first";
     finding.in_file(&pending.stage.file_name().unwrap_or_default().to_string_lossy()).hint(hint)
 }
 
@@ -79,9 +89,10 @@ pub(super) fn nested(path: &Path, servers: &Servers, findings: &mut Vec<Finding>
 fn beside(names: &[String]) -> Option<Finding> {
     let names = names.join(", ");
     let message = format!(
-        "beside the servers' directories, where op-conductor never looks: {names}. They may be a copy of one server's, as `rsync -a ID/ .` makes it"
+        "op-conductor ignores these Raft files because they are outside any server directory: {names}. They may have \
+         been copied from a server's directory, for example by `rsync -a ID/ .`"
     );
-    let hint = "once all servers are sound without them, move them away";
+    let hint = "check that all servers pass `verify`, and then move these files away";
     (!names.is_empty()).then(|| Finding::warning(FindingId::FilesOutsideServerDirectory, message).hint(hint))
 }
 
@@ -97,9 +108,11 @@ fn names(path: &Path) -> Vec<String> {
 
 fn too_deep(id: &str) -> Finding {
     let message = format!(
-        "there is state in {id}/{id}: op-conductor uses it only if {id} is its storage directory, and else what is beside it, or nothing"
+        "the nested directory {id}/{id} contains Raft state, which op-conductor ignores unless its storage directory \
+         is {id}"
     );
-    let hint = "see --raft.storage.dir; only if it is the directory around both, and the inner state is meant, stop op-conductor and move that one level up";
+    let hint = "if --raft.storage.dir is the parent of the outer directory and the nested state is the correct one, stop \
+         op-conductor and move that state up one level";
     Finding::warning(FindingId::NestedDirectory, message).in_node(id).hint(hint)
 }
 
@@ -128,20 +141,20 @@ fn without_state(path: &Path) -> Option<Finding> {
             let target = fs::read_link(path).unwrap_or_default();
             (
                 FindingId::DanglingSymlink,
-                format!("the directory is a symbolic link to {}, which isn't there", target.display()),
+                format!("the server's directory is a symbolic link to {}, which does not exist", target.display()),
             )
         }
         Err(_) => return None,
-        Ok(metadata) if !metadata.is_dir() => (FindingId::MemberDirectoryEmpty, "it is not a directory".to_owned()),
-        Ok(_) if is_empty(path) => (FindingId::MemberDirectoryEmpty, "the directory is empty".to_owned()),
-        Ok(_) => (FindingId::MemberDirectoryEmpty, "the directory has none of raft's files".to_owned()),
+        Ok(metadata) if !metadata.is_dir() => {
+            (FindingId::MemberDirectoryEmpty, "the server's path is not a directory".to_owned())
+        }
+        Ok(_) if is_empty(path) => (FindingId::MemberDirectoryEmpty, "the server's directory is empty".to_owned()),
+        Ok(_) => (FindingId::MemberDirectoryEmpty, "the server's directory contains no Raft files".to_owned()),
     };
-    let consequence = match path.is_dir() {
-        true => "would start there as a new server, which has forgotten its votes and entries",
-        false => "can't start there",
-    };
-    let message = format!("{what}: is a volume not mounted? op-conductor {consequence}");
-    let hint = "mount the volume before the start; if the server runs on another machine, remove what is here";
+    let consequence =
+        if path.is_dir() { "would start without its votes and log entries" } else { "cannot start on this path" };
+    let message = format!("{what}, possibly because a volume is not mounted. op-conductor {consequence}");
+    let hint = "mount the volume before you start op-conductor. If the server runs on another host, remove this path";
     Some(Finding::error(id, message).hint(hint))
 }
 
@@ -159,12 +172,14 @@ pub(super) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Fin
             continue;
         }
         let message = format!(
-            "its state {}, and what it replaced in {} had block {}: what was confirmed since is lost if this server helps to elect a leader without it",
-            now.map_or_else(|| "has no block".to_owned(), |now| format!("ends with block {}", now.number)),
+            "the current state {}, but the replaced state in {} has block {}. Committed blocks will be lost if this \
+             server helps to elect a leader that lacks them",
+            now.map_or_else(|| "has no block".to_owned(), |now| format!("ends at block {}", now.number)),
             path.display(),
             had.number
         );
-        let hint = "start it only if all servers were set back on purpose; else put that state back, or add this server again with an empty directory";
+        let hint = "start this server only if you rolled back all servers on purpose. Otherwise, put the replaced state \
+             back, or remove and re-add the server with an empty directory";
         findings.push(Finding::warning(FindingId::NewerStateReplaced, message).in_node(&node.id).hint(hint));
     }
 }

@@ -29,11 +29,12 @@ pub(super) fn check(nodes: &[Node]) -> Vec<Finding> {
             let finding = too_long(store).or_else(as_text);
             found.extend(finding.map(|finding| finding.in_node(&node.id).in_file(name)));
         }
-        let message =
-            "op-conductor doesn't read this file, unlike Consul, Nomad and Vault: the members stay those of the log";
+        let message = "unlike Consul, Nomad and Vault, op-conductor ignores this file, so it does not change the cluster's \
+             members";
         let peers = node.path.join(PEERS_FILE).is_file().then(|| Finding::note(FindingId::UnusedPeersFile, message));
-        let peers = peers
-            .map(|it| it.in_file(PEERS_FILE).hint("where a quorum is lost, use `recover plan`; else remove the file"));
+        let peers = peers.map(|it| {
+            it.in_file(PEERS_FILE).hint("delete the file. To recover from a lost quorum, use `recover plan`")
+        });
         found.extend(peers.map(|finding| finding.in_node(&node.id)));
     }
     found
@@ -63,17 +64,17 @@ fn read_sample(path: &Path) -> Option<Vec<u8>> {
 fn as_text(path: &Path) -> Option<Finding> {
     let sample = read_sample(path)?;
     if let Some((what, hint)) = text_instead(&sample) {
-        let message = format!("it is {what}, and no database");
+        let message = format!("the file is not a database, but {what}");
         return Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint(hint));
     }
     let change = match text_change(&sample)? {
         TextChange::CarriageReturns if !has_grown_by_returns(path) => return None,
-        TextChange::CarriageReturns => "each line feed has a carriage return before it",
-        TextChange::Reencoded => "all of it is UTF-8, which no database is",
+        TextChange::CarriageReturns => "every line feed is preceded by a carriage return",
+        TextChange::Reencoded => "the content was converted to UTF-8",
     };
     let message =
-        format!("{change}: the file was copied as text, so nothing in it is where it should be; the original is sound");
-    Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint("copy it again in binary mode"))
+        format!("the file is corrupt because it was copied in text mode ({change}). The original file is not affected");
+    Some(Finding::error(FindingId::DatabaseCopiedAsText, message).hint("copy the original file again in binary mode"))
 }
 
 /// Kind of a text that somebody brought in place of a database, and the way to that; none for bytes that may be a database which was
@@ -88,19 +89,19 @@ fn text_instead(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     // The number of the first page, and gzip's first bytes.
     let begins = |with: [&str; 2]| with.iter().any(|with| start.starts_with(with));
     let is_of = |is_one: fn(u8) -> bool| text.bytes().all(|byte| byte.is_ascii_whitespace() || is_one(byte));
-    let again = "download it again: the address or the login was wrong, or the file isn't there any more";
+    let again = "check the URL and the credentials, make sure that the file still exists, and download it again";
     Some(if start.starts_with("version https://git-lfs.github.com/") {
-        ("a pointer of git-lfs", "run `git lfs pull` in the repository, and copy the file from there again")
+        ("a Git LFS pointer", "run `git lfs pull` in the repository, and copy the file again")
     } else if start.starts_with('<') {
-        ("HTML or XML, such as a server's answer in place of the file", again)
+        ("HTML or XML, such as an error page from a failed download", again)
     } else if start.starts_with('{') {
-        ("JSON, such as a server's answer in place of the file", again)
+        ("JSON, such as an error response from a failed download", again)
     } else if begins(["0000", "1f8b"]) && is_of(|byte| byte.is_ascii_hexdigit()) {
-        ("hexadecimal text", "decode it: `xxd -r -p FILE > NEW`")
+        ("hexadecimal text", "decode the file with `xxd -r -p FILE > NEW`")
     } else if begins(["AAAA", "H4sI"]) && is_of(|byte| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte)) {
-        ("base64 text", "decode it: `base64 -d FILE > NEW`")
+        ("base64 text", "decode the file with `base64 -d FILE > NEW`")
     } else {
-        ("text", "bring the database itself")
+        ("plain text", "replace the file with the original database")
     })
 }
 
@@ -136,17 +137,25 @@ fn too_long(store: &Store) -> Option<Finding> {
     let (len, used) = (store.file_len?, store.page_count.saturating_mul(store.page_size as u64));
     if len >= LONGEST_MAPPED {
         let message = format!(
-            "the file is {} TiB long, of which the database uses {used} bytes: bbolt can't map it (\"cannot allocate memory\", \"mmap too large\"), so op-conductor doesn't start",
+            "op-conductor cannot start because the file is too large for bbolt to map into memory (\"cannot allocate \
+             memory\", \"mmap too large\"). Its size is {} TiB, but the database uses only {used} bytes",
             len >> 40
         );
-        return Some(Finding::error(FindingId::FileTooLong, message).hint("`compact` makes it small"));
+        return Some(
+            Finding::error(FindingId::FileTooLong, message)
+                .hint("stop the server, and run `compact --in-place` to shrink the file"),
+        );
     }
     let is_long = store.page_size > 0 && len.saturating_sub(used) > MOST_SPARE;
     let long = if len >> 40 > 0 { format!("{} TiB", len >> 40) } else { format!("{} GiB", len >> 30) };
     let message = format!(
-        "the file is {long} long, of which the database uses {used} bytes: it is sparse, or was made longer by something else"
+        "the file's size is {long}, but the database uses only {used} bytes. The file is sparse, or another program \
+         extended it"
     );
-    is_long.then(|| Finding::warning(FindingId::FileTooLong, message).hint("`compact` makes it small"))
+    is_long.then(|| {
+        Finding::warning(FindingId::FileTooLong, message)
+            .hint("stop the server, and run `compact --in-place` to shrink the file")
+    })
 }
 
 #[cfg(test)]
@@ -173,16 +182,18 @@ mod tests {
         let pointer = "version https://git-lfs.github.com/spec/v1\r\noid sha256:4d7a\r\nsize 65536\r\n";
         for (text, expected) in [
             (pointer, "git lfs pull"),
-            ("\n<!DOCTYPE html><title>404</title>", "download it again"),
-            ("<?xml version=\"1.0\"?><Error><Code>NoSuchKey</Code></Error>", "download it again"),
-            ("{\"message\": \"Not Found\"}", "download it again"),
+            ("\n<!DOCTYPE html><title>404</title>", "HTML"),
+            ("<?xml version=\"1.0\"?><Error><Code>NoSuchKey</Code></Error>", "XML"),
+            ("{\"message\": \"Not Found\"}", "JSON"),
             ("AAAAAAAA\nAAAE+/==\n", "base64 -d"),
             ("0000 0000 edda 0ced\n", "xxd -r -p"),
-            ("Ask Anna\n", "bring the database"),
-            ("see the wiki.\n", "bring the database"),
         ] {
             assert!(of(text).contains(expected), "{text}: {}", of(text));
         }
+        // Plain text may consist of base64 characters only.
+        assert!(!of("see the wiki.\n").is_empty());
+        assert_eq!(of("Ask support\n"), of("see the wiki.\n"));
+        assert!(!of("Ask support\n").contains('`'), "no command decodes plain text");
         assert_eq!([of("a\0b"), of("a\u{fffd}"), of(""), of("\n")], [""; 4], "these were changed, or are empty");
     }
 

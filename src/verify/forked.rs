@@ -25,12 +25,14 @@ pub(super) fn forked(nodes: &[Node], histories: &[History], findings: &mut Vec<F
         let elected =
             history.last_elected().filter(|(_, own)| *own > term).map(|(_, own)| format!("entries of term {own}"));
         let snapshot = node.snapshots.listed.first().filter(|meta| lack(meta.index, meta.term));
-        let snapshot = || snapshot.map(|meta| format!("a snapshot to entry {} of term {}", meta.index, meta.term));
+        let snapshot = || snapshot.map(|meta| format!("a snapshot up to entry {} of term {}", meta.index, meta.term));
         let Some(own) = elected.or_else(snapshot).or_else(|| confirmed_blocks(node, history, &holders)) else {
             continue;
         };
         let message = format!(
-            "it has {own}, but not entry {index} of term {term}, which {} have confirmed: it ran with another chain or copy of this cluster, or they were restored and went on without it",
+            "this server has {own}, but lacks entry {index} of term {term}, which is committed on {}. Either it ran \
+             in another cluster or in a copy of this one, or the other servers were restored and continued without \
+             it",
             holders.iter().map(|(holder, _)| holder.id.as_str()).collect::<Vec<_>>().join(", ")
         );
         findings.push(Finding::error(FindingId::ConfigurationsDiffer, message).in_node(&node.id).at_index(index.0));
@@ -41,7 +43,7 @@ pub(super) fn forked(nodes: &[Node], histories: &[History], findings: &mut Vec<F
 fn confirmed_blocks(node: &Node, history: &History, holders: &[(&Node, &History)]) -> Option<String> {
     let shared = holders.iter().map(|(holder, its)| history.matched(node, its, holder)).max()?;
     let blocks = Successive::from(node, Index(shared.0.saturating_add(1)))?;
-    Some(format!("blocks {} to {}, each on the one before", blocks.first, blocks.last))
+    Some(format!("consecutive blocks {} to {}", blocks.first, blocks.last))
 }
 
 /// An entry that a quorum stored in the term in which it was appended: each later leader has it.
@@ -129,11 +131,13 @@ pub(super) fn shared_addresses(nodes: &[Node], kin: &[&Node]) -> Vec<Finding> {
     let shared = |other: &Server| {
         let Server { id, address, .. } = &**at(other).filter(|own| own.id != other.id)?;
         let message = format!(
-            "{id} and {}, members of two clusters, are both at {address}: both leaders write to the server there, and blocks can be lost",
+            "{id} and {} belong to different clusters but have the same address, {address}. Both leaders replicate \
+             to the server at that address, so blocks can be lost",
             other.id
         );
         let hint = format!(
-            "Remove the one of {id} and {} that isn't at {address}, by conductor_removeServer on its leader.",
+            "find out whether {id} or {} listens at {address}, and remove the other one by calling \
+             conductor_removeServer on the leader of its cluster",
             other.id
         );
         Some(Finding::error(FindingId::AddressSharedByClusters, message).hint(hint))

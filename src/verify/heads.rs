@@ -24,27 +24,10 @@ pub(crate) fn latest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<He
 pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec<Finding>) {
     let headless: Vec<&Node> =
         nodes.iter().filter(|node| node.known_log().is_some_and(|log| log.count > 0) && node.head.is_none()).collect();
-    let finding = |of: &[&Node]| {
-        let place = match of.iter().any(|node| !node.snapshots.listed.is_empty()) {
-            true => "no payload in the log, and none that can be read in the newest snapshot",
-            false => "no payload and no snapshot",
-        };
-        let message = format!(
-            "{place}: op-conductor finds \"no unsafe head\" and does not sequence; releases before the fix crash at their first snapshot (optimism #13363)"
-        );
-        let stands = match nodes.iter().any(Node::has_run) {
-            true => {
-                "`explain 'no unsafe head'` has the calls that start it. This state has run, so it must not be generated again"
-            }
-            false => "generate again with its last block (--execution-rpc)",
-        };
-        let hint = format!("if the chain runs elsewhere, move it here with `handover`; if it stands still, {stands}");
-        Finding::warning(FindingId::NoUnsafeHead, message).hint(hint)
-    };
     if headless.len() == nodes.len() && !headless.is_empty() {
-        findings.push(finding(&headless));
+        findings.push(no_unsafe_head(&headless, nodes));
     } else {
-        findings.extend(headless.iter().map(|node| finding(&[*node]).in_node(&node.id)));
+        findings.extend(headless.iter().map(|node| no_unsafe_head(&[*node], nodes).in_node(&node.id)));
     }
     let Some(release) = release else { return };
     for node in nodes {
@@ -53,16 +36,45 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
         let versions = versions.chain(in_snapshot.map(|version| (version, true)));
         for (version, is_snapshot) in versions.filter(|(version, _)| !release.can_read(*version)) {
             let tag = release.name;
-            let (what, effect) = match is_snapshot {
-                true => ("the snapshot's payload is", "it doesn't start"),
-                false => ("payloads", "it never starts sequencing on them, and says nothing"),
+            let message = if is_snapshot {
+                format!("op-conductor {tag} cannot decode the {version} payload in the snapshot, so it will not start")
+            } else {
+                format!(
+                    "op-conductor {tag} cannot decode the {version} payloads in the log, so it will not start \
+                     sequencing on them and will not log the reason"
+                )
             };
-            let message = format!("{what} of form {version}, which op-conductor {tag} can't decode: {effect}");
             let finding = Finding::error(FindingId::PayloadUnreadableByRelease, message).in_node(&node.id);
             let finding = if is_snapshot { finding.in_file(SNAPSHOTS_DIR) } else { finding };
-            findings.push(finding.hint(format!("releases that read {version}: {}", Release::that_read(version))));
+            findings
+                .push(finding.hint(format!("use a release that supports {version}: {}", Release::that_read(version))));
         }
     }
+}
+
+/// Returns the warning that the `headless` servers, which are some or all of `nodes`, have no unsafe head.
+fn no_unsafe_head(headless: &[&Node], nodes: &[Node]) -> Finding {
+    let has_snapshot = headless.iter().any(|node| !node.snapshots.listed.is_empty());
+    let evidence = if has_snapshot {
+        "neither the log nor the latest snapshot contains a readable block"
+    } else {
+        "the state contains no block and no snapshot"
+    };
+    let message = format!(
+        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. Releases without the \
+         upstream fix also crash at their first snapshot (optimism #13363)"
+    );
+    let if_halted = if nodes.iter().any(Node::has_run) {
+        "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate this state again, \
+         because it has been used"
+    } else {
+        "generate the state again with --execution-rpc"
+    };
+    let hint = format!(
+        "if another sequencer is producing blocks, move sequencing to this cluster with `handover`. If the chain is \
+         halted, {if_halted}"
+    );
+    Finding::warning(FindingId::NoUnsafeHead, message).hint(hint)
 }
 
 /// Reports servers whose highest block has the number of another server's, but not its hash.
@@ -78,7 +90,8 @@ pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
         let (usual, usual_hash) = claims[position];
         for (node, hash) in claims.iter().filter(|(_, hash)| *hash != usual_hash) {
             let message = format!(
-                "the highest stored block is {number} ({}), but {} has another block with this number ({}): one of them was never committed",
+                "the latest block, {number}, has hash {0} on this server but hash {2} on {1}, so one of the two \
+                 blocks was never committed",
                 Hash(*hash),
                 usual.id,
                 Hash(usual_hash)
@@ -103,14 +116,15 @@ pub(super) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
         let (usual, usual_crc) = checksums[position];
         for (node, meta) in snapshots.iter().filter(|(_, meta)| meta.crc != usual_crc) {
             let message = format!(
-                "the snapshot of entry {index} (term {term}) holds another state than that of {}: the state machines have diverged",
+                "the snapshot at index {index} (term {term}) differs from the snapshot of {} at the same index, so \
+                 the state of the two servers has diverged",
                 usual.id
             );
             findings.push(
                 Finding::error(FindingId::SnapshotsConflict, message)
                     .in_node(&node.id)
                     .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
-                    .hint("compare the block that `snapshot show` prints with the chain"),
+                    .hint("run `snapshot show` on both servers, and compare the blocks with the chain"),
             );
         }
     }

@@ -20,7 +20,7 @@ pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut seen: Vec<(&Node, Trace<'_>)> = Vec::new();
     for node in nodes {
         if let Some(id) = planned_for_other(node) {
-            let message = format!("it has the state that was generated for {id}");
+            let message = format!("this directory contains the state that was generated for {id}");
             findings.push(Finding::error(FindingId::DirectoryOfOtherServer, message).in_node(&node.id));
             continue;
         }
@@ -71,13 +71,14 @@ impl Trace<'_> {
 
     fn compare(&self, other: &Trace<'_>, id: &str) -> Option<Finding> {
         if let Some((name, _)) = self.files.iter().find(|file| other.files.contains(file)) {
-            let message = format!("its {name} is the same file as that of {id}: two servers can't run on one database");
+            let message = format!("this server and {id} share one {name} file, but each server needs its own database");
             return Some(Finding::error(FindingId::DirectoryOfOtherServer, message));
         }
         let snapshot = self.snapshot.filter(|_| self.stable == other.stable);
         let snapshot = snapshot.filter(|meta| other.snapshot.is_some_and(|known| known.id == meta.id))?;
         let message = format!(
-            "its snapshot was taken in the same millisecond as that of {id}: its directory looks like a copy, and if it is one, the server has forgotten its own votes"
+            "this snapshot was taken in the same millisecond as the snapshot of {id}, so the directory may be a \
+             copy. If it is, this server has lost its own votes"
         );
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
         Some(Finding::warning(FindingId::DirectoryOfOtherServer, message).in_file(&file))
@@ -95,11 +96,14 @@ pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut 
         let only = known.first().filter(|_| known.len() == 1 && nodes.len() == 2);
         let Some(known) = alike.or(only) else { continue };
         let message = format!(
-            "it is empty, and no member has this id: op-conductor runs here under it, and its state is that of {}",
+            "this directory has no log entries and is not named after a member, so op-conductor was probably started \
+             with the wrong server id. The existing state belongs to {}",
             known.id
         );
-        let hint =
-            format!("Start op-conductor with --raft.server.id={}, unless this is a server to be added.", known.id);
+        let hint = format!(
+            "restart op-conductor with --raft.server.id={}, unless this is a new server that you are adding",
+            known.id
+        );
         findings.push(Finding::error(FindingId::ServerIdMismatch, message).in_node(&node.id).hint(hint));
     }
 }
@@ -125,13 +129,16 @@ fn alone(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
     let is_of_several = |end: &(Index, Term)| node.log.first.is_some_and(|(_, first)| end.1.0 > first.0 + 1);
     let received = match planned_end(node).filter(is_of_several) {
         Some((index, _)) => format!("entry {index} was generated for several servers"),
-        None if term > vote => format!("entry {last} is of term {term}, and its own last vote of term {vote}"),
+        None if term > vote => format!("entry {last} has term {term}, although the server last voted in term {vote}"),
         None => return None,
     };
     let message = format!(
-        "by its own entry 1 it is the only member, but {received}: it was started on an empty disk with --raft.bootstrap=true, and follows a leader. When that pauses, it leads alone, and the blocks that it confirms are lost"
+        "entry 1 lists this server as the only member, but {received}. The server was started on an empty disk with \
+         --raft.bootstrap=true and now follows another leader. If it loses contact with that leader, it will elect \
+         itself, and the blocks that it commits will be lost"
     );
-    let hint = "if another server leads, remove this one there, and add it again with an empty directory and --raft.bootstrap=false. If none does, this can be the only copy: change nothing";
+    let hint = "if another server is the leader, remove this server from the cluster and re-add it with an empty directory \
+         and --raft.bootstrap=false. Otherwise, change nothing, because this may be the only copy of the state";
     Some(Finding::error(FindingId::BootstrappedAlone, message).in_node(&node.id).at_index(1).hint(hint))
 }
 
@@ -140,9 +147,11 @@ fn unprotected(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
     let is_early = node.log.first.is_some_and(|(_, term)| term <= Term(2));
     let voter = at.voters().next().filter(|_| is_early && at.voters().count() > 1)?;
     planned_end(node)?;
-    let message = "a release up to 0.3.0 generated this cluster: a server that comes back on an empty disk with --raft.bootstrap=true would take itself for the only member, and blocks could be lost";
+    let message = "this cluster was generated by release 0.3.0 or earlier. If a server restarts on an empty disk with \
+         --raft.bootstrap=true, it will consider itself the only member, and blocks could be lost";
     let call = serde_json::json!([voter.id, voter.address, 0]);
-    let hint = format!("one call on the leader prevents it, and changes no member: conductor_addServerAsVoter {call}");
+    let hint =
+        format!("to prevent this without changing the members, call conductor_addServerAsVoter {call} on the leader");
     Some(Finding::note(FindingId::BootstrapCouldLeadAlone, message).hint(hint))
 }
 

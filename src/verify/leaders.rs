@@ -19,13 +19,14 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
         };
         let Some(node) = nodes.iter().find(is_short) else { continue };
         let message = format!(
-            "it led term {term}, and {} has entry {} of that term, but its own log ends with entry {} of term {}: the log is older than the rest",
+            "this server was the leader of term {term}, and {} has entry {} of that term, but this log ends at entry \
+             {} of term {}. A leader stores each entry before it replicates it, so this log is outdated",
             newest.id,
             newest.last().0,
             node.last().0,
             node.last().1
         );
-        let hint = "a leader stores each entry before it sends it; copy the directory again, or add the server again";
+        let hint = "if this directory is a copy, copy it again with `backup`. Otherwise, remove and re-add the server";
         findings.push(
             Finding::error(FindingId::LeaderEntryMissing, message).in_node(&node.id).in_file(LOG_FILE).hint(hint),
         );
@@ -36,7 +37,8 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
 pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
     for [Rival { id, voters, members }, newest] in rivals(nodes) {
         let message = format!(
-            "the votes of {} are enough for it by the members of entry {members}, and those of {} for {} by the members of entry {}: two can lead at once, and these are two clusters",
+            "the servers form two clusters that can each elect a leader. This server can win with the votes of {0} \
+             (configuration at index {members}), and {2} can win with the votes of {1} (configuration at index {3})",
             voters.join(", "),
             newest.voters.join(", "),
             newest.id,
@@ -56,9 +58,11 @@ pub(super) fn votes_for_own_machine(nodes: &[Node], members: &Configuration, fin
             continue;
         }
         let message = format!(
-            "its vote of term {term} is for {address}, which means another machine on each server: if two servers call themselves so, both can lead in one term, and blocks are lost"
+            "in term {term}, this server voted for {address}, which refers to a different host on each server. If \
+             two servers advertise this address, both can become the leader in one term, and blocks can be lost"
         );
-        let hint = "--consensus.advertised must mean the address that the others dial on the server itself too: see its /etc/hosts";
+        let hint = "on every host, make --consensus.advertised resolve to the address that the other servers use. Check \
+             /etc/hosts";
         findings.push(
             Finding::warning(FindingId::VotesForLocalAddress, message)
                 .in_node(&node.id)
@@ -81,7 +85,8 @@ pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mu
         let matched = histories[position].matched(newest, history, node);
         if mine > Index(1) && matched < mine && theirs.0 <= matched.0.saturating_add(1) {
             let message = format!(
-                "its log begins at {mine}, and differs from that of {} from there on: raft can't find the entry before it, so this server can never follow a leader that has that log",
+                "the log starts at index {mine} and diverges from {} at that index. Raft needs the preceding entry \
+                 to repair the log, so this server cannot replicate from a leader that has the other log",
                 newest.id
             );
             let finding = Finding::warning(FindingId::LogUnrepairable, message);

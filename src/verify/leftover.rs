@@ -37,7 +37,8 @@ pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
             return Vec::new();
         }
         let message = format!(
-            "the directory is {blocks_behind} blocks behind {}, and ends before that server joined the cluster. It may be a leftover copy from a cloned disk",
+            "this state is {blocks_behind} blocks behind {}, and its log ends before that server joined the cluster. \
+             It may be a leftover copy from a cloned disk",
             newest.id
         );
         let hint = format!("if {} runs on another host, move this directory away and do not start it", node.id);

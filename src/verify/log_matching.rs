@@ -139,7 +139,8 @@ pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Er
 pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
     for Odd { node, usual, index, term, .. } in find(logs)? {
         let message = format!(
-            "the entry of term {term}, or the term of the one before it, differs from that of {}: raft compares only index and term here and would never notice",
+            "the log diverges from {} at this entry of term {term}, or at the entry before it. Raft will not detect \
+             this, because it compares only the index and the term",
             nodes[usual].id
         );
         findings.push(Finding::error(FindingId::LogsDiverge, message).in_node(&nodes[node].id).at_index(index));

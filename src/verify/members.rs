@@ -48,7 +48,8 @@ impl Expected {
 
 fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
     let Configuration { servers } = at.configuration.as_ref();
-    let hint = "the file or the cluster is out of date: change the members on the leader by conductor_addServerAsVoter or conductor_removeServer, or the file";
+    let hint = "correct the file of expected members, or change the cluster's members by calling conductor_addServerAsVoter \
+         or conductor_removeServer on the leader";
     let mut found = Vec::new();
     let mut add = |id, message: String| found.push(Finding::error(id, message).hint(hint));
     let members: HashMap<&str, &Server> = servers.iter().map(|server| (server.id.as_str(), server.as_ref())).collect();
@@ -56,17 +57,21 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
         match members.get(id.as_str()) {
             None => add(
                 FindingId::ExpectedMemberMissing,
-                format!("{id} ({address}) is expected, but not a member (entry {})", at.index),
+                format!(
+                    "{id} ({address}) is an expected member, but is missing from the configuration at index {}",
+                    at.index
+                ),
             ),
             Some(found) => {
                 if found.address != *address && canonical_address(&found.address) != canonical_address(address) {
-                    let message = format!("{id} is expected at {address}, but its address is {}", found.address);
+                    let message =
+                        format!("{id} has the address {}, but the expected address is {address}", found.address);
                     add(FindingId::UnexpectedAddress, message);
                 }
                 if found.suffrage != *suffrage {
                     add(
                         FindingId::UnexpectedSuffrage,
-                        format!("{id} is expected to be a {suffrage}, but is a {}", found.suffrage),
+                        format!("{id} is a {}, but is expected to be a {suffrage}", found.suffrage),
                     );
                 }
             }
@@ -74,7 +79,10 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
     }
     let expected: HashSet<&str> = expected.iter().map(|server| server.id.as_str()).collect();
     for Server { id, address, suffrage } in servers.iter().map(Arc::as_ref).filter(|it| !expected.contains(&*it.id)) {
-        add(FindingId::UnexpectedMember, format!("{id} ({address}, {suffrage}) is a member, but not expected"));
+        add(
+            FindingId::UnexpectedMember,
+            format!("{id} ({address}, {suffrage}) is a cluster member, but is not in the list of expected members"),
+        );
     }
     found
 }

@@ -31,7 +31,8 @@ pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Fi
         let finding = judge(node, &own, &newest).map(|finding| {
             let mut finding = finding.in_node(&node.id).at_index(newest.index.0);
             if !is_committed {
-                finding.message += "; fewer than a quorum here have that entry, so it may not be committed";
+                finding.message +=
+                    ". The change may not be committed, because it was found on fewer than a quorum of the voters";
             }
             finding
         });
@@ -42,7 +43,8 @@ pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Fi
 /// A server whose snapshot ends after the entry of the newest members, and has others.
 fn recovered_apart(own: &ConfigurationAt, newest: &ConfigurationAt) -> Finding {
     let message = format!(
-        "its snapshot has the members of entry {}, though it ends after entry {}, which changed them ({}): it was recovered with a peers.json of its own, and these are two clusters",
+        "the snapshot has the configuration from index {}, although it covers the membership change at index {} \
+         ({}). This server was recovered with a different peers.json, so it belongs to a separate cluster",
         own.index,
         newest.index,
         difference(&own.configuration, &newest.configuration)
@@ -78,25 +80,29 @@ fn judge(node: &Node, own: &ConfigurationAt, newest: &ConfigurationAt) -> Option
     let warn = |id, message: String| Some(Finding::warning(id, message));
     let Some(theirs) = newest.configuration.server(&node.id) else {
         let reuse = newest.configuration.servers.iter().find(|server| server.address == mine.address);
-        let reuse = reuse.map_or_else(String::new, |server| format!(" {} has its address now.", server.id));
-        let message = format!(
-            "entry {} removed this server, but in its own entry {} it is still a member{}: with this directory it never joins again.{reuse}",
-            newest.index,
-            own.index,
-            if votes { " and campaigns forever" } else { "" }
+        let effect = if votes { "will request votes indefinitely and never rejoin" } else { "will never rejoin" };
+        let mut message = format!(
+            "this server was removed from the cluster at index {}, but its own configuration (index {}) still lists \
+             it as a member. On this state, it {effect}",
+            newest.index, own.index
         );
-        return warn(FindingId::MembershipOutdated, message.trim_end_matches('.').to_owned());
+        if let Some(successor) = reuse {
+            message += &format!(". Its address now belongs to {}", successor.id);
+        }
+        return warn(FindingId::MembershipOutdated, message);
     };
     if theirs.address != mine.address {
         let message = format!(
-            "entry {} has this server at {}, and its own entry {} at {}: the others reach it only at the new address",
+            "this server's address changed to {1} at index {0}, but its own configuration (index {2}) still has {3}. \
+             The other servers connect only to the new address",
             newest.index, theirs.address, own.index, mine.address
         );
         return warn(FindingId::AddressChanged, message);
     }
     if votes && theirs.suffrage != Suffrage::Voter {
         let message = format!(
-            "entry {} made this server a {}, but in its own entry {} it is still a Voter: it campaigns until the leader reaches it, and gets no votes",
+            "this server was demoted to {1} at index {0}, but its own configuration (index {2}) still lists it as a \
+             voter. It will request votes without success until the leader contacts it",
             newest.index, theirs.suffrage, own.index
         );
         return warn(FindingId::MembershipOutdated, message);
@@ -166,7 +172,8 @@ pub(super) fn strangers(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding
             continue;
         }
         let message = format!(
-            "its members in entry {} have none in common with those in entry {} of {} ({}): these are two clusters",
+            "this server and {2} belong to different clusters, because their configurations (index {0} and index \
+             {1}) have no member in common ({3})",
             first.index,
             usual.index,
             usual.node.id,
@@ -236,7 +243,8 @@ fn differing(sources: &[Held<'_>], are_joined: &dyn Fn(&Node, &Node) -> bool) ->
         }
         let place = |source: &Held<'_>| if source.in_snapshot { "snapshot" } else { "log" };
         let message = format!(
-            "the members of entry {} in its {} differ from those in the {} of {} ({}): these are two clusters",
+            "this server and {3} belong to different clusters, because the configuration at index {0} differs \
+             between this server's {1} and the {2} of {3} ({4})",
             source.index,
             place(source),
             place(usual),
@@ -252,11 +260,11 @@ fn differing(sources: &[Held<'_>], are_joined: &dyn Fn(&Node, &Node) -> bool) ->
 
 /// The first member that differs, in words.
 fn difference(here: &Configuration, there: &Configuration) -> String {
-    let words = |server: &Arc<Server>| format!("{} at {}, {}", server.id, server.address, server.suffrage);
+    let words = |server: &Arc<Server>| format!("{2} {0} at {1}", server.id, server.address, server.suffrage);
     let only = |a: &Configuration, b: &Configuration| a.servers.iter().find(|it| !b.servers.contains(it)).map(words);
     match (only(here, there), only(there, here)) {
-        (Some(here), Some(there)) => format!("{here} here, {there} there"),
-        (Some(one), None) => format!("{one} only here"),
-        (None, one) => format!("{} only there", one.unwrap_or_default()),
+        (Some(here), Some(there)) => format!("this server lists {here}, and the other lists {there}"),
+        (Some(one), None) => format!("only this server lists {one}"),
+        (None, one) => format!("only the other server lists {}", one.unwrap_or_default()),
     }
 }

@@ -292,14 +292,15 @@ pub(crate) fn doubtful(dirs: &[StateDir]) -> Result<Doubts, Error> {
     for odd in log_matching::find(looked.logs())? {
         // Unless most agree, it can't be told which of them is the cluster's.
         let doubted = if odd.is_overruled { &nodes[odd.node..=odd.node] } else { &nodes[..] };
-        doubts.extend(doubted.iter().map(|node| doubt(node, "the logs contradict each other (CLUSTER-001)")));
+        doubts.extend(doubted.iter().map(|node| doubt(node, "the servers' logs conflict (CLUSTER-001)")));
     }
     identity::copies(nodes, &mut findings);
     let copies: HashSet<&str> = findings.iter().filter_map(|finding| finding.place.node.as_deref()).collect();
     let copies = nodes.iter().filter(|node| copies.contains(node.id.as_str()));
-    doubts.extend(copies.map(|node| doubt(node, "it looks like a copy of another server (CLUSTER-019)")));
+    doubts
+        .extend(copies.map(|node| doubt(node, "its directory appears to be a copy of another server's (CLUSTER-019)")));
     if let Some(id) = looked.quorums().check(&mut Vec::new()) {
-        let reason = format!("a majority may have had entries or a term that it lacks ({id})");
+        let reason = format!("it lacks entries or a term that a majority may have had ({id})");
         doubts.extend(cluster::behind(nodes).map(|node| doubt(node, &reason)));
     }
     Ok(Doubts { stranger: None, set_back: doubts })
@@ -352,7 +353,8 @@ fn verify_servers(
     // Who has its log in another store may win, for all that is known.
     let is_elsewhere = |node: &Node| node.findings.iter().any(|finding| finding.is(FindingId::UnsupportedStore));
     if nodes.len() > 1 && outlook.lead == Lead::Nobody && !nodes.iter().any(is_elsewhere) {
-        let message = "no leader can be elected and commit entries. That needs a voter with an up-to-date log, and a quorum of voters that can start, append and be reached";
+        let message = "the cluster cannot elect a leader and commit entries. It needs a voter with an up-to-date log, and a \
+             quorum of reachable voters that can start and append entries";
         findings.push(Finding::error(FindingId::NoElectableServer, message));
     }
     findings.extend(between);

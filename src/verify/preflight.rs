@@ -172,16 +172,18 @@ impl Report {
 fn room(forecast: &VolumeForecast) -> Option<Finding> {
     let VolumeForecast { volume, growth, .. } = forecast;
     let finding = |severity, message: String| {
-        let hint = "make the volume larger, or remove what else is on it; `compact --output-dir` on another disk makes a file with free pages small";
+        let hint = "enlarge the volume, or delete unrelated files from it. To shrink a database that has free pages, run \
+             `compact` with --output-dir on another disk";
         Some(Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message).hint(hint))
     };
     if volume.is_read_only {
-        let message = "the volume is mounted read-only: op-conductor doesn't start on it";
+        let message = "the volume is mounted read-only, so op-conductor cannot start on it";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message));
     }
     if volume.free < STEP {
         let message = format!(
-            "{} bytes are free on the volume, and bbolt makes a file longer by up to {STEP}: raft panics when it can't write",
+            "the volume has only {} bytes free, but bbolt grows a file by up to {STEP} bytes at a time. Raft panics \
+             if the disk is full",
             volume.free
         );
         // bbolt takes the free pages of a file first.
@@ -191,7 +193,8 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
     let growth = growth.filter(|growth| growth.bytes_to_come > volume.free.saturating_add(growth.free_bytes))?;
     let hours = growth.hours_to_fill(volume.free)?;
     let message = format!(
-        "the volume is full in {hours} hours: {} bytes are free, the logs grow by {} an hour, and by {} in all until snapshots cut off as much as is added",
+        "the volume will be full in {hours} hours. It has {} bytes free, and the Raft logs grow by {} bytes per hour \
+         and need {} more bytes before compaction limits their size",
         volume.free, growth.bytes_per_hour, growth.bytes_to_come
     );
     finding(Severity::Warning, message)
@@ -227,60 +230,63 @@ fn device_of(path: &Path) -> Option<u64> {
 /// Whether this many new files are enough.
 fn room_for_files(count: u64) -> Option<Finding> {
     let (severity, what) = match count {
-        0 => (Severity::Error, "raft can't make a file, and doesn't start (\"permissions test failed\")"),
-        1..FILES_OF_SNAPSHOT => (Severity::Warning, "the next snapshot needs more"),
+        0 => (Severity::Error, "Raft cannot create files and does not start (\"permissions test failed\")"),
+        1..FILES_OF_SNAPSHOT => (Severity::Warning, "Raft cannot write its next snapshot"),
         _ => return None,
     };
-    let message = format!("{count} inodes are free on the volume, whatever bytes are: {what}");
+    let message = format!("the volume is running out of inodes ({count} free), so {what}");
     Some(
         Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message)
             .in_file(SNAPSHOTS_DIR)
-            .hint("remove files that are not needed"),
+            .hint("delete unneeded files from the volume"),
     )
 }
 
 /// Whether a part of a server's directory with a volume of its own can be written to.
 fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
     if volume.is_read_only {
-        let message = "its own volume is mounted read-only: op-conductor doesn't start on it";
+        let message = "this path is on a separate volume that is mounted read-only, so op-conductor cannot start";
         return Some(Finding::error(FindingId::VolumeFullOrReadOnly, message).in_file(name));
     }
     if volume.free >= needed {
         return None;
     }
     let (severity, what) = match name {
-        SNAPSHOTS_DIR => (Severity::Warning, "the next snapshot has no room, and without new ones the log grows"),
-        _ if volume.free < NEXT_WRITES => (Severity::Error, "raft panics when it can't write"),
-        _ => (Severity::Warning, "bbolt makes a file longer by up to 16 MiB, and raft panics when it can't write"),
+        SNAPSHOTS_DIR => {
+            (Severity::Warning, "The next snapshot will not fit, and without snapshots the log keeps growing")
+        }
+        _ if volume.free < NEXT_WRITES => (Severity::Error, "Raft panics if the disk is full"),
+        _ => (Severity::Warning, "bbolt grows a file by up to 16 MiB at a time, and Raft panics if the disk is full"),
     };
-    let message = format!("{} bytes are free on its own volume: {what}", volume.free);
-    let hint = "make the volume larger, or remove what else is on it";
+    let message = format!("this path is on a separate volume that has only {} bytes free. {what}", volume.free);
+    let hint = "enlarge the volume, or delete unrelated files from it";
     Some(Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message).in_file(name).hint(hint))
 }
 
 /// The known objection to a database on a kind of file system.
 fn objection(kind: &str) -> Option<(Severity, &'static str)> {
-    let network = "locks and flushes over a network depend on the file server and on the mount's options: two servers can open one database, and confirmed entries can be lost";
+    let network = "where locking and fsync depend on the file server and the mount options. Two servers could open the same \
+         database, and committed entries could be lost";
     Some(match kind {
         // bbolt #102, boltdb #459, #592
-        "9p" | "vboxsf" | "prl_fs" | "fuse.vmhgfs-fuse" | "jffs2" => (
-            Severity::Warning,
-            "bbolt maps its files into memory, which fails here with \"invalid argument\", or shows old bytes",
-        ),
+        "9p" | "vboxsf" | "prl_fs" | "fuse.vmhgfs-fuse" | "jffs2" => {
+            (Severity::Warning, "where bbolt's memory mapping fails with \"invalid argument\" or returns stale data")
+        }
         // docker/for-mac #6690, #7494
         "virtiofs" | "fakeowner" | "fuse.grpcfuse" | "fuse.osxfs" | "osxfs" => (
             Severity::Warning,
-            "the directory is shared with the host of a virtual machine, where changed files have been read with old bytes",
+            "which shares files between a virtual machine and its host, and is known to return stale data",
         ),
         // bbolt #257, boltdb #690
         "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" => (Severity::Warning, network),
         "tmpfs" | "ramfs" => (
             Severity::Warning,
-            "it is in memory: after a restart of the machine the server has forgotten its votes and entries",
+            "which is held in memory, so the server loses its votes and entries when the host restarts",
         ),
         "overlay" | "aufs" => (
             Severity::Warning,
-            "it is a container's own layer, which goes with the container: the server would forget its votes and entries",
+            "which is a container's writable layer, so the server loses its votes and entries when the container is \
+             removed",
         ),
         kind if kind.starts_with("fuse.") => (Severity::Note, network),
         _ => return None,
@@ -290,9 +296,9 @@ fn objection(kind: &str) -> Option<(Severity, &'static str)> {
 fn file_system(volume: &Volume) -> Option<Finding> {
     let kind = volume.file_system.as_deref()?;
     let (severity, why) = objection(kind)?;
-    let hint = "use a volume of its own on a local disk or a block device, with ext4 or xfs";
+    let hint = "store the state on a dedicated ext4 or XFS volume on a local disk or block device";
     Some(
-        Finding::with_severity(FindingId::UnsuitableFileSystem, severity, format!("the file system is {kind}: {why}"))
+        Finding::with_severity(FindingId::UnsuitableFileSystem, severity, format!("the file system is {kind}, {why}"))
             .hint(hint),
     )
 }
@@ -305,13 +311,14 @@ fn fast_commits(volume: &Volume, kernel: &str) -> Option<Finding> {
         return None;
     }
     let (severity, whether) = match volume.has_fast_commits {
-        Some(_) => (Severity::Warning, "this volume has them"),
-        None => (Severity::Note, "whether this volume has them can't be seen here: tune2fs -l shows fast_commit"),
+        Some(_) => (Severity::Warning, "This volume has fast_commit enabled"),
+        None => (Severity::Note, "Run `tune2fs -l` to see whether this volume has fast_commit enabled"),
     };
     let message = format!(
-        "Linux {kernel} can lose flushed pages of ext4 with fast commits when the power fails, unless the distribution has backported the fix; {whether}"
+        "Linux {kernel} can lose flushed data in a power failure if ext4 uses fast_commit, unless your distribution \
+         has backported the fix. {whether}"
     );
-    let hint = "update the kernel to 5.10.94, 5.15.27, 5.17 or later, or turn fast_commit off with tune2fs";
+    let hint = "update the kernel to 5.10.94, 5.15.27, 5.17 or later, or disable fast_commit with tune2fs";
     Some(Finding::with_severity(FindingId::UnsafeKernel, severity, message).hint(hint))
 }
 

@@ -20,7 +20,7 @@ use crate::state::entries::Entries;
 /// A leader that hears from no quorum steps down after its lease, 500 ms in op-conductor: entries that one server
 /// appended over a longer time than this were sent to others that ran.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
-const HAVE_NOT: [&str; 2] = ["has not", "have not"];
+const HAVE_NOT: [&str; 2] = ["does not have it", "do not have it"];
 
 /// Whether fewer than a quorum of the voters are here: then what the others have confirmed is unknown. `is_one`: a
 /// single server was asked for, and the others may be fine elsewhere.
@@ -39,17 +39,18 @@ pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
     }
     let names = if here.is_empty() { String::new() } else { format!(" ({})", here.join(", ")) };
     let others = match empty.as_slice() {
-        [] => "the others may have confirmed more, and without them no server can lead".to_owned(),
+        [] => "No leader can be elected without the other voters, which may have more committed entries".to_owned(),
         _ => format!(
-            "{} empty, and may have confirmed more before: with their votes a server can lead that lacks it",
+            "{} empty but may have had committed entries, and an empty server can vote for a leader that lacks those \
+             entries",
             list(&empty, "is", "are")
         ),
     };
     let message = format!(
-        "{} of the {voters} voters of entry {} {} here and readable{names}, and a quorum is {quorum}: {others}",
+        "usable state was found for {} of {voters} voters{names}, but the configuration at index {} requires a quorum \
+         of {quorum}. {others}",
         here.len(),
         at.index,
-        if here.len() == 1 { "is" } else { "are" },
     );
     // A voter that was added since the log began may have got nothing yet, and others may lead with those that are here.
     let was_there = |id: &&str| {
@@ -113,8 +114,8 @@ impl<'a> Quorums<'a> {
         };
         let forgot = |node: &&Node| node.seen_term().is_some_and(|seen| seen < term);
         let behind = self.voters_that(configuration, |node, _| forgot(&node));
-        let proof = format!("{} has entries of term {term}, so a majority had stored this term", holder.id);
-        self.set_back(&[configuration], &behind, &proof, ["is at an earlier one", "are at an earlier one"])
+        let proof = format!("{} has entries of term {term}, so a majority must have reached that term", holder.id);
+        self.set_back(&[configuration], &behind, &proof, ["has an earlier term", "have an earlier term"])
     }
 
     /// A snapshot ends with a committed entry.
@@ -133,7 +134,7 @@ impl<'a> Quorums<'a> {
         let behind = self.without_entry(&meta.configuration, meta.index, meta.term);
         let SnapshotMeta { index, term, .. } = meta;
         let proof = format!(
-            "the snapshot of {} ends with entry {index} of term {term}, so a majority had it in its log",
+            "the snapshot of {} ends at entry {index} of term {term}, so a majority must have stored that entry",
             holder.id
         );
         self.set_back(&configurations, &behind, &proof, HAVE_NOT)
@@ -148,7 +149,7 @@ impl<'a> Quorums<'a> {
         let (committed, last, holder) = self.pairs().filter_map(changed).max_by_key(|(_, last, _)| last.term)?;
         let ConfigurationAt { index, term, configuration } = committed;
         let proof = format!(
-            "{} has the members of entry {}, so a majority had entry {index} of term {term}",
+            "{} has a membership change at index {}, so a majority must have stored entry {index} of term {term}",
             holder.id, last.index
         );
         self.set_back(&[configuration], &self.without_entry(configuration, *index, *term), &proof, HAVE_NOT)
@@ -171,7 +172,11 @@ impl<'a> Quorums<'a> {
         if behind.len() < at.configuration.voters().count() {
             return None;
         }
-        let proof = format!("{}, a nonvoter, has received entries up to {} from a leader", holder.id, holder.last().0);
+        let proof = format!(
+            "the nonvoter {} has received entry {}, so a voter must have stored that entry",
+            holder.id,
+            holder.last().0
+        );
         self.set_back(&[&at.configuration], &behind, &proof, HAVE_NOT)
     }
 
@@ -191,7 +196,8 @@ impl<'a> Quorums<'a> {
         let behind: BTreeSet<&str> =
             configurations.iter().flat_map(|members| self.without_entry(members, index, term)).collect();
         let proof = format!(
-            "{} has blocks {first} to {last}, and no block is made before the last one is confirmed, so a majority had entry {index} of term {term}",
+            "{} has blocks {first} to {last}, and a block is built only after its parent is committed, so a majority \
+             must have stored entry {index} of term {term}",
             holder.id
         );
         self.set_back(&configurations, &Vec::from_iter(behind), &proof, HAVE_NOT)
@@ -226,19 +232,22 @@ impl<'a> Quorums<'a> {
         let (first, lacking) = self.beyond_quorum(at, holder)?;
         let (last, _) = holder.last();
         let seconds = appended_over(holder, first)?;
-        let (range, it, was) = match first == last {
-            true => (format!("entry {first}"), "it", "it was"),
-            false => (format!("entries {first} to {last}"), "them", "they were"),
+        let (range, pronoun, subject) = if first == last {
+            (format!("entry {first}"), "it", "it was")
+        } else {
+            (format!("entries {first} to {last}"), "them", "they were")
         };
         let took_long = seconds > LONGEST_LEASE.as_secs()
             && lacking.len() > at.configuration.voters().count() - at.configuration.quorum();
         let mut message = format!(
-            "{range} of {}: fewer than a quorum of the voters here have {it}. If {was} confirmed, a new leader among the others would lose {it}",
+            "{} has {range}, but {subject} found on fewer than a quorum of the voters. If {subject} committed, \
+             electing a leader that lacks {pronoun} would lose data",
             holder.id
         );
         if took_long {
             message += &format!(
-                ". They were appended over {seconds} s: {} rolled back, or could not store them, as when a disk is full",
+                ". The entries were appended over {seconds} s, which suggests that {} rolled back or unable to store \
+                 them, for example because of a full disk",
                 list(&lacking, "was", "were")
             );
         }
@@ -275,7 +284,8 @@ impl<'a> Quorums<'a> {
             behind > voters - configuration.quorum().min(voters)
         };
         let message = format!(
-            "{proof}, but {}: they were rolled back, or their disks were swapped. Confirmed entries can be lost, and a server that was rolled back can vote twice in one term",
+            "{proof}. However, {}, which indicates a rollback or a swapped disk. Committed entries can be lost, and \
+             a rolled-back server can vote twice in one term",
             list(behind, lack[0], lack[1])
         );
         let is_proven = !configurations.is_empty() && configurations.iter().all(contradicts);

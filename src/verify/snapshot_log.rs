@@ -40,10 +40,12 @@ fn of_earlier_log(node: &Node, meta: &SnapshotMeta) -> Option<Finding> {
         |(first, _): (jiff::Timestamp, _)| taken_at(meta).is_some_and(|taken| taken + CLOCKS < first.as_millisecond());
     let is_earlier = log.times.map_or(taken_at(meta).is_some(), is_older);
     let message = format!(
-        "the snapshot to entry {} of term {} is of an earlier cluster: it was taken before the log beside it began. Sooner or later raft cuts the log and has no snapshot of it: \"log not found\"",
+        "the snapshot (index {}, term {}) belongs to an earlier cluster, because it was taken before this log was \
+         created. After Raft compacts the log, op-conductor will fail to restart with \"log not found\"",
         meta.index, meta.term
     );
-    let hint = "stop the server, and move its snapshots/ away: the log is whole without it";
+    let hint =
+        "stop the server, and move snapshots/ out of its directory. No data is lost, because the log is complete";
     is_earlier.then(|| Finding::error(FindingId::SnapshotsOfEarlierCluster, message).hint(hint))
 }
 
@@ -57,7 +59,8 @@ pub(super) fn taken_at(meta: &SnapshotMeta) -> Option<i64> {
 fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Finding> {
     let term = node.known_log().and_then(|_| history.term_at(meta.index)).filter(|term| *term != meta.term)?;
     let message = format!(
-        "the snapshot ends with entry {} of term {}, but the log beside it has this entry in term {term}: they are of two histories",
+        "entry {} has term {} in the snapshot but term {term} in this server's log, so the snapshot does not belong \
+         to this log",
         meta.index, meta.term
     );
     Some(Finding::error(FindingId::SnapshotTermDiffersFromLog, message))
@@ -69,7 +72,8 @@ fn others_term(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[Hi
     let mut terms = others.filter_map(|(other, history)| Some((&other.id, history.term_at(meta.index)?)));
     let (other, term) = terms.find(|(_, term)| *term > meta.term)?;
     let message = format!(
-        "the snapshot ends with entry {} of term {}, but the log of {other} has this entry in term {term}: a committed entry can't have been replaced",
+        "entry {} has term {} in the snapshot but term {term} in the log of {other}, although a committed entry can \
+         never change",
         meta.index, meta.term
     );
     Some(Finding::error(FindingId::SnapshotTermDiffersFromLog, message))
@@ -81,7 +85,8 @@ fn members(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findin
     let logged = history.configuration_at(meta.configuration_index)?;
     let differs = *logged.configuration != meta.configuration && logged.term <= meta.term;
     let message = format!(
-        "its members are those of entry {}, but the log has other members there: raft goes by the snapshot",
+        "the snapshot and the log list different members for the configuration at index {}. Raft uses the members in \
+         the snapshot",
         meta.configuration_index
     );
     differs.then(|| Finding::error(FindingId::SnapshotMembersDifferFromLog, message))
@@ -116,9 +121,9 @@ fn block(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[History]
         mismatch.get_or_insert((other, highest));
     }
     let (other, highest) = mismatch?;
-    let whose = if other.id == node.id { "its own log".to_owned() } else { format!("the log of {}", other.id) };
+    let whose = if other.id == node.id { "this server's log".to_owned() } else { format!("the log of {}", other.id) };
     let message = format!(
-        "it holds block {} ({}), but {whose} up to entry {} leads to block {} ({})",
+        "the snapshot contains block {} ({}), but replaying {whose} up to index {} gives block {} ({})",
         stored.number, stored.hash, meta.index, highest.number, highest.hash
     );
     Some(Finding::error(FindingId::SnapshotHeadDiffersFromLog, message))

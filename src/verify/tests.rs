@@ -221,8 +221,8 @@ fn a_payload_that_a_release_cannot_read_is_named_with_its_place() {
     let mut findings = Vec::new();
     heads::check(&[a, b], Some(release), &mut findings);
     findings.retain(|it| it.id == "PAY-005");
-    let found: Vec<_> = findings.iter().map(|it| (it.place.node.as_deref(), it.message.split(' ').next())).collect();
-    assert_eq!(found, [(Some("a"), Some("payloads")), (Some("b"), Some("the"))]);
+    let found: Vec<_> = findings.iter().map(|it| (it.place.node.as_deref(), it.place.file.as_deref())).collect();
+    assert_eq!(found, [(Some("a"), None), (Some("b"), Some("snapshots"))]);
 }
 
 #[test]
@@ -426,16 +426,21 @@ fn findings_of_stage_without_journal(owner: Option<u32>) -> Vec<(&'static str, S
 
 #[test]
 fn a_stage_without_its_journal_is_an_error() {
-    let message = "a replacement was interrupted half-way, and its journal was removed".to_owned();
-    assert_eq!(findings_of_stage_without_journal(None), [("NODE-004", Severity::Error, message)]);
+    let found = findings_of_stage_without_journal(None);
+    assert!(matches!(found[..], [("NODE-004", Severity::Error, _)]), "{found:?}");
 }
 
 #[test]
 #[ignore = "extended: needs root"]
 fn a_stage_of_another_user_is_a_warning() {
-    let message =
-        "a command of another user (1234) is running or was interrupted, and its staging directory can't be read";
-    assert_eq!(findings_of_stage_without_journal(Some(1234)), [("NODE-005", Severity::Warning, message.to_owned())]);
+    let found = findings_of_stage_without_journal(Some(1234));
+    let [("NODE-005", Severity::Warning, message)] = &found[..] else { panic!("{found:?}") };
+    assert!(message.contains("1234"), "{message}");
+}
+
+/// Returns the decimal numbers in a message, in order.
+fn numbers_in(message: &str) -> Vec<u64> {
+    message.split(|character: char| !character.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
 }
 
 /// 1,000 entries of a page each in 999 seconds, which are 14,745,600 bytes an hour; 17,432 are to come until logs are cut off.
@@ -455,17 +460,12 @@ fn servers_on_one_volume_fill_it_together_and_up_to_its_last_byte() {
         let volumes = ids.iter().map(|id| ((*id).to_owned(), volume.clone())).collect();
         let mut report = report(ids.iter().map(|id| growing(id)).collect(), vec![]);
         report.preflight(&Site { kernel: "6.12.1".to_owned(), user: None, volumes });
-        report.findings.into_iter().map(|it| (it.place.node, it.message)).collect::<Vec<_>>()
-    };
-    let message = |hours, free, hourly, all| {
-        format!(
-            "the volume is full in {hours} hours: {free} bytes are free, the logs grow by {hourly} an hour, and by {all} in all until snapshots cut off as much as is added"
-        )
+        report.findings.into_iter().map(|it| (it.place.node, numbers_in(&it.message))).collect::<Vec<_>>()
     };
     assert_eq!(found(&["a"], to_come), []);
-    let one = message(4, to_come - 1, 14_745_600, to_come);
+    let one = vec![4, to_come - 1, 14_745_600, to_come];
     assert_eq!(found(&["a"], to_come - 1), [(Some("a".to_owned()), one)]);
-    let both = message(4, 2 * to_come - 1, 29_491_200, 2 * to_come);
+    let both = vec![4, 2 * to_come - 1, 29_491_200, 2 * to_come];
     assert_eq!(found(&["a", "b"], 2 * to_come - 1), [(None, both)]);
 }
 
@@ -516,8 +516,11 @@ fn a_term_that_others_voted_in_and_the_candidate_has_forgotten_is_an_error() {
     let stable = File::create_new(directory.path().join(STABLE_FILE)).unwrap();
     crate::transfer::stable(Term(7), stable, 4096).unwrap();
     assert_eq!(found(6, directory.path()), [], "it was elected after it was read");
-    let message = "CurrentTerm is 6, but b voted for it in term 7: this server was rolled back, and could vote or lead twice in one term, unless another server had its address then";
-    assert_eq!(found(6, Path::new("/nowhere")), [("CLUSTER-010", Some("a".to_owned()), message.to_owned())]);
+    let [("CLUSTER-010", Some(server), message)] = &found(6, Path::new("/nowhere"))[..] else {
+        panic!("expected one CLUSTER-010");
+    };
+    assert_eq!((server.as_str(), numbers_in(message)), ("a", vec![6, 7]));
+    assert!(message.contains(" b ") && !message.contains(" c "), "only b voted in term 7: {message}");
 }
 
 #[test]
@@ -645,11 +648,15 @@ fn who_has_more_than_a_recovery_was_made_of_went_on() {
 
 #[test]
 fn a_generated_server_beside_one_that_ran_is_called_that_whichever_has_the_higher_term() {
-    let nodes = [ran("a", 2, 1), generated("b")];
-    let mut findings = Vec::new();
-    cluster::check(&nodes, &[], &HashSet::from(["a", "b", "c"]), &mut findings);
-    let messages: Vec<&str> = findings.iter().map(|it| it.message.as_str()).collect();
-    assert!(messages.len() == 1 && messages[0].starts_with("generated state that never ran, while a has run"));
+    let [lower_term, higher_term] = [1, 2000].map(|term| {
+        let mut findings = Vec::new();
+        cluster::check(&[ran("a", 2, term), generated("b")], &[], &HashSet::from(["a", "b", "c"]), &mut findings);
+        findings
+    });
+    let [finding] = &lower_term[..] else { panic!("{lower_term:?}") };
+    assert_eq!((finding.id, finding.severity), ("CLUSTER-003", Severity::Error));
+    assert_eq!(finding.place.node.as_deref(), Some("b"));
+    assert_eq!(lower_term, higher_term);
 }
 
 #[test]

@@ -30,6 +30,6 @@ impl SyncAhead {
     /// Waits for the last sync. The system reports a failure only once, so it must not be missed.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         let ended = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
-        ended.unwrap_or_else(|_| Err(io::Error::other("the thread that synced panicked")))
+        ended.unwrap_or_else(|_| Err(io::Error::other("the background thread that syncs the file panicked")))
     }
 }

@@ -26,69 +26,75 @@ pub struct Problem {
 pub enum ProblemKind {
     #[error("the file is empty")]
     Empty,
-    #[error("no valid meta page ({first}; {second}){}", looks_like(.format))]
+    #[error("both meta pages are invalid (page 0: {first}; page 1: {second}){}", looks_like(.format))]
     NoMeta { first: MetaError, second: MetaError, format: Option<&'static str> },
     #[error(
-        "meta page {slot} is not valid ({error}): bbolt silently falls back to transaction {live}, which may be older than what was committed"
+        "meta page {slot} is corrupt ({error}), so bbolt silently rolls back to transaction {live} and may lose the \
+         last commit"
     )]
     NewerMeta { slot: usize, error: MetaError, live: TxId },
-    #[error("meta page {slot} is not valid ({error}): it is the older one, but there is nothing to fall back to")]
+    #[error(
+        "the older meta page, {slot}, is corrupt ({error}). No data is lost, but bbolt has no meta page to fall back \
+         to"
+    )]
     OlderMeta { slot: usize, error: MetaError },
     #[error(
-        "meta page 0 says that pages have {found} bytes, expected a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}: its checksum is right, so bbolt looks for all pages in the wrong places"
+        "meta page 0 has a valid checksum but the invalid page size {found} (expected a power of two from \
+         {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}), so bbolt reads all pages at wrong offsets"
     )]
     MetaPageSize { found: u32 },
-    #[error("the last transaction has the number {txid}: the next ones would begin at 0 again, and be lost")]
+    #[error("the transaction id {txid} is about to overflow, so later transactions would be lost")]
     LastTxId { txid: TxId },
     #[error(
-        "the header of meta page {slot} says page {id}, flags {flags:#06x}: `bbolt check` panics on it, and the second commit from now at the latest writes it anew"
+        "meta page {slot} has a wrong header (page id {id}, flags {flags:#06x}). `bbolt check` panics on it, but one \
+         of the next two commits will rewrite it"
     )]
     MetaHeader { slot: usize, id: PageId, flags: u16 },
-    #[error("the file has {file_len} bytes, its pages need {needed}: it was cut off")]
+    #[error("the file is truncated ({file_len} of {needed} bytes)")]
     Truncated { needed: u64, file_len: u64 },
-    #[error("the freelist can't be read: {0}")]
+    #[error("the freelist is corrupt: {0}")]
     Freelist(PageError),
-    #[error("the freelist holds page {id}: expected pages from 2 to below {high_water}")]
+    #[error("the freelist contains the invalid page id {id} (expected at least 2 and less than {high_water})")]
     FreelistBounds { id: PageId, high_water: PageId },
-    #[error("already freed: the page is in the freelist more than once")]
+    #[error("the page is listed in the freelist more than once (\"already freed\")")]
     AlreadyFreed,
-    #[error("the freelist is not in ascending order: page {next} comes after page {previous}")]
+    #[error("the freelist is not sorted (page {next} follows page {previous})")]
     FreelistOrder { previous: PageId, next: PageId },
-    #[error("reachable freed: the page is in use and in the freelist")]
+    #[error("the page is in use but is also listed in the freelist (\"reachable freed\")")]
     ReachableFreed,
-    #[error("unreachable unfreed: {count} page(s) from {first} on are neither in use nor free")]
+    #[error("{count} page(s) starting at page {first} are neither in use nor free (\"unreachable unfreed\")")]
     UnreachableUnfreed { first: PageId, count: u64 },
-    #[error("multiple references: the page is used more than once, by trees or by a tree and the freelist")]
+    #[error("the page is referenced more than once by the B+ trees or the freelist (\"multiple references\")")]
     MultipleReferences,
-    #[error("the page is reached again from below itself")]
+    #[error("the B+ tree has a cycle that leads back to this page")]
     Cycle,
-    #[error("the tree is deeper than {MAX_DEPTH} levels")]
+    #[error("the B+ tree is more than {MAX_DEPTH} levels deep")]
     TooDeep,
     #[error("{0}")]
     Page(PageError),
-    #[error("the leaf is empty, and a branch leads to it")]
+    #[error("the leaf page is empty, but a branch page still refers to it")]
     EmptyLeaf,
-    #[error("key {index} is not greater than the key before it")]
+    #[error("key {index} is not greater than the previous key")]
     KeyOrder { index: usize },
-    #[error("key {index} is below the key that the parent page has for this page")]
+    #[error("key {index} is less than the key that the parent page stores for this page")]
     KeyBelowParent { index: usize },
-    #[error("key {index} is above the key that the parent page has for this page")]
+    #[error("key {index} is greater than the key that the parent page stores for this page")]
     KeyAboveParent { index: usize },
-    #[error("key {index} is not below the key that the parent page has for the next page")]
+    #[error("key {index} belongs on a later page, according to the parent page")]
     KeyAboveNext { index: usize },
     #[error("key {index} is empty")]
     EmptyKey { index: usize },
-    #[error("key {index} has {len} bytes, the longest that bolt writes has {MAX_KEY_LEN}")]
+    #[error("key {index} is too long ({len} bytes, maximum {MAX_KEY_LEN})")]
     KeyTooLong { index: usize, len: u64 },
-    #[error("element {index} has flags {flags:#x}: expected 0, or 1 for a bucket")]
+    #[error("element {index} has the unknown flags {flags:#x} (expected 0 for a value or 1 for a bucket)")]
     ElementFlags { index: usize, flags: u32 },
-    #[error("element {index}: the bucket can't be read: {error}")]
+    #[error("the bucket in element {index} is corrupt: {error}")]
     Bucket { index: usize, error: PageError },
-    #[error("element {index}: an inline bucket with a bucket inside: bolt never writes that")]
+    #[error("the inline bucket in element {index} contains another bucket, which bbolt never writes")]
     InlineBucketInside { index: usize },
-    #[error("element {index}, inline bucket: {inner}")]
+    #[error("the inline bucket in element {index} is corrupt: {inner}")]
     Inline { index: usize, inner: Box<ProblemKind> },
-    #[error("the last leaf counts {count} elements, but its table has {actual}")]
+    #[error("the last leaf page has {actual} elements, but its header counts only {count}")]
     UncountedElements { count: usize, actual: usize },
 }
 
@@ -152,7 +158,7 @@ impl Problem {
     /// Description of the problem: what is wrong, what that means to the reader of the message, and where it is.
     pub(crate) fn with_meaning(&self, meaning: Option<&str>) -> String {
         let page = self.page.map_or_else(String::new, |page| format!("page {page}: "));
-        let meaning = meaning.map_or_else(String::new, |meaning| format!(": {meaning}"));
+        let meaning = meaning.map_or_else(String::new, |meaning| format!(", so {meaning}"));
         let path = path_text(&self.path);
         let place = match (self.path.len() > 1, self.offset) {
             (true, Some(offset)) => format!(" (path {path}, offset {offset:#x})"),
@@ -180,5 +186,5 @@ fn path_text(path: &[PageId]) -> String {
 }
 
 fn looks_like(format: &Option<&'static str>) -> String {
-    format.map_or_else(String::new, |format| format!(": it looks like {format}"))
+    format.map_or_else(String::new, |format| format!(", and the file appears to be {format}"))
 }

@@ -46,8 +46,7 @@ fn a_release_is_found_by_any_of_its_names() {
     assert!("v0.1.0".parse::<Release>().unwrap().can_read(Version::V3));
     assert!(Release::find("op-node:v0.9.4").is_none() && Release::find("latest").is_none());
     let error = "v0".parse::<Release>().unwrap_err().to_string();
-    assert!(error.starts_with("expected a release of op-conductor, such as one of v0.1.0-rc.1"), "{error}");
-    assert!(error.ends_with("found \"v0\""), "{error}");
+    assert!(error.contains("\"v0\"") && error.contains("v0.1.0-rc.1"), "{error}");
 }
 
 #[test]

@@ -76,7 +76,7 @@ impl<'a> Value<'a> {
                     let name = name.bytes()?.unwrap_or_default();
                     // It looks at a name's first byte before it asks for the length, and gives up.
                     if name.is_empty() {
-                        return Err(DecodeError::new("a key without a name: go-msgpack fails on it"));
+                        return Err(DecodeError::new("a field name is empty, which Raft's msgpack decoder rejects"));
                     }
                     if let Some(at) = names.iter().position(|known| known.as_bytes() == name.as_ref()) {
                         fields[at] = value;
@@ -91,7 +91,7 @@ impl<'a> Value<'a> {
     fn integer<T: TryFrom<i128> + Default>(&self) -> Result<T, DecodeError> {
         match self {
             Value::Nil => Ok(T::default()),
-            Value::Integer(number) => T::try_from(*number).map_err(|_| self.unlike("a number of fewer bytes")),
+            Value::Integer(number) => T::try_from(*number).map_err(|_| self.unlike("a smaller number")),
             other => Err(other.unlike("a number")),
         }
     }

@@ -61,7 +61,8 @@ impl PendingChange {
     pub(in crate::verify) fn finding(&self) -> Finding {
         let Server { id, address, .. } = &self.server;
         let message = format!(
-            "the change that makes {id} a voter at {address} may never have been committed, and the servers checked here are no quorum without {id}"
+            "the membership change that makes {id} a voter at {address} may never have been committed, and the \
+             checked servers do not form a quorum without {id}"
         );
         Finding::warning(FindingId::MembershipChangePending, message)
             .at_index(self.index.0)

@@ -54,7 +54,8 @@ pub(in crate::verify) fn unreached(members: &Configuration, nodes: &[&Node]) -> 
     for (id, term) in Votes::of(&proofs).taken {
         let Some(server) = members.server(&id).filter(|_| found.iter().all(|it| it.id != id)) else { continue };
         let reason = format!(
-            "another member answered there in term {term}, so whoever leads can reach itself there, and steps down"
+            "another member responded at this address in term {term}, so a leader may receive its own heartbeats and \
+             step down"
         );
         let address = server.address.clone();
         found.push(Unreached { id, address, reason, meant: None, is_own: true, twin: None, is_taken: true });
@@ -72,39 +73,47 @@ pub(in crate::verify) fn check(members: &Configuration, nodes: &[&Node], finding
     for Unreached { id, address, reason, meant, twin, is_taken, .. } in unreached(members, nodes) {
         if let Some(twin) = twin {
             let other = members.server(&twin).map(|server| server.address.as_str()).unwrap_or_default();
-            let message =
-                format!("{twin} at {other:?} and {id} at {address:?} have one address: only one of them is reached");
-            let hint = "find out which of them is there, and give the other one its own address";
+            let message = format!(
+                "{twin} ({other:?}) and {id} ({address:?}) have the same address, so only one of them is \
+                     reachable"
+            );
+            let hint =
+                "find out which of the two servers listens at this address, and give the other one its own address";
             findings.push(Finding::error(FindingId::MemberUnreachable, message).hint(hint));
             continue;
         }
-        let meant = meant.map_or_else(String::new, |meant| format!("; {meant} was probably meant"));
-        let finding =
-            Finding::error(FindingId::MemberUnreachable, format!("its address is {address:?}: {reason}{meant}"));
-        let hint = match is_taken {
-            true => "give the machines their old addresses back",
-            false => "give it an address at which all other members reach it",
+        let meant = meant.map_or_else(String::new, |meant| format!(". The intended address is probably {meant}"));
+        let finding = Finding::error(
+            FindingId::MemberUnreachable,
+            format!("this member is unreachable at {address:?}: {reason}{meant}"),
+        );
+        let hint = if is_taken {
+            "move the hosts back to their previous addresses"
+        } else {
+            "give this member an address that all other members can reach"
         };
         findings.push(finding.in_node(&id).hint(hint));
     }
     let only = unreachable(members).find(|(server, _)| only_voter(members) == Some(&*server.id));
     if let Some((server, why)) = only {
         let message =
-            format!("its address is {:?}: {why}. That matters as soon as there is another voter", server.address);
-        let hint = "before you add a voter, call conductor_addServerAsVoter on this server with its own id and a better address";
+            format!("once another voter is added, this member will be unreachable at {:?}: {why}", server.address);
+        let hint = "before you add a voter, call conductor_addServerAsVoter on this server with its own id and a reachable \
+             address";
         findings.push(Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint));
     }
     if let Some(zones) = several_zones(members) {
         let message = format!(
-            "{zones}: a zone names an interface of the machine that dials, so each member needs interfaces of all these names"
+            "the members' addresses use different IPv6 zones ({zones}). A zone names a network interface of the \
+             connecting host, so every host needs all of these interfaces"
         );
-        let hint =
-            "give each member an address without a zone, or with a name that the interfaces of all machines have";
+        let hint = "use addresses without a zone, or with an interface name that exists on every host";
         findings.push(Finding::warning(FindingId::MemberUnreachable, message).hint(hint));
     }
     if let Some(usual) = ports_of_others(members) {
-        let message = format!("{usual}: servers that answer there don't speak raft, and then no vote arrives");
-        let hint = "the port of raft is that of --consensus.port, 50050 by default";
+        let message =
+            format!("{usual}. If a service other than Raft listens on a member's port, that member cannot vote");
+        let hint = "check that each member's address has the port of its --consensus.port (50050 by default)";
         findings.push(Finding::warning(FindingId::PortsOfOtherServers, message).hint(hint));
     }
 }
@@ -132,19 +141,18 @@ mod tests {
             wrong.iter().map(|it| (it.0, it.1.as_deref())).collect::<Vec<_>>(),
             [("CLUSTER-020", Some("a")), ("CLUSTER-020", Some("b"))]
         );
-        assert!(wrong[0].2.ends_with("; 10.0.0.1:50050 was probably meant") && wrong[1].2.contains("reaches itself"));
+        assert!(wrong[0].2.ends_with(" 10.0.0.1:50050"), "the intended address is suggested: {wrong:?}");
+        assert!(wrong[1].2.contains(&Unreachable::Own.to_string()), "{wrong:?}");
         let ports = found(&[("a", "n1:8547"), ("b", "n2:8545"), ("c", "n3:50050")]);
         assert_eq!(ports.iter().map(|it| (it.0, it.1.as_deref())).collect::<Vec<_>>(), [("CLUSTER-021", None)]);
         assert_eq!(found(&[("a", "localhost:1"), ("b", "localhost:2")]), []);
         let zones = found(&[("a", "[fe80::1%eth0]:1"), ("b", "[fe80::2%eth0]:1"), ("c", "[fe80::3%ens3]:1")]);
-        assert!(zones.len() == 1 && zones[0].2.starts_with("a's address has %eth0, c's %ens3: "), "{zones:?}");
+        let [("CLUSTER-020", None, message)] = &zones[..] else { panic!("{zones:?}") };
+        assert!(message.contains("%eth0") && message.contains("%ens3"), "{message}");
         assert_eq!(found(&[("a", "[fe80::1%eth0]:1"), ("b", "[fe80::2%eth0]:1"), ("c", "[2001:db8::1%x]:1")]), []);
         let twins = found(&[("a", "[::ffff:10.9.0.3]:1"), ("b", "10.9.0.2:1"), ("c", "10.9.0.3:1")]);
         let [(_, None, message)] = &twins[..] else { panic!("{twins:?}") };
-        assert!(
-            message.starts_with(r#"a at "[::ffff:10.9.0.3]:1" and c at "10.9.0.3:1" have one address"#),
-            "{message}"
-        );
+        assert!(message.contains("\"[::ffff:10.9.0.3]:1\"") && message.contains("\"10.9.0.3:1\""), "{message}");
         let standby = Server { suffrage: Suffrage::Nonvoter, ..server(("b", "n2:50050")) };
         let members: Configuration = [server(("a", "localhost:50050")), standby].into_iter().collect();
         let mut findings = Vec::new();

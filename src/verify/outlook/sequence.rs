@@ -96,23 +96,28 @@ impl Sequence {
             let Head { number, hash, .. } = client.latest;
             let may_catch_up = number < head.number && is_in_log(nodes, &client.latest) != Some(false);
             let relation = match number.cmp(&head.number) {
-                std::cmp::Ordering::Less if !may_catch_up => "on another branch, which waiting doesn't change",
-                std::cmp::Ordering::Less => "behind it",
-                std::cmp::Ordering::Equal => "at another block of that number",
-                std::cmp::Ordering::Greater => "ahead of it",
+                std::cmp::Ordering::Less if !may_catch_up => "on a different branch than",
+                std::cmp::Ordering::Less => "behind",
+                std::cmp::Ordering::Equal => "a different block at the same height as",
+                std::cmp::Ordering::Greater => "ahead of",
             };
             let whose =
-                client.server.as_ref().map_or_else(|| "a new leader".to_owned(), |id| format!("{id} as the leader"));
+                client.server.as_ref().map_or_else(|| "a new leader".to_owned(), |id| format!("as the leader, {id}"));
             let message = format!(
-                "raft's head is block {} ({}), and the execution client is {relation}, at block {number} ({hash}), not at its parent: {whose} finds \"unsafe head mismatch\" and doesn't sequence",
+                "the execution client's latest block, {number} ({hash}), is {relation} Raft's unsafe head, {} ({}). \
+                 Sequencing requires the unsafe head or its parent, so {whose} will report \"unsafe head mismatch\" \
+                 and will not produce blocks",
                 head.number, head.hash
             );
             let hint = if may_catch_up && severity == Severity::Warning {
-                "if this client does not catch up, search its log for INVALID. Raft's state needs no change"
+                "if this execution client does not catch up, search its log for INVALID. Leave the Raft state \
+                 unchanged"
             } else if may_catch_up {
-                "this client must get to raft's head or to its parent: give it the blocks between, or wait"
+                "wait until this execution client reaches the unsafe head or its parent, or replay the missing \
+                 blocks to it"
             } else {
-                "leave this client as it is, and give the state its head: recover plan --execution-rpc URL"
+                "leave this execution client unchanged, and store its latest block as the unsafe head with `recover \
+                 plan --execution-rpc URL`"
             };
             let finding = Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint);
             client.server.iter().fold(finding, |finding, id| finding.in_node(id))
@@ -124,10 +129,11 @@ impl Sequence {
 /// The finding about a client that is ahead of the block that one server alone has.
 pub(in crate::verify) fn ahead_of_one(head: &Head, client: &Client) -> Finding {
     let message = format!(
-        "this server's last block is {}, and the execution client is ahead of it, at block {} ({}): the other servers have the blocks between, unless the chain went on without raft",
+        "this server's latest block is {}, but the execution client is already at block {} ({}). The other servers \
+         should have the missing blocks, unless those blocks were produced without op-conductor",
         head.number, client.latest.number, client.latest.hash
     );
-    let hint = "name the other servers' directories too, and this call can tell";
+    let hint = "to find out, verify the directories of all servers together";
     let finding = Finding::note(FindingId::ExecutionClientMismatch, message).hint(hint);
     client.server.iter().fold(finding, |finding, id| finding.in_node(id))
 }
@@ -157,10 +163,12 @@ fn went_back(node: &Node) -> Option<(Head, Head)> {
 pub(in crate::verify) fn check_last(sequence: &Sequence, findings: &mut Vec<Finding>) {
     let Sequence::WentBack { head, last } = sequence else { return };
     let message = format!(
-        "the last block of the log is {}, and op-conductor keeps block {} from before the chain went back: a new leader whose client is at {} finds \"unsafe head mismatch\" and doesn't sequence",
+        "the chain was rolled back and the log now ends at block {}, but op-conductor keeps block {} as its unsafe \
+         head. A new leader whose execution client is at block {} will report \"unsafe head mismatch\" and will not \
+         produce blocks",
         last.number, head.number, last.number
     );
-    let hint = "with --execution-rpc URL, this call compares a client with it";
+    let hint = "run `verify` with --execution-rpc URL to check whether an execution client has the unsafe head";
     findings.push(Finding::error(FindingId::ChainReorged, message).hint(hint));
 }
 
@@ -171,11 +179,13 @@ pub(in crate::verify) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
         return;
     }
     for (node, name) in nodes.iter().filter_map(|node| Some((node, crashed_snapshot(node)?))) {
-        let message = "an unfinished snapshot without a state, beside a log without a block: op-conductor crashed at its first snapshot, and will again";
+        let message = "op-conductor crashed during its first snapshot and left it empty. It will crash again, because the log \
+             contains no block";
         let finding = Finding::error(FindingId::CrashedAtFirstSnapshot, message).in_node(&node.id);
-        findings.push(
-            finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}")).hint("give the state a head: recover it with one"),
-        );
+        findings.push(finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}")).hint(
+            "stop every op-conductor, and add an unsafe head by running `recover plan` with --execution-rpc or \
+                 --unsafe-head",
+        ));
     }
 }
 
@@ -209,14 +219,13 @@ mod tests {
             found.into_iter().next().map(|it| it.message)
         };
         assert_eq!((at(head(10, 10, 9)), at(head(9, 9, 8))), (None, None));
-        for (latest, words) in [
-            (head(9, 7, 8), "behind it"),
-            (head(7, 7, 6), "behind it"),
-            (head(10, 7, 9), "another block of that number"),
-            (head(11, 11, 10), "ahead of it"),
-        ] {
-            assert!(at(latest).is_some_and(|message| message.contains(words)), "{latest:?}");
-        }
+        // Without the numbers and hashes, only the client's position relative to the unsafe head remains.
+        let position = |latest| at(latest).unwrap().replace(|character: char| character.is_ascii_hexdigit(), "");
+        let behind = position(head(7, 7, 6));
+        let same_height = position(head(10, 7, 9));
+        let ahead = position(head(11, 11, 10));
+        assert_eq!(position(head(9, 7, 8)), behind);
+        assert!(behind != same_height && same_height != ahead && ahead != behind);
         assert_eq!(Sequence::NoHead.with_clients(&[], |_| true), Sequence::NoHead);
     }
 
