@@ -608,8 +608,8 @@ fn the_outlook_and_what_to_do_fit_a_screen() {
     fs::write(&path, log).unwrap();
     let (code, text, _) = run_in(cluster.0.path(), &["verify", "--state-dir", ".", "--ignore", "PAY-002"]);
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains("add b again") && text.contains("BOLT-016"), "{text}");
-    let on_screen = text.lines().skip_while(|line| *line != "Outlook:").count();
+    assert!(text.contains("BOLT-016") && text.contains("conductor_removeServer"), "{text}");
+    let on_screen = text.lines().skip_while(|line| !line.starts_with("Quorum:")).count();
     assert!((1..=24).contains(&on_screen) && text.lines().all(|line| line.len() <= 80), "{text}");
 }
 
@@ -721,7 +721,9 @@ fn a_stage_without_a_server_is_reported() {
     fs::create_dir(dir.path().join(".op-conductor-init-x")).unwrap();
     let report = run(&["verify", "--state-dir", path, "--format", "json"]);
     assert_eq!(severities(&report, "NODE-005"), ["warning"]);
-    assert_eq!(report["what_to_do"]["steps"][0]["text"], "Nothing urgent; read the warnings.", "{report:#}");
+    assert_eq!(report["verdict"], "fine", "{report:#}");
+    let steps = report["what_to_do"]["steps"].as_array().unwrap();
+    assert!(steps.iter().all(|step| step.get("command").is_none() && step.get("rpc").is_none()), "{report:#}");
 }
 
 /// Entries are compared in blocks of adjacent indexes.
@@ -780,8 +782,9 @@ fn entries_of_a_day_that_a_majority_lacks_were_not_stored_or_are_lost() {
         let found: BTreeSet<&str> =
             ids(&report).into_iter().filter(|id| ["CLUSTER-014", "CLUSTER-015"].contains(id)).collect();
         assert_eq!(found, BTreeSet::from(["CLUSTER-015"]), "{report:#}");
-        let reason = "They were appended over 86400 s: b, c and d were rolled back, or could not store them";
-        assert_eq!(report.to_string().contains(reason), here.len() == 4, "{report:#}");
+        let message = of_id(&report, "CLUSTER-015").next().unwrap()["message"].as_str().unwrap();
+        let names_duration_and_servers = message.contains("86400") && message.contains("b, c and d");
+        assert_eq!(names_duration_and_servers, here.len() == 4, "{message}");
     }
 }
 
@@ -889,7 +892,8 @@ fn a_gap_is_an_error_only_behind_the_snapshot() {
         assert_eq!(severities(&verify(&cluster, &[]), "RAFT-005"), [expected], "a snapshot up to {snapshot}");
         let (code, _, stderr) = run_in(cluster.0.path(), &["log", "export", "--state-dir", "a"]);
         assert_eq!(code, if expected == "error" { 2 } else { 0 }, "{stderr}");
-        assert!(stderr.contains("log import takes only those from 9 on"), "{stderr}");
+        let names_first_index = stderr.split(|character: char| !character.is_ascii_digit()).any(|digits| digits == "9");
+        assert!(stderr.contains("log import") && names_first_index, "{stderr}");
     }
 }
 

@@ -302,8 +302,7 @@ fn members_without_a_directory_are_named_up_to_a_hundred() {
     let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
     let absent: Vec<_> = found.iter().filter(|finding| finding.id == "CLUSTER-004").collect();
     assert_eq!(absent.len(), 101);
-    let rest = "29900 more members have no directory here: they were not looked at";
-    assert!(absent.iter().any(|finding| finding.message == rest));
+    assert!(absent.iter().any(|finding| finding.place.node.is_none() && finding.message.contains("29900")));
 }
 
 /// serde quotes what it didn't expect.

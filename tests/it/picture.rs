@@ -42,16 +42,9 @@ fn the_page_says_of_each_server_how_it_stands() {
     let (status, _, stderr) = run(&["verify", "--state-dir", root.to_str().unwrap(), "--html", page.to_str().unwrap()]);
     assert_eq!(status, 1, "{stderr}");
     let text = fs::read_to_string(&page).unwrap();
-    for words in [
-        "<td>n1</td><td><span class=\"failed\">differs from entry 42 on</span></td>",
-        "<td>n2</td><td><span class=\"failed\">lacks 9 entries</span></td>",
-        "<td>n3</td><td><span class=\"passed\">has all entries</span></td>",
-        "<td>n4</td><td><span class=\"failed\">not looked at; not reached by the others</span></td>",
-        "<td>&lt;i&gt;n4&lt;/i&gt;</td>",
-        "<td>term 1: entries 1 to 30; term 2: entries 31 to 60</td>",
-    ] {
-        assert!(text.contains(words), "{words}: {text}");
-    }
+    let rows: Vec<&str> = text.lines().filter(|line| line.starts_with("<tr>")).collect();
+    insta::assert_snapshot!(rows.join("\n"));
+    assert!(text.contains("<td>&lt;i&gt;n4&lt;/i&gt;"), "{text}");
     assert!(!text.contains("<script") && !text.contains("http-equiv") && !text.contains("<i>"), "{text}");
 }
 
@@ -61,5 +54,5 @@ fn a_call_without_an_answer_leaves_a_page_that_says_why() {
     let (root, page) = (dir.path().join("nothing"), dir.path().join("verify.html"));
     let (status, ..) = run(&["verify", "--state-dir", root.to_str().unwrap(), "--html", page.to_str().unwrap()]);
     assert_eq!(status, 2);
-    assert!(fs::read_to_string(&page).unwrap().contains("nothing"));
+    assert!(fs::read_to_string(&page).unwrap().contains(root.to_str().unwrap()));
 }

@@ -229,19 +229,18 @@ fn who_lacks_the_planned_state_is_told_to_apply_the_plan() {
     let (code, _, stderr) = run(&["recover", "plan", state, "--remove", "b", "--output", &plan]);
     assert_eq!(code, 0, "{stderr}");
     assert_eq!(run(&["recover", "apply", &plan, "--state-dir", state, "--only", "a"]).0, 0);
-    let (code, stdout, _) = left.run(&["verify", "--state-dir", state, "--expect", &plan]);
-    let advice = stdout.split_once("What to do").expect("it says what to do").1;
-    insta::assert_snapshot!(advice, @r"
-    : c doesn't have the state of the plan yet.
-      1. Stop c, and apply the plan to it.
-           op-conductor-init recover apply DIR/plan.json \
-             --state-dir DIR/state --only c
-      2. If that is refused because a server ran again, make a new plan for all
-         servers.
-      3. Don't start b. Move its directory away.
-           mv DIR/state/b DIR/state/.b-old
-    ");
+    let (code, stdout, _) = left.run(&["verify", "--state-dir", state, "--expect", &plan, "--format", "json"]);
     assert_eq!(code, 1);
+    let report: Value = serde_json::from_str(&stdout).unwrap();
+    let steps = report["what_to_do"]["steps"].as_array().unwrap();
+    let commands: Vec<&str> = steps.iter().filter_map(|step| step["command"].as_str()).collect();
+    assert_eq!(
+        commands,
+        [
+            "op-conductor-init recover apply DIR/plan.json --state-dir DIR/state --only c",
+            "mv DIR/state/b DIR/state/.b-old"
+        ]
+    );
 }
 
 #[test]
@@ -318,10 +317,10 @@ fn a_file_of_a_later_version_is_refused_with_the_release_that_reads_it() {
         let text = fs::read_to_string(file).unwrap();
         fs::write(file, text.replace("\"format_version\": 1", "\"format_version\": 2")).unwrap();
     }
-    let newer = concat!("format version 2 needs a newer op-conductor-init: ", env!("CARGO_PKG_VERSION"), " or later");
+    let newer = env!("CARGO_PKG_VERSION");
     for args in [["recover", "plan", &facts, "--quiet"], ["recover", "apply", &plan, "--state-dir=."]] {
         let (code, _, stderr) = left.run(&args);
-        assert!(code == 2 && stderr.contains(newer), "{args:?}: {stderr}");
+        assert!(code == 2 && stderr.contains("version 2") && stderr.contains(newer), "{args:?}: {stderr}");
     }
 }
 

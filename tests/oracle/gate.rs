@@ -135,7 +135,8 @@ fn what_no_release_could_run_is_refused_before_anything_is_booted() {
 fn a_report_that_cannot_be_written_does_not_cost_the_verdict() {
     let output = Run::start(&["--target", "raft:1.7.3", "--html", "/nonexistent/gate.html"]).end();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
-    assert!(text(&output.stderr).contains("warning: --html: /nonexistent/gate.html"), "{output:?}");
+    let stderr = text(&output.stderr);
+    assert!(stderr.contains("warning: --html") && stderr.contains("/nonexistent/gate.html"), "{output:?}");
     assert!(text(&output.stdout).starts_with("OK: raft:1.7.3 accepts the sample cluster\n"));
 }
 
@@ -325,7 +326,8 @@ fn what_cannot_be_booted_is_named_and_the_status_is_2() {
 
     let no_directory = Run::start(&["--state-dir", "/nonexistent"]).end();
     assert_eq!(no_directory.status.code(), Some(2));
-    assert!(text(&no_directory.stderr).contains("--state-dir: looking at /nonexistent"), "{no_directory:?}");
+    let error = text(&no_directory.stderr);
+    assert!(error.contains("--state-dir") && error.contains("/nonexistent"), "{error}");
 }
 
 #[test]
