@@ -13,6 +13,7 @@ use clap::{Args, ValueEnum};
 use super::failure::Failure;
 use super::output::print_commands;
 use super::output_file::without_room;
+use super::text::ResultWord;
 
 /// `--format` of verbs that CI runs.
 #[derive(Debug, Args)]
@@ -31,11 +32,11 @@ impl CiFormatOption {
 /// How the answer is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(super) enum CiFormat {
-    /// For people
+    /// Human-readable text
     Text,
-    /// For programs
+    /// JSON, for scripts
     Json,
-    /// For GitHub Actions: annotations, and a summary of the job
+    /// Annotations and a job summary for GitHub Actions
     Github,
 }
 
@@ -81,7 +82,7 @@ pub(super) fn annotations_of(all: impl IntoIterator<Item = Annotation>) -> Strin
     let shown: String = all.by_ref().take(MOST).map(|(level, title, text)| annotation(level, &title, &text)).collect();
     match all.count() {
         0 => shown,
-        more => shown + &annotation(Severity::Note, "and more", &format!("{more} more in the summary")),
+        more => shown + &annotation(Severity::Note, "and more", &format!("{more} more in the job summary")),
     }
 }
 
@@ -95,18 +96,20 @@ pub(super) fn add_failure(failure: &Failure) {
 
 /// The message of a finding, and its hint in a line of its own.
 pub(super) fn with_hint(finding: &Finding) -> String {
-    finding.message.clone() + &finding.hint.as_ref().map(|hint| format!("\nhint: {hint}")).unwrap_or_default()
+    finding.message.clone() + &finding.hint.as_ref().map(|hint| format!("\nfix: {hint}")).unwrap_or_default()
 }
 
-/// The findings of `verify` as the summary of a job, in Markdown.
-pub(super) fn summary(findings: &[Finding], fails: bool) -> String {
-    let verdict = if fails { "NOT fine" } else { "fine" };
-    if findings.is_empty() {
-        return format!("## verify: {verdict}, nothing found\n");
+/// Renders the result and the findings of `verify` as the summary of a job, in Markdown.
+pub(super) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> String {
+    let mut text = format!("## verify: {}\n\n{}\n", word.as_str(), cell_text(result));
+    if !findings.is_empty() {
+        let rows = findings.iter().map(|finding| {
+            [finding.severity.to_string(), finding.id.to_owned(), finding.place.to_string(), finding.message.clone()]
+        });
+        text += "\n";
+        text += &table(["Severity", "Code", "Location", "Message"], rows);
     }
-    let row = |it: &Finding| [it.severity.to_string(), it.id.to_owned(), it.place.to_string(), it.message.clone()];
-    let rows = table(["Severity", "Finding", "Where", "What"], findings.iter().map(row));
-    format!("## verify: {verdict}\n\n{rows}")
+    text
 }
 
 /// A line that GitHub shows as an annotation. (actions/toolkit core/src/command.ts escapeData, escapeProperty)
@@ -171,7 +174,7 @@ mod tests {
         let text = annotations(&findings);
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].starts_with("::error title=CLUSTER"), "{text}");
-        assert_eq!((lines.len(), lines[4]), (5, "::notice title=and more::13 more in the summary"));
+        assert_eq!((lines.len(), lines[4]), (5, "::notice title=and more::13 more in the job summary"));
     }
 
     #[test]

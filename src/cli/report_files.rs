@@ -22,7 +22,7 @@ const HEADER_LEN: u64 = 1024;
 pub(super) fn invalidate(line: &Line<'_>) {
     let only_cleans_up = line.flag("--clean").is_some_and(|flag| line.is_enabled(flag));
     if !only_cleans_up {
-        let failure = Failure::unable(anyhow!("the run did not finish, or could not write this report"));
+        let failure = Failure::unable(anyhow!("the command did not finish, or could not write this report"));
         write_where(line, &failure, is_earlier_report);
     }
 }

@@ -4,8 +4,10 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use op_conductor_init::verify::{Advice, Cause};
 use serde_json::Value;
 
+use crate::cases::typed_report;
 use crate::common::state::{cluster, run_in};
 use crate::common::temp_dir;
 
@@ -47,11 +49,13 @@ fn files_beside_the_directories_of_servers_are_nobodys_state_and_stay() {
         assert!(report.to_string().contains("NODE-026"), "{report:#}");
         let backups = if is_empty { "two" } else { "one" };
         let (code, _, stderr) = run_in(dir.path(), &["backup", "--state-dir", "state", "--backup-dir", backups]);
-        assert!(code == 0 && stderr.contains("not in the backup: state/raft-log.db"), "{stderr}");
+        assert!(code == 0 && stderr.contains("state/raft-log.db"), "{stderr}");
         let made = fs::read_dir(dir.path().join(backups)).unwrap().next().unwrap().unwrap().path();
         assert!(["a", "b", "c"].iter().all(|id| made.join(id).join("raft-log.db").exists()));
         let (code, stdout, stderr) = run_in(dir.path(), &["info", "--state-dir", "state"]);
-        assert!(code == 0 && stdout.contains("3 servers") && stderr.contains("raft-log.db"), "{stdout}{stderr}");
+        assert!(code == 0 && stderr.contains("raft-log.db"), "{stdout}{stderr}");
+        let (_, info, _) = run_in(dir.path(), &["info", "--state-dir", "state", "--format", "json"]);
+        assert_eq!(names(&serde_json::from_str(&info).unwrap()), ["a", "b", "c"]);
         let made = made.to_str().unwrap();
         for words in [
             &["compact", "--state-dir", "state", "--in-place"][..],
@@ -93,7 +97,8 @@ fn an_empty_directory_of_a_member_is_an_error_before_the_start() {
     let (code, report, errors) = verify(dir.path(), &[]);
     assert_eq!((code, errors), (1, vec!["NODE-027 c".to_owned()]), "{report:#}");
     let what_to_do = report["what_to_do"].to_string();
-    assert!(what_to_do.contains("is a volume not mounted?") && what_to_do.contains("mv state/c "), "{what_to_do}");
+    assert!(what_to_do.contains("mv state/c "), "{what_to_do}");
+    assert!(matches!(typed_report(&state).advice(), Advice::Mount { .. }));
     fs::remove_dir(state.join("c")).unwrap();
     assert_eq!(verify(dir.path(), &[]).2, [""; 0], "it may run elsewhere");
 }
@@ -109,9 +114,10 @@ fn a_link_to_what_is_not_there_is_named_with_its_target() {
     let (code, report, errors) = verify(dir.path(), &[]);
     assert_eq!((code, errors), (1, vec!["NODE-028 b".to_owned(), "NODE-028 c".to_owned()]), "{report:#}");
     let text = report.to_string();
-    assert!(text.contains("/not/mounted/raft-log.db") && text.contains("link to /not/mounted/c"), "{report:#}");
-    let (_, stdout, _) = run_in(dir.path(), &["verify", "--state-dir", "state"]);
-    assert!(stdout.contains("b doesn't: NODE-028 in raft-log.db"), "{stdout}");
+    assert!(text.contains("/not/mounted/raft-log.db") && text.contains("/not/mounted/c"), "{report:#}");
+    let start = &report["outlook"]["start"][1];
+    assert!(start["id"] == "b" && start["starts"] == false, "{start}");
+    assert!(start["reason"].as_str().unwrap().contains("NODE-028"), "{start}");
 }
 
 #[test]
@@ -131,5 +137,6 @@ fn a_text_in_the_place_of_a_database_is_no_copy_as_text() {
     fs::write(state.join("b/raft-log.db"), pointer).unwrap();
     let (code, report, _) = verify(dir.path(), &[]);
     let text = report.to_string();
-    assert!(code == 1 && text.contains("git lfs pull") && !text.contains("binary mode"), "{report:#}");
+    assert!(code == 1 && text.contains("git lfs pull"), "{report:#}");
+    assert!(matches!(typed_report(&state).causes()[..], [Cause::TextInstead { .. }]));
 }

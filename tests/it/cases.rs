@@ -7,7 +7,8 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{LogType, Suffrage};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{Depth, Node, StateDir};
-use serde_json::Value;
+use op_conductor_init::verify::{Advice, Cause, Report};
+use serde_json::{Value, json};
 
 use crate::client::client_with;
 use crate::common::command;
@@ -39,6 +40,33 @@ pub(crate) fn steps(report: &Value) -> String {
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
     let parts = steps.iter().flat_map(|step| [step["text"].as_str(), command_of(step)]);
     parts.flatten().flat_map(|part| [part, "\n"]).collect()
+}
+
+/// Returns the library's report for `dir`, whose advice and causes are typed.
+pub(crate) fn typed_report(dir: &Path) -> Report {
+    op_conductor_init::verify::verify(dir, None, &()).unwrap()
+}
+
+/// Returns what each step does, whether or not it has a condition.
+pub(crate) fn actions(report: &Value) -> impl Iterator<Item = &Value> {
+    report["what_to_do"]["steps"].as_array().unwrap().iter().map(|step| step.get("only_if").unwrap_or(step))
+}
+
+/// Returns the commands of all steps.
+pub(crate) fn commands(report: &Value) -> Vec<&str> {
+    actions(report).filter_map(|action| action["command"].as_str()).collect()
+}
+
+/// Returns the servers that each step starts.
+pub(crate) fn starts(report: &Value) -> Value {
+    actions(report).filter_map(|action| action.get("start")).cloned().collect()
+}
+
+/// Returns whether the first step asks the operator to check `subject`, before any command is run.
+pub(crate) fn first_step_is_a_check_of(report: &Value, subject: &str) -> bool {
+    let step = report["what_to_do"]["steps"][0].as_object().unwrap();
+    let text = step["text"].as_str().unwrap().replace([',', '.'], " ");
+    step.len() == 1 && text.contains(&format!(" {} ", subject.replace('.', " ")))
 }
 
 /// Servers a, b and c, each with these entries.
@@ -76,10 +104,7 @@ fn addresses_that_go_cannot_dial_are_told_with_what_was_meant() {
     let errors = ids(&report, "error");
     assert_eq!(code, 1);
     assert!(["a", "b", "c"].iter().all(|id| errors.contains(&format!("CLUSTER-020 {id}"))), "{errors:?}");
-    assert_eq!(
-        (&report["outlook"]["lead"]["who"], &report["next_leaders"]),
-        (&"nobody".into(), &serde_json::json!([]))
-    );
+    assert_eq!((&report["outlook"]["lead"]["who"], &report["next_leaders"]), (&"nobody".into(), &json!([])));
     let set = "--set 'a=[2001:db8::1]:50050' --set b=10.9.0.2:50050 --set c=HOST:PORT";
     assert!(steps(&report).contains(set), "{}", steps(&report));
     // The directory of one server says it too.
@@ -123,10 +148,12 @@ fn two_removals_of_a_lost_leader_leave_nobody_who_can_win_alone() {
     it.server("c", 2, ABC, &[(2, noop()), (2, block(100))]);
     let (code, text, _) = run_in(it.0.path(), &["verify", "--state-dir", "."]);
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains("no server that is here, unless a votes for b"), "{text}");
-    assert!(!text.contains("Verdict: fine"), "{text}");
-    let (_, advice) = text.split_once("What to do:").unwrap();
-    assert!(advice.find("Only if a runs").unwrap() < advice.find("Stop every op-conductor").unwrap(), "{text}");
+    assert!(text.starts_with("FAILED: "), "{text}");
+    let (_, report) = verify(it.0.path(), ".", &[]);
+    assert_eq!(report["outlook"]["lead"]["needs"], json!([{ "id": "b", "votes": 1, "of": ["a"] }]));
+    assert!(commands(&report)[0].contains("verify http://a.example:8547"), "{report:#}");
+    assert!(!json!(unconditional(&report)).to_string().contains("recover"), "{report:#}");
+    assert!(steps(&report).contains("recover plan"), "{report:#}");
 }
 
 #[test]
@@ -136,8 +163,8 @@ fn a_copy_made_while_a_server_ran_is_suspected_before_the_server() {
     later.server("b", 3, ABC, &[(2, noop()), (2, block(100)), (3, noop())]);
     fs::copy(later.0.path().join("b").join(LOG_FILE), it.0.path().join("b").join(LOG_FILE)).unwrap();
     let (code, report) = verify(it.0.path(), ".", &[]);
-    let first = report["what_to_do"]["steps"][0]["text"].as_str().unwrap().to_owned();
-    assert!(code == 1 && first.contains("copies that were made while") && first.contains("of b "), "{first}");
+    assert!(code == 1 && first_step_is_a_check_of(&report, "b"), "{report:#}");
+    assert!(matches!(typed_report(it.0.path()).causes()[0], Cause::CopiedWhileRunning { .. }));
 }
 
 #[test]
@@ -154,7 +181,8 @@ fn a_database_that_was_copied_as_text_is_copied_again() {
     }
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert!(code == 1 && ids(&report, "error").contains(&"NODE-020 a".to_owned()), "{report:#}");
-    assert!(steps(&report).starts_with("The databases of a were copied as text."), "{}", steps(&report));
+    assert!(first_step_is_a_check_of(&report, "a"), "{report:#}");
+    assert!(matches!(typed_report(it.0.path()).causes()[0], Cause::CopiedAsText { .. }));
 }
 
 #[test]
@@ -196,7 +224,7 @@ fn a_generated_server_is_started_as_it_is_beside_those_that_have_gone_on_from_th
     let (code, report) = verify(dir.path(), "state", &[]);
     assert_eq!((code, ids(&report, "error")), (0, Vec::<String>::new()), "{report:#}");
     assert!(ids(&report, "note").contains(&"CLUSTER-003 c".to_owned()), "{report:#}");
-    assert!(!steps(&report).contains("remove it"), "{}", steps(&report));
+    assert!(actions(&report).all(|action| action.get("rpc").is_none()), "{report:#}");
 }
 
 /// A chain was reset, or a copy ran elsewhere, and one volume is of the other run.
@@ -303,7 +331,8 @@ fn a_server_that_was_added_a_moment_ago_stops_nobody() {
     it.server("b", 2, ABC, &entries).server("c", 2, ABC, &entries).blank("d", 2);
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, ids(&report, "error")), (0, Vec::new()), "{report:#}");
-    assert!(!steps(&report).contains("Stop every"), "{}", steps(&report));
+    assert!(matches!(typed_report(it.0.path()).advice(), Advice::LookAtOthers { .. }));
+    assert!(unconditional(&report).is_empty(), "{report:#}");
 }
 
 /// It had appended its own removal when all stopped.
@@ -328,7 +357,7 @@ fn copies_from_several_machines_are_one_cluster() {
     assert_eq!((code, report["nodes"].as_array().unwrap().len()), (0, 3), "{report:#}");
     assert_eq!(report["outlook"]["good"], true, "{report:#}");
     let (code, _, stderr) = run_in(it.0.path(), &["verify", "--state-dir", "from-a", "--state-dir", "from-a/a"]);
-    assert!(code == 2 && stderr.contains("a is in from-a/a and in from-a/a"), "{stderr}");
+    assert!(code == 2 && stderr.matches("from-a/a").count() == 2, "{stderr}");
 }
 
 #[test]
@@ -341,7 +370,7 @@ fn a_healthy_server_alone_on_its_machine_is_told_in_fifteen_lines() {
         let (code, text, _) = run_in(it.0.path(), &["verify", "--state-dir", path]);
         assert_eq!(code, 0, "{text}");
         assert!(text.lines().count() <= 15, "{text}");
-        assert!(text.contains("Verdict: fine") && !text.contains("Stop every"), "{text}");
+        assert!(text.starts_with("OK: ") && !text.contains("recover plan"), "{text}");
     }
 }
 
@@ -377,8 +406,8 @@ fn a_recovery_goes_on_without_members_that_are_gone_when_no_quorum_is_here() {
     }
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!(code, 1, "{report:#}");
-    let commands = follow(it.0.path(), &report, "recover ");
-    assert!(commands.len() == 2 && commands[0].contains(" --remove c,d"), "{commands:?}");
+    let followed = follow(it.0.path(), &report, "recover ");
+    assert!(followed.len() == 2 && followed[0].contains(" --remove c,d"), "{followed:?}");
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, &report["outlook"]["lead"]["who"]), (0, &"one".into()), "{report:#}");
     // With a quorum here, a member that is gone keeps its place.
@@ -390,9 +419,8 @@ fn a_recovery_goes_on_without_members_that_are_gone_when_no_quorum_is_here() {
     // Alone on its machine, a sound server says what to do when the others are lost.
     let it = alike(&[(2, noop()), (2, block(100))]);
     let (_, alone) = verify(it.0.path(), "a", &[]);
-    assert_eq!(alone["what_to_do"]["situation"], "nothing: a is sound.");
-    let lost = "Only if b, c are lost: Recover the cluster, then add the others again.";
-    assert_eq!(steps(&alone), format!("{lost}\nop-conductor-init recover plan a --output plan.json --remove b,c\n"));
+    assert_eq!(commands(&alone), ["op-conductor-init recover plan a --output plan.json --remove b,c"]);
+    assert!(unconditional(&alone).is_empty(), "{alone:#}");
 }
 
 /// c was down when a, the leader, removed it and added d. Then a's machine was lost.
@@ -403,7 +431,7 @@ fn who_was_removed_gets_no_vote_of_a_member_that_knows_it() {
         |last: &[&str]| vec![(2, noop()), (2, noop()), (2, members(&["a", "b"])), (2, members(last)), (2, noop())];
     it.server("b", 2, ABC, &change(&["a", "b", "d"])).server("d", 2, ABC, &change(&["a", "b", "d"]));
     it.server("c", 2, ABC, &[(2, noop())]);
-    assert_eq!(verify(it.0.path(), ".", &[]).1["next_leaders"], serde_json::json!(["b", "d"]));
+    assert_eq!(verify(it.0.path(), ".", &[]).1["next_leaders"], json!(["b", "d"]));
 }
 
 /// c was down when a, the leader, made d a voter, and c none. Then a and b went away.
@@ -414,7 +442,7 @@ fn a_committed_change_is_known_to_the_voters_that_it_needed() {
     let change = [(2, noop()), (2, noop()), (2, members(&["a", "b", "c", "d"])), (2, members_with_suffrage(&demoted))];
     it.server("c", 2, ABC, &[(2, noop())]).server("d", 2, ABC, &change);
     let (_, report) = verify(it.0.path(), ".", &[]);
-    let needs = serde_json::json!([{ "id": "d", "votes": 1, "of": ["a", "b"] }]);
+    let needs = json!([{ "id": "d", "votes": 1, "of": ["a", "b"] }]);
     assert_eq!(report["outlook"]["lead"]["needs"], needs, "{report:#}");
 }
 
@@ -422,9 +450,7 @@ fn a_committed_change_is_known_to_the_voters_that_it_needed() {
 fn a_backup_that_was_restored_with_new_names_on_some_servers_is_restored_on_all() {
     let ids = ["--rename-server", "a=x", "--rename-server", "b=y", "--rename-server", "c=z"];
     let addresses = "a.example:50050=10.9.0.1:1,b.example:50050=10.9.0.2:1,c.example:50050=10.9.0.3:1";
-    for (names, said) in
-        [(&ids[..], "same --rename-server for"), (&["--rename-address", addresses], "same --rename-address for")]
-    {
+    for (names, said) in [(&ids[..], "--rename-server"), (&["--rename-address", addresses], "--rename-address")] {
         let (it, place) = (alike(&[(2, noop()), (2, block(100))]), temp_dir());
         let (old, new, backup) = (it.0.path(), place.path().join("new"), place.path().join("backup"));
         let (new, backup) = (new.to_str().unwrap(), backup.to_str().unwrap());
@@ -440,6 +466,7 @@ fn a_backup_that_was_restored_with_new_names_on_some_servers_is_restored_on_all(
         fs::rename(old.join("c"), Path::new(new).join("c")).unwrap();
         let (code, report) = verify(old, new, &[]);
         assert!(code == 1 && steps(&report).contains(said), "{report:#}");
+        assert_eq!(steps(&report).matches("--rename-").count(), 1, "{report:#}");
         assert!(!report["next_leaders"].as_array().unwrap().contains(&"c".into()) || names != ids, "{report:#}");
     }
 }
@@ -449,8 +476,13 @@ fn of_two_members_with_one_address_it_is_asked_which_is_there() {
     let it = at(["[::ffff:10.9.0.3]:50050", "10.9.0.2:50050", "10.9.0.3:50050"]);
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, ids(&report, "error")), (1, vec!["CLUSTER-020".to_owned()]));
-    let said = "Find out which of a and c is really at 10.9.0.3:50050.\nStart the servers if they don't run.\nOnly if c is there: On the leader, change the address of a.";
-    assert!(steps(&report).starts_with(said), "{}", steps(&report));
+    assert!(first_step_is_a_check_of(&report, "10.9.0.3:50050"), "{report:#}");
+    let calls: Vec<&Value> = actions(&report).filter(|action| action.get("rpc").is_some()).collect();
+    assert_eq!(calls.len(), 2, "{report:#}");
+    for (call, (stays, moves)) in calls.into_iter().zip([("c ", "a"), ("a ", "c")]) {
+        assert!(call["condition"].as_str().unwrap().starts_with(stays), "{call}");
+        assert_eq!(call["rpc"]["params"], json!([moves, "HOST:PORT", 0]));
+    }
 }
 
 #[test]
@@ -460,10 +492,10 @@ fn servers_that_each_bootstrapped_themselves_are_as_many_clusters() {
         it.server(id, 2, &[id], &[(2, noop())]);
     }
     let (_, report) = verify(it.0.path(), ".", &[]);
-    let situation = report["what_to_do"]["situation"].as_str().unwrap();
-    assert_eq!(situation, "these are several clusters: one of b; one of c; one of a. None has a block: keep a.");
+    assert!(matches!(typed_report(it.0.path()).advice(), Advice::Separate { .. }));
+    assert_eq!(starts(&report), json!([["a"], ["b"], ["c"]]));
     let steps = steps(&report);
-    assert!(steps.contains("mv ./b ./.b-old\n") && steps.contains("Start c with an empty directory"), "{steps}");
+    assert!(steps.contains("mv ./b ./.b-old\n") && steps.contains("mv ./c ./.c-old\n"), "{steps}");
     assert!(!steps.contains("mv ./a") && unconditional(&report).is_empty(), "{steps}");
 }
 
@@ -476,11 +508,11 @@ fn two_servers_with_all_entries_are_both_named() {
         it.server(id, 2, all, &vec![(2, noop()); count]);
     }
     let (_, report) = verify(it.0.path(), ".", &[]);
-    assert!(steps(&report).contains("until b or a leads: only they have all entries"), "{}", steps(&report));
+    insta::assert_snapshot!(steps(&report));
     // One of them can be lost.
     assert_eq!(report["outlook"]["one_lost"]["only_on"], Value::Null);
     let (_, text, _) = run_in(it.0.path(), &["verify", "--state-dir", "."]);
-    assert!(text.contains("Verdict: needs attention"), "{text}");
+    assert!(text.starts_with("INCOMPLETE: ") && text.contains("warning[CLUSTER-015]"), "{text}");
 }
 
 #[test]
@@ -493,7 +525,7 @@ fn copies_with_one_name_get_the_ids_of_their_servers() {
     }
     let (code, _, stderr) =
         run_in(it.0.path(), &["verify", "--state-dir", "from-a/raft", "--state-dir", "from-b/raft"]);
-    assert!(code == 2 && stderr.contains("rename each of them to its server's id: a, b, c"), "{stderr}");
+    assert!(code == 2 && stderr.contains("from-b/raft") && stderr.contains("a, b, c"), "{stderr}");
 }
 
 #[test]
@@ -502,8 +534,7 @@ fn one_that_is_absent_is_one_and_all_with_the_newest_log_have_it() {
     fs::write(it.0.path().join("c").join(STABLE_FILE), "").unwrap();
     fs::remove_dir_all(it.0.path().join("a")).unwrap();
     let (_, report) = verify(it.0.path(), ".", &[]);
-    let situation = report["what_to_do"]["situation"].as_str().unwrap();
-    assert!(situation.contains("a was not looked at") && steps(&report).contains("Only if a is lost"), "{report:#}");
+    insta::assert_snapshot!(format!("{}\n{}", report["what_to_do"]["situation"], steps(&report)));
     let it = Cluster::new();
     for id in ["a", "b", "c", "d"] {
         it.server(id, 2, &["a", "b", "c", "d"], &[(2, noop()), (2, block(100))]);
@@ -512,8 +543,7 @@ fn one_that_is_absent_is_one_and_all_with_the_newest_log_have_it() {
         fs::write(it.0.path().join(id).join(STABLE_FILE), "").unwrap();
     }
     let (_, report) = verify(it.0.path(), ".", &[]);
-    let situation = report["what_to_do"]["situation"].as_str().unwrap();
-    assert!(situation.contains("a, b have the newest log"), "{situation}");
+    insta::assert_snapshot!(report["what_to_do"]["situation"].as_str().unwrap());
 }
 
 /// The commands and calls of all steps that have no condition.
@@ -533,10 +563,9 @@ fn no_call_that_depends_on_something_is_where_programs_find_it() {
     fs::remove_dir_all(it.0.path().join("c")).unwrap();
     let (_, report) = verify(it.0.path(), ".", &[]);
     assert!(unconditional(&report).is_empty(), "{report:#}");
-    let condition = "the disk of c, which was not looked at, is lost";
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
     let remove = steps.iter().find(|step| step["only_if"]["rpc"]["method"] == "conductor_removeServer").unwrap();
-    assert_eq!(remove["only_if"]["condition"], condition);
+    assert!(remove["only_if"]["condition"].as_str().unwrap().contains(" c "), "{remove}");
 }
 
 /// Each began a cluster of its own by --raft.bootstrap=true, and a added the others.
@@ -546,7 +575,7 @@ fn servers_that_were_all_bootstrapped_and_joined_are_one_cluster() {
     let it = Cluster::new();
     ABC.iter().for_each(|id| _ = it.server(id, 2, &[id], &joined));
     let (code, report) = verify(it.0.path(), ".", &[]);
-    assert_eq!((code, &report["findings"]), (0, &serde_json::json!([])), "{report:#}");
+    assert_eq!((code, &report["findings"]), (0, &json!([])), "{report:#}");
     assert_eq!(run_in(it.0.path(), &["recover", "plan", "."]).0, 0);
     // With other entries since, they are two clusters all the same.
     let apart = Cluster::new();
@@ -576,7 +605,8 @@ fn votes_of_servers_with_each_others_addresses_prove_nothing() {
     vote("c", "b.example:50050");
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, ids(&report, "error")), (1, vec!["CLUSTER-020 a".to_owned(), "CLUSTER-020 b".to_owned()]));
-    assert!(steps(&report).starts_with("Give the machines the addresses back"), "{}", steps(&report));
+    assert!(unconditional(&report).is_empty(), "{report:#}");
+    insta::assert_snapshot!(steps(&report));
     assert_eq!(run_in(it.0.path(), &["recover", "plan", "."]).0, 0);
     // Where both voted for a, that may have asked them.
     vote("c", "a.example:50050");
@@ -594,7 +624,7 @@ fn ids_under_which_one_server_began_anew_are_told_as_one_server() {
         it.server(id, 2, &[id], &[(2, (LogType::Configuration, own)), (2, block(last))]);
     }
     let steps = steps(&verify(it.0.path(), ".", &[]).1);
-    assert!(steps.starts_with("Start op-conductor with --raft.server.id=70be"), "{steps}");
+    assert!(steps.lines().next().unwrap().contains("--raft.server.id=70be"), "{steps}");
 }
 
 #[test]
@@ -616,8 +646,9 @@ fn entries_of_another_leader_in_the_middle_of_a_log_have_their_cause_removed_fir
     let it = Cluster::new();
     let log = |third| [(2, noop()), (2, block(100)), (2, block(third)), (2, block(102))];
     it.server("a", 2, ABC, &log(101)).server("b", 2, ABC, &log(101)).server("c", 2, ABC, &log(90));
-    let steps = steps(&verify(it.0.path(), ".", &[]).1);
-    assert!(steps.lines().next().unwrap().contains("a member at the address of c?"), "{steps}");
+    let (_, report) = verify(it.0.path(), ".", &[]);
+    assert!(first_step_is_a_check_of(&report, "c"), "{report:#}");
+    assert!(matches!(typed_report(it.0.path()).causes()[0], Cause::WrittenByOthers { .. }));
 }
 
 #[test]
@@ -672,9 +703,9 @@ fn state_that_is_one_level_too_deep_is_moved_up() {
         }
         fs::rename(of("copy"), of("a/a")).unwrap();
         let (_, report) = verify(it.0.path(), ".", &[]);
-        assert_eq!(report["what_to_do"]["situation"], "the state of a is one level too deep.");
+        assert!(matches!(typed_report(it.0.path()).advice(), Advice::Mend { finding: "NODE-023", .. }));
         paste(it.0.path(), &report);
-        assert_eq!(verify(it.0.path(), ".", &[]).1["findings"], serde_json::json!([]));
+        assert_eq!(verify(it.0.path(), ".", &[]).1["findings"], json!([]));
     }
 }
 
@@ -700,14 +731,14 @@ fn clients_that_are_behind_on_the_same_chain_get_the_blocks_of_the_log() {
     let it = alike(&blocks.map(|block| (2, (LogType::Command, block.encode()))).collect::<Vec<_>>());
     let said = |latest: &str| {
         let url = client_with(vec![serde_json::from_str(latest).unwrap()]);
-        steps(&verify(it.0.path(), ".", &["--execution-rpc", &url]).1)
+        verify(it.0.path(), ".", &["--execution-rpc", &url]).1
     };
     let behind = said(include_str!("../vectors/payload/v4.block.json"));
-    let (first, _) = behind.split_once("Only if the chain is to go back").unwrap();
-    assert!(first.contains("--block 102.. ") && !first.contains("recover plan"), "{behind}");
+    assert!(commands(&behind)[0].contains("--block 102.. ") && unconditional(&behind).is_empty(), "{behind:#}");
     // At another block 101, op-node drops what follows that of the log.
     let apart = said(include_str!("../vectors/payload/v4-3-txs.block.json"));
-    assert!(apart.contains("waiting doesn't help") && apart.contains("recover plan"), "{apart}");
+    assert!(unconditional(&apart)[0].as_str().unwrap().contains("recover plan"), "{apart:#}");
+    assert!(!steps(&apart).contains("--block"), "{apart:#}");
 }
 
 /// An older copy was put over all directories, and the newer snapshots stayed.
@@ -717,7 +748,8 @@ fn databases_that_are_older_than_all_snapshots_are_compared_with_a_client_first(
     ABC.iter().for_each(|id| it.snapshot(id, 9, 2, 1, ABC));
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, ids(&report, "error")), (1, vec!["CLUSTER-014".to_owned()]));
-    assert!(steps(&report).starts_with("The databases of a, b, c are older than their snapshots"), "{report:#}");
+    assert!(first_step_is_a_check_of(&report, "--execution-rpc"), "{report:#}");
+    assert!(matches!(typed_report(it.0.path()).causes()[0], Cause::OlderThanSnapshots { .. }));
 }
 
 /// a3 is gone, was never removed, and a server of another cluster got its address.
@@ -732,7 +764,7 @@ fn a_member_at_the_address_of_another_clusters_is_removed_first() {
     }
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert!(code == 1 && ids(&report, "error").contains(&"CLUSTER-026".to_owned()), "{report:#}");
-    assert!(steps(&report).starts_with("Remove the one of b3 and a3 that isn't at 10.9.0.3:50050"), "{report:#}");
+    assert!(["b3", "a3", "10.9.0.3:50050"].iter().all(|name| first_step_is_a_check_of(&report, name)), "{report:#}");
 }
 
 #[test]
@@ -742,8 +774,8 @@ fn an_empty_directory_has_the_calls_that_add_its_server_again() {
     fs::create_dir(cluster.0.path().join("n2")).unwrap();
     let (code, _, stderr) = run_in(cluster.0.path(), &["verify", "n2"]);
     let at = |words| stderr.find(words).unwrap_or_else(|| panic!("{stderr}"));
-    assert!(code == 2 && at("Only if n2 is a server") < at("conductor_removeServer"), "{stderr}");
-    assert!(at("[\"n2\",0]") < at("Start n2 with an empty directory"), "{stderr}");
+    assert!(code == 2 && at("Only if ") < at("conductor_removeServer"), "{stderr}");
+    assert!(at("[\"n2\",0]") < at("--raft.bootstrap=false"), "{stderr}");
 }
 
 #[test]
@@ -755,7 +787,7 @@ fn names_from_kubernetes_fit_80_columns() {
     let entries = [(2, (LogType::Configuration, members_at(&all))), (2, block(100))];
     ids.iter().for_each(|id| _ = it.server(id, 2, &ids, &entries));
     fs::write(it.0.path().join(ids[1]).join(STABLE_FILE), "").unwrap();
-    let (_, text, _) = run_in(it.0.path(), &["verify", "."]);
+    let (_, text, _) = run_in(it.0.path(), &["verify", ".", "--verbose"]);
     assert!(text.lines().all(|line| line.len() <= 80) && addresses.iter().all(|it| text.contains(it)), "{text}");
 }
 
@@ -769,7 +801,7 @@ fn who_has_the_databases_is_named_and_keeps_another_from_starting() {
     let mut holder = std::process::Command::new("sleep").arg("100").stdin(file).spawn().unwrap();
     let (text, (_, report)) = (run_in(it.0.path(), &["verify", "a"]).1, verify(it.0.path(), "a", &["--preflight"]));
     holder.kill().and_then(|()| holder.wait()).unwrap();
-    assert!(text.lines().nth(1).unwrap().contains("/a is in use by process "), "{text}");
+    assert!(text.lines().take(3).any(|line| line.contains(&format!("process {}", holder.id()))), "{text}");
     assert!(ids(&report, "warning").contains(&"NODE-032".to_owned()), "{report:#}");
 }
 
@@ -796,9 +828,9 @@ fn on_full_volume(it: &Cluster, flags: &str) -> [Value; 2] {
 fn a_full_volume_is_an_error_where_a_service_uses_it_and_a_note_for_a_copy() {
     let [copy, own] = on_full_volume(&alike(&[(2, noop()), (2, block(100))]), "");
     assert!(ids(&copy, "note").contains(&"NODE-033 a".to_owned()), "{copy:#}");
-    assert_eq!(copy["what_to_do"]["steps"][0]["only_if"]["condition"], "op-conductor runs on this volume", "{copy:#}");
+    assert!(copy["what_to_do"]["steps"][0]["only_if"]["condition"].is_string(), "{copy:#}");
     assert_eq!(ids(&own, "error"), ["NODE-015 a"]);
-    assert!(steps(&own).starts_with("Make room on this volume"), "{own:#}");
+    assert!(first_step_is_a_check_of(&own, "volume"), "{own:#}");
 }
 
 #[test]
@@ -826,5 +858,5 @@ fn a_quorum_that_went_on_is_not_restored_because_of_one_directory_of_staging() {
     fs::remove_dir_all(it.0.path().join("c")).unwrap();
     fs::rename(place.path().join("staging/c"), it.0.path().join("c")).unwrap();
     let (_, report) = verify(it.0.path(), ".", &[]);
-    assert_eq!(report["what_to_do"]["situation"], "a, b are intact, and 2 are a quorum: add c again.");
+    assert_eq!((commands(&report), starts(&report)), (vec!["mv ./c ./.c-old"], json!([["a", "b"], ["c"]])));
 }

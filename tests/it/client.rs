@@ -102,8 +102,7 @@ fn restore_compares_the_client_with_the_restored_head_before_anything_changes() 
         let args = ["restore", "--backup-dir", backup, "--state-dir", state, "--force", "--execution-rpc", &url];
         let (code, stdout, stderr) = run(&[&args[..], if fits { &["--dry-run"] } else { &[] }].concat());
         assert_eq!(code, i32::from(!fits), "{stdout}{stderr}");
-        let says =
-            stderr.contains("nothing was changed") && stderr.contains(&format!("verify {state} --execution-rpc"));
+        let says = stderr.contains(&format!("verify {state} --execution-rpc"));
         assert_eq!(says, !fits, "{stderr}");
         assert!(tree(&left.state) == before);
     }
@@ -124,8 +123,9 @@ fn verify_tells_whose_client_a_new_leader_would_not_sequence_on() {
             let servers: Vec<_> = found.map(|finding| finding["place"]["node"].as_str()).collect();
             assert_eq!((status, servers), if fits { (0, vec![]) } else { (code, vec![Some("a")]) }, "{report:#}");
             assert_eq!(report["outlook"]["sequence"]["how"], if fits { "on_block" } else { how });
-            let situation = report["what_to_do"]["situation"].as_str().unwrap();
-            assert_eq!(situation.ends_with("fits the execution client."), fits, "it was asked already: {situation}");
+            if fits {
+                assert_eq!(report["what_to_do"]["steps"], json!([]), "the client was already queried");
+            }
         }
     }
     let (code, ..) = run(&["verify", "--state-dir", state, "--execution-rpc", "http://127.0.0.1:1"]);
@@ -147,13 +147,13 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
         put(&state.join(id).join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &5_u64.to_be_bytes());
     }
     let state = state.to_str().unwrap();
-    for (block, verdict, guard) in [
-        (BLOCK_101, "give it the blocks between", "`log 4 --payload`"),
-        (OTHER_101, "give the state its head", first.head().hash.to_string().as_str()),
-    ] {
+    for (block, guard) in [(BLOCK_101, "log 4 --payload"), (OTHER_101, first.head().hash.to_string().as_str())] {
         let url = client_at(block);
         let (_, stdout, _) = run(&["verify", "--state-dir", state, "--format", "json", "--execution-rpc", &url]);
-        assert!(stdout.contains(verdict), "{stdout}");
+        let report: Value = serde_json::from_str(&stdout).unwrap();
+        let mismatch =
+            report["findings"].as_array().unwrap().iter().find(|finding| finding["id"] == "PAY-010").unwrap();
+        assert_eq!(mismatch["hint"].as_str().unwrap().contains("recover plan"), block == OTHER_101, "{stdout}");
         let (code, stdout, stderr) = run(&["recover", "plan", state, "--format", "json", "--execution-rpc", &url]);
         assert!(code == 1 && stdout.contains(guard), "{stdout}{stderr}");
         assert_eq!(

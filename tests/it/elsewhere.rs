@@ -6,9 +6,10 @@ use std::path::Path;
 
 use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use serde_json::Value;
+use op_conductor_init::verify::{Advice, Cause};
+use serde_json::{Value, json};
 
-use crate::cases::command_of;
+use crate::cases::{actions, command_of, commands, first_step_is_a_check_of, starts, typed_report, verify};
 use crate::common::state::{append, cluster, run_in};
 use crate::common::temp_dir;
 use crate::quorum::{ABC, Cluster, block, noop};
@@ -45,11 +46,10 @@ fn copy(from: &Path, to: &Path) {
 
 #[test]
 fn copies_are_suspected_before_servers() {
-    let (missing, moments) = ("Something of ", "copies that were made while the servers ran, or at different moments?");
     type Change = fn(&Path);
-    let cases: [(&str, Change); 5] = [
-        (missing, |dir| ABC.iter().for_each(|id| fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap())),
-        (missing, |dir| {
+    let cases: [(bool, Change); 5] = [
+        (true, |dir| ABC.iter().for_each(|id| fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap())),
+        (true, |dir| {
             for path in ABC.iter().flat_map(|id| [LOG_FILE, STABLE_FILE].map(|name| dir.join(id).join(name))) {
                 let bytes = fs::read(&path).unwrap();
                 let mut packed =
@@ -58,18 +58,18 @@ fn copies_are_suspected_before_servers() {
                 packed.finish().unwrap();
             }
         }),
-        (missing, |dir| {
+        (true, |dir| {
             let path = dir.join("a").join(LOG_FILE);
             let len = path.metadata().unwrap().len();
             File::options().write(true).open(path).unwrap().set_len(len / 2).unwrap();
         }),
-        (moments, |dir| {
+        (false, |dir| {
             let later = ran(3, &[(3, noop())]);
             fs::remove_dir_all(dir.join("c")).unwrap();
             copy(&later.0.path().join("c"), &dir.join("c"));
         }),
         // The log of the leader of term 3 is older than its vote.
-        (moments, |dir| {
+        (false, |dir| {
             let later = ran(3, &[(3, noop())]);
             for id in ABC {
                 fs::copy(later.0.path().join(id).join(STABLE_FILE), dir.join(id).join(STABLE_FILE)).unwrap();
@@ -79,11 +79,18 @@ fn copies_are_suspected_before_servers() {
             }
         }),
     ];
-    for (number, (words, change)) in cases.into_iter().enumerate() {
+    for (number, (is_partial, change)) in cases.into_iter().enumerate() {
         let it = ran(2, &[]);
         change(it.0.path());
         let (code, steps) = advice(it.0.path(), &[]);
-        assert!(code == 1 && steps[1].contains(words), "{number}: {steps:#?}");
+        let (_, report) = verify(it.0.path(), ".", &[]);
+        let cause = typed_report(it.0.path()).causes().remove(0);
+        assert!(code == 1 && ABC.iter().any(|id| first_step_is_a_check_of(&report, id)), "{number}: {steps:#?}");
+        if is_partial {
+            assert!(matches!(cause, Cause::CopiedInPart { .. }), "{number}: {cause:?}");
+        } else {
+            assert!(matches!(cause, Cause::CopiedWhileRunning { .. }), "{number}: {cause:?}");
+        }
     }
 }
 
@@ -94,8 +101,9 @@ fn generated_directories_of_servers_that_run_elsewhere_are_unused() {
     for (index, kind) in [(3, LogType::Noop), (4, LogType::Barrier)] {
         append(&state.join("a").join(LOG_FILE), index, 4, kind, None);
     }
-    let (code, steps) = advice(&state, &[]);
-    assert!(code == 1 && steps[1].starts_with("Does the state of b, c run on other machines?"), "{steps:#?}");
+    let (code, report) = verify(&state, ".", &[]);
+    assert!(code == 1 && ["b", "c"].iter().all(|id| first_step_is_a_check_of(&report, id)), "{report:#}");
+    assert!(matches!(typed_report(&state).causes()[0], Cause::RunElsewhere { .. }));
     ["b", "c"].iter().for_each(|id| fs::remove_dir_all(state.join(id)).unwrap());
     assert_eq!(advice(&state, &[]).0, 0);
 }
@@ -106,7 +114,7 @@ fn the_named_leader_may_be_on_its_machine_already() {
     let state = cluster(dir.path());
     fs::remove_dir_all(state.join("a")).unwrap();
     let (code, steps) = advice(&state, &[]);
-    assert_eq!((code, steps[0].as_str()), (0, "nothing, if a starts too."));
+    assert!(code == 0 && steps.len() == 2 && steps[1].contains("--initial-leader"), "{steps:#?}");
 }
 
 #[test]
@@ -117,7 +125,7 @@ fn copies_with_other_names_get_those_of_their_servers() {
         advice(it.0.path(), &[])
     };
     assert!(code == 1 && steps[1].ends_with("mv ./host-a ./a"), "{steps:#?}");
-    assert!(steps.iter().all(|step| !step.contains("Stop every")), "{steps:#?}");
+    assert!(steps.iter().all(|step| !step.contains("recover plan")), "{steps:#?}");
 }
 
 #[test]
@@ -139,12 +147,12 @@ fn a_backup_that_was_restored_half_renamed_is_restored_again_on_all() {
     fs::remove_dir_all(state.join("a")).unwrap();
     copy(&dir.path().join("stage/a"), &state.join("a"));
     let (code, steps) = advice(&state, &[]);
-    assert!(code == 1 && steps[1].starts_with("Start none of them"), "{steps:#?}");
+    assert!(code == 1 && steps[1].contains("--rename-address"), "{steps:#?}");
     assert_eq!(steps.len(), 3, "{steps:#?}");
     // Where the others have gone on, that disk is of another site, and they keep what they have.
     ["b", "c"].iter().for_each(|id| append(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None));
-    let (code, steps) = advice(&state, &[]);
-    assert!(code == 1 && steps[0].contains("b, c are intact") && steps[0].ends_with("add a again."), "{steps:#?}");
+    let (code, report) = verify(&state, ".", &[]);
+    assert_eq!((code, commands(&report), starts(&report)), (1, vec!["mv ./a ./.a-old"], json!([["b", "c"], ["a"]])));
 }
 
 #[test]
@@ -158,8 +166,9 @@ fn a_damaged_backup_says_nothing_of_its_servers() {
     fs::set_permissions(&log, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
     File::options().write(true).open(&log).unwrap().set_len(8192).unwrap();
     let (code, steps) = advice(&backup, &[]);
-    assert_eq!((code, steps[0].as_str()), (1, "this backup is damaged, which says nothing of its servers."));
-    assert!(steps.iter().all(|step| !step.contains("mv ") && !step.contains("Stop")), "{steps:#?}");
+    assert_eq!((code, typed_report(&backup).advice()), (1, Advice::BackUpAgain));
+    assert!(steps[1].contains("backups verify"), "{steps:#?}");
+    assert!(steps.iter().all(|step| !step.contains("mv ") && !step.contains("recover")), "{steps:#?}");
 }
 
 #[test]
@@ -179,11 +188,9 @@ fn a_storage_directory_with_the_name_of_its_server_is_sound_and_state_beside_it_
 fn clusters_of_one_server_each_are_joined_to_one_that_stays() {
     let it = Cluster::new();
     ABC.iter().for_each(|id| _ = it.server(id, 2, &[id], &[(2, noop()), (2, block(100))]));
-    let (code, steps) = advice(it.0.path(), &[]);
-    assert_eq!(code, 1);
-    assert!(steps[0].starts_with("these are several clusters"), "{steps:#?}");
-    let moved = steps.iter().filter_map(|step| step.strip_prefix("Only if they are of one chain: ")?.split_once("mv "));
-    assert_eq!(moved.map(|(_, paths)| paths).collect::<Vec<_>>(), ["./b ./.b-old", "./c ./.c-old"]);
-    let count = |words| steps.iter().filter(|step| step.contains(words)).count();
-    assert_eq!(["mv ", "--raft.bootstrap=false", "add it"].map(count), [2; 3], "{steps:#?}");
+    let (code, report) = verify(it.0.path(), ".", &[]);
+    assert_eq!((code, commands(&report)), (1, vec!["mv ./b ./.b-old", "mv ./c ./.c-old"]));
+    assert_eq!(starts(&report), json!([["a"], ["b"], ["c"]]));
+    assert_eq!(actions(&report).filter(|action| action["rpc"]["method"] == "conductor_addServerAsVoter").count(), 2);
+    assert!(actions(&report).all(|action| action["command"].is_null() || action["condition"].is_string()));
 }

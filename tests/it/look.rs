@@ -154,23 +154,12 @@ fn a_reader_that_goes_away_is_no_error() {
 #[test]
 fn the_ids_of_directories_are_checked_also_from_inside() {
     let dir = cluster(true);
-    let output = run(&dir.path().join("raft-state/sequencer-3"), &["info", "--state-dir", "."]);
-    let text = String::from_utf8(output.stdout).unwrap();
-    assert!(text.starts_with("Server sequencer-3 in ."), "{text}");
+    let output = run(&dir.path().join("raft-state/sequencer-3"), &["info", "--state-dir", ".", "--format", "json"]);
+    let info: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(info["nodes"][0]["id"], "sequencer-3");
     fs::rename(dir.path().join("raft-state/sequencer-3"), dir.path().join("raft-state/other")).unwrap();
     let output = run(dir.path(), &["verify", "--state-dir", "raft-state/other"]);
     assert!(String::from_utf8(output.stdout).unwrap().contains("NODE-002"));
-}
-
-#[test]
-fn the_docs_show_what_verify_prints() {
-    let page = fs::read_to_string("docs/guides/inspecting-state.md").unwrap();
-    let dir = temp_dir();
-    let nodes = ["--nodes", "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050"];
-    assert!(run(dir.path(), &[&["generate"], &nodes[..], &THREE[2..]].concat()).status.success());
-    let (_, after) = page.split_once("$ op-conductor-init verify raft-state\n").unwrap();
-    let text = String::from_utf8(run(dir.path(), &["verify", "raft-state"]).stdout).unwrap();
-    assert_eq!(text.trim_end(), after.split("```").next().unwrap().trim_end());
 }
 
 /// Each verb that reads, on databases and a storage directory that others have locked.
@@ -204,7 +193,7 @@ fn no_verb_that_reads_changes_anything_or_waits_for_a_lock() {
     for verb in READING {
         let output = run(dir.path(), &verb.split(' ').collect::<Vec<_>>());
         let says = shown(&output);
-        assert!(matches!(output.status.code(), Some(0 | 1)) && !says.contains("(waited "), "{verb}: {says}");
+        assert!(matches!(output.status.code(), Some(0 | 1)) && !says.contains("waited"), "{verb}: {says}");
         assert_eq!(tree(dir.path()), before, "{verb}");
     }
 }

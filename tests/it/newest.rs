@@ -6,7 +6,7 @@ use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::{LogType, Suffrage};
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::cases::{alike, ids, steps, verify};
+use crate::cases::{actions, alike, commands, ids, starts, steps, verify};
 use crate::common::state::{append, cluster, generated, put, run_in, write_tree};
 use crate::common::temp_dir;
 use crate::quorum::{ABC, Cluster, block, members, members_with_suffrage, noop};
@@ -74,7 +74,7 @@ fn a_plan_is_dropped_when_servers_went_on_after_it() {
         (code, ids(&report, "error")),
         (1, ["RECOVER-009 a", "RECOVER-014 b", "RECOVER-014 c"].map(str::to_owned).to_vec())
     );
-    assert!(steps(&report).starts_with("Don't apply the plan to any server."), "{}", steps(&report));
+    assert_eq!(commands(&report), ["op-conductor-init verify --state-dir ."]);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn newer_state_that_was_replaced_is_a_warning_until_the_server_goes_on() {
     for state in [".", "a"] {
         let (code, report) = verify(it.0.path(), state, &[]);
         assert!(code == 0 && ids(&report, "warning").contains(&"NODE-030 a".to_owned()), "{report:#}");
-        assert!(!steps(&report).contains("Nothing urgent"), "{}", steps(&report));
+        assert!(steps(&report).contains(".a-old && mv "), "{}", steps(&report));
     }
     fs::remove_dir_all(it.0.path().join("a")).unwrap();
     it.server("a", 2, ABC, &blocks(3));
@@ -148,7 +148,7 @@ fn blocks_of_a_few_seconds_are_no_error_and_the_order_of_the_start_matters() {
     let (code, report) = verify(it.0.path(), ".", &[]);
     assert_eq!((code, ids(&report, "error"), sequences_on(&report)), (0, Vec::new(), 104));
     assert_eq!(report["outlook"]["sequence"]["lowest_block"]["number"], 102);
-    assert!(steps(&report).starts_with("Start c, b first, and wait until c leads"), "{}", steps(&report));
+    assert_eq!(starts(&report), serde_json::json!([["c", "b"], ["a"]]));
 }
 
 /// Recovered followers wait for the first leader, and nothing has run.
@@ -171,7 +171,10 @@ fn a_server_that_knows_its_removal_is_told_alone_too() {
     let it = Cluster::new();
     it.server("c", 2, ABC, &[&blocks(0)[..], &[(2, members(&["a", "b"]))]].concat());
     let (_, report) = verify(it.0.path(), "c", &[]);
-    let steps = steps(&report);
-    assert!(steps.contains("The cluster has removed c. Don't start it on this directory; move it away."), "{steps}");
-    assert!(steps.contains("Only if a, b are lost: Plan the recovery."), "its log may be all that is left: {steps}");
+    // Its log may be all that is left, so a recovery is offered under another condition.
+    let conditions = ["mv c .c-old", "recover plan"].map(|command| {
+        let action = actions(&report).find(|action| action["command"].to_string().contains(command));
+        action.unwrap()["condition"].as_str().unwrap()
+    });
+    assert_ne!(conditions[0], conditions[1]);
 }

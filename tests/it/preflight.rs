@@ -108,7 +108,9 @@ fn files_that_the_directorys_owner_cannot_write_keep_op_conductor_from_starting(
     fs::set_permissions(a.join("raft-log.db"), Permissions::from_mode(0o400)).unwrap();
     let (code, stdout, stderr) = run(&["verify", "--state-dir", a.to_str().unwrap(), "--preflight"]);
     assert_eq!(code, 1, "{stdout}{stderr}");
-    assert!(stdout.contains("a doesn't: NODE-007") && stdout.contains("chown -R "), "{stdout}");
+    assert!(stdout.contains("error[NODE-007]: a") && stdout.contains("chown -R "), "{stdout}");
+    let (_, report) = crate::cases::verify(dir.path(), "state/a", &["--preflight"]);
+    assert_eq!(report["outlook"]["start"][0]["starts"], false, "{report:#}");
 }
 
 #[test]

@@ -265,13 +265,7 @@ fn terms_that_a_majority_must_have_had_are_missed() {
     it.server("a", 3, ABC, &[noops(2, 3), noops(3, 2)].concat());
     it.server("b", 2, ABC, &noops(2, 3)).server("c", 2, ABC, &noops(2, 3));
     assert_eq!(it.found(), [("CLUSTER-014", Severity::Error, None)]);
-    let message = &it.verify().findings[0].message;
-    assert!(
-        message.starts_with(
-            "a has entries of term 3, so a majority had stored this term, but b and c are at an earlier one: "
-        ),
-        "{message}"
-    );
+    insta::assert_snapshot!(it.verify().findings[0].message);
 }
 
 #[test]
@@ -280,10 +274,7 @@ fn what_a_snapshot_has_was_on_a_majority() {
     it.server("a", 2, ABC, &noops(2, 9)).server("b", 2, ABC, &noops(2, 3)).server("c", 2, ABC, &noops(2, 3));
     it.snapshot("a", 9, 2, 1, ABC);
     assert_eq!(it.found(), [("CLUSTER-014", Severity::Error, None)]);
-    let message = &it.verify().findings[0].message;
-    let expected =
-        "the snapshot of a ends with entry 9 of term 2, so a majority had it in its log, but b and c have not: ";
-    assert!(message.starts_with(expected), "{message}");
+    insta::assert_snapshot!(it.verify().findings[0].message);
 }
 
 /// d and e, which the next entry made members, may have confirmed it.
@@ -315,23 +306,29 @@ fn a_configuration_was_committed_before_the_next_one() {
     assert!(it.found().contains(&("CLUSTER-014", Severity::Error, None)), "{:?}", it.found());
 }
 
+/// Returns whether the first finding says over how many seconds the entries were appended.
+fn reports_duration(cluster: &Cluster) -> bool {
+    let report = cluster.verify();
+    let words: Vec<&str> = report.findings[0].message.split([' ', ',']).collect();
+    words.windows(2).any(|pair| pair[0].parse::<u64>().is_ok() && pair[1] == "s")
+}
+
 #[test]
 fn the_end_of_a_log_on_one_server_is_a_warning_however_long_it_took() {
     let it = Cluster::new();
     // Ten seconds from entry 5 to 15, and then eleven.
-    let took_long =
-        |it: &Cluster| it.verify().findings[0].message.contains(". They were appended over 11 s: b and c were");
     it.server("a", 2, ABC, &noops(2, 14)).server("b", 2, ABC, &noops(2, 3)).server("c", 2, ABC, &noops(2, 3));
-    assert_eq!((it.found(), took_long(&it)), (vec![("CLUSTER-015", Severity::Warning, of("a"))], false));
-    assert!(it.verify().findings[0].message.starts_with("entries 5 to 15 of a: "));
+    assert_eq!((it.found(), reports_duration(&it)), (vec![("CLUSTER-015", Severity::Warning, of("a"))], false));
+    let place = it.verify().findings[0].place.clone();
+    assert_eq!((place.first_index, place.last_index), (Some(5), Some(15)));
     let it = Cluster::new();
     it.server("a", 2, ABC, &noops(2, 15)).server("b", 2, ABC, &noops(2, 3)).server("c", 2, ABC, &noops(2, 3));
-    assert_eq!((it.found(), took_long(&it)), (vec![("CLUSTER-015", Severity::Warning, of("a"))], true));
+    assert_eq!((it.found(), reports_duration(&it)), (vec![("CLUSTER-015", Severity::Warning, of("a"))], true));
     // One that was down lacks it, and the third may have it.
     let it = Cluster::new();
     it.server("a", 2, ABC, &noops(2, 15)).server("b", 2, ABC, &noops(2, 3));
     assert_eq!(it.found()[0], ("CLUSTER-015", Severity::Warning, of("a")));
-    assert!(!it.verify().findings[0].message.contains("appended over"));
+    assert!(!reports_duration(&it));
     // The fifth may have what two lack.
     let (it, five) = (Cluster::new(), &["a", "b", "c", "d", "e"]);
     it.server("a", 2, five, &noops(2, 15)).server("b", 2, five, &noops(2, 15));
@@ -374,6 +371,10 @@ fn who_is_empty_makes_no_quorum_with_the_only_survivor() {
     assert!(it.found().iter().all(|(id, ..)| *id != "CLUSTER-013"), "{:?}", it.found());
 }
 
+fn removal_message(report: &Report) -> &str {
+    &report.findings.iter().find(|finding| finding.id == "CLUSTER-016").unwrap().message
+}
+
 #[test]
 fn a_server_that_was_removed_while_it_was_down_is_named() {
     let it = Cluster::new();
@@ -383,18 +384,14 @@ fn a_server_that_was_removed_while_it_was_down_is_named() {
     assert!(found.contains(&("CLUSTER-016", Severity::Warning, of("c"))), "{found:?}");
     let report = it.verify();
     assert_eq!(report.winners.as_deref(), Some(&["a".to_owned(), "b".to_owned()][..]));
-    let is_sure = |report: &Report| {
-        let removal = report.findings.iter().find(|finding| finding.id == "CLUSTER-016").unwrap();
-        !removal.message.ends_with("so it may not be committed")
-    };
-    assert!(is_sure(&report));
+    insta::assert_snapshot!("committed_removal", removal_message(&report));
     // With a there is only a nonvoter that has heard of it.
     let it = Cluster::new();
     let left = members_with_suffrage(&[("a", Suffrage::Voter), ("b", Suffrage::Voter), ("d", Suffrage::Nonvoter)]);
     let removed = [noops(2, 3), vec![(2, left)]].concat();
     it.server("a", 2, ABC, &removed).server("b", 2, ABC, &noops(2, 3));
     it.server("c", 2, ABC, &noops(2, 3)).server("d", 2, ABC, &removed);
-    assert!(!is_sure(&it.verify()));
+    insta::assert_snapshot!("possibly_uncommitted_removal", removal_message(&it.verify()));
 }
 
 #[test]
@@ -406,7 +403,7 @@ fn a_server_that_lost_its_vote_while_it_was_down_is_named() {
     let report = it.verify();
     let found = report.findings.iter().find(|finding| finding.id == "CLUSTER-016").unwrap();
     assert_eq!(found.place.node, of("c"));
-    assert!(found.message.starts_with("entry 5 made this server a Nonvoter, "), "{}", found.message);
+    insta::assert_snapshot!(found.message);
 }
 
 #[test]
@@ -422,7 +419,7 @@ fn lists_of_recovery_that_differ_are_two_clusters() {
         it.snapshot(id, 20, 3, 1, if *id == "b" { &["a", "b", "d"] } else { ABC });
     }
     assert_eq!(it.found(), [("CLUSTER-002", Severity::Error, of("b"))]);
-    assert!(it.verify().findings[0].message.contains("entry 1 in its snapshot differ from those in the snapshot of "));
+    insta::assert_snapshot!(it.verify().findings[0].message);
 }
 
 /// raft calls the members of peers.json those of entry 1, which they were, too, before the cluster grew.
@@ -435,9 +432,7 @@ fn a_server_that_was_recovered_alone_while_the_others_are_a_quorum_leads_beside_
     it.server("b", 2, &["a"], &grown).server("c", 2, &["a"], &grown);
     assert_eq!(it.found(), [(OTHER_CLUSTER, Severity::Error, of("a"))]);
     let report = it.verify();
-    let message = &report.findings[0].message;
-    let expected = "its snapshot has the members of entry 1, though it ends after entry 5, which changed them (b at ";
-    assert!(message.starts_with(expected), "{message}");
+    insta::assert_snapshot!(report.findings[0].message);
     let Advice::AddAgain { servers, sound, .. } = report.advice() else { panic!("{:?}", report.advice()) };
     assert_eq!((servers[0].id.as_str(), sound), ("a", vec!["b".to_owned(), "c".to_owned()]));
 }
@@ -488,8 +483,8 @@ fn a_server_that_went_on_alone_after_a_recovery_keeps_its_blocks() {
     it.server("b", 2, ABC, &log).server("c", 2, ABC, &log);
     let Advice::Separate { strangers, .. } = it.verify().advice() else { panic!("{:?}", it.verify().advice()) };
     assert_eq!(strangers, ["a"]);
-    let advice = advised(&it).split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(advice.contains("a has the newest block, 100:") && !advice.contains("mv DIR/a "), "{advice}");
+    let advice = advised(&it);
+    assert!(advice.contains("mv DIR/b ") && advice.contains("mv DIR/c ") && !advice.contains("mv DIR/a "), "{advice}");
 }
 
 /// The volume of another cluster, whose servers have the same ids, has the highest index and says nothing of the others.
@@ -774,7 +769,9 @@ fn snapshots_of_rafts_own_recovery_that_end_apart_are_an_error() {
 /// What `verify` advises, with the directory's name left out.
 fn advised(it: &Cluster) -> String {
     let (_, stdout, stderr) = run(&["verify", "--state-dir", it.0.path().to_str().unwrap()]);
-    let advice = stdout.split_once("What to do: ").unwrap_or_else(|| panic!("{stdout}{stderr}")).1;
+    // The advice follows the paragraph about the quorum.
+    let (_, from_quorum) = stdout.split_once("\nQuorum: ").unwrap_or_else(|| panic!("{stdout}{stderr}"));
+    let (_, advice) = from_quorum.split_once("\n\n").unwrap();
     // How long the path is decides where commands are broken.
     advice.replace(" \\\n        ", "").replace(it.0.path().to_str().unwrap(), "DIR")
 }
@@ -821,27 +818,23 @@ fn a_voter_whose_entry_no_quorum_has_is_judged_as_added_and_as_not() {
     assert_eq!(judged(&["a", "b", "c"], &["a", "b", "c", "d"], 1), (["a", "b", "c"].map(str::to_owned).to_vec(), 1));
 }
 
-/// The text after "What to do:" in the answer of `verify`, in one line.
-fn what_to_do(dir: &Path) -> String {
-    let (_, text, _) = run(&["verify", dir.to_str().unwrap()]);
-    text.split_once("What to do: ").unwrap().1.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
 #[test]
 fn a_server_that_ran_under_another_id_takes_the_place_of_the_state_that_never_ran() {
     let (cluster, ids) = (Cluster::new(), ["a", "b", "c"]);
     ["a", "b", "x"].iter().for_each(|id| _ = cluster.server(id, 2, &ids, &[(2, noop())]));
     cluster.server("c", 1, &ids, &[]);
-    let said = what_to_do(cluster.0.path());
-    assert!(said.contains("c, which is one, has never run") && said.contains("--raft.server.id=c."), "{said}");
+    let said = advised(&cluster);
+    assert!(said.contains("--raft.server.id=c."), "{said}");
     assert!(said.contains("/.c-old && mv "), "{said}");
 }
 
 #[test]
 fn a_follower_that_has_heard_from_nobody_waits_for_the_named_leader() {
     let dir = temp_dir();
-    let said = what_to_do(&crate::common::state::cluster(dir.path()).join("b"));
-    assert!(said.starts_with("b is sound, and has heard from no leader: it waits for a. 1. Start a "), "{said}");
+    crate::common::state::cluster(dir.path());
+    let (code, report) = crate::cases::verify(dir.path(), "state/b", &[]);
+    assert_eq!((code, report["outlook"]["one_lost"]["first_leader"].as_str()), (0, Some("a")), "{report:#}");
+    assert!(crate::cases::first_step_is_a_check_of(&report, "a"), "{report:#}");
 }
 
 #[test]

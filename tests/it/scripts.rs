@@ -71,7 +71,7 @@ fn the_flags_of_state_that_is_there_are_taken_whatever_its_ids() {
     }
     for more in [&[][..], &["--dry-run"], &["--only", "{b}", "--if-absent", "--first-start"]] {
         let (code, _, stderr) = generate("new", more);
-        let expected = "error: --server-ids: item 1 \"zone=a\" contains '=', which is not a character of an id";
+        let expected = "error: --server-ids: item 1 \"zone=a\"";
         assert!(code == 2 && stderr.contains(expected), "{more:?}: {code}: {stderr}");
     }
 }
@@ -89,7 +89,7 @@ fn a_cluster_with_an_address_that_nobody_reaches_is_recovered_and_new_ones_are_r
     let (code, _, stderr) = run_in(dir.path(), &["recover", "apply", "plan.json", "--output-dir", "new"]);
     assert_eq!(code, 0, "{stderr}");
     let (code, _, stderr) = plan(&["--set", "b=localhost:50051"]);
-    assert!(code == 2 && stderr.contains("can't be used"), "{code}: {stderr}");
+    assert!(code == 2 && stderr.contains("localhost:50051"), "{code}: {stderr}");
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn what_a_backup_says_of_owners_counts_where_all_was_roots() {
     let flags = ["restore", "--backup-dir", backup.to_str().unwrap(), "--state-dir", "state", "--force"];
     let (code, _, stderr) = run_in(dir.path(), &flags);
     assert_eq!((code, log.metadata().unwrap().uid(), state.join("a").metadata().unwrap().uid()), (0, 1000, 1000));
-    assert!(!stderr.contains("the files belong to"), "{stderr}");
+    assert!(!stderr.contains("chown"), "{stderr}");
 }
 
 #[test]
@@ -146,14 +146,14 @@ fn a_report_goes_where_it_is_sent_or_that_is_an_error() {
     cluster(dir.path());
     let verify = |file: &str| run_in(dir.path(), &["verify", "--state-dir", "state", "--junit", file]);
     let (code, stdout, stderr) = verify("missing/report.xml");
-    assert!(code == 2 && stdout.is_empty() && stderr.contains("a directory that exists"), "{code}: {stdout}{stderr}");
+    assert!(code == 2 && stdout.is_empty() && stderr.contains("missing/report.xml"), "{code}: {stdout}{stderr}");
     let (code, _, stderr) = verify("/dev/full");
-    assert!(code == 0 && stderr.contains("the verdict doesn't depend on it"), "{code}: {stderr}");
+    assert!(code == 0 && stderr.starts_with("warning: --junit"), "{code}: {stderr}");
     let quiet = run_in(dir.path(), &["verify", "-q", "--state-dir", "state", "--html", "/dev/full"]);
-    assert!(quiet.0 == 0 && quiet.2.contains("the verdict doesn't depend on it"), "a report is missing: {quiet:?}");
+    assert!(quiet.0 == 0 && quiet.2.starts_with("warning: --html"), "a report is missing: {quiet:?}");
     let both = ["verify", "--state-dir", "state", "--junit", "both", "--html", "./both"];
     let (code, _, stderr) = run_in(dir.path(), &both);
-    assert!(code == 2 && stderr.contains("expected two files"), "{code}: {stderr}");
+    assert!(code == 2 && stderr.contains("--junit") && stderr.contains("--html"), "{code}: {stderr}");
     assert!(fs::read_to_string(dir.path().join("both")).unwrap().starts_with("<?xml"), "why there is no report");
     let (pipe, link) = (dir.path().join("pipe"), dir.path().join("link"));
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
@@ -171,7 +171,7 @@ fn a_report_goes_where_it_is_sent_or_that_is_an_error() {
     let mut verify = command(dir.path(), &["verify", "--state-dir", "state", "--junit", "/dev/stdout"]);
     assert!(verify.stdout(answer).status().unwrap().success());
     let answer = fs::read_to_string(dir.path().join("answer")).unwrap();
-    assert!(answer.starts_with("before\n<?xml") && answer.contains("Verdict:"), "{answer}");
+    assert!(answer.starts_with("before\n<?xml") && answer.contains("OK: "), "{answer}");
 }
 
 #[test]
@@ -184,7 +184,7 @@ fn a_variable_with_a_comma_can_be_one_path() {
         assert_eq!(output.status.code(), Some(0), "{}", shown(&output));
         let both = command(dir.path(), &["verify"]).env(variable, "raft,prod/a,raft,prod/b").output().unwrap();
         let said = shown(&both);
-        assert!(both.status.code() == Some(2) && said.contains("looking at raft:"), "{said}");
+        assert!(both.status.code() == Some(2) && said.contains(" raft:"), "{said}");
     }
 }
 

@@ -8,7 +8,7 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Log, LogType, Ter
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 
-use crate::cases::{alike, command_of, ids, verify};
+use crate::cases::{actions, alike, command_of, ids, verify};
 use crate::common::state::{put, run_in};
 use crate::common::temp_dir;
 use crate::findings::members_at;
@@ -19,11 +19,6 @@ const FIVE: &[&str] = &["a", "b", "c", "d", "e"];
 
 fn all_steps(report: &Value) -> &[Value] {
     report["what_to_do"]["steps"].as_array().unwrap()
-}
-
-/// Returns what each step does, whether or not it has a condition.
-fn actions(report: &Value) -> impl Iterator<Item = &Value> {
-    all_steps(report).iter().map(|step| step.get("only_if").unwrap_or(step))
 }
 
 /// Returns the method and the parameters of each RPC call, without the configuration version.

@@ -1,4 +1,4 @@
-//! Broken clusters, mended by doing exactly what `verify` says under "What to do". Then they boot for real: a leader commits,
+//! Broken clusters, mended by following the next steps of `verify` exactly. Then they boot for real: a leader commits,
 //! every member follows it, and it has everything that a quorum had. ADVICE_CLUSTERS and CLUSTER_SEED in the environment run more random ones,
 //! or others; ADVICE_KEEP names a directory for those that were not mended.
 
@@ -10,6 +10,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use op_conductor_init::state::{Depth, Node, StateDir};
+use op_conductor_init::verify::{Advice, verify};
 use serde_json::{Value, json};
 
 use crate::cluster_histories::{Oracle, chain, copy};
@@ -26,32 +27,67 @@ struct Case {
     /// What happens to them after that.
     change: fn(&Path),
     payload: &'static str,
-    /// More flags of `verify`.
-    flags: &'static [&'static str],
-    /// Words of the first advice.
-    says: &'static str,
+    /// The value of `--for`.
+    release: Option<&'static str>,
+    /// Whether the first advice is the right kind.
+    is_expected: fn(&Advice) -> bool,
 }
 
-const CASE: Case = Case { what: "", damage: "nothing", change: |_| {}, payload: "v3.ssz", flags: &[], says: "add n" };
+const CASE: Case = Case {
+    what: "",
+    damage: "nothing",
+    change: |_| {},
+    payload: "v3.ssz",
+    release: None,
+    is_expected: |advice| matches!(advice, Advice::AddAgain { .. }),
+};
+
+fn needs_no_repair(advice: &Advice) -> bool {
+    matches!(advice, Advice::Nothing { .. } | Advice::ReadWarnings { .. })
+}
+
+fn needs_recovery(advice: &Advice) -> bool {
+    matches!(advice, Advice::Recover { may_run_elsewhere: false, .. })
+}
 
 const CASES: [Case; 12] = [
-    Case { what: "nothing happened", says: "no", ..CASE },
+    Case { what: "nothing happened", is_expected: needs_no_repair, ..CASE },
     Case { what: "one flipped bit in one of three", change: |state| flip_a_bit(&state.join("n2/raft-log.db")), ..CASE },
-    Case { what: "one wiped", damage: "wiped", says: "no", ..CASE },
-    Case { what: "quorum lost", change: empty_two, says: "recover the cluster", ..CASE },
-    Case { what: "sole survivor", damage: "wiped many", says: "is sound", ..CASE },
-    Case { what: "stores exchanged", damage: "files exchanged", says: "are swapped", ..CASE },
-    Case { what: "one set back", damage: "older image", says: "", ..CASE },
-    Case { what: "two set back", damage: "older images of many", says: "recover the cluster", ..CASE },
-    Case { what: "a removed member campaigns", damage: "removed while away", says: "no error", ..CASE },
+    Case { what: "one wiped", damage: "wiped", is_expected: needs_no_repair, ..CASE },
+    Case { what: "quorum lost", change: empty_two, is_expected: needs_recovery, ..CASE },
+    Case {
+        what: "sole survivor",
+        damage: "wiped many",
+        is_expected: |advice| matches!(advice, Advice::Alone { .. }),
+        ..CASE
+    },
+    Case {
+        what: "stores exchanged",
+        damage: "files exchanged",
+        is_expected: |advice| matches!(advice, Advice::Exchange { .. }),
+        ..CASE
+    },
+    Case { what: "one set back", damage: "older image", is_expected: |_| true, ..CASE },
+    Case { what: "two set back", damage: "older images of many", is_expected: needs_recovery, ..CASE },
+    Case {
+        what: "a removed member campaigns",
+        damage: "removed while away",
+        is_expected: |advice| matches!(advice, Advice::ReadWarnings { .. }),
+        ..CASE
+    },
     // It starts as it is, unless it had led.
-    Case { what: "one generated again", damage: "regenerated", says: "", ..CASE },
-    Case { what: "half replaced", change: replace_by_half, says: "interrupted replacement", ..CASE },
+    Case { what: "one generated again", damage: "regenerated", is_expected: |_| true, ..CASE },
+    Case {
+        what: "half replaced",
+        change: replace_by_half,
+        is_expected: |advice| matches!(advice, Advice::Settle { .. }),
+        ..CASE
+    },
     Case {
         what: "a release that can't read the head",
         payload: "v4.ssz",
-        flags: &["--for", "v0.1.0-rc.1"],
-        says: "this release can't read",
+        release: Some("v0.1.0-rc.1"),
+        is_expected: |advice| matches!(advice, Advice::OtherRelease { .. }),
         ..CASE
     },
 ];
@@ -152,9 +188,9 @@ impl Follower<'_> {
             return self.holds(first) && self.holds(second);
         }
         match condition {
-            "they are of one chain" => true,
+            "all servers belong to one chain" => true,
             _ if condition.ends_with("or can be started") => self.others_run,
-            _ => (condition.ends_with(" lost") || condition == "no others are left") && !self.others_run,
+            _ => condition.ends_with(" lost") && !self.others_run,
         }
     }
 
@@ -261,11 +297,13 @@ fn mends(number: usize, case: &Case, blocks: &Path) {
     let made = oracle.history(&job);
     (case.change)(&state);
     let expected = expected_head(&state);
+    let advice = verify(&state, case.release.map(|name| name.parse().unwrap()), &()).unwrap().advice();
+    assert!((case.is_expected)(&advice), "{}: {advice:?}", case.what);
+    let flags = case.release.map(|name| format!("--for {name}")).unwrap_or_default();
     let mut it = Follower { dir: dir.path(), others_run: false, orders: Vec::new(), said: Vec::new() };
-    let followed = it.follow(&format!("op-conductor-init verify --state-dir state {}", case.flags.join(" ")));
+    let followed = it.follow(&format!("op-conductor-init verify --state-dir state {flags}"));
     let Follower { mut orders, said, .. } = it;
-    let is_right = followed.is_ok() && said[0]["situation"].as_str().unwrap().contains(case.says);
-    assert!(is_right, "{}: {followed:?}, {said:#?}", case.what);
+    assert!(followed.is_ok(), "{}: {followed:?}, {said:#?}", case.what);
     orders.push(json!({ "start": present(&state, &made) }));
     let booted = oracle.ask(&json!({"dir": state, "boot": made, "orders": orders}));
     let booted = booted.unwrap_or_else(|| panic!("{}: crashed", case.what));

@@ -61,7 +61,7 @@ fn a_state_is_verified_and_booted_and_leaves_its_reports() {
     }
     let summary = job.read("summary.md");
     assert!(
-        summary.starts_with("## verify: fine") && summary.contains("## gate: raft:1.7.3 accepts raft-state\n"),
+        summary.starts_with("## verify: OK\n") && summary.contains("## gate: raft:1.7.3 accepts raft-state\n"),
         "{summary}"
     );
     assert_eq!(job.read("output"), "verdict=raft:1.7.3 accepts raft-state\nfailed=\n");
@@ -123,7 +123,11 @@ fn whatever_fails_has_its_reports_and_outputs() {
     let output = job.check(&[NO_DOCKER, ("TARGETS", "newest")]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     for report in ["reports/gate.xml", "reports/gate.html", "output"] {
-        assert!(job.read(report).contains("expected a release of op-conductor"), "{report}: {}", job.read(report));
+        assert!(
+            job.read(report).contains("newest") && job.read(report).contains("--target"),
+            "{report}: {}",
+            job.read(report)
+        );
     }
     assert!(job.read("output").ends_with("failed=newest\n"), "{}", job.read("output"));
     std::fs::write(job.0.path().join("gate.toml"), "[gate]\ntargets = ['v0.9.3']\n").unwrap();

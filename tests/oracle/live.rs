@@ -288,8 +288,8 @@ const SITUATIONS: [(&str, Situation); 23] = [
         };
         said(&["status"], GOES_ON);
         said(&["verify", &format!("http://{a}:8547")], GOES_ON);
-        let (_, text) = said(&["verify", it.dir(a).to_str().unwrap()], &format!("What runs:\n{GOES_ON}"));
-        assert!(text.contains(" is in use by process ") && !text.contains("are lost"), "{text}");
+        let (_, text) = said(&["verify", it.dir(a).to_str().unwrap()], &format!("Running cluster:\n{GOES_ON}"));
+        assert!(text.contains(" is in use by process ") && !text.contains("recover plan"), "{text}");
     }),
     ("the clock of this machine is wrong", |it, _, _| {
         for offset in ["+10", "-10"].repeat(3) {
@@ -344,9 +344,14 @@ const SITUATIONS: [(&str, Situation); 23] = [
         it.pause_all();
         it.says(1, &[GOES_ON, "no other server could take over", "All are paused."]);
     }),
-    ("all are paused, and nobody sequences", |it, _, _| {
+    ("all are paused, and nobody sequences", |it, a, _| {
         it.stand_still();
         assert!(it.says(1, &[STANDS, "and doesn't sequence", "All are paused.", ALONE])["command"].is_null());
+        wait_for("a warning above the halted chain", || {
+            let (code, text) = it.run(&["verify", it.dir(a).to_str().unwrap()]);
+            assert!(!(text.starts_with("OK") && text.contains(STANDS)), "{text}");
+            (code == 0 && text.starts_with("WARNING: ") && text.contains(STANDS)).then_some(())
+        });
     }),
     ("one doesn't run on another machine", |it, a, _| {
         it.devnet.stop(a, "op-conductor");
@@ -365,12 +370,12 @@ const SITUATIONS: [(&str, Situation); 23] = [
     ("one doesn't run here, and its files are damaged", |it, a, _| {
         it.stop_service(a);
         fs::write(it.dir(a).join("raft-stable.db"), "").unwrap();
-        it.says(1, &[GOES_ON, "can't go on as it is, and another server leads", "op-conductor-init verify /"]);
+        it.says(1, &[GOES_ON, "The files of s", "op-conductor-init verify /"]);
         // The leader is known, and so nothing is asked of the reader.
         let answer =
             || Some(it.run(&["verify", it.dir(a).to_str().unwrap()]).1).filter(|text| !text.contains("Only if"));
         let text = wait_for("steps without a condition", answer);
-        let (_, steps) = text.split_once("What to do:").unwrap();
+        let (_, steps) = text.split_once("Next steps:\n").unwrap();
         let mut command = Vec::new();
         for line in steps.lines().take_while(|line| !line.is_empty()).chain([""]) {
             if line.starts_with("       ") {
@@ -380,7 +385,7 @@ const SITUATIONS: [(&str, Situation); 23] = [
             if !command.is_empty() {
                 it.paste(&std::mem::take(&mut command).join("\n"));
             }
-            if line.contains("with an empty directory") {
+            if line.contains("--raft.bootstrap=false") {
                 it.start_conductor(a);
             }
         }

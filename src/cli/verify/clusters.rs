@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
-use super::place::{Place, who};
-use super::recovery::{join, recover_from};
-use super::steps::{Step, WhatToDo, advice, only_if, run, step};
+use super::place::{ADDRESS, Place, joined, who};
+use super::recovery::{ensure_running, join, recover_from};
+use super::steps::{Step, WhatToDo, advice, only_if, run, step, step_from_hint};
 use crate::cli::text::{listed, word};
 use crate::raft::Server;
 use crate::report::FindingId;
@@ -21,34 +21,39 @@ pub(super) fn separate(strangers: &[String], place: Place<'_>) -> WhatToDo {
     let worth = |nodes: &&Vec<&Node>| (block(nodes), nodes.iter().any(|node| leaders.contains(&node.id)));
     let kept = clusters.iter().max_by_key(worth).map(Vec::as_slice).unwrap_or_default();
     let rest: Vec<&Node> = place.nodes.iter().filter(|node| !ids(kept).contains(&node.id)).collect();
-    let (has, names) = (who(&ids(kept), "has", "have"), listed(&ids(kept)));
+    let (has, names) = (who(&ids(kept), "has", "have"), joined(&ids(kept)));
     let newest = match (block(kept), block(&rest)) {
         (Some(own), Some(other)) if own > other => {
-            format!("{has} the newest block, {}: the others end with {}", own.1, other.1)
+            format!("{has} the latest block ({}), and the others end at block {}", own.1, other.1)
         }
-        (Some((_, number)), _) => format!("{has} block {number}, and no other has a newer one"),
-        (None, _) => format!("None has a block: keep {names}"),
+        (Some((_, number)), _) => format!("{has} block {number}, and no other server has a later block"),
+        (None, _) => format!("No server has a block, so keep {names}"),
     };
     if let (Some(address), [node]) = (one_address(place.nodes), kept) {
-        let keep = format!("Start op-conductor with --raft.server.id={}, now and always.", word(&node.id));
-        let steps = [step(keep), step("The other directories are older state, which nothing needs.")];
+        let keep =
+            format!("Start op-conductor with --raft.server.id={}, and do not change this id again.", word(&node.id));
+        let steps = [step(keep), step("Ignore the other directories. They contain older state that is not needed.")];
         let count = clusters.len();
         return advice(
-            format!("these are {count} ids of one server at {address}, which began anew under each. {newest}."),
+            format!(
+                "The server at {address} has run under {count} ids, and started with empty state under each. {newest}."
+            ),
             steps,
         );
     }
-    let each: Vec<String> = clusters.iter().map(|nodes| format!("one of {}", listed(&ids(nodes)))).collect();
+    let each: Vec<String> = clusters.iter().map(|nodes| format!("({})", listed(&ids(nodes)))).collect();
     let shared = place
         .report
         .findings
         .iter()
         .filter(|it| it.is(FindingId::AddressSharedByClusters))
-        .filter_map(|it| it.hint.clone());
-    let apart = "Are they all in use, as with two chains on one machine? Then verify each by itself, and move nothing.";
-    let steps =
-        shared.map(step).chain([step(apart)]).chain(only_if("they are of one chain", join_newest(kept, &rest, place)));
-    advice(format!("these are several clusters: {}. {newest}.", each.join("; ")), steps)
+        .filter_map(|finding| finding.hint.as_deref());
+    let apart = "If all these clusters are in use, such as for two chains on one host, verify each cluster separately and do not move any directory.";
+    let steps = shared
+        .map(step_from_hint)
+        .chain([step(apart)])
+        .chain(only_if("all servers belong to one chain", join_newest(kept, &rest, place)));
+    advice(format!("The directories belong to different clusters: {}. {newest}.", joined(&each)), steps)
 }
 
 fn ids(nodes: &[&Node]) -> Vec<String> {
@@ -73,16 +78,19 @@ pub(super) fn restore_all(some: &[String], others: &[String], place: Place<'_>) 
     };
     let differ = |name| names(some, name) != names(others, name);
     let (names, why, flag) = match (differ(|server| &server.id), differ(|server| &server.address)) {
-        (false, _) => ("addresses", "they would ask another site's servers for votes", "--rename-address"),
-        (true, false) => ("ids", "none votes for a server that it knows by another id", "--rename-server"),
-        (true, true) => ("names", "these are two sites", "--rename-server and --rename-address"),
+        (false, _) => ("addresses", "they would request votes from the servers of another site", "--rename-address"),
+        (true, false) => ("ids", "no server votes for a member that it knows by another id", "--rename-server"),
+        (true, true) => {
+            ("ids and addresses", "they belong to two different sites", "--rename-server and --rename-address")
+        }
     };
-    let (some, others) = (listed(some), listed(others));
+    let (some, others) = (joined(some), joined(others));
     let situation = format!(
-        "{some} and {others} have other {names} for the same members: a backup was restored with new {names} on some servers only."
+        "The members have different {names} on {some} than on {others}. A backup was restored with new {names} on only some servers."
     );
-    let text =
-        format!("Start none of them: {why}. Restore all servers from that backup, with the same {flag} for each.");
+    let text = format!(
+        "Restore all servers from that backup, with the same {flag} for each. Do not start any server before that, because {why}."
+    );
     advice(situation, [step(text), place.look_again()])
 }
 
@@ -115,14 +123,17 @@ fn join_newest(kept: &[&Node], rest: &[&Node], all: Place<'_>) -> Vec<Step> {
     }
     let mut steps = Vec::new();
     for node in &to_add {
-        steps.push(run(format!("Stop {}, and move its directory away.", node.id), place.move_away(&node.id)));
+        steps.push(run(
+            format!("Stop op-conductor on {}, and move its directory aside.", node.id),
+            place.move_away(&node.id),
+        ));
     }
     match &continuation {
         Continuation::Start { intact, .. } => {
-            steps.push(step(format!("Start {} if not running.", listed(intact))).and_start(intact));
+            steps.push(ensure_running(intact));
             // An empty member could vote twice.
             for node in to_add.iter().filter(|node| members.server(&node.id).is_some()) {
-                steps.push(place.remove(&node.id).after(&format!("{} is a member. ", node.id)));
+                steps.push(place.remove(&node.id));
             }
         }
         Continuation::Recover { corrupt } => {
@@ -136,7 +147,7 @@ fn join_newest(kept: &[&Node], rest: &[&Node], all: Place<'_>) -> Vec<Step> {
         }
         let own_members = members_of([node]);
         let server = members.server(&node.id).or(own_members.server(&node.id));
-        steps.extend(join(&node.id, server.map_or("ADDRESS", |server| &server.address), place));
+        steps.extend(join(&node.id, server.map_or(ADDRESS, |server| &server.address), place));
     }
     steps
 }

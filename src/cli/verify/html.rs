@@ -1,73 +1,125 @@
-//! The answer of `verify` as one page: in an incident, several people look at it at once.
+//! The HTML report of `verify`, which several people can read during an incident.
 
 use std::fmt::Write;
 
-use super::steps::WhatToDo;
-use crate::cli::html::{escape, page as whole, table};
+use super::summary::{Headline, ServerRow, ServerStatus, server_rows};
+use super::text::MAX_ROWS;
+use crate::cli::html::{self, escape, table};
+use crate::cli::text::{ResultWord, count};
 use crate::state::Node;
 use crate::verify::{Course, Report};
 
-/// Servers that are shown; of more, the rest is counted.
-const MOST: usize = 100;
-
-/// `text` is the answer for people, and `verdict` its last word.
-pub(super) fn page(text: &str, verdict: &str, report: &Report, what_to_do: &WhatToDo) -> String {
-    let rows = rows(report);
-    let cells = |[id, standing, log, address]: &[String; 4]| {
-        let class = if standing == HAS_ALL { "passed" } else { "failed" };
-        [escape(id), format!("<span class=\"{class}\">{}</span>", escape(standing)), escape(log), escape(address)]
-    };
-    let mut html = format!("</header>\n<main>\n<pre>{}</pre>\n", escape(&what_to_do.text()));
-    html += &table(["Server", "How it stands", "Its log", "Address"], rows.iter().take(MOST).map(cells));
-    if let Some(more @ 1..) = rows.len().checked_sub(MOST) {
-        _ = writeln!(html, "<p>and {more} more</p>");
-    }
-    _ = writeln!(html, "<pre>{}</pre>", escape(text));
-    whole("verify", verdict.trim_start_matches("Verdict: ").split('.').next().unwrap_or_default().trim(), &html)
+/// How a server's log compares with the newest log of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LogState {
+    Unreadable,
+    OtherCluster,
+    /// The log is as `generate` or `recover` wrote it. Such logs differ by design.
+    Unused,
+    DivergesAt(u64),
+    Behind(u64),
+    Newest,
 }
 
-const HAS_ALL: &str = "has all entries";
-
-/// Id, standing, log and address of each server that was looked at, then of the other members.
-fn rows(report: &Report) -> Vec<[String; 4]> {
-    let members = report.members().map(|at| at.configuration).unwrap_or_default();
-    let address = |id: &str| members.server(id).map_or_else(|| "not a member".to_owned(), |it| it.address.clone());
-    let reached =
-        |standing: String, id: &str| match report.outlook.reach.iter().find(|it| it.ids().any(|one| one == id)) {
-            Some(member) if member.twin.is_some() => format!("{standing}; another member has its address"),
-            Some(_) => format!("{standing}; not reached by the others"),
-            None => standing,
+impl LogState {
+    fn new(node: &Node, course: &Course, newest_index: u64) -> LogState {
+        let Some((last, _)) = node.known_last() else {
+            return LogState::Unreadable;
         };
-    let last = |node: &Node| node.known_last().map(|(index, term)| (term, index));
-    let looked_at = || report.nodes.iter().zip(&report.courses);
-    let newest = looked_at().filter(|(_, course)| course.shared.is_some()).filter_map(|(node, _)| last(node)).max();
-    let newest = newest.map_or(0, |(_, index)| index.0);
-    let row = |(node, course): (&Node, &Course)| {
-        let obstacle =
-            report.outlook.start.iter().find(|start| start.id == node.id).and_then(|it| it.obstacle.as_ref());
-        let shared = course.shared.map(|index| index.0);
-        let standing = reached(standing(obstacle, last(node).map(|(_, index)| index.0), shared, newest), &node.id);
-        let terms = course.terms.iter().map(|it| format!("term {}: entries {} to {}", it.term, it.first, it.last));
-        [node.id.clone(), standing, terms.collect::<Vec<_>>().join("; "), address(&node.id)]
-    };
-    let absent = members.servers.iter().filter(|server| report.nodes.iter().all(|node| node.id != server.id));
-    let absent = absent.map(|server| {
-        let standing = reached("not looked at".to_owned(), &server.id);
-        [server.id.clone(), standing, "-".to_owned(), server.address.clone()]
-    });
-    looked_at().map(row).chain(absent).collect()
+        match course.shared {
+            None => LogState::OtherCluster,
+            Some(_) if node.is_planned() => LogState::Unused,
+            Some(shared) => LogState::from_indexes(last.0, shared.0, newest_index),
+        }
+    }
+
+    /// Compares a log that ends at `last`, and agrees with the newest log up to `shared`.
+    fn from_indexes(last: u64, shared: u64, newest: u64) -> LogState {
+        if shared < last {
+            LogState::DivergesAt(shared + 1)
+        } else if last < newest {
+            LogState::Behind(newest - last)
+        } else {
+            LogState::Newest
+        }
+    }
+
+    fn css_class(self) -> &'static str {
+        match self {
+            LogState::Unused | LogState::Newest => "passed",
+            LogState::Behind(_) => "unknown",
+            LogState::Unreadable | LogState::OtherCluster | LogState::DivergesAt(_) => "failed",
+        }
+    }
+
+    fn describe(self) -> String {
+        match self {
+            LogState::Unreadable => "cannot be read".to_owned(),
+            LogState::OtherCluster => "belongs to another cluster".to_owned(),
+            LogState::Unused => "new, not used yet".to_owned(),
+            LogState::DivergesAt(index) => format!("diverges at index {index}"),
+            LogState::Behind(entries) => format!("{} behind", count(entries, "entry", "entries")),
+            LogState::Newest => "newest log".to_owned(),
+        }
+    }
 }
 
-fn standing(obstacle: Option<&String>, last: Option<u64>, shared: Option<u64>, newest: u64) -> String {
-    match (obstacle, last, shared) {
-        (Some(reason), _, _) => format!("doesn't start: {reason}"),
-        (_, None, _) => "its log can't be read".to_owned(),
-        (_, _, None) => "of another cluster".to_owned(),
-        (_, Some(last), Some(shared)) if shared < last => format!("differs from entry {} on", shared + 1),
-        (_, Some(last), _) if last + 1 == newest => "lacks 1 entry".to_owned(),
-        (_, Some(last), _) if last < newest => format!("lacks {} entries", newest - last),
-        _ => HAS_ALL.to_owned(),
+/// Renders the page. `next_steps` and `full_report` are plain text.
+pub(super) fn page(headline: &Headline, report: &Report, next_steps: &str, full_report: &str) -> String {
+    let class = match headline.word {
+        ResultWord::Ok => "passed",
+        ResultWord::Warning | ResultWord::Incomplete => "unknown",
+        ResultWord::Failed | ResultWord::Refused => "failed",
+    };
+    let word = headline.word.as_str();
+    let mut body = format!("<p>{}: {}</p>\n</header>\n<main>\n", badge(class, word), escape(&headline.summary));
+
+    let rows = server_rows(report);
+    let newest_index = newest_index(report);
+    let cells = rows.iter().take(MAX_ROWS).map(|row| row_cells(row, report, newest_index));
+    body += &table(["Server", "Status", "Log", "Entries by term", "Address"], cells);
+    if rows.len() > MAX_ROWS {
+        _ = writeln!(body, "<p>and {} more</p>", rows.len() - MAX_ROWS);
     }
+    if !next_steps.is_empty() {
+        _ = writeln!(body, "<h2>Recommended action</h2>\n<pre>{}</pre>", escape(next_steps));
+    }
+    _ = writeln!(body, "<h2>Full report</h2>\n<pre>{}</pre>", escape(full_report));
+    html::page("verify", word, &body)
+}
+
+fn badge(class: &str, text: &str) -> String {
+    format!("<span class=\"badge {class}\">{text}</span>")
+}
+
+/// Returns the last index of the newest log in the cluster.
+fn newest_index(report: &Report) -> u64 {
+    let of_cluster = report.nodes.iter().zip(&report.courses).filter(|(_, course)| course.shared.is_some());
+    let newest = of_cluster.filter_map(|(node, _)| node.known_last()).max_by_key(|(index, term)| (*term, *index));
+    newest.map_or(0, |(index, _)| index.0)
+}
+
+fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String; 5] {
+    let class = match row.status {
+        ServerStatus::Ok => "passed",
+        ServerStatus::NotChecked => "skipped",
+        status if status.is_error() => "failed",
+        _ => "unknown",
+    };
+    let mut log = "-".to_owned();
+    let mut terms = Vec::new();
+    if let Some((node, course)) = report.nodes.iter().zip(&report.courses).find(|(node, _)| node.id == row.id) {
+        let state = LogState::new(node, course, newest_index);
+        log = badge(state.css_class(), &state.describe());
+        for span in &course.terms {
+            terms.push(format!("term {}: index {} to {}", span.term, span.first, span.last));
+        }
+    }
+    let mut address = row.member.as_ref().map_or_else(|| "not a member".to_owned(), |member| member.address.clone());
+    if let Some(member) = report.outlook.reach.iter().find(|member| member.ids().any(|id| id == row.id)) {
+        address += if member.twin.is_some() { " (shared with another member)" } else { " (unreachable)" };
+    }
+    [escape(&row.id), badge(class, row.status.as_str()), log, terms.join("<br>"), escape(&address)]
 }
 
 #[cfg(test)]
@@ -75,14 +127,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn how_a_server_stands_is_said_by_what_matters_most() {
-        let of =
-            |obstacle: Option<&str>, last, shared| standing(obstacle.map(str::to_owned).as_ref(), last, shared, 20);
-        assert_eq!(of(None, Some(20), Some(20)), "has all entries");
-        assert_eq!(of(None, Some(19), Some(19)), "lacks 1 entry");
-        assert_eq!(of(None, Some(20), Some(12)), "differs from entry 13 on");
-        assert_eq!(of(None, Some(20), None), "of another cluster");
-        assert_eq!(of(None, None, None), "its log can't be read");
-        assert_eq!(of(Some("BOLT-002 in raft-log.db"), Some(20), Some(20)), "doesn't start: BOLT-002 in raft-log.db");
+    fn divergence_takes_precedence_over_lag() {
+        assert_eq!(LogState::from_indexes(20, 20, 20), LogState::Newest);
+        assert_eq!(LogState::from_indexes(19, 19, 20), LogState::Behind(1));
+        assert_eq!(LogState::from_indexes(15, 12, 20), LogState::DivergesAt(13));
     }
 }

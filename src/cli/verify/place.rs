@@ -6,7 +6,7 @@ use super::steps::{Purpose, Step, call, only_if, run};
 use crate::cli::shell::{move_away, rename};
 use crate::cli::text::{listed, path_word};
 use crate::raft::{Configuration, Server, Suffrage};
-use crate::report::FindingId;
+use crate::report::{FindingId, one_line};
 use crate::state::{Node, dir::is_backup};
 use crate::verify::{RecoveryHead, Report, User};
 
@@ -14,6 +14,8 @@ use crate::verify::{RecoveryHead, Report, User};
 const RPC_PORT: u16 = 8547;
 /// Placeholder for an address that only the operator knows.
 pub(super) const NEW_ADDRESS: &str = "HOST:PORT";
+/// Placeholder for the address of a server that no checked file contains.
+pub(super) const ADDRESS: &str = "ADDRESS";
 
 /// What a call knows besides the state.
 #[derive(Default)]
@@ -62,9 +64,22 @@ impl<'a> NewAddress<'a> {
     }
 }
 
-/// `a is`, or `a, b are`.
+/// Maximum number of ids that are joined with "and". A longer list is abridged.
+const MAX_JOINED: usize = 20;
+
+/// Lists ids for a sentence, as in `a, b and c`.
+pub(super) fn joined(ids: &[impl AsRef<str>]) -> String {
+    match ids {
+        [others @ .., last] if !others.is_empty() && ids.len() <= MAX_JOINED => {
+            format!("{} and {}", listed(others), one_line(last.as_ref()))
+        }
+        _ => listed(ids),
+    }
+}
+
+/// Returns the ids followed by the verb that agrees with them: `a is`, or `a and b are`.
 pub(super) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
-    format!("{} {}", listed(ids), if ids.len() == 1 { one } else { several })
+    format!("{} {}", joined(ids), if ids.len() == 1 { one } else { several })
 }
 
 impl<'a> Place<'a> {
@@ -107,7 +122,7 @@ impl<'a> Place<'a> {
     }
 
     pub(super) fn look_again(self) -> Step {
-        run("Look again:", self.verify(&self.known.flags)).with_purpose(Purpose::VerifyAgain)
+        run("Run `verify` again.", self.verify(&self.known.flags)).with_purpose(Purpose::VerifyAgain)
     }
 
     /// The directories as inputs of a recovery.
@@ -153,11 +168,13 @@ impl<'a> Place<'a> {
         }
     }
 
-    /// The call that takes a member out.
+    /// Returns the step that removes a member from the cluster.
     pub(super) fn remove(self, id: &str) -> Step {
-        let rest =
-            if self.known.leader.is_some() { "" } else { " Others refuse the call; 8547 stands for --rpc.port." };
-        call(format!("On the leader, remove it.{rest}"), self.leaders(id), "conductor_removeServer", &[id])
+        let mut text = format!("Remove {} from the cluster.", one_line(id));
+        if self.known.leader.is_none() {
+            text += " Only the leader accepts the call. If your --rpc.port is not 8547, change the port.";
+        }
+        call(text, self.leaders(id), "conductor_removeServer", &[id])
     }
 
     /// The call that makes a server a member, or changes its address.
@@ -166,25 +183,43 @@ impl<'a> Place<'a> {
             None | Some(Suffrage::Voter) => "conductor_addServerAsVoter",
             Some(_) => "conductor_addServerAsNonvoter",
         };
+        let mut text = text.into();
+        if address == NEW_ADDRESS || address == ADDRESS {
+            text += &format!(" Replace {address} with the Raft address of {}.", one_line(id));
+        }
         call(text, self.leaders(id), method, &[id, address])
     }
 
-    /// Steps for when the voters that weren't looked at are lost. There are none where one of them is seen to lead.
+    /// Returns `steps` under the condition that the unchecked voters are lost. Returns no steps if one of them is the leader.
     pub(super) fn if_lost(self, others: &[String], steps: impl FnOnce() -> Vec<Step>) -> Vec<Step> {
-        let condition =
-            if others.is_empty() { "no others are left".to_owned() } else { who(others, "is lost", "are lost") };
-        if self.known.leader.is_some() { Vec::new() } else { only_if(&condition, steps()) }
+        if self.known.leader.is_some() {
+            return Vec::new();
+        }
+        let condition = if others.is_empty() {
+            "all other servers are lost".to_owned()
+        } else {
+            who(others, "is lost", "are lost")
+        };
+        only_if(&condition, steps())
     }
 
-    /// The same after the steps for when they are not. Each has its condition before it, unless that is known.
+    /// Returns `steps` for when the `others` are available, followed by the steps for when they are lost.
     pub(super) fn either(self, others: &[String], steps: Vec<Step>, lost: impl FnOnce() -> Vec<Step>) -> Vec<Step> {
         if self.known.leader.is_some() {
             return steps;
         }
-        let there = others.iter().find_map(|id| self.members.server(id)?.address.rsplit_once(':'));
-        let url = |(host, _)| path_word(Path::new(&format!("http://{host}:{RPC_PORT}")));
-        let ask = there.map(|at| run("Does another server lead?", format!("op-conductor-init verify {}", url(at))));
-        let run = if others.is_empty() { "others run".to_owned() } else { who(others, "runs", "run") };
-        [Vec::from_iter(ask), only_if(&format!("{run}, or can be started"), steps), self.if_lost(others, lost)].concat()
+        let mut all = Vec::new();
+        if let Some((host, _)) = others.iter().find_map(|id| self.members.server(id)?.address.rsplit_once(':')) {
+            let url = path_word(Path::new(&format!("http://{host}:{RPC_PORT}")));
+            all.push(run("Check whether the cluster has a leader.", format!("op-conductor-init verify {url}")));
+        }
+        let are_running = if others.is_empty() {
+            "other servers are running".to_owned()
+        } else {
+            who(others, "is running", "are running")
+        };
+        all.extend(only_if(&format!("{are_running} or can be started"), steps));
+        all.extend(self.if_lost(others, lost));
+        all
     }
 }

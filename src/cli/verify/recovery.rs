@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::place::{NEW_ADDRESS, NewAddress, Place, who};
-use super::steps::{ALONE, Step, WhatToDo, advice, only_if, run, step};
+use super::place::{NEW_ADDRESS, NewAddress, Place, joined, who};
+use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{Trial, try_plan};
 use crate::cli::output_file::{free_name, free_plan};
 use crate::cli::shell::give_back;
-use crate::cli::text::{listed, path_word, word};
+use crate::cli::text::{path_word, word};
 use crate::durable::parent;
 use crate::raft::{Configuration, Index, Server};
 use crate::report::{FindingId, flag_with_value};
@@ -20,12 +20,12 @@ pub(super) fn give_addresses(members: &[Unreached], by_leader: bool, absent: &[S
     let mut steps = Vec::new();
     for member in members {
         if let Some(twin) = &member.twin {
-            steps.push(step(format!("Find out which of {twin} and {} is really at {}.", member.id, member.address)));
+            steps.push(step(format!("Find out which of {twin} and {} is listening at {}.", member.id, member.address)));
         }
     }
     if by_leader {
         let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
-        let mut on_leader = vec![step("Start the servers if they don't run.").and_start(&here)];
+        let mut on_leader = vec![ensure_running(&here)];
         on_leader.extend(members.iter().flat_map(|member| change_address(member, place)));
         if place.report.has_local_quorum() {
             steps.extend(on_leader);
@@ -34,14 +34,17 @@ pub(super) fn give_addresses(members: &[Unreached], by_leader: bool, absent: &[S
         }
     } else if members.iter().any(|member| member.is_taken) {
         steps.push(step(
-            "Give the machines the addresses back that the members have above, and start them: the state is sound.",
+            "Give each host the address that the cluster has recorded for it (--verbose lists them), and start op-conductor. The state is valid.",
         ));
-        steps.extend(only_if("they can't have these addresses", recover_with_addresses(members, absent, place)));
+        steps.extend(only_if(
+            "the hosts cannot get their old addresses back",
+            recover_with_addresses(members, absent, place),
+        ));
     } else {
         steps.extend(recover_with_addresses(members, absent, place));
     }
     let ids: Vec<String> = members.iter().map(|member| member.ids().collect::<Vec<_>>().join(" or ")).collect();
-    advice(format!("give {} an address at which the others reach it.", listed(&ids)), steps)
+    advice(format!("The other servers cannot reach {} at the recorded address.", joined(&ids)), steps)
 }
 
 /// Returns the call that changes a member's address. For two members with one address, there is a
@@ -54,7 +57,7 @@ pub(super) fn change_address(member: &Unreached, place: Place<'_>) -> Vec<Step> 
     let mut steps = Vec::new();
     for (stays, moves) in [(&member.id, twin), (twin, &member.id)] {
         let call = place.add(format!("On the leader, change the address of {moves}."), moves, NEW_ADDRESS);
-        steps.extend(only_if(&format!("{stays} is there"), [call]));
+        steps.extend(only_if(&format!("{stays} is at {}", member.address), [call]));
     }
     steps
 }
@@ -64,10 +67,13 @@ fn recover_with_addresses(members: &[Unreached], absent: &[String], place: Place
     let mut steps = Vec::new();
     for member in members {
         if let Some(twin) = &member.twin {
-            steps.push(step(format!("If {} is there, write {twin} in its place after --set below.", member.id)));
+            steps.push(step(format!(
+                "If {} is the server at {}, use {twin} instead in the --set flag below.",
+                member.id, member.address
+            )));
         }
     }
-    let stop = "Stop every op-conductor. All servers get the new addresses together.";
+    let stop = "Stop every op-conductor, because all servers must get the new addresses together.";
     steps.extend(renew(stop, place.recovery_head(), absent, place));
     steps
 }
@@ -81,8 +87,8 @@ fn renew(stop: &str, head_source: RecoveryHead, absent: &[String], place: Place<
         return recovery;
     }
     let mut steps = vec![step(format!(
-        "All servers get new state together, made from all of them. Bring the directories of {} here, or what `recover collect` writes there, and verify them with this one: the answer has the next steps.",
-        listed(absent)
+        "Copy the state of {} to this host, as directories or as the output of `recover collect`. Verify all servers together, and follow the steps in the output. A recovery needs the state of every server.",
+        joined(absent)
     ))];
     steps.extend(place.if_lost(absent, || recovery));
     steps
@@ -90,24 +96,27 @@ fn renew(stop: &str, head_source: RecoveryHead, absent: &[String], place: Place<
 
 /// Returns the steps for a stored head on which no leader would sequence.
 pub(super) fn give_head(stored: Option<u64>, may_catch_up: bool, absent: &[String], place: Place<'_>) -> WhatToDo {
-    let stop = "Stop every op-conductor, and give the state the head of an execution client.";
+    let stop = "Stop every op-conductor, so that a recovery can take the unsafe head from an execution client.";
     let recovery = renew(stop, RecoveryHead::ExecutionClient, absent, place);
     let Some(number) = stored else {
-        return advice("no head is stored, and without one op-conductor crashes at each snapshot.", recovery);
+        return advice("No unsafe head is stored, so op-conductor crashes at each snapshot.", recovery);
     };
     if !may_catch_up {
-        let leave = "Leave the execution clients as they are: waiting doesn't help. If the servers run, `explain 'unsafe head mismatch'` has a way that needs no stop. Else go on.";
-        let situation =
-            format!("raft's head is block {number}, and the chain went on or back without raft, or began anew.");
+        let leave = "Do not change the execution clients or wait for them. If the servers are running, `explain 'unsafe head mismatch'` describes a fix without a restart. Otherwise, continue with the next step.";
+        let situation = format!(
+            "The unsafe head in Raft is block {number}, but the chain has advanced, was rolled back or was reset without Raft."
+        );
         return advice(situation, [step(leave)]).then(recovery);
     }
-    let behind = format!("raft's head is block {number}, and an execution client is behind");
+    let behind = format!("The unsafe head in Raft is block {number}, and an execution client is behind");
     let (situation, condition) = match place.report.blocks_for_clients() {
         Some((_, first)) => (
-            format!("{behind} on the same chain. The log has the blocks from {first} on. No recovery is needed."),
-            "the chain is to go back, as in a reorg",
+            format!(
+                "{behind} on the same chain. The log has the missing blocks from block {first}, so no recovery is needed."
+            ),
+            "you want to roll the chain back (a reorg)",
         ),
-        None => (format!("{behind}."), "the chain has other blocks"),
+        None => (format!("{behind}."), "the execution clients are on a different fork"),
     };
     advice(situation, catch_up_clients(number, place)).then(only_if(condition, recovery))
 }
@@ -120,7 +129,14 @@ pub(super) fn catch_up_clients(head: u64, place: Place<'_>) -> Vec<Step> {
         ))];
     };
     let replay = give_back(&place.of(&node.id), first, "OP-NODE");
-    only_if(ALONE, [run("On each host, replay the missing blocks to its op-node.", replay)])
+    let condition = "no other sequencer is producing blocks for this chain, for example at another site";
+    only_if(
+        condition,
+        [run(
+            "On each host, replay the missing blocks. Replace OP-NODE with the RPC address of the local op-node.",
+            replay,
+        )],
+    )
 }
 
 /// Returns the two ways out of a membership change that may have cost the quorum: start one of the
@@ -135,11 +151,11 @@ pub(super) fn resolve_membership_change(
     let Server { id, address, .. } = server;
     let needed = if awaited.is_empty() { id.clone() } else { awaited.join(" or ") };
     let situation = format!(
-        "the change that makes {id} a voter at {address} may never have been committed, and no leader can be elected without {needed}."
+        "The change that makes {id} a voter at {address} may never have been committed, and no leader can be elected without {needed}."
     );
     let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
 
-    let mut take_back = vec![step(format!("Stop op-conductor on {}, and keep the directories.", listed(&here)))];
+    let mut take_back = vec![step(format!("Stop op-conductor on {}, and keep the directories.", joined(&here)))];
     if cut_from.is_empty() {
         take_back.extend(recover_from(&[], place.recovery_head(), place).unwrap_or_default());
     } else {
@@ -150,9 +166,14 @@ pub(super) fn resolve_membership_change(
                 index.0.saturating_sub(1),
                 FindingId::CutMayLoseEntries.code()
             );
-            take_back.push(run(format!("Take entry {index} back on {holder}. No block follows it."), command));
+            take_back.push(run(
+                format!(
+                    "Remove entry {index} from the log of {holder}. No block is lost, because none follows that entry."
+                ),
+                command,
+            ));
         }
-        let start = format!("Start op-conductor on {}. Check the address before you repeat the change.", listed(&here));
+        let start = format!("Start op-conductor on {}. Check the address before you repeat the change.", joined(&here));
         take_back.push(step(start).and_start(&here));
     }
     if awaited.is_empty() {
@@ -184,28 +205,41 @@ pub(super) fn generate(flags: &str, place: Place<'_>) -> String {
 
 /// For servers of which only some have the state of a recovery.
 pub(super) fn finish_recovery(recovered: &[String], others: &[String], place: Place<'_>) -> WhatToDo {
-    let (recovered, others) = (listed(recovered), listed(others));
+    let recovered = joined(recovered);
+    let others = joined(others);
     let apply = format!("op-conductor-init recover apply PLAN --state-dir {}", place.word());
-    let first = run(format!("Stop every op-conductor, and apply the same plan to {others} too."), apply);
+    let first = run(
+        format!("Stop every op-conductor, and apply the same plan to {others}. Replace PLAN with the plan file."),
+        apply,
+    );
     let Trial { flags, allow, .. } = try_plan(place, place.recovery_head()).unwrap_or_default();
-    let again = run("Make a new plan, and apply that to all.", plan(&place.inputs(), &(flags + &allow)));
+    let again = run("Create a new plan, and apply it to all servers.", plan(&place.inputs(), &(flags + &allow)));
     let situation =
-        format!("recovered state is only on {recovered}, not on {others}: replace all directories, or none.");
-    advice(situation, [vec![first], only_if("that is refused because a server ran again", [again])].concat())
+        format!("A recovery plan was applied to {recovered}, but not to {others}. It must be applied to all servers.");
+    advice(
+        situation,
+        [vec![first], only_if("`recover apply` refuses because a server has run since the plan was created", [again])]
+            .concat(),
+    )
 }
 
 pub(super) fn salvage(text: String, id: &str, saved: &str, place: Place<'_>) -> Step {
     run(text, format!("op-conductor-init salvage --state-dir {} --output-dir {saved}", place.of(id)))
 }
 
+/// Returns the step after which op-conductor is running on these servers.
+pub(super) fn ensure_running(ids: &[String]) -> Step {
+    step(format!("Make sure that op-conductor is running on {}.", joined(ids))).and_start(ids)
+}
+
 /// Returns the steps that make a server with an empty directory a member. An `address` that is not
 /// known to work is replaced.
 pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
     let address = place.address_change(id).map_or(address, NewAddress::as_argument);
-    let start = step(format!("Start {id} with an empty directory and --raft.bootstrap=false."));
+    let start = step(format!("Start op-conductor on {id} with an empty directory and --raft.bootstrap=false."));
     [
         start.and_start(&[id.to_owned()]),
-        place.add("On the leader, add it, and wait until it has caught up.", id, address),
+        place.add(format!("On the leader, add {id} to the cluster. Wait until {id} has caught up."), id, address),
     ]
 }
 
@@ -214,20 +248,19 @@ pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
 pub(super) fn recover_from(damaged: &[String], head_source: RecoveryHead, place: Place<'_>) -> Option<Vec<Step>> {
     let (file, saved) = (free_plan(), free_name(Path::new(""), "saved", ""));
     let Trial { flags, allow, leader, ids, removed, needs, is_untried } = try_plan(place, head_source)?;
-    let text =
-        |id| format!("Save what can be read of {id}, which can be more than a plan reads. Go on if something is lost.");
+    let text = |id| format!("Salvage the readable data of {id}. Continue even if `salvage` reports lost entries.");
     let mut steps: Vec<Step> = damaged.iter().map(|id| salvage(text(id), id, &saved, place)).collect();
-    let mut text = "Plan the recovery.".to_owned();
+    let mut text = "Create a recovery plan.".to_owned();
     if head_source == RecoveryHead::NewerThanSnapshot {
         text += " Take the unsafe head from an execution client, because a snapshot can be hours old.";
     }
     if !allow.is_empty() {
-        text += " Each --allow accepts a risk: `explain ID` says which.";
+        text += " Each --allow accepts a risk, which `explain ID` describes.";
     }
     if !removed.is_empty() {
-        text += " --remove takes out members of which nothing is here, so that the others can lead.";
+        text += " --remove drops the members whose state is missing, so that the others can elect a leader.";
     }
-    text.extend(needs.map(|needs| format!(" As it is, this is refused: {needs}.")));
+    text.extend(needs.map(|needs| format!(" Expect the command to fail until this is fixed: {needs}.")));
     let mut inputs = if damaged.is_empty() { place.inputs() } else { format!("{saved} {}", place.inputs()) };
     // What `salvage` could read of a damaged directory, which is not here.
     let is_partial = |node: &&Node| SalvageMark::read(&node.path).is_ok_and(|it| it.is_some_and(|it| !it.nothing_lost));
@@ -235,38 +268,40 @@ pub(super) fn recover_from(damaged: &[String], head_source: RecoveryHead, place:
     if !salvaged.is_empty() {
         inputs += " DAMAGED";
         text += &format!(
-            " DAMAGED is the directory from which {} was salvaged: a plan can read more there. Leave it out only if it is gone.",
-            listed(&salvaged)
+            " Replace DAMAGED with the directory from which {} was salvaged, because it may contain more entries. Omit it only if it no longer exists.",
+            joined(&salvaged)
         );
     }
     // Without a head no plan can be tried.
     if !damaged.is_empty() || is_untried {
-        text += " If it needs more than these, its answer says so.";
+        text += " If more flags are needed, the output names them.";
     }
     steps.push(run(text, plan(&inputs, &(flags + &allow))));
     // One server's own directory takes the state of that alone.
     let (text, only) = match place.only().map(|node| &node.id) {
-        None => ("Apply the plan to all servers, each on its machine or all here.", String::new()),
+        None => ("Apply the plan to all servers, either on each host or to all directories here.", String::new()),
         Some(id) if ids == [id.clone()] => ("Apply the plan.", format!(" {}", flag_with_value("--only", &word(id)))),
         Some(id) => {
             let id = if ids.is_empty() || ids.contains(id) { word(id) } else { "ID".to_owned() };
             (
-                "Apply the plan to all servers, each on its machine with its own id.",
+                "Apply the plan on every host, with that host's server id after --only.",
                 format!(" {}", flag_with_value("--only", &id)),
             )
         }
     };
     steps.push(run(text, format!("op-conductor-init recover apply {file} --state-dir {}{only}", place.word())));
     // What is saved can be the base, which isn't known before.
-    let first = leader.filter(|_| damaged.is_empty()).map_or_else(String::new, |id| format!("; {id} leads first"));
-    steps.push(step(format!("Start every op-conductor with --raft.bootstrap=false{first}.")).and_start(&ids));
+    let first = leader
+        .filter(|_| damaged.is_empty())
+        .map_or_else(String::new, |id| format!(" {id} must be running for the first election."));
+    steps.push(step(format!("Start every op-conductor with --raft.bootstrap=false.{first}")).and_start(&ids));
     let add = |server: &Server| {
         let is_in = |it: &&Arc<Server>| it.id == server.id || !removed.contains(&it.id);
         let members = &Configuration { servers: place.members.servers.iter().filter(is_in).cloned().collect() };
         join(&server.id, &server.address, Place { members, ..place })
     };
     let mut again: Vec<Step> = removed.iter().filter_map(|id| place.members.server(id)).flat_map(add).collect();
-    again.iter_mut().take(1).for_each(|step| step.text.insert_str(0, "Now add the others again. "));
+    again.iter_mut().take(1).for_each(|step| step.text.insert_str(0, "Re-add the removed servers. "));
     Some([steps, again].concat())
 }
 

@@ -2,83 +2,115 @@
 
 use std::path::Path;
 
-use super::place::{Place, who};
+use super::place::{Place, joined, who};
 use super::recovery::plan;
 use super::rejoin::unseen_steps;
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{changes, lost, try_plan};
 use crate::backup::list;
 use crate::cli::shell::plan_command;
-use crate::cli::text::{bytes, listed, path_word, word};
+use crate::cli::text::{bytes, path_word, word};
 use crate::durable::parent;
 use crate::report::{Finding, FindingId, Severity, one_line};
 use crate::state::Node;
 use crate::state::dir::is_backup;
 use crate::verify::{Lead, Newest, Unseen, owner_of, replaced_state};
 
-/// The situation where nothing was found. Disks that were all rolled back together look as sound as others.
+/// Returns the advice for state without findings. Disks that were all rolled back together also have none.
 pub(super) fn nothing(newest: Option<&Newest>, unseen: &Unseen, place: Place<'_>) -> WhatToDo {
-    let (outlook, mut steps) = (&place.report.outlook, unseen_steps(unseen, &[], place));
+    let outlook = &place.report.outlook;
+    let mut steps = unseen_steps(unseen, &[], place);
     let situation = match (newest, &outlook.lead) {
         (None, Lead::Elsewhere(ids))
-            if let Some(first) = outlook.one_lost.first.as_ref().or(ids.first()).filter(|_| !outlook.is_of_one) =>
+            if !outlook.is_of_one
+                && let Some(first) = outlook.one_lost.first.as_ref().or(ids.first()) =>
         {
             let text = format!(
-                "Start {first} too: it leads first, and before that nobody else can. If {first} is lost, generate all servers again with another --initial-leader."
+                "Start op-conductor on {first} too. If the state of {first} is lost, generate all servers again with another --initial-leader."
             );
-            return advice(format!("nothing, if {first} starts too."), [step(text)]);
+            return advice(format!("The first election requires {first}, which was not checked."), [step(text)]);
         }
-        (None, _) => "nothing. No server has run on this state yet.".to_owned(),
+        (None, _) => "The checked state is valid, and has not been used yet.".to_owned(),
         (Some(Newest { block: Some(block), .. }), _) if place.known.has_clients => {
-            format!("nothing: block {block} fits the execution client.")
+            format!("The checked state is valid, and its unsafe head (block {block}) matches the execution client.")
         }
         (Some(Newest { index, appended_at, block, .. }), _) => {
-            let time = appended_at.map_or_else(String::new, |time| format!(", stored at {time:.0},"));
+            let time = appended_at.map_or_else(String::new, |time| format!(", stored at {time:.0}"));
             let last = block.map_or_else(|| format!("entry {index}"), |block| format!("block {block}"));
-            let ask = "With --execution-rpc URL, this call asks an execution client whether it is.";
-            steps.extend(steps.is_empty().then(|| step(ask)));
-            format!("nothing, if {last}{time} is the newest that you know of.")
+            if steps.is_empty() {
+                let text = "To check that the state is not outdated, run `verify` with --execution-rpc URL.";
+                steps.push(step(text).optional());
+            }
+            format!("The checked state is valid, and ends at {last}{time}.")
         }
     };
     advice(situation, steps)
 }
 
-/// The order of a start: `first` are the servers to start before the `rest`. `may_lead`: one that wasn't looked at.
+/// Returns the steps that start the servers `first` before the `rest`. If `may_lead`, an unchecked server may be the leader.
 pub(super) fn in_order(first: &[String], rest: &[String], may_lead: bool, place: Place<'_>) -> Vec<Step> {
-    // Logs that end with one entry are one log.
-    let last = |id: &String| place.node(id).map(Node::last);
-    let complete: Vec<&str> = first.iter().filter(|id| last(id) == last(&first[0])).map(String::as_str).collect();
-    let (has, it) =
-        if let [one] = complete[..] { (format!("{one} has"), "it") } else { ("they have".to_owned(), "them") };
-    let (begin, leader) = (if may_lead { "If no server leads, start" } else { "Start" }, complete.join(" or "));
-    let text = format!(
-        "{begin} {} first, and wait until {leader} leads: only {has} all entries, and the others could elect a leader without {it}.",
-        listed(first)
-    );
-    let steps = [(text, first), (format!("Then start {}.", listed(rest)), rest)];
-    steps.into_iter().filter(|(_, ids)| !ids.is_empty()).map(|(text, ids)| step(text).and_start(ids)).collect()
+    let mut steps = Vec::new();
+    if let Some(newest) = first.first() {
+        // Logs that end with the same entry are equal.
+        let last_entry = place.node(newest).map(Node::last);
+        let complete: Vec<&str> =
+            first.iter().filter(|id| place.node(id).map(Node::last) == last_entry).map(String::as_str).collect();
+        let start = if may_lead { "If the cluster has no leader, start" } else { "Start" };
+        let text = format!(
+            "{start} op-conductor on {} first, and wait until {} is the leader. Only {} all entries, so another leader could lose committed entries.",
+            joined(first),
+            complete.join(" or "),
+            who(&complete, "has", "have")
+        );
+        steps.push(step(text).and_start(first));
+    }
+    if !rest.is_empty() {
+        steps.push(step(format!("Then start op-conductor on {}.", joined(rest))).and_start(rest));
+    }
+    steps
 }
 
-/// For a single server on its machine, where nothing is wrong.
+/// Returns the advice for a single server without errors.
 pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Place<'_>) -> WhatToDo {
-    let read = has_warnings.then(|| step("Read the warnings."));
+    let mut steps = Vec::new();
+    if has_warnings {
+        steps.push(read_warnings());
+    }
+    steps.extend(of_warnings(place));
     let first = place.report.outlook.one_lost.first.as_ref().filter(|first| *first != id);
-    let start = first.map(|first| step(format!("Start {first} if it doesn't run: nobody leads before that.")));
-    // Its entries are above those of servers that have run, and would take theirs away.
-    let never_ran = place.nodes.iter().find(|node| node.is_planned()).map(|node| {
-        let made = if node.is_recovered() { "the same plan" } else { "the same `generate`" };
-        step(format!("Start it only if all members have state of {made}, or got it from the leader since."))
-    });
-    let lost = if never_ran.is_some() || others.is_empty() { Vec::new() } else { plan_from_here(others, place) };
-    let ask =
-        run("Whether its last block is the newest, an execution client knows.", place.verify(" --execution-rpc URL"));
-    let ask = (has_warnings || lost.is_empty()).then_some(ask);
-    let situation = match (place.has(id, FindingId::NewerStateReplaced), first) {
-        (true, _) => format!("{} is sound, but read the warnings before it starts.", one_line(id)),
-        (_, Some(first)) => format!("{} is sound, and has heard from no leader: it waits for {first}.", one_line(id)),
-        _ => format!("nothing: {} is sound.", one_line(id)),
+    if let Some(first) = first {
+        steps.push(step(format!("Start op-conductor on {first}, because the first election requires it.")).optional());
+    }
+    let name = one_line(id);
+    // The entries of unused state have higher terms than those of a running cluster, and would replace them.
+    let unused = place.nodes.iter().find(|node| node.is_planned());
+    if let Some(node) = unused {
+        let origin = if node.is_recovered() { "recovery plan" } else { "`generate` command" };
+        let text = format!(
+            "Start {name} only if all other members began from the same {origin}, or joined that cluster later."
+        );
+        steps.push(step(text).optional());
+    }
+    let recovery = if unused.is_some() || others.is_empty() { Vec::new() } else { plan_from_here(others, place) };
+    if has_warnings || recovery.is_empty() {
+        let text = "To check that the state is not outdated, compare it with an execution client.";
+        steps.push(run(text, place.verify(" --execution-rpc URL")).optional());
+    }
+    steps.extend(recovery.into_iter().map(Step::optional));
+
+    let situation = if place.has(id, FindingId::NewerStateReplaced) {
+        format!("The state of {name} is valid, but it has replaced newer state.")
+    } else if let Some(first) = first {
+        format!("The state of {name} is valid. The server waits for the initial leader, {first}.")
+    } else {
+        format!("The state of {name} is valid.")
     };
-    advice(situation, read.into_iter().chain(of_warnings(place)).chain(start).chain(never_ran).chain(ask).chain(lost))
+    advice(situation, steps)
+}
+
+/// Returns the step that refers to the warnings. The default text omits it, because it shows the warnings themselves.
+pub(super) fn read_warnings() -> Step {
+    step("Read the warnings.").optional()
 }
 
 /// Returns the step that plans a recovery from the checked servers, for when the `others` are lost.
@@ -88,7 +120,7 @@ pub(super) fn plan_from_here(others: &[String], place: Place<'_>) -> Vec<Step> {
             Some(directory) => plan_command(&[directory]),
             None => plan(&place.inputs(), &flags_of_plan(place)),
         };
-        vec![run("Recover the cluster, then add the others again.", command)]
+        vec![run("Create a recovery plan. After the recovery, re-add the lost servers.", command)]
     })
 }
 
@@ -117,7 +149,14 @@ pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
     let back = |node: &Node| {
         let (head, path) = replaced_state(node).filter(|_| place.has(&node.id, FindingId::NewerStateReplaced))?;
         let command = format!("{} && mv {} {}", place.move_away(&node.id), path_word(&path), place.of(&node.id));
-        Some(run(format!("Stop {}, and put its state with block {} back.", one_line(&node.id), head.number), command))
+        Some(run(
+            format!(
+                "Stop op-conductor on {}, and restore its previous state, which has block {}.",
+                one_line(&node.id),
+                head.number
+            ),
+            command,
+        ))
     };
     let is_full = place.report.findings.iter().any(|it| it.is(FindingId::VolumeFullOrReadOnly));
     let shrink = |node: &Node| {
@@ -126,12 +165,12 @@ pub(super) fn of_warnings(place: Place<'_>) -> Vec<Step> {
         let len = store.file_len.filter(|len| is_full && *len > used.saturating_mul(2).max(1 << 20))?;
         let (len, used) = (bytes(len), bytes(used));
         let text = format!(
-            "raft-log.db of {id} has {len}, of which {used} are used. Stop {id}, and make it small on another disk."
+            "Stop op-conductor on {id}, and compact its raft-log.db, which uses only {used} of its {len}. Replace OTHER-DISK with a directory on another volume."
         );
         let copy = format!("cp OTHER-DISK/{}/raft-log.db {dir}", word(id));
         Some(run(text, format!("op-conductor-init compact --state-dir {dir} --output-dir OTHER-DISK && {copy}")))
     };
-    let back = only_if("this was not on purpose", place.nodes.iter().filter_map(back));
+    let back = only_if("the newer state was replaced by mistake", place.nodes.iter().filter_map(back));
     place.nodes.iter().filter_map(shrink).chain(back).collect()
 }
 
@@ -141,7 +180,7 @@ pub(super) fn restore_fault_tolerance(place: Place<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     for node in place.nodes.iter().filter(|node| outlook.capabilities.cannot_append(&node.id)) {
         steps.push(step(format!(
-            "{} cannot append entries, so it does not count towards the quorum. Remove it from the cluster and re-add it with an empty directory.",
+            "Remove {} from the cluster, and re-add it with an empty directory. It cannot append entries, so it does not count towards the quorum.",
             one_line(&node.id)
         )));
     }
@@ -154,12 +193,12 @@ pub(super) fn restore_fault_tolerance(place: Place<'_>) -> Vec<Step> {
     if !mismatches.is_empty() {
         let servers: Vec<&str> = mismatches.iter().filter_map(|finding| finding.place.node.as_deref()).collect();
         let subject = if servers.len() == mismatches.len() {
-            listed(&servers)
+            joined(&servers)
         } else {
             "A server whose execution client is at another block".to_owned()
         };
         steps.push(step(format!(
-            "{subject} cannot sequence, and the fault tolerance is {}. If an execution client is behind, search its log for INVALID, which means that it rejects the leader's blocks.",
+            "If an execution client is behind, search its log for INVALID, which means that it rejects the leader's blocks. {subject} cannot sequence, so the fault tolerance is {}.",
             outlook.one_lost.spare
         )));
     }
@@ -167,11 +206,9 @@ pub(super) fn restore_fault_tolerance(place: Place<'_>) -> Vec<Step> {
 }
 
 /// Returns the step for a server beside which `leftovers` may be copies from a cloned disk.
-pub(super) fn check_running_cluster(server: &str, leftovers: &[String], place: Place<'_>) -> WhatToDo {
+pub(super) fn check_running_cluster(server: &str, leftovers: &[String]) -> WhatToDo {
     let situation = format!(
-        "INCOMPLETE: {} of {} servers checked. {} far behind {}, and may be a leftover copy.",
-        place.nodes.len(),
-        place.members.servers.len(),
+        "{} far behind {}, and may be left over from a cloned disk.",
         who(leftovers, "is", "are"),
         one_line(server)
     );
@@ -185,23 +222,26 @@ pub(super) fn own_files(place: Place<'_>) -> Vec<Step> {
         let is_closed = |it: &Finding| it.is(FindingId::FilesNotAccessible) && it.severity == Severity::Error;
         place.report.findings.iter().find(|it| is_closed(it) && it.place.node.as_ref() == Some(&node.id))?;
         let (owner, dir) = (place.known.user.cloned().or_else(|| owner_of(node))?.owner(), place.of(&node.id));
-        let text = format!("Give the files of {} to {owner}, or to whom op-conductor runs as.", one_line(&node.id));
+        let text = format!(
+            "Make the user that runs op-conductor the owner of the files of {}. The command assumes {owner}.",
+            one_line(&node.id)
+        );
         Some(run(text, format!("chown -R {owner} {dir} && chmod -R u+rwX {dir}")))
     };
     let steps: Vec<Step> = place.nodes.iter().filter_map(give).collect();
-    if steps.is_empty() { vec![step("Do what the findings say.")] } else { steps }
+    if steps.is_empty() { vec![step("Apply the fix of each error above.")] } else { steps }
 }
 
 /// For members whose directories have no state.
 pub(super) fn mount(servers: &[String], place: Place<'_>) -> WhatToDo {
-    let text = format!("Mount what is missing of {}. Don't start op-conductor there before.", listed(servers));
+    let text = format!("Mount the volume of {} before you start op-conductor there.", joined(servers));
     let away = |id: &String| match place.node(id) {
-        Some(_) => vec![step(format!("If that of {id} is lost, remove the link to it."))],
+        Some(_) => vec![step(format!("If the volume of {id} is lost, remove the symbolic link that points to it."))],
         None => {
-            let remove = run("Move what is here away.", place.move_away(id));
-            only_if(&format!("{id} runs on another machine, or its disk is lost"), [remove])
+            let remove = run(format!("Move the local directory of {id} aside."), place.move_away(id));
+            only_if(&format!("{id} runs on another host, or its disk is lost"), [remove])
         }
     };
     let steps = [step(text)].into_iter().chain(servers.iter().flat_map(away)).chain([place.look_again()]);
-    advice(format!("{} no state here: is a volume not mounted?", who(servers, "has", "have")), steps)
+    advice(format!("No state was found for {}. A volume may not be mounted.", joined(servers)), steps)
 }

@@ -4,10 +4,17 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::cli::shell::{curl, folded};
-use crate::cli::text::{filled, wrapped};
+use crate::cli::text::{filled, paragraph};
 
 /// What must be true before a sequencer is started: another site, whose blocks don't arrive, can't be seen from here.
 pub(super) const ALONE: &str = "no other sequencer makes blocks for this chain (another site, a handover)";
+
+/// How much a text report shows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    Normal,
+    Verbose,
+}
 
 /// The advice, for people and for programs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -28,6 +35,9 @@ pub(super) struct Step {
     /// What is done only under a condition: programs that know no conditions don't find it.
     #[serde(skip_serializing_if = "Option::is_none")]
     only_if: Option<OnlyIf>,
+    /// Whether the step is a precaution, or is for a failure of which there is no sign. Only `--verbose` and JSON show it.
+    #[serde(skip)]
+    is_optional: bool,
 }
 
 /// What a step does.
@@ -82,7 +92,14 @@ pub(super) fn advice(situation: impl Into<String>, steps: impl IntoIterator<Item
 }
 
 pub(super) fn step(text: impl Into<String>) -> Step {
-    Step { text: text.into(), does: Does::default(), only_if: None }
+    Step { text: text.into(), does: Does::default(), only_if: None, is_optional: false }
+}
+
+/// Returns a step for the hint of a finding, which may lack its capital letter and its full stop.
+pub(super) fn step_from_hint(hint: &str) -> Step {
+    let mut characters = hint.trim_end_matches('.').chars();
+    let first: String = characters.next().into_iter().flat_map(char::to_uppercase).collect();
+    step(format!("{first}{}.", characters.as_str()))
 }
 
 pub(super) fn run(text: impl Into<String>, command: impl Into<String>) -> Step {
@@ -125,6 +142,12 @@ impl Step {
         self
     }
 
+    /// Marks the step as one that the default text leaves out.
+    pub(super) fn optional(mut self) -> Step {
+        self.is_optional = true;
+        self
+    }
+
     pub(super) fn purpose(&self) -> Purpose {
         let does = self.only_if.as_ref().map_or(&self.does, |only_if| &only_if.does);
         if does.rpc.is_some() { Purpose::SendRpc } else { does.purpose }
@@ -142,7 +165,7 @@ impl Step {
             Some(inner) => OnlyIf { condition: format!("{condition}, and {}", inner.condition), ..inner },
             None => OnlyIf { condition: condition.to_owned(), instruction: self.text.clone(), does: self.does },
         };
-        Step { only_if: Some(only_if), ..step(self.text) }
+        Step { only_if: Some(only_if), is_optional: self.is_optional, ..step(self.text) }
     }
 
     /// The same with words before it.
@@ -173,18 +196,27 @@ impl WhatToDo {
         advice(self.situation, self.steps.into_iter().chain(steps))
     }
 
-    /// For people: one line on the situation, then numbered steps. A condition is said once, before its steps, and so is its end.
-    pub(super) fn text(&self) -> String {
-        let mut text = filled("", 0, &format!("What to do: {}", self.situation));
-        if let [only] = self.steps.as_slice() {
-            return text + &wrapped(&only.text) + &only.command(4);
+    /// Renders the situation and the numbered steps. A condition is stated once, above the steps that it applies to.
+    ///
+    /// At normal detail, optional steps are left out, and the text is empty if no step remains.
+    pub(super) fn text(&self, detail: Detail) -> String {
+        let steps: Vec<&Step> =
+            self.steps.iter().filter(|step| detail == Detail::Verbose || !step.is_optional).collect();
+        if steps.is_empty() {
+            return String::new();
         }
-        let mut numbers = 1..;
-        for steps in self.steps.chunk_by(|a, b| a.condition() == b.condition()) {
-            let said = steps[0].condition().map(prefix).unwrap_or_default();
-            let again = (numbers.start > 1).then_some("In any case:");
-            text.extend(steps[0].condition().map(|_| said.trim_end()).or(again).map(|line| filled("", 0, line)));
-            for (step, number) in steps.iter().zip(&mut numbers) {
+        let is_optional = steps.iter().all(|step| step.is_optional);
+        let mut text = paragraph(&self.situation);
+        text += if is_optional { "\nOptional steps:\n" } else { "\nNext steps:\n" };
+        let mut number = 0;
+        for group in steps.chunk_by(|left, right| left.condition() == right.condition()) {
+            match group[0].condition() {
+                Some(condition) => text += &paragraph(prefix(condition).trim_end()),
+                None if number > 0 => text += "In all cases:\n",
+                None => {}
+            }
+            for step in group {
+                number += 1;
                 text += &filled(&format!("{number:>3}. "), 5, step.instruction());
                 text += &step.command(7);
             }
@@ -214,10 +246,8 @@ mod tests {
         assert_eq!((json[0].get("command"), json[1].get("rpc")), (None, None), "{json:#}");
         assert_eq!(json[0]["only_if"], serde_json::json!({ "condition": "c is lost", "command": "tool look" }));
         assert_eq!(json[1]["text"], "Only if c is lost: Remove it.");
-        let text = advice("fine", steps).text();
-        assert!(
-            text.starts_with("What to do: fine\nOnly if c is lost:\n  1. Look.\n       tool look\n  2. "),
-            "{text}"
-        );
+        let text = advice("", steps).text(Detail::Normal);
+        assert_eq!(text.matches("c is lost").count(), 1, "{text}");
+        assert!(text.find("c is lost") < text.find("tool look"), "{text}");
     }
 }

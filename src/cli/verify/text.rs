@@ -1,224 +1,295 @@
-//! The report of `verify` for people. What to do comes last, so that it is on the screen.
+//! The text report of `verify`: the result, the servers, the findings and the quorum.
 
-use std::collections::{BTreeSet, HashSet};
-use std::fmt::Write;
+use std::collections::BTreeSet;
 use std::path::Path;
-use std::sync::Arc;
 
 use super::outlook;
-use crate::cli::failure::Verdict;
-use crate::cli::findings::{finding_text, most_severe};
+use super::steps::Detail;
+use super::summary::{Headline, ServerRow, quorum_text, server_rows};
+use crate::cli::findings::{findings_text, most_severe};
 use crate::cli::output::set_quiet_summary;
-use crate::cli::shell::COLUMNS;
-use crate::cli::text::{bytes, count, filled, index_range, known, table};
+use crate::cli::text::{bytes, count, filled, listed, narrow_table, or_dash, paragraph, result_line};
 use crate::durable::parent;
 use crate::here::Writer;
 use crate::payload::Release;
-use crate::raft::{Server, StableState};
+use crate::raft::{Configuration, StableState};
 use crate::report::{Category, Finding, FindingId, Severity, one_line};
-use crate::state::{ADD_AGAIN, Growth, Node, is_damage};
-use crate::verify::{Report, VolumeForecast};
+use crate::state::{Growth, Node, is_damage};
+use crate::verify::{Advice, Report, VolumeForecast};
 
-/// Maximum number of findings of one kind that are listed one by one.
-const MOST_OF_A_KIND: usize = 2;
-/// After these nothing else that is said of the same file has a cause of its own: it is empty, unreadable or cut off.
-const EXPLAIN_A_FILE: [FindingId; 4] =
+/// Maximum number of findings with one id that are shown without `--verbose`.
+const MAX_FINDINGS_PER_ID: usize = 3;
+/// Findings that explain every other finding in the same file, because the file is empty, unreadable or truncated.
+const ROOT_CAUSES: [FindingId; 4] =
     [FindingId::EmptyFile, FindingId::NoValidMeta, FindingId::FileTruncated, FindingId::DatabaseCopiedAsText];
-/// Maximum number of servers that are named when their findings are only counted.
-const MOST_PLACES: usize = 5;
-/// Maximum number of servers that are listed; the rest is counted.
-const MOST_ROWS: usize = 100;
+/// Maximum number of servers that are listed. A corrupt configuration can have thousands.
+pub(super) const MAX_ROWS: usize = 100;
 
-/// The first lines: what was looked at, and who has it open.
-pub(super) fn checked(path: &Path, report: &Report, holder: Option<&Writer>) -> String {
-    let servers = count(report.nodes.len() as u64, "server", "servers");
-    let used = holder.map(|who| format!("{} is in use by {who}.\n", parent(&who.store.path).display()));
-    format!("Checked {servers} in {}\n{}", path.display(), used.unwrap_or_default())
+/// Everything that the text report shows above the next steps.
+pub(super) struct TextReport<'a> {
+    pub headline: &'a Headline,
+    /// The directories or the backup that were checked.
+    pub path: &'a Path,
+    /// The process that has the databases open.
+    pub holder: Option<&'a Writer>,
+    pub report: &'a Report,
+    pub advice: &'a Advice,
+    pub volumes: &'a [VolumeForecast],
+    /// Number of findings that `--ignore` removed.
+    pub ignored_count: usize,
 }
 
-/// The servers, the findings, the outlook and the verdict.
-pub(super) fn text(report: &Report, volumes: Option<&[VolumeForecast]>, ignored: usize, verdict: Verdict) -> String {
-    let mut text = String::new();
-    if let Some(at) = report.members() {
-        // A snapshot doesn't say in which term its members were appended.
-        let is_logged = |node: &Node| {
-            [&node.log.first_configuration, &node.log.latest_configuration].into_iter().flatten().any(|it| *it == at)
+impl TextReport<'_> {
+    pub(super) fn render(&self, detail: Detail) -> String {
+        let report = self.report;
+        let rows = server_rows(report);
+        let mut sections = vec![self.header(), servers_table(&rows), self.findings(detail)];
+        if detail == Detail::Verbose && !report.nodes.is_empty() {
+            let members = report.members().map(|at| at.configuration).unwrap_or_default();
+            sections.extend(rows.iter().take(MAX_ROWS).map(|row| server_details(row, &members)));
+            sections.push(configuration_source(report));
+            sections.push(outlook::text(&report.outlook));
+        }
+        let mut environment = report.release.map(|release| release_check(report, release)).unwrap_or_default();
+        environment.extend(self.volumes.iter().map(volume_text));
+        sections.push(environment);
+        if !report.nodes.is_empty() {
+            sections.push(quorum_text(report, self.advice));
+        }
+        join_sections(sections)
+    }
+
+    fn header(&self) -> String {
+        let mut text = result_line(self.headline.word, &self.headline.summary);
+        text += &format!("Path: {}\n", self.path.display());
+        if let Some(holder) = self.holder {
+            text += &format!("{} is in use by {holder}.\n", parent(&holder.store.path).display());
+        }
+        text
+    }
+
+    fn findings(&self, detail: Detail) -> String {
+        let findings = &self.report.findings;
+        let mut text = match detail {
+            Detail::Normal => abridged_findings(findings, &advised_servers(self.report)),
+            Detail::Verbose => findings_text(findings),
         };
-        let term = match report.nodes.iter().any(is_logged) {
-            true => format!(", term {}", at.term),
-            false => " (by a snapshot)".to_owned(),
-        };
-        _ = writeln!(text, "Members are those of entry {}{term}.", at.index);
+        if let Some(worst) = main_findings(findings).into_iter().find(|finding| finding.severity > Severity::Note) {
+            text += &format!("For more information, run `op-conductor-init explain {}`.\n", worst.id);
+        }
+        if self.ignored_count > 0 {
+            text +=
+                &format!("{} hidden by --ignore.\n", count(self.ignored_count as u64, "finding is", "findings are"));
+        }
+        text
     }
-    text += &servers_text(report);
-    text.push('\n');
-    text += &findings_text(&report.findings);
-    if !report.nodes.is_empty() {
-        text += &outlook::text(&report.outlook);
-    }
-    if let Some(release) = report.release {
-        let stores = match report.stores_are_read() {
-            Some(true) => "It reads these stores",
-            Some(false) => "It can't read all entries of these stores",
-            None => "Not all of these stores could be read",
-        };
-        let checked = format!("Checked for {}. {stores} ({}).", release_text(release), release.store);
-        text += &filled("", 0, &checked);
-    }
-    volumes.into_iter().flatten().for_each(|volume| text += &volume_text(volume));
-    text += &verdict_text(report, verdict);
-    if ignored > 0 {
-        text += &format!("Left out by --ignore: {}.\n", count(ignored as u64, "finding", "findings"));
-    }
-    text
 }
 
-/// Chooses what `--quiet` prints if the verdict is bad: the most severe findings, and the verdict.
-pub(super) fn summarize_for_quiet(report: &Report, verdict: Verdict) {
+/// Joins the sections that are not empty, with one empty line between them.
+pub(super) fn join_sections(sections: impl IntoIterator<Item = String>) -> String {
+    let sections: Vec<String> = sections
+        .into_iter()
+        .filter(|section| !section.is_empty())
+        .map(|section| format!("{}\n", section.trim_end_matches('\n')))
+        .collect();
+    sections.join("\n")
+}
+
+/// Chooses what `--quiet` prints if the check fails: the result line and the most severe findings.
+pub(super) fn summarize_for_quiet(report: &Report, headline: &Headline) {
     let worst = most_severe(&report.findings);
     if !worst.is_empty() {
-        set_quiet_summary(findings_text(&worst) + &verdict_text(report, verdict));
+        let findings = abridged_findings(&worst, &BTreeSet::new());
+        set_quiet_summary(join_sections([result_line(headline.word, &headline.summary), findings]));
     }
 }
 
-/// The payloads that a release reads, and whether it was ever tried itself.
-pub(in crate::cli) fn release_text(release: Release) -> String {
-    let reads: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
-    format!("op-conductor {}, which reads payloads {} ({})", release.name, reads.join(" and "), release.tried.words())
+/// Renders whether the release of `--for` can read the state.
+fn release_check(report: &Report, release: Release) -> String {
+    let versions: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
+    let databases = match report.stores_are_read() {
+        Some(true) => "This release can read the databases",
+        Some(false) => "This release cannot read every entry in the databases",
+        None => "Some databases are unreadable, so they were not checked for this release",
+    };
+    paragraph(&format!(
+        "Release: op-conductor {} reads payload formats {} ({}). {databases} ({}).",
+        release.name,
+        versions.join(" and "),
+        release.tried.words(),
+        release.store
+    ))
 }
 
-/// `Volume: ext4, 95 GiB free. Logs grow by 12 MiB an hour.`
 fn volume_text(forecast: &VolumeForecast) -> String {
-    let kind = forecast.volume.file_system.as_deref().unwrap_or("unknown file system");
-    let growth =
-        forecast.growth.map_or_else(String::new, |growth| format!(" {}.", growth_text(growth, forecast.volume.free)));
-    format!("Volume: {kind}, {} free.{growth}\n", bytes(forecast.volume.free))
-}
-
-/// The growth in an hour, and how long a volume with `free` bytes takes that.
-pub(in crate::cli) fn growth_text(growth: Growth, free: u64) -> String {
-    let hours = growth.hours_to_fill(free).map_or_else(String::new, |hours| {
-        format!("; without snapshots it is full in {}", count(hours, "hour", "hours"))
-    });
-    format!("The log grows by {} an hour{hours}", bytes(growth.bytes_per_hour))
-}
-
-/// One row a server: those that were looked at, and the other members.
-fn servers_text(report: &Report) -> String {
-    let members = report.members();
-    let is_of_one = report.outlook.is_of_one;
-    let listed = members.as_ref().map(|at| at.configuration.servers.as_slice()).unwrap_or_default();
-    let member = |id: &str| listed.iter().find(|server| server.id == id).map(AsRef::as_ref);
-    let looked_at = report.nodes.iter().map(|node| row(node, member(&node.id), listed));
-    let here: HashSet<&str> = report.nodes.iter().map(|node| node.id.as_str()).collect();
-    // Of a single server the outlook names the others.
-    let is_absent = |server: &&Arc<Server>| !is_of_one && !here.contains(server.id.as_str());
-    let absent: Vec<&Arc<Server>> = listed.iter().filter(is_absent).collect();
-    let more = (report.nodes.len() + absent.len()).saturating_sub(MOST_ROWS);
-    let rows: Vec<Vec<String>> = looked_at.chain(absent.into_iter().map(|it| absent_row(it))).take(MOST_ROWS).collect();
-    let header = ["ID", "TERM", "VOTE", "LOG", "LAST TERM", "SNAPSHOT", "SUFFRAGE", "ADDRESS"];
-    let mut text = table(&header, rows.clone());
-    // With long names, what has names goes below the numbers.
-    if text.lines().any(|line| line.chars().count() > COLUMNS) {
-        let numbers = [0, 1, 3, 4, 5];
-        text = table(&numbers.map(|at| header[at]), rows.iter().map(|row| numbers.map(|at| row[at].clone()).to_vec()));
-        let said = |words: &str, cell: &str| if cell == "-" { String::new() } else { format!("{words} {cell}") };
-        let below =
-            |row: &Vec<String>| [&row[0], ": ", &row[6], &said(" at", &row[7]), &said(", vote:", &row[2])].concat();
-        text.extend(rows.iter().map(|row| filled("  ", 4, &one_line(&below(row)))));
+    let file_system = forecast.volume.file_system.as_deref().unwrap_or("unknown file system");
+    let mut text = format!("Volume: {file_system}, {} free.", bytes(forecast.volume.free));
+    if let Some(growth) = forecast.growth {
+        text += &format!(" {}.", growth_text(growth, forecast.volume.free));
     }
-    if more > 0 {
-        _ = writeln!(text, "  and {more} more");
+    paragraph(&text)
+}
+
+/// Describes how fast the log grows, and when that fills a volume with `free` bytes. The text has no final full stop.
+fn growth_text(growth: Growth, free: u64) -> String {
+    let mut text = format!("The log grows by {} per hour", bytes(growth.bytes_per_hour));
+    if let Some(hours) = growth.hours_to_fill(free) {
+        text += &format!(". Without snapshots, it fills the volume in {}", count(hours, "hour", "hours"));
     }
     text
 }
 
-fn row(node: &Node, member: Option<&Server>, members: &[Arc<Server>]) -> Vec<String> {
-    let snapshot = node.snapshots.listed.first().map_or_else(|| "-".to_owned(), |meta| format!("to {}", meta.index));
+fn servers_table(rows: &[ServerRow<'_>]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+    let header = ["SERVER", "STATUS", "SUFFRAGE", "TERM", "LAST INDEX", "UNSAFE HEAD"];
+    let has_members = rows.iter().any(|row| row.member.is_some());
+    let mut text = narrow_table(&header, rows.iter().take(MAX_ROWS).map(|row| table_cells(row, has_members)));
+    if rows.len() > MAX_ROWS {
+        text += &format!("and {} more\n", rows.len() - MAX_ROWS);
+    }
+    text
+}
+
+fn table_cells(row: &ServerRow<'_>, has_members: bool) -> Vec<String> {
+    let suffrage = match &row.member {
+        Some(member) => member.suffrage.to_string().to_lowercase(),
+        None if has_members => "not a member".to_owned(),
+        None => "-".to_owned(),
+    };
+    let head = match row.node {
+        Some(node) if node.known_log().is_some() => {
+            node.head.map_or_else(|| "none".to_owned(), |stored| stored.head.number.to_string())
+        }
+        _ => "-".to_owned(),
+    };
     vec![
-        node.id.clone(),
-        known(node.known_stable().map(StableState::term)),
-        known(node.known_stable().map(|stable| vote_text(stable, members))),
-        known(node.known_log().map(index_range)),
-        known(node.known_last().map(|(_, term)| term)),
-        snapshot,
-        member.map_or_else(|| "not a member".to_owned(), |server| server.suffrage.to_string()),
-        member.map_or_else(|| "-".to_owned(), |server| server.address.clone()),
+        row.id.clone(),
+        row.status.as_str().to_owned(),
+        suffrage,
+        or_dash(row.node.and_then(Node::known_stable).map(StableState::term)),
+        or_dash(row.node.and_then(Node::known_last).map(|(index, _)| index)),
+        head,
     ]
 }
 
-fn absent_row(server: &Server) -> Vec<String> {
-    [&server.id, "not here", "-", "-", "-", "-", &server.suffrage.to_string(), &server.address]
-        .map(str::to_owned)
-        .into()
+/// Renders the facts about one server that only `--verbose` shows.
+fn server_details(row: &ServerRow<'_>, members: &Configuration) -> String {
+    let mut details = vec![("Server", one_line(&row.id))];
+    if let Some(member) = &row.member {
+        details.push(("Address", one_line(&member.address)));
+    }
+    if let Some(node) = row.node {
+        let snapshot = match node.snapshots.listed.first() {
+            Some(meta) => format!("up to index {}", meta.index),
+            None => "none".to_owned(),
+        };
+        details.extend([("Last vote", vote_text(node, members)), ("Log", log_text(node)), ("Snapshot", snapshot)]);
+    }
+    // A long address does not fit beside its label, and moves to the next line.
+    details.iter().map(|(label, value)| filled("", 2, &format!("{:<12}{value}", format!("{label}:")))).collect()
 }
 
-/// Candidate and term of the recorded vote: the candidate's id, where a member has its address.
-fn vote_text(stable: &StableState, members: &[Arc<Server>]) -> String {
-    let Some((term, address)) = stable.vote() else { return "-".to_owned() };
-    let candidate = members.iter().find(|server| server.address == address).map_or(address, |server| server.id.clone());
-    format!("{candidate} in {term}")
+fn log_text(node: &Node) -> String {
+    let Some(log) = node.known_log() else {
+        return "unknown".to_owned();
+    };
+    match log.first.zip(log.last) {
+        Some(((first, _), (last, term))) => format!("index {first} to {last}, last entry in term {term}"),
+        None => "empty".to_owned(),
+    }
 }
 
-/// Worst first. Of many of one kind the first few are shown, and the others counted. What to do about a damaged directory
-/// is at the end of the report.
-fn findings_text(findings: &[Finding]) -> String {
-    let mut text = String::new();
-    let follows = consequences(findings);
-    let findings: Vec<&Finding> =
-        findings.iter().filter(|finding| !follows(finding) && !is_in_outlook(finding)).collect();
-    let same_kind = |a: &&Finding, b: &&Finding| (a.id, a.severity) == (b.id, b.severity);
-    for kind in findings.chunk_by(same_kind) {
-        let shown = if kind.len() > MOST_OF_A_KIND { MOST_OF_A_KIND - 1 } else { kind.len() };
-        for finding in &kind[..shown] {
-            let is_general = finding.hint.as_deref() == Some(ADD_AGAIN);
-            let hint = finding.hint.clone().filter(|_| !is_general);
-            text += &finding_text(&Finding { hint, ..(*finding).clone() });
+/// Renders the recorded vote. The candidate is named by its id if a member has its address.
+fn vote_text(node: &Node, members: &Configuration) -> String {
+    let Some(stable) = node.known_stable() else {
+        return "unknown".to_owned();
+    };
+    let Some((term, address)) = stable.vote() else {
+        return "none".to_owned();
+    };
+    let member = members.servers.iter().find(|server| server.address == address);
+    format!("{}, in term {term}", one_line(member.map_or(&address, |server| &server.id)))
+}
+
+/// Renders the log entry that the list of members comes from.
+fn configuration_source(report: &Report) -> String {
+    let Some(at) = report.members() else {
+        return String::new();
+    };
+    let mut logged =
+        report.nodes.iter().flat_map(|node| [&node.log.first_configuration, &node.log.latest_configuration]).flatten();
+    if logged.any(|configuration| *configuration == at) {
+        format!("The list of members comes from log entry {} (term {}).\n", at.index, at.term)
+    } else {
+        // A snapshot does not record the term in which its configuration was appended.
+        format!("The list of members comes from log entry {}, as recorded in a snapshot.\n", at.index)
+    }
+}
+
+/// Returns the ids of the checked servers. The next steps cover the repair of each.
+fn advised_servers(report: &Report) -> BTreeSet<&str> {
+    report.nodes.iter().map(|node| node.id.as_str()).collect()
+}
+
+/// Renders the first few findings of each id, and names the ones that are left out.
+fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> String {
+    let main = main_findings(findings);
+    let mut shown = Vec::new();
+    for group in main.chunk_by(|left, right| (left.id, left.severity) == (right.id, right.severity)) {
+        for finding in group.iter().take(MAX_FINDINGS_PER_ID) {
+            shown.push(*finding);
         }
-        if let Some(more @ 1..) = kind.len().checked_sub(shown) {
-            let places: BTreeSet<&str> = kind[shown..].iter().filter_map(|it| it.place.node.as_deref()).collect();
-            let places: Vec<&str> = places.into_iter().take(MOST_PLACES).collect();
-            let of = if places.is_empty() { String::new() } else { format!(", of {}", places.join(", ")) };
-            text += &format!("{more} more of {}{of}: --format json has all\n\n", kind[0].id);
+    }
+    let omitted: Vec<&Finding> = findings
+        .iter()
+        .filter(|finding| !is_shown_by_table(finding) && !shown.iter().any(|other| std::ptr::eq(*other, *finding)))
+        .collect();
+
+    let mut diagnostics: Vec<Finding> = shown.into_iter().cloned().collect();
+    for finding in &mut diagnostics {
+        let is_advised = finding.place.node.as_deref().is_some_and(|id| advised_servers.contains(id));
+        if is_advised && has_generic_fix(finding) {
+            finding.hint = None;
         }
+    }
+    let mut text = findings_text(&diagnostics);
+    if !omitted.is_empty() {
+        let ids: BTreeSet<&str> = omitted.iter().map(|finding| finding.id).collect();
+        let more = count(omitted.len() as u64, "related finding", "related findings");
+        text += &filled("", 2, &format!("Add --verbose to see {more} ({}).", listed(&Vec::from_iter(ids))));
     }
     text
 }
 
-/// Whether the outlook says the same: that few servers were looked at.
-fn is_in_outlook(finding: &Finding) -> bool {
-    finding.severity == Severity::Note && finding.is(FindingId::QuorumNotPresent)
+/// Returns whether the finding's fix is the general one for an unusable directory, which the next steps replace.
+fn has_generic_fix(finding: &Finding) -> bool {
+    let is_unusable = finding.is_in(Category::Snapshot) || finding.is(FindingId::DatabaseMissing);
+    is_damage(finding) || (finding.severity == Severity::Error && is_unusable)
 }
 
-/// Findings of a log's entries that only say what damaged pages of the same file lead to.
-fn consequences(findings: &[Finding]) -> impl Fn(&Finding) -> bool {
-    let file = |it: &Finding| (it.place.node.clone(), it.place.file.clone());
-    let damaged: BTreeSet<_> = findings.iter().filter(|it| is_damage(it)).map(file).collect();
-    let is_explained = |it: &&Finding| it.is_any(&EXPLAIN_A_FILE);
-    let explained: BTreeSet<_> = findings.iter().filter(is_explained).map(file).collect();
-    move |finding| {
-        let follows_pages = finding.is_in(Category::RaftStore) && damaged.contains(&file(finding));
-        follows_pages || (!finding.is_any(&EXPLAIN_A_FILE) && explained.contains(&file(finding)))
+/// Returns whether the finding only says that some members were not checked, as the table does.
+fn is_shown_by_table(finding: &Finding) -> bool {
+    finding.severity == Severity::Note && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
+}
+
+/// Returns the findings that are neither shown by the table nor a consequence of corruption in the same file.
+fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
+    let corrupt: BTreeSet<_> = findings.iter().filter(|finding| is_damage(finding)).map(file_of).collect();
+    let explained: BTreeSet<_> = findings.iter().filter(|finding| finding.is_any(&ROOT_CAUSES)).map(file_of).collect();
+    let mut main = Vec::new();
+    for finding in findings {
+        let follows_from_pages = finding.is_in(Category::RaftStore) && corrupt.contains(&file_of(finding));
+        let follows_from_root_cause = !finding.is_any(&ROOT_CAUSES) && explained.contains(&file_of(finding));
+        if !follows_from_pages && !follows_from_root_cause && !is_shown_by_table(finding) {
+            main.push(finding);
+        }
     }
+    main
 }
 
-/// In words what the exit status says.
-pub(super) fn verdict_text(report: &Report, verdict: Verdict) -> String {
-    let counts = report.counts();
-    let word = match verdict {
-        Verdict::Fine if report.is_urgent() && !report.nodes.is_empty() => "needs attention",
-        Verdict::Fine if report.findings.is_empty() => return "Verdict: fine, nothing found.\n".to_owned(),
-        Verdict::Fine if counts.errors + counts.warnings > 0 => "fine, with warnings",
-        Verdict::Fine => "fine",
-        _ => "NOT fine",
-    };
-    let follows = consequences(&report.findings);
-    let worst = report.findings.iter().find(|finding| finding.severity > Severity::Note && !follows(finding));
-    let explain = worst.map_or_else(String::new, |worst| format!(" See explain {}.", worst.id));
-    let following = report.findings.iter().filter(|finding| follows(finding)).count();
-    let following = (following > 0).then(|| format!(" ({following} of them only follow from damaged pages)"));
-    let following = following.unwrap_or_default();
-    let all = [(counts.errors, "error"), (counts.warnings, "warning"), (counts.notes, "note")];
-    let all = all.map(|(number, one)| count(number as u64, one, &format!("{one}s"))).join(", ");
-    filled("", 0, &format!("Verdict: {word}: {all}{following}.{explain}"))
+/// Returns the server and the file that a finding is about.
+fn file_of(finding: &Finding) -> (Option<&str>, Option<&str>) {
+    (finding.place.node.as_deref(), finding.place.file.as_deref())
 }

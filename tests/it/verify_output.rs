@@ -1,0 +1,100 @@
+//! The text of `verify`: the result word agrees with the exit status, and a healthy result is short.
+
+use std::fs::{self, File};
+use std::path::Path;
+
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+
+use crate::cases::alike;
+use crate::common::state::{cluster, run_in};
+use crate::common::temp_dir;
+use crate::quorum::{Cluster, block, noop};
+
+fn used_cluster() -> Cluster {
+    alike(&[(2, noop()), (2, block(100))])
+}
+
+/// Runs `verify`, and returns its exit status and its output.
+fn verify_text(dir: &Path, args: &[&str]) -> (i32, String) {
+    let (code, stdout, stderr) = run_in(dir, &[&["verify"], args].concat());
+    assert_eq!(stderr, "");
+    assert!(stdout.lines().all(|line| line.len() <= 80), "{stdout}");
+    (code, stdout)
+}
+
+fn result_word(text: &str) -> &str {
+    text.split_once(':').unwrap().0
+}
+
+#[test]
+fn healthy_cluster_is_ok_without_steps() {
+    let cluster = used_cluster();
+    let (code, text) = verify_text(cluster.0.path(), &["."]);
+    assert_eq!((code, result_word(&text)), (0, "OK"));
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn verbose_adds_details_and_the_forecast() {
+    let cluster = used_cluster();
+    let (code, text) = verify_text(cluster.0.path(), &["a", "--verbose"]);
+    assert_eq!((code, result_word(&text)), (0, "OK"));
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn one_generated_server_is_ok_and_lists_all_members() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    let (code, text) = verify_text(dir.path(), &["state/b"]);
+    assert_eq!((code, result_word(&text)), (0, "OK"));
+    assert!(["\na ", "\nb ", "\nc "].iter().all(|row| text.contains(row)), "{text}");
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn absent_member_makes_the_result_incomplete() {
+    let cluster = used_cluster();
+    fs::remove_dir_all(cluster.0.path().join("c")).unwrap();
+    let (code, text) = verify_text(cluster.0.path(), &["."]);
+    assert_eq!((code, result_word(&text)), (0, "INCOMPLETE"));
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn truncated_log_fails() {
+    let cluster = used_cluster();
+    File::options().write(true).open(cluster.0.path().join("b").join(LOG_FILE)).unwrap().set_len(10_000).unwrap();
+    let (code, text) = verify_text(cluster.0.path(), &["."]);
+    assert_eq!((code, result_word(&text)), (1, "FAILED"));
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn deleted_stable_store_is_missing_and_unsafe_to_start() {
+    let cluster = used_cluster();
+    fs::remove_file(cluster.0.path().join("b").join(STABLE_FILE)).unwrap();
+    let (code, text) = verify_text(cluster.0.path(), &[".", "--verbose"]);
+    assert_eq!((code, result_word(&text)), (1, "FAILED"));
+    insta::assert_snapshot!(text);
+}
+
+#[test]
+fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored() {
+    let cluster = alike(&[(2, noop())]);
+    let (code, text) = verify_text(cluster.0.path(), &[".", "--ignore", "PAY-002"]);
+    assert_eq!((code, result_word(&text)), (0, "WARNING"));
+}
+
+#[test]
+fn html_report_marks_no_generated_server_as_failed() {
+    let dir = temp_dir();
+    cluster(dir.path());
+    assert_eq!(verify_text(dir.path(), &["state", "--html", "page.html"]).0, 0);
+    let page = fs::read_to_string(dir.path().join("page.html")).unwrap();
+    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("<tr><td>")).collect();
+    assert_eq!(rows.len(), 3, "{page}");
+    for row in rows {
+        assert_eq!((row.matches("<span").count(), row.matches("badge passed").count()), (2, 2), "{row}");
+    }
+}
