@@ -25,11 +25,10 @@ pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
     let mut manifest = manifest_of(path, Path::new(source))?;
     let modified = path.join(GO_TOOL_FILE).metadata().and_then(|metadata| metadata.modified());
     manifest.created = modified.ok().and_then(|time| time.try_into().ok()).unwrap_or(manifest.created);
-    let message =
-        "a backup of the Go tool: it has no hashes and no snapshots, and may have been made while the server wrote";
+    let message = "the Go version of op-conductor-init created this backup, so it has no checksums and no snapshots, and may be inconsistent if the server was running";
     let finding = Finding::warning(FindingId::BackupFromGoTool, message)
         .in_file(GO_TOOL_FILE)
-        .hint("it is verified as far as that is possible; make new backups with this tool");
+        .hint("create a new backup with this version, because backups of the Go version can only be partly verified");
     Ok((manifest, vec![finding]))
 }
 
@@ -64,7 +63,7 @@ fn add(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(), Error>
     each_part(&dir, &mut |part, from, inside| {
         let path = format!("{id}/{}", inside.display());
         if part == CopiedAs::Directory {
-            let like = from.metadata().map_err(IoError::when("looking at", from))?;
+            let like = from.metadata().map_err(IoError::when("inspecting", from))?;
             manifest.directories.push(DirectoryEntry::like(path.trim_end_matches('/'), &like));
         }
         manifest.files.extend(file(from, &path));

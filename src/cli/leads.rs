@@ -10,7 +10,8 @@ use crate::report::{Finding, FindingId};
 use crate::verify::live::{Limits, Listed, Live, Local};
 
 /// The last words of a refusal.
-pub(super) const INSTEAD: &str = "what this server needs while the others lead:\n  op-conductor-init verify";
+pub(super) const INSTEAD: &str =
+    "the cluster still has a leader. To see how to repair this server, run:\n  op-conductor-init verify";
 
 /// The finding, if an op-conductor of this machine uses one of `dirs` and another member leads. `members` count where its own state
 /// names none. Nobody is asked about copies, whose members may be production: only on a member's machine.
@@ -34,10 +35,10 @@ pub(super) fn others_lead(dirs: &[&Path], members: &[Arc<Server>]) -> Option<Fin
     let leader = live.leader.as_deref().filter(|leader| !live.is_foreign && live.at(leader).is_none())?;
     let rpc = &live.members.iter().find(|member| member.id() == leader)?.rpc;
     let message = format!(
-        "{leader} leads the cluster now. With other state, {id} would forget votes and entries, and still vote"
+        "the cluster is running with {leader} as its leader. If the state of {id} were replaced, {id} would lose votes and log entries but still take part in elections"
     );
     let hint = format!(
-        "start {id} on its own state. If that is lost or damaged, add it again: conductor_removeServer at {rpc}, an empty directory, conductor_addServerAsVoter"
+        "start {id} with its existing state. If that state is lost or corrupt, call conductor_removeServer at {rpc}, start {id} with an empty directory, and call conductor_addServerAsVoter"
     );
     Some(Finding::error(FindingId::RestoreClusterHasLeader, message).hint(hint))
 }

@@ -16,11 +16,18 @@ pub(super) fn kept_text(replaced: &Path) -> String {
 pub(super) fn report_recovery(recovery: &Recovery) {
     let entries = recovery.entries.join(", ");
     let Some(cause) = &recovery.undone else {
-        return notice(format_args!("note: finished a replacement that had been interrupted: {entries}"));
+        return notice(format_args!(
+            "note: an earlier command was interrupted, and its replacement of these paths is now complete: {entries}"
+        ));
     };
-    notice(format_args!("note: undid a replacement that had been interrupted: {entries} ({cause})"));
+    notice(format_args!(
+        "note: an earlier command was interrupted, and its replacement of these paths was rolled back: {entries} ({cause})"
+    ));
     if let Some(kept) = &recovery.replaced {
-        notice(format_args!("note: what had been put in their place since is in {}", kept.display()));
+        notice(format_args!(
+            "note: files that were created at these paths after the interruption were moved to {}",
+            kept.display()
+        ));
     }
 }
 
@@ -30,7 +37,10 @@ pub(super) fn report_moved(replaced: &Path) {
     let names: Vec<String> =
         moved.iter().map(|path| path.strip_prefix(replaced).unwrap_or(path).display().to_string()).collect();
     if !names.is_empty() {
-        notice(format_args!("note: moved there too, though not raft's: {}", listed(&names)));
+        notice(format_args!(
+            "note: these files are not Raft state, but were moved together with the old state: {}",
+            listed(&names)
+        ));
     }
 }
 

@@ -94,14 +94,14 @@ impl Directory {
     }
 
     pub(super) fn metadata(&self) -> Result<Stat, IoError> {
-        fstat(&self.fd).map_err(self.when("looking at", "".as_ref()))
+        fstat(&self.fd).map_err(self.when("inspecting", "".as_ref()))
     }
 
     /// Metadata of the entry `name`, if there is one; a symbolic link is itself.
     pub(super) fn look_at(&self, name: impl AsRef<OsStr>) -> Result<Option<Stat>, IoError> {
         match statat(&self.fd, name.as_ref(), AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT | Errno::NOTDIR) => Ok(None),
-            stat => stat.map(Some).map_err(self.when("looking at", name.as_ref())),
+            stat => stat.map(Some).map_err(self.when("inspecting", name.as_ref())),
         }
     }
 

@@ -50,7 +50,7 @@ pub(super) fn regular(file: File) -> io::Result<File> {
 pub enum ReadError {
     #[error(transparent)]
     Io(#[from] IoError),
-    #[error("{} is too large: expected at most {limit} bytes", path.display())]
+    #[error("{} exceeds the size limit of {limit} bytes", path.display())]
     TooLarge { path: PathBuf, limit: u64 },
 }
 
@@ -142,8 +142,8 @@ mod tests {
         let path = directory.path().join("file");
         std::fs::write(&path, "12345").unwrap();
         assert_eq!(read_file(&path, 5).unwrap(), b"12345");
-        let error = read_file(&path, 4).unwrap_err().to_string();
-        assert_eq!(error, format!("{} is too large: expected at most 4 bytes", path.display()));
+        let error = read_file(&path, 4).unwrap_err();
+        assert!(matches!(error, ReadError::TooLarge { path: found, limit: 4 } if found == path));
         assert!(read_file(&directory.path().join("absent"), 5).unwrap_err().is_not_found());
     }
 

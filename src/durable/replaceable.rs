@@ -33,7 +33,7 @@ pub(super) fn check_itself(directory: &Directory, name: &OsStr) -> Result<(), Er
     let path = directory.path().join(name);
     match directory.look_at(name)? {
         Some(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::Symlink => Err(Error::Symlink { path }),
-        Some(_) if directory.is_mount_point(name).map_err(IoError::when("looking at", &path))? => {
+        Some(_) if directory.is_mount_point(name).map_err(IoError::when("inspecting", &path))? => {
             Err(Error::MountPoint { path })
         }
         _ => Ok(()),

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde_json::json;
 
-use super::nodes::{NOT_ENABLED, NOT_LEADER};
+use super::nodes::StartObstacleKind;
 use crate::head::RpcError;
 use crate::payload::Hash;
 
@@ -13,40 +13,42 @@ use crate::payload::Hash;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum Cause {
-    #[error("interrupted by a signal")]
+    #[error("the command was interrupted by a signal")]
     Interrupted,
     #[error(transparent)]
     Rpc(#[from] RpcError),
-    #[error("{url} doesn't get block {block}")]
+    #[error("{url} has not received block {block}")]
     Behind { url: String, block: Hash },
-    #[error("{url} makes no block")]
+    #[error("{url} is not producing blocks")]
     NoBlock { url: String },
-    #[error("nobody else gets the blocks of {url}")]
+    #[error("the other op-node does not receive the blocks that {url} produces")]
     Unpublished { url: String },
-    #[error("op-conductor at {url} doesn't find its sequencer healthy")]
+    #[error("op-conductor at {url} reports its sequencer as unhealthy")]
     Unhealthy { url: String },
-    #[error("{url} can't sequence")]
+    #[error("sequencing is not enabled on {url}")]
     NotEnabled { url: String },
     /// The new op-node may still run, and makes no block that counts.
-    #[error("{cause} (the lead was moved away from its op-conductor)")]
+    #[error("{cause} (leadership was transferred away from the new op-node's op-conductor)")]
     Fenced { cause: Box<Cause> },
 }
 
 impl Cause {
     fn hint(&self) -> &'static str {
         match self {
-            Cause::Behind { .. } => "the new op-node must follow the chain closely: see its peers, and call this again",
-            Cause::Unpublished { .. } => {
-                "restart the new op-node with the --p2p.sequencer.key of the old one (the others' logs have \"invalid block signature\"), and call this again"
+            Cause::Behind { .. } => {
+                "check the p2p peers of the new op-node, because it must be in sync with the chain. Then run `handover` again"
             }
-            Cause::NotEnabled { .. } => start_hint(NOT_ENABLED),
+            Cause::Unpublished { .. } => {
+                "restart the new op-node with the same --p2p.sequencer.key as the old op-node, and run `handover` again. If the key is wrong, the other op-nodes log \"invalid block signature\""
+            }
+            Cause::NotEnabled { .. } => start_hint(StartObstacleKind::NotEnabled),
             Cause::Fenced { .. } => {
-                "restart the new op-node, which then starts stopped: until then it goes on as soon as its op-conductor leads again. Then move the lead back to it, and call this again"
+                "restart the new op-node to stop its sequencer, which would otherwise resume as soon as its op-conductor becomes the leader. Then transfer leadership back to that op-conductor, and run `handover` again"
             }
             Cause::Rpc(error) if !error.is_without_effect() => {
-                "the call may still arrive: watch the chain for a minute. Call this again when the cause is gone, or if the chain stops"
+                "watch the chain for a minute, because the failed RPC call may still take effect. Run `handover` again after you have fixed the cause, or if the chain halts"
             }
-            _ => "call this again when the cause is gone",
+            _ => "fix the cause, and run `handover` again",
         }
     }
 }
@@ -227,128 +229,203 @@ impl Error {
 
     /// Returns what happened, without the hint.
     pub(crate) fn message(&self) -> String {
-        match self {
-            Error::Node { cause } => format!("nothing was changed: {cause}"),
-            Error::Conductor { cause } => format!("nothing was changed: {cause}"),
-            Error::NoMethod { cause, .. } => format!("nothing was changed: {cause}"),
-            Error::OtherProgram { url, expected, found } => {
-                format!("nothing was changed: expected {expected} at {url}, found {found}")
-            }
-            Error::OneNode { url } => format!("nothing was changed: --from and --to are one op-node: {url}"),
+        let failed_check = match self {
+            Error::Node { cause } => format!("cannot query op-node: {cause}"),
+            Error::Conductor { cause } => format!("cannot query op-conductor: {cause}"),
+            Error::NoMethod { cause, .. } => format!("op-node rejected a required RPC method: {cause}"),
+            Error::OtherProgram { url, expected, found } => format!("expected {expected} at {url}, but found {found}"),
+            Error::OneNode { url } => format!("--from and --to both refer to the op-node at {url}"),
             Error::OnePeer { from, to } => {
-                format!("nothing was changed: {from} and {to} sequence with the same peer id, so they are one op-node")
+                format!(
+                    "{from} and {to} are both sequencing with the same peer id, so they appear to be the same op-node"
+                )
             }
             Error::OneConductor { url } => {
-                format!("nothing was changed: two of --conductor and --follower are one op-conductor: {url}")
+                format!("the op-conductor at {url} appears more than once in --conductor and --follower")
             }
-            Error::OtherChain { from, to } => format!("nothing was changed: {from} and {to} are on different chains"),
-            Error::BothActive { from, to } => format!("nothing was changed: {from} and {to} both sequence"),
+            Error::OtherChain { from, to } => format!("{from} and {to} are on different chains"),
+            Error::BothActive { from, to } => format!("{from} and {to} are both active sequencers"),
             Error::OtherSequencer => {
-                "nothing was changed: neither op-node sequences, and new blocks come: another server makes them"
-                    .to_owned()
+                "another server is producing blocks, and neither --from nor --to is the active sequencer".to_owned()
             }
             Error::BothHaveConductor => {
-                "nothing was changed: both op-nodes have an op-conductor, which decides who sequences".to_owned()
+                "both op-nodes are managed by op-conductor, which selects the active sequencer".to_owned()
             }
-            Error::BothWait { .. } => {
-                "nothing was changed: both op-nodes have an op-conductor, and neither sequences".to_owned()
-            }
-            Error::NoneHasConductor => {
-                "nothing was changed: --conductor was given, and neither op-node uses one".to_owned()
-            }
-            Error::ConductorNeeded { node } => {
-                format!("nothing was changed: {node} uses an op-conductor, and none was given")
-            }
-            Error::NoLeader { url } => format!("nothing was changed: op-conductor at {url} knows no leader"),
+            Error::BothWait { .. } => "both op-nodes are managed by op-conductor, and neither is sequencing".to_owned(),
+            Error::NoneHasConductor => "--conductor was given, but neither op-node uses an op-conductor".to_owned(),
+            Error::ConductorNeeded { node } => format!("{node} uses an op-conductor, but --conductor was not given"),
+            Error::NoLeader { url } => format!("op-conductor at {url} reports that the cluster has no leader"),
             Error::NotLeader { url, leader } => {
-                format!("nothing was changed: op-conductor at {url} doesn't lead, {leader} does")
+                format!("op-conductor at {url} is not the leader; the leader is {leader}")
             }
             Error::OtherLeader { url, leader } => {
-                format!("nothing was changed: op-conductor at {url} doesn't follow {leader}")
+                format!("op-conductor at {url} does not recognize {leader} as the leader")
             }
-            Error::NoQuorum { quorum, given } => format!(
-                "nothing was changed: the cluster needs {quorum} op-conductors to commit a block, and {given} were given"
-            ),
+            Error::NoQuorum { quorum, given } => {
+                format!(
+                    "the cluster needs {quorum} op-conductors to commit a block, but the command lists only {given}"
+                )
+            }
             Error::NotAll { all, given } => {
-                format!("nothing was changed: the old cluster has {all} op-conductors, and {given} were given")
+                format!("the old cluster has {all} op-conductors, but the command lists only {given}")
             }
-            Error::Unhealthy { url } => {
-                format!("nothing was changed: op-conductor at {url} finds its sequencer unhealthy")
+            Error::Unhealthy { url } => format!("op-conductor at {url} reports its sequencer as unhealthy"),
+            Error::NoClient { cause } => format!("op-conductor cannot query its execution client: {cause}"),
+            Error::NoStart { url, cause } => format!("{url} cannot start sequencing: {cause}"),
+
+            // The remaining errors occur after the checks, when the handover may have changed something.
+            Error::Kept { url, cause } => {
+                return format!("the handover failed, and {url} is still the active sequencer: {cause}");
             }
-            Error::NoClient { cause } => {
-                format!("nothing was changed: op-conductor can't ask its execution client: {cause}")
-            }
-            Error::NoStart { url, cause } => format!("nothing was changed: {url} can't be started: {cause}"),
-            Error::Kept { url, cause } => format!("{url} still sequences: {cause}"),
             Error::StoppedElsewhere { url } => {
-                format!("{url} was stopped, and not by this call, so nothing was started")
+                return format!(
+                    "another process stopped the sequencer at {url}, so this command did not start a sequencer"
+                );
             }
-            Error::Returned { url, cause } => format!("{url} sequences again: {cause}"),
+            Error::Returned { url, cause } => {
+                return format!("the handover was rolled back, and {url} is the active sequencer again: {cause}");
+            }
             Error::Unclear { url, cause, .. } => {
-                format!("{url} doesn't say whether it sequences, so nothing else was started: {cause}")
+                return format!(
+                    "cannot determine whether {url} is sequencing, so the other sequencer was not started: {cause}"
+                );
             }
-            Error::Stuck { url, cause } => format!("{url} was started, makes no block, and can't be stopped: {cause}"),
-            Error::Halted { url, last, cause, .. } => format!(
-                "nobody sequences: {url} could not be started again: {last} (the handover failed because {cause})"
-            ),
-            Error::Silent { url, cause } => format!("{url} sequences for its op-conductor: {cause}"),
-            Error::Paused { url, cause } => format!("{url} sequences, and not all is done: {cause}"),
-        }
+            Error::Stuck { url, cause } => {
+                return format!(
+                    "the sequencer at {url} was started, but it produces no blocks and cannot be stopped: {cause}"
+                );
+            }
+            Error::Halted { url, last, cause, .. } => {
+                return format!(
+                    "there is no active sequencer. The handover failed ({cause}), and the old sequencer at {url} could not be restarted ({last})"
+                );
+            }
+            Error::Silent { url, cause } => {
+                return format!(
+                    "{url} remains the active sequencer because op-conductor manages it, but the handover could not be confirmed: {cause}"
+                );
+            }
+            Error::Paused { url, cause } => {
+                return format!("{url} is the active sequencer, but the handover is incomplete: {cause}");
+            }
+        };
+        format!("{failed_check} (nothing was changed)")
     }
 
     /// Returns what the operator should do next. Every error has a next step.
     fn next_step(&self) -> String {
-        match self {
-            Error::Node { .. } => "correct the URL, or start the program".to_owned(),
-            Error::Conductor { .. } => "correct the URL, or start the program".to_owned(),
-            Error::NoMethod { hint, .. } => (*hint).to_owned(),
-            Error::OtherProgram { .. } => "correct the URL".to_owned(),
-            Error::OneNode { .. } => "name the op-node that takes over as --to".to_owned(),
-            Error::OnePeer { .. } => "name the op-node that takes over as --to. If these are two all the same, with a copied p2p key, they fork the chain: stop one".to_owned(),
-            Error::OneConductor { .. } => "name each op-conductor once: with --follower those that don't lead. If they are two, conductor_overrideLeader was called on one: take that back".to_owned(),
-            Error::OtherChain { .. } => "correct one of these URLs".to_owned(),
-            Error::BothActive { from, to } => stop_hint(&[from, to]),
-            Error::OtherSequencer => "name the op-node that sequences as --from".to_owned(),
-            Error::BothHaveConductor => "to move the leadership within a cluster, call conductor_transferLeaderToServer on the leader. To move the sequencer to another cluster, name all op-conductors of both: that of --to with --conductor, each other one with --follower".to_owned(),
-            Error::BothWait { from } => format!("if the chain stands still, restart the op-node at {from} without --conductor.enabled and --sequencer.stopped: it goes on. Then call this again"),
-            Error::NoneHasConductor => "start the new op-node with --sequencer.enabled, --conductor.enabled and --conductor.rpc; or leave --conductor out".to_owned(),
-            Error::ConductorNeeded { .. } => "--conductor URL names the op-conductor of that op-node, --follower URL each other one that runs".to_owned(),
-            Error::NoLeader { .. } => "the leader that `generate` named must run, and enough others for a quorum".to_owned(),
-            Error::NotLeader { .. } => "name the leader's op-node and op-conductor, or move the leadership with conductor_transferLeaderToServer".to_owned(),
-            Error::OtherLeader { .. } => "wait until it has joined, or see its log".to_owned(),
-            Error::NoQuorum { .. } => "name the others with --follower, one for each".to_owned(),
-            Error::NotAll { .. } => "name each with --follower: one that isn't paused could start a second sequencer".to_owned(),
-            Error::Unhealthy { .. } => "wait until conductor_sequencerHealthy is true; its log says why it is not, such as too few peers".to_owned(),
-            Error::NoClient { .. } => "restart it with the client's URL as --execution.rpc: with this one it leads, and nobody sequences".to_owned(),
-            Error::NoStart { cause, .. } => start_hint(cause).to_owned(),
-            Error::Kept { cause, .. } => cause.hint().to_owned(),
-            Error::StoppedElsewhere { .. } => "if no other `handover` is at work, call this again: it finishes".to_owned(),
-            Error::Returned { cause, .. } => cause.hint().to_owned(),
-            Error::Unclear { other, block, .. } => format!("if it answers again, call this again, which finishes. If not, stop that op-node first, because two sequencers fork the chain. Then:\n{}", curl(other, "admin_startSequencer", Some(block))),
-            Error::Stuck { .. } => "restart that op-node, which then starts stopped (--sequencer.stopped), and call this again: it takes up where this ended".to_owned(),
-            Error::Halted { url, block, .. } => format!("call this again, which takes up where it ended, or start the old one:\n{}", curl(url, "admin_startSequencer", Some(block))),
-            Error::Silent { .. } => "op-conductors decide who sequences: see their logs, and that of this op-node".to_owned(),
-            Error::Paused { .. } => "call this again: it finishes".to_owned(),
+        let step = match self {
+            Error::Node { .. } => "check the URL, and check that op-node is running",
+            Error::Conductor { .. } => "check the URL, and check that op-conductor is running",
+            Error::NoMethod { hint, .. } => hint,
+            Error::OtherProgram { .. } => "check the host and port of the URL",
+            Error::OneNode { .. } => "set --to to the op-node that should become the active sequencer",
+            Error::OnePeer { .. } => {
+                "set --to to the op-node that should become the active sequencer. If these are two op-nodes that share a p2p key, stop one of them, because they are forking the chain"
+            }
+            Error::OneConductor { .. } => {
+                "pass the leader with --conductor, and each other op-conductor once with --follower. If the URLs belong to different op-conductors, conductor_overrideLeader is set on one of them, and you must reset it"
+            }
+            Error::OtherChain { .. } => "check that both URLs belong to the chain that you want to hand over",
+            Error::BothActive { from, to } => return stop_hint(&[from, to]),
+            Error::OtherSequencer => "set --from to the op-node that is the active sequencer",
+            Error::BothHaveConductor => {
+                "to transfer leadership within a cluster, call conductor_transferLeaderToServer on the leader. To move sequencing to another cluster, pass the op-conductor of --to with --conductor, and every other op-conductor of both clusters with --follower"
+            }
+            Error::BothWait { from } => {
+                return format!(
+                    "if the chain is halted, restart the op-node at {from} without --conductor.enabled and without --sequencer.stopped, so that it resumes sequencing. Then run `handover` again"
+                );
+            }
+            Error::NoneHasConductor => {
+                "start the new op-node with --sequencer.enabled, --conductor.enabled and --conductor.rpc, or omit --conductor"
+            }
+            Error::ConductorNeeded { .. } => {
+                "pass that op-node's op-conductor with --conductor URL, and every other running op-conductor with --follower URL"
+            }
+            Error::NoLeader { .. } => {
+                "start the initial leader that you chose with `generate`, and enough other servers to form a quorum"
+            }
+            Error::NotLeader { .. } => {
+                "pass the leader's op-node and op-conductor, or transfer leadership with conductor_transferLeaderToServer"
+            }
+            Error::OtherLeader { .. } => {
+                "wait until this op-conductor has joined the cluster. If it does not join, check its log"
+            }
+            Error::NoQuorum { .. } => "pass each of the other running op-conductors with --follower URL",
+            Error::NotAll { .. } => {
+                "pass every op-conductor of the old cluster with --follower URL, because one that is not paused could start a second sequencer"
+            }
+            Error::Unhealthy { .. } => {
+                "wait until conductor_sequencerHealthy returns true. The op-conductor log shows the cause, such as too few peers"
+            }
+            Error::NoClient { .. } => {
+                "restart op-conductor with --execution.rpc set to the URL of its execution client. Otherwise it can become the leader but cannot start its sequencer"
+            }
+            // This variant does not record the kind of obstacle. `Survey::start_hint` has the specific fix.
+            Error::NoStart { .. } => {
+                "check that the new op-node runs with --sequencer.enabled, that it is in sync with the chain, and that its --conductor.rpc points to the leader's op-conductor"
+            }
+            Error::Kept { cause, .. } | Error::Returned { cause, .. } => cause.hint(),
+            Error::StoppedElsewhere { .. } => {
+                "if no other `handover` is running, run the command again to complete the handover"
+            }
+            Error::Unclear { url, other, block, .. } => {
+                let start = curl(other, "admin_startSequencer", Some(block));
+                return format!(
+                    "if {url} responds again, run `handover` again to complete the handover. Otherwise, shut down that op-node first, because two active sequencers fork the chain. Then start the other sequencer:\n{start}"
+                );
+            }
+            Error::Stuck { .. } => {
+                "restart that op-node with --sequencer.stopped, and run `handover` again to resume the handover"
+            }
+            Error::Halted { url, block, .. } => {
+                let start = curl(url, "admin_startSequencer", Some(block));
+                return format!(
+                    "run `handover` again to resume the handover, or start the old sequencer manually:\n{start}"
+                );
+            }
+            Error::Silent { .. } => {
+                "check the logs of this op-node and of the op-conductors, which now select the active sequencer"
+            }
+            Error::Paused { .. } => "run the command again to complete the handover",
+        };
+        step.to_owned()
+    }
+}
+
+/// Returns the fix for an op-node that rejects `admin_startSequencer`.
+pub(super) fn start_hint(obstacle: StartObstacleKind) -> &'static str {
+    match obstacle {
+        StartObstacleKind::NotEnabled => {
+            "restart the new op-node with --sequencer.enabled and --sequencer.stopped, and run `handover` again"
+        }
+        StartObstacleKind::NotLeader => {
+            "set --conductor to the op-conductor that the new op-node uses in its --conductor.rpc"
+        }
+        StartObstacleKind::NoUnsafeHead => {
+            "the new op-node has only just started, so wait until it is in sync with the chain"
+        }
+        StartObstacleKind::Other => {
+            "check that the new op-node can reach its op-conductor at the URL in --conductor.rpc"
         }
     }
 }
 
-fn start_hint(cause: &str) -> &'static str {
-    let hints = [
-        (NOT_ENABLED, "start it with --sequencer.enabled and --sequencer.stopped, and call this again"),
-        (NOT_LEADER, "--conductor must be the op-conductor beside --to, which has it as --conductor.rpc"),
-        ("no prestate", "it has just started: wait until it follows the chain"),
-        ("", "its --conductor.rpc must lead to its op-conductor"),
-    ];
-    hints.into_iter().find(|(words, _)| cause.contains(words)).map_or("", |(_, hint)| hint)
-}
-
-/// `stop` are the sequencers that should not go on: one, if it is known which.
-pub(crate) fn stop_hint(stop: &[&String]) -> String {
-    let calls: Vec<String> = stop.iter().map(|url| curl(url, "admin_stopSequencer", None)).collect();
-    let which = if stop.len() == 1 { "this one" } else { "the one whose blocks others don't get, with one of" };
-    let again = "If it was the wrong one, call this again: it starts the other";
-    format!("two sequencers fork the chain: stop {which}:\n{}\n{again}", calls.join("\n"))
+/// Returns the instructions for stopping one of two active sequencers.
+///
+/// `candidates` has one URL if it is known which sequencer must stop, and otherwise both.
+pub(crate) fn stop_hint(candidates: &[&String]) -> String {
+    let commands: Vec<String> = candidates.iter().map(|url| curl(url, "admin_stopSequencer", None)).collect();
+    let instruction = if candidates.len() == 1 {
+        "Stop this sequencer"
+    } else {
+        "Use one of these commands to stop the sequencer whose blocks the other nodes do not receive"
+    };
+    format!(
+        "two active sequencers fork the chain. {instruction}:\n{}\nIf you stopped the wrong sequencer, run `handover` again, which starts the op-node in --to",
+        commands.join("\n")
+    )
 }
 
 /// The call as somebody types it.

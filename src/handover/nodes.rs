@@ -26,8 +26,10 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// that isn't its newest block's. (op-node/rollup/sequencing/sequencer.go `Start`, disabled.go)
 pub(super) const ALREADY_RUNNING: &str = "already running";
 pub(super) const NOT_ENABLED: &str = "not enabled";
-pub(super) const NOT_LEADER: &str = "not the leader";
+const NOT_LEADER: &str = "not the leader";
 const OTHER_HASH: &str = "hash does not match";
+/// op-node's response to a start before it knows its unsafe head. (op-node/rollup/sequencing/sequencer.go `Start`)
+const NO_PRESTATE: &str = "no prestate";
 /// op-conductor's answer to a call for its execution client, once that has answered. (op-conductor/rpc/api.go ErrNotLeader)
 const FOLLOWS: &str = "non-leader";
 
@@ -76,8 +78,35 @@ pub(super) struct Peer {
 pub(super) struct StartObstacle {
     /// The error of the attempt, for messages.
     pub reason: String,
-    /// Whether op-node refused because its op-conductor is not the leader.
-    pub is_not_leader: bool,
+    pub kind: StartObstacleKind,
+}
+
+/// The reasons for which op-node rejects `admin_startSequencer`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StartObstacleKind {
+    /// op-node runs without `--sequencer.enabled`.
+    NotEnabled,
+    /// op-node's op-conductor is not the leader.
+    NotLeader,
+    /// op-node does not know its unsafe head yet.
+    NoUnsafeHead,
+    /// Any other error, typically because op-node cannot reach its op-conductor.
+    Other,
+}
+
+impl StartObstacleKind {
+    /// Classifies the message of op-node's JSON-RPC error, which has no distinguishing error code.
+    fn from_refusal(refusal: &str) -> StartObstacleKind {
+        if refusal.contains(NOT_ENABLED) {
+            StartObstacleKind::NotEnabled
+        } else if refusal.contains(NOT_LEADER) {
+            StartObstacleKind::NotLeader
+        } else if refusal.contains(NO_PRESTATE) {
+            StartObstacleKind::NoUnsafeHead
+        } else {
+            StartObstacleKind::Other
+        }
+    }
 }
 
 /// Asks, and again while a gateway answers "later".
@@ -181,7 +210,7 @@ impl OpNode {
         if refusal.contains(OTHER_HASH) {
             return None;
         }
-        Some(StartObstacle { reason: error.to_string(), is_not_leader: refusal.contains(NOT_LEADER) })
+        Some(StartObstacle { reason: error.to_string(), kind: StartObstacleKind::from_refusal(refusal) })
     }
 
     pub(super) fn is_active(&self) -> Result<bool, RpcError> {

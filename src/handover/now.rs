@@ -39,18 +39,18 @@ impl Now {
     /// Whether the chain goes on, in a sentence.
     pub fn summary(&self) -> String {
         match self.chain {
-            Some((block, true)) => format!("The chain goes on after block {block}."),
-            Some((block, false)) => format!("THE CHAIN STANDS STILL at block {block}."),
-            None => "Neither op-node answers: if both run, the network between is at fault.".to_owned(),
+            Some((block, true)) => format!("The chain is producing blocks (unsafe head {block})."),
+            Some((block, false)) => format!("The chain is HALTED at block {block}."),
+            None => "Both op-nodes are unreachable. If they are running, check the network.".to_owned(),
         }
     }
 }
 
 fn node(node: &OpNode) -> (String, String) {
     let what = match (node.is_active(), node.head()) {
-        (Ok(true), Ok(block)) => format!("sequences, block {}", block.number),
-        (Ok(false), Ok(block)) => format!("doesn't sequence, block {}", block.number),
-        _ => "doesn't answer".to_owned(),
+        (Ok(true), Ok(block)) => format!("active sequencer, unsafe head {}", block.number),
+        (Ok(false), Ok(block)) => format!("not sequencing, unsafe head {}", block.number),
+        _ => "unreachable".to_owned(),
     };
     (node.to_string(), what)
 }
@@ -59,10 +59,10 @@ fn conductor(conductor: &Conductor) -> (String, String) {
     let what = match (conductor.leads(), conductor.is_paused(), conductor.is_healthy()) {
         (Ok(leads), Ok(is_paused), Ok(is_healthy)) => {
             let words =
-                [(true, if leads { "leads" } else { "follows" }), (is_paused, "paused"), (!is_healthy, "unhealthy")];
+                [(true, if leads { "leader" } else { "follower" }), (is_paused, "paused"), (!is_healthy, "unhealthy")];
             words.into_iter().filter(|(is_so, _)| *is_so).map(|(_, word)| word).collect::<Vec<_>>().join(", ")
         }
-        _ => "doesn't answer".to_owned(),
+        _ => "unreachable".to_owned(),
     };
     (conductor.to_string(), what)
 }

@@ -1,6 +1,7 @@
 //! Answers of both sides before anything changes, and what follows from them.
 
-use super::nodes::{Block, Chain, Conductor, OpNode, Peer, StartObstacle};
+use super::error::start_hint;
+use super::nodes::{Block, Chain, Conductor, OpNode, Peer, StartObstacle, StartObstacleKind};
 use super::{Error, Nodes};
 use crate::head::RpcError;
 use crate::raft::Configuration;
@@ -143,6 +144,11 @@ impl Survey {
         }
     }
 
+    /// Returns the fix for the reason why the new op-node rejects a start, if it does.
+    pub(crate) fn start_hint(&self) -> Option<&'static str> {
+        self.to.obstacle.as_ref().map(|obstacle| start_hint(obstacle.kind))
+    }
+
     /// Whether the old sequencer has op-conductors.
     pub(crate) fn leaves_cluster(&self) -> bool {
         self.from.has_conductor
@@ -153,7 +159,8 @@ impl Survey {
         let Survey { from, to, .. } = self;
         let is_led = self.conductors.first().is_some_and(|it| it.leads);
         let is_idle = |side: &Side, other: &Side| {
-            let is_refused = side.obstacle.as_ref().is_some_and(|obstacle| obstacle.is_not_leader);
+            let is_refused =
+                side.obstacle.as_ref().is_some_and(|obstacle| obstacle.kind == StartObstacleKind::NotLeader);
             is_refused || is_led && other.has_conductor && !side.has_conductor
         };
         match (is_idle(from, to), is_idle(to, from)) {
@@ -214,9 +221,9 @@ impl Side {
         };
         // First, because admin calls are those that may not be allowed.
         let is_active = node.is_active().map_err(failed(
-            "op-node needs --rpc.enable-admin. Give the one that sequences no flag of op-conductor's: with those it starts stopped",
+            "restart op-node with --rpc.enable-admin. If it is the active sequencer, do not add --conductor.* flags, because op-node would then start with sequencing stopped",
         ))?;
-        let has_conductor = node.has_conductor().map_err(failed("this needs op-node v1.9.4 or newer"))?;
+        let has_conductor = node.has_conductor().map_err(failed("upgrade op-node to v1.9.4 or later"))?;
         let peer = node.peer();
         let is_direct = peer.as_ref().is_some_and(|peer| node.is_direct(peer));
         let (url, head, chain, obstacle) = (node.to_string(), node.head()?, node.chain()?, None);

@@ -82,7 +82,7 @@ impl<'a> Switch<'a> {
             }
             Task::TakeUp => self.left_at().map(|seen| (seen.block.hash, seen))?,
             Task::Finish => {
-                self.step(to, "sequences already", "nothing is moved".to_owned());
+                self.step(to, "already the active sequencer", "no switch is needed".to_owned());
                 let seen = Seen { block: self.survey.to.head, at: Instant::now() };
                 return Ok((seen, self.first_block(seen)?));
             }
@@ -128,7 +128,7 @@ impl<'a> Switch<'a> {
         loop {
             let error = match from.stop() {
                 Ok(last) => {
-                    self.step(from, "admin_stopSequencer", format!("stopped on {last}"));
+                    self.step(from, "admin_stopSequencer", format!("stopped at block {last}"));
                     return Ok(last);
                 }
                 Err(error) => error,
@@ -154,7 +154,7 @@ impl<'a> Switch<'a> {
         if block.number > self.survey.from.head.number.max(self.survey.to.head.number) {
             return Err(Error::OtherSequencer);
         }
-        self.step(to, "neither sequences", format!("the chain stands at block {}", block.number));
+        self.step(to, "no active sequencer", format!("the chain is halted at block {}", block.number));
         let now = Instant::now();
         Ok(Seen { block, at: now.checked_sub(age).unwrap_or(now) })
     }
@@ -279,7 +279,7 @@ impl<'a> Switch<'a> {
             // It waits for the block that is being made.
             let error = match to.stop() {
                 Ok(last) => {
-                    self.step(to, "admin_stopSequencer", format!("stopped on {last}"));
+                    self.step(to, "admin_stopSequencer", format!("stopped at block {last}"));
                     return self.go_back(Some(last), cause);
                 }
                 Err(error) => error,
@@ -313,7 +313,7 @@ impl<'a> Switch<'a> {
     fn loses_lead(&self) -> bool {
         let Some(leader) = self.conductors(false).next() else { return false };
         let moved = leader.transfer();
-        let result = moved.as_ref().map_or_else(ToString::to_string, |()| "moved".to_owned());
+        let result = moved.as_ref().map_or_else(ToString::to_string, |()| "leadership transferred".to_owned());
         self.step(leader, "conductor_transferLeader", result);
         // It answers when it has stepped down: the other one may not have won yet. (hashicorp/raft raft.go leaderLoop)
         let end = Instant::now() + self.limits.takeover;

@@ -146,7 +146,7 @@ impl Comparison<'_> {
         let mut now = if places.is_within && root.is_interrupted() {
             // Some of its files are still in a stage: a directory of links shows them together.
             let together = durable::temp_dir("restore")?;
-            let fail = IoError::when("making a directory in", together.path());
+            let fail = IoError::when("creating a directory in", together.path());
             for file in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
                 let target = std::path::absolute(root.path_after(file)).map_err(&fail)?;
                 symlink(target, together.path().join(file)).map_err(&fail)?;
@@ -218,7 +218,7 @@ fn read_now(directory: &Path) -> Result<Now, Error> {
         Ok(node) if node.is_readable() => Now { node: Some(node), unreadable: None },
         Ok(node) => {
             let missing = [&node.log_store, &node.stable_store].iter().any(|store| store.file_len.is_none());
-            let reason = if missing { "a database is missing" } else { "a database can't be read to its end" };
+            let reason = if missing { "a database is missing" } else { "a database cannot be read completely" };
             Now { node: Some(node), unreadable: Some(reason.to_owned()) }
         }
     })

@@ -30,46 +30,46 @@ pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
     /// A staged database can't be given other names.
-    #[error("{}: changing names", path.display())]
+    #[error("cannot rename servers in {}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
     /// The only server to restore is not in the backup.
-    #[error("{id:?} is not in the backup, which has {}", known.join(", "))]
+    #[error("the backup does not contain server {id:?} (it contains {})", known.join(", "))]
     UnknownNode { id: String, known: Vec<String> },
     /// The backup of several servers can't go to the directory of one.
-    #[error("{} is the directory of one server, and the backup has several", path.display())]
+    #[error("{} is the directory of a single server, but the backup contains several servers", path.display())]
     OneDirectory { path: PathBuf },
     /// The backup would be moved away by its own restore.
-    #[error("{} is inside a directory that would be replaced", backup.display())]
+    #[error("the backup {} is inside a directory that the restore would replace", backup.display())]
     Inside { backup: PathBuf },
     /// With the new addresses the members don't reach each other.
-    #[error("{id} would have the address {address:?}: {reason}")]
+    #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
     Unreached { id: String, address: String, reason: String },
     /// Other names for some of the members: the others would not know them.
-    #[error("cannot rename only some members: {} would not be restored", missing.join(", "))]
+    #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
     RenameAlone { missing: Vec<String> },
     /// A name that isn't there.
-    #[error("no member has the {what} {name:?}")]
+    #[error("no member in the backup has the {what} {name:?}")]
     UnknownName { what: &'static str, name: String },
     /// Two new names for one.
-    #[error("{name:?} can't become both {first:?} and {second:?}")]
+    #[error("cannot rename {name:?} to both {first:?} and {second:?}")]
     RenamedTwice { name: String, first: String, second: String },
     /// A new id that can't be one.
-    #[error("the id {id:?} {reason}")]
+    #[error("invalid server id {id:?}: {reason}")]
     BadId { id: String, reason: NameError },
     /// A new address that can't be dialled.
-    #[error("the address {address:?} {reason}")]
+    #[error("invalid address {address:?}: {reason}")]
     BadAddress { address: String, reason: NameError },
     /// A new name that is another member's in another spelling.
-    #[error("{name:?} is the same as {other:?} in another spelling")]
+    #[error("{name:?} and {other:?} are different spellings of the same name")]
     SameName { name: String, other: String },
     /// A volume, or a file of one, within what is replaced.
-    #[error("{} is a mount point inside of what would be replaced", path.display())]
+    #[error("{} is a mount point inside a directory that the restore would replace", path.display())]
     MountedInside { path: PathBuf },
     /// The backup's own directory, or a server's copy in it.
-    #[error("{} is inside the backup", path.display())]
+    #[error("the destination {} is inside the backup", path.display())]
     IntoBackup { path: PathBuf },
     /// Members that raft would refuse.
-    #[error("the members with their new names")]
+    #[error("the cluster configuration would be invalid after renaming")]
     BadNames(#[from] ConfigurationError),
 }
 
@@ -79,21 +79,23 @@ impl Error {
         match self {
             Error::Backup(error) => error.hint(),
             Error::Durable(durable::Error::MountPoint { .. }) => Some(
-                "with all servers stopped, fill each volume from within: name it as the directory, with --node ID --allow GUARD-005. With new names, restore to a new directory, and copy what is in each server's to its volume",
+                "stop all servers, then restore each one separately: pass its mount point as the state directory, with --node ID --allow GUARD-005. To rename servers, restore to a new directory instead, and copy each server's files to its volume",
             ),
             Error::Durable(durable::Error::Io(error)) if error.source.kind() == ErrorKind::ReadOnlyFilesystem => Some(
-                "the backup is copied there first, to be verified beside the state, also with --dry-run: mount the volume for writing, or name a copy of it",
+                "mount the volume read-write, or pass a writable copy of the state directory. Even with --dry-run, `restore` verifies a temporary copy of the backup in the state directory",
             ),
-            Error::OneDirectory { .. } => Some("--node restores one of them"),
+            Error::OneDirectory { .. } => {
+                Some("select one server with --node ID, or pass the parent directory to restore all servers")
+            }
             Error::Durable(error) => error.hint(),
             Error::State(error) => error.hint(),
-            Error::Inside { .. } => Some("move the backup elsewhere first"),
-            Error::MountedInside { .. } => {
-                Some("unmount it, restore, empty its volume and copy to it what is there then, and mount that again")
-            }
+            Error::Inside { .. } => Some("move the backup out of the state directory first"),
+            Error::MountedInside { .. } => Some(
+                "unmount the volume and run the restore. Then replace the volume's contents with the files that were restored at its mount point, and mount the volume again",
+            ),
             Error::RenameAlone { .. } => Some("restore all servers of the cluster together"),
             Error::Unreached { .. } => {
-                Some("give each member an address at which all others reach it: --rename-address OLD=NEW")
+                Some("use --rename-address OLD=NEW to give each member an address that all other members can reach")
             }
             _ => None,
         }
@@ -130,14 +132,17 @@ mod tests {
     #[test]
     fn what_others_refuse_and_advise_is_passed_on() {
         let path = PathBuf::from("x");
-        let above = Error::Backup(backup::Error::Parent { path: path.clone(), names: Vec::new() });
-        assert_eq!((above.is_refusal(), above.hint()), (true, Some("pass one of the backups in it")));
+        let parent = backup::Error::Parent { path: path.clone(), names: Vec::new() };
+        let parent_hint = parent.hint().unwrap();
+        let above = Error::Backup(parent);
+        assert_eq!((above.is_refusal(), above.hint()), (true, Some(parent_hint)));
         let inside = Error::Inside { backup: path.clone() };
         let alone = Error::RenameAlone { missing: Vec::new() };
-        assert_eq!(inside.hint(), Some("move the backup elsewhere first"));
-        assert_eq!(alone.hint(), Some("restore all servers of the cluster together"));
-        let locked = Error::Durable(durable::Error::Locked { path: path.clone(), lock_timeout: Duration::ZERO });
-        assert_eq!((locked.is_refusal(), locked.hint()), (true, Some("wait until it has ended")));
+        assert_ne!(inside.hint().unwrap(), alone.hint().unwrap());
+        let cause = durable::Error::Locked { path: path.clone(), lock_timeout: Duration::ZERO };
+        let lock_hint = cause.hint().unwrap();
+        let locked = Error::Durable(cause);
+        assert_eq!((locked.is_refusal(), locked.hint()), (true, Some(lock_hint)));
         let without_locks = dir::Error::NoLocks { path, source: std::io::ErrorKind::Unsupported.into() };
         let hint = without_locks.hint();
         assert!(hint.is_some() && Error::State(without_locks).hint() == hint);

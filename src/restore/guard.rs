@@ -6,7 +6,7 @@ use super::new_names::NewNames;
 use crate::backup::{NodeInfo, Vote};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
-use crate::report::{Finding, FindingId};
+use crate::report::{Finding, FindingId, flag_with_value};
 use crate::state::{Node, Validity, dir};
 
 use super::rename::Rename;
@@ -28,10 +28,10 @@ pub const GUARDS: [&str; 13] = [
     FindingId::RestoreClusterHasLeader.code(),
 ];
 
-const TWICE: &str =
-    "a server could vote a second time in a term that it no longer remembers, and elect a second leader";
-const LOST: &str = "what was confirmed since is lost as soon as servers without it elect a leader";
-const GONE_ON: &str = "the chain has gone on, so nobody would sequence";
+const DOUBLE_VOTE: &str = "A server could then vote twice in one term, which can elect two leaders";
+const ENTRIES_LOST: &str =
+    "Entries committed since the backup would be lost as soon as servers that lack them elect a leader";
+const CHAIN_AHEAD: &str = "The chain is ahead of the backup, so no server would start sequencing";
 
 fn guard(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> Finding {
     Finding::error(id, message).hint(hint)
@@ -39,8 +39,11 @@ fn guard(id: FindingId, message: impl Into<String>, hint: impl Into<String>) -> 
 
 /// A node runs.
 pub(super) fn locked(path: &std::path::Path) -> Finding {
-    let why = "op-conductor is running, and would go on writing to the files that are moved away";
-    guard(FindingId::RestoreServerRunning, format!("{} is locked: {why}", path.display()), "stop the server first")
+    let message = format!(
+        "{} is locked by a running op-conductor, which would continue to write to the old files after the restore",
+        path.display()
+    );
+    guard(FindingId::RestoreServerRunning, message, "stop op-conductor on this server before you restore it")
 }
 
 /// Another process has its databases, whether they are still there or not.
@@ -50,18 +53,18 @@ pub(super) fn in_use(error: &dir::Error) -> Finding {
 
 /// It would not fit.
 pub(super) fn space(path: &std::path::Path, needed: u64, free: u64) -> Finding {
-    let message = format!("{}: the restore needs {needed} bytes of free space, and there are {free}", path.display());
+    let message = format!("not enough disk space in {} ({needed} bytes required, {free} available)", path.display());
     guard(
         FindingId::RestoreNoFreeSpace,
         message,
-        "free some space, or remove what an earlier restore kept in .replaced-<time>",
+        "free disk space, for example by deleting .replaced-<time> directories that you no longer need",
     )
 }
 
 /// Refuses an undo because these servers have changed since the replacement.
 pub(super) fn ran_since(servers: &[&str]) -> Finding {
     let message = format!(
-        "{} ran since this state was replaced, or the files were modified: the undo may drop votes and committed entries",
+        "the state of {} has been used or modified since it was replaced, so the undo may lose votes and committed entries",
         servers.join(", ")
     );
     Finding::error(FindingId::RestoreLosesEntries, message)
@@ -69,7 +72,7 @@ pub(super) fn ran_since(servers: &[&str]) -> Finding {
 
 /// Refuses an undo that would remove the state of a server, if that state may have been used.
 pub(super) fn state_removed(id: &str) -> Finding {
-    let message = format!("{id} had no state before the replacement, so the undo would remove its present state");
+    let message = format!("{id} had no state before the replacement, so the undo would remove its current state");
     Finding::error(FindingId::RestoreLosesEntries, message).in_node(id)
 }
 
@@ -96,12 +99,14 @@ pub(super) fn kept_addresses(members: &Configuration, rename: &Rename) -> Option
     let first = kept.first().filter(|_| renamed.len() >= kept.len())?;
     let names: Vec<String> = kept.iter().map(|server| format!("{} ({})", server.id, server.address)).collect();
     let message = format!(
-        "others get new addresses, and {} would keep the old: the restored servers would reach whatever server is there, ask it for votes, and overwrite its log",
+        "other members get new addresses, but {} would keep the old address. The restored servers would contact any server that runs there, request its vote and overwrite its log",
         names.join(", ")
     );
+    let address = &first.address;
+    let change_address = flag_with_value("--rename-address", &format!("{address}=NEW"));
+    let keep_address = flag_with_value("--rename-address", &format!("{address}={address}"));
     let hint = format!(
-        "--rename-address {0}=NEW; only if the server there belongs to the restored cluster: --rename-address {0}={0}, or --allow GUARD-012",
-        first.address
+        "set a new address with {change_address}. If the server at the old address belongs to the restored cluster, confirm the address with {keep_address}, or pass --allow GUARD-012"
     );
     Some(guard(FindingId::RestoreKeepsOldAddress, message, hint))
 }
@@ -109,9 +114,9 @@ pub(super) fn kept_addresses(members: &Configuration, rename: &Rename) -> Option
 /// Finding for present state that can't be read.
 pub(super) fn unreadable(name: &str, reason: &str) -> Finding {
     let message = format!(
-        "what is there can't be read ({reason}): its term, its vote or its last entries are unknown, and may be newer than the backup's"
+        "the current state cannot be read ({reason}), so its term, vote or latest entries may be newer than those in the backup"
     );
-    let hint = "keep a copy of the directory; if the other servers are intact, remove this one from the cluster and add it again with an empty directory";
+    let hint = "keep a copy of the directory. If the other servers are healthy, remove this server from the cluster and re-add it with an empty directory";
     guard(FindingId::RestoreCurrentStateUnreadable, message, hint).in_node(name)
 }
 
@@ -176,16 +181,21 @@ pub(super) fn back(all: &[Back], is_whole: bool) -> Vec<Finding> {
         let (from, to) = (ways().map(|back| back.from).max()?, ways().map(|back| back.to).max()?);
         let mut servers: Vec<&str> = ways().map(|back| back.server.as_str()).collect();
         servers.dedup();
-        let entry = |end: End| format!("entry {} of term {}", end.index, end.last_term);
+        let entry = |end: End| format!("log index {} (term {})", end.index, end.last_term);
         let (ways, consequence) = match (*id, from.block.zip(to.block)) {
-            (FindingId::RestoreLowersTerm, _) => (format!("go back from term {} to {}", from.term, to.term), TWICE),
-            (FindingId::RestoreLosesVote, _) => (format!("forget a vote of term {}", from.term), TWICE),
-            (_, Some((from, to))) if from > to => {
-                (format!("go back from block {from} to {to}"), if is_whole { GONE_ON } else { LOST })
+            (FindingId::RestoreLowersTerm, _) => {
+                (format!("be rolled back from term {} to term {}", from.term, to.term), DOUBLE_VOTE)
             }
-            _ => (format!("go back from {} to {}", entry(from), entry(to)), LOST),
+            (FindingId::RestoreLosesVote, _) => {
+                (format!("lose the record of a vote in term {}", from.term), DOUBLE_VOTE)
+            }
+            (_, Some((from, to))) if from > to => (
+                format!("be rolled back from block {from} to block {to}"),
+                if is_whole { CHAIN_AHEAD } else { ENTRIES_LOST },
+            ),
+            _ => (format!("be rolled back from {} to {}", entry(from), entry(to)), ENTRIES_LOST),
         };
-        let finding = Finding::error(*id, format!("{} would {ways}: {consequence}", servers.join(", ")));
+        let finding = Finding::error(*id, format!("{} would {ways}. {consequence}", servers.join(", ")));
         Some(if let [only] = servers.as_slice() { finding.in_node(only) } else { finding })
     };
     ids.iter().filter_map(finding).collect()
@@ -201,22 +211,24 @@ pub(super) fn are_others(one: &ConfigurationAt, other: &ConfigurationAt) -> bool
 /// The server `known` has other members than those that are restored, as on `server`.
 pub(super) fn other_cluster(server: &str, known: &str, now: &Configuration, restored: &Configuration) -> Finding {
     let new = restored.servers.iter().find(|server| !now.servers.contains(server));
-    let such_as = new.map_or_else(String::new, |server| format!(", such as {} at {}", server.id, server.address));
+    let such_as = new.map_or_else(String::new, |server| {
+        format!(" (for example, the backup has {} at {})", server.id, server.address)
+    });
     let message = format!(
-        "{known} has other members now than the backup{such_as}: that is of another cluster, or from before the members changed"
+        "the cluster members known to {known} differ from those in the backup{such_as}. The backup belongs to another cluster, or was created before a membership change"
     );
-    let hint = "take a backup of this cluster; or give the restored servers the names that are here, with --rename-server and --rename-address";
+    let hint = "use a backup of this cluster, or map the backup's servers to this cluster's ids and addresses with --rename-server and --rename-address";
     guard(FindingId::RestoreOtherCluster, message, hint).in_node(server)
 }
 
 /// Some nodes of a cluster that has run would be what they were once, and the others not.
 pub(super) fn alone(missing: &[String], names: &[&str]) -> Finding {
     let message = format!(
-        "this restores {}, but not {}, of a cluster that has run: a server that forgets entries and votes still votes, and together with another one that is behind it can lose blocks or elect a second leader",
+        "the restore includes {} but not {}, and the cluster has already been used. A restored server still votes although it has lost entries and votes, so together with another lagging server it can lose blocks or elect a second leader",
         names.join(", "),
         missing.join(", ")
     );
-    let hint = "where others run, remove this one from the cluster and add it again with an empty directory; where all disks are lost, `recover plan` takes the backups of all servers together";
+    let hint = "if the other servers are running, remove this server from the cluster and re-add it with an empty directory. If all disks are lost, pass the backups of all servers to `recover plan`";
     guard(FindingId::RestoreSingleServer, message, hint)
 }
 
@@ -224,15 +236,15 @@ pub(super) fn alone(missing: &[String], names: &[&str]) -> Finding {
 pub(super) fn names(name: &str, id: &str, node: Option<&Node>) -> Option<Finding> {
     let latest = node.and_then(Node::latest_configuration);
     let message = if name != id {
-        format!("the directory would be {name:?}, but the server is {id:?}")
+        format!("the directory would be named {name:?}, but the server's id is {id:?}")
     } else if latest.as_ref().is_some_and(|at| at.configuration.server(name).is_none()) {
         format!("no member of the cluster has the id {name:?}")
     } else {
         return None;
     };
-    let message =
-        message + ": op-conductor uses the directory named by --raft.server.id, and is not a member under another id";
-    let hint = "pass a directory that ends in the server's id, or its parent";
+    let message = message
+        + ". op-conductor reads the directory that is named after --raft.server.id, and that id must be a member of the cluster";
+    let hint = "pass a directory that is named after the server's id, or the parent of that directory";
     Some(guard(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
 }
 
@@ -241,16 +253,20 @@ pub(super) fn verification(findings: &[Finding]) -> Option<Finding> {
     let mut blockers = Validity::new(findings).restore_blockers();
     let first = blockers.next()?.id;
     let message = match blockers.count() {
-        0 => format!("the backup fails verification: {first}"),
-        1 => format!("the backup fails verification: {first} and one more error"),
-        more => format!("the backup fails verification: {first} and {more} more errors"),
+        0 => format!("the backup fails verification with {first}"),
+        1 => format!("the backup fails verification with {first} and 1 more error"),
+        more => format!("the backup fails verification with {first} and {more} more errors"),
     };
-    Some(guard(FindingId::RestoreBackupInvalid, message, "use another backup, or run `explain ID` for each finding"))
+    Some(guard(
+        FindingId::RestoreBackupInvalid,
+        message,
+        "use a different backup, or run `explain ID` to learn about each finding",
+    ))
 }
 
 /// A log whose beginning is nowhere.
 pub(super) fn gap(findings: &[Finding]) -> Vec<Finding> {
-    let hint = "take a backup that has the snapshot too: the Go tool made backups without it";
+    let hint = "use a backup that includes the snapshot. The Go version of op-conductor-init did not back up snapshots";
     let found = findings.iter().filter(|finding| finding.is(FindingId::LogStartUncovered));
     found
         .map(|it| {
@@ -279,6 +295,19 @@ mod tests {
     fn info(current_term: u64, vote: Option<u64>, last_index: u64, last_term: u64) -> NodeInfo {
         let vote = vote.map(|term| Vote { term, candidate: "a:1".to_owned() });
         NodeInfo { current_term, vote, last_index: Some(last_index), last_term, ..NodeInfo::default() }
+    }
+
+    fn numbers_in(message: &str) -> Vec<u64> {
+        message.split(|character: char| !character.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
+    }
+
+    #[test]
+    fn an_address_that_begins_with_a_dash_is_attached_to_its_flag() {
+        let server = |id: &str| Server { suffrage: Suffrage::Voter, id: id.to_owned(), address: format!("{id}:1") };
+        let members: Configuration = ["a", "-b"].map(server).into_iter().collect();
+        let rename = Rename { servers: Vec::new(), addresses: vec![("a:1".to_owned(), "x:1".to_owned())] };
+        let hint = kept_addresses(&members, &rename).unwrap().hint.unwrap();
+        assert!(hint.contains("--rename-address=-b:1=NEW") && hint.contains("--rename-address=-b:1=-b:1"), "{hint}");
     }
 
     fn ways(known: &NodeInfo, is_own: bool, has_run: bool, after: &NodeInfo) -> Vec<&'static str> {
@@ -322,8 +351,9 @@ mod tests {
         };
         let backs = ["a", "b"].map(|id| backwards(id, &at(5, 90, 185), true, true, &at(4, 61, 157))).concat();
         let found = |is_whole| back(&backs, is_whole).into_iter().map(|it| (it.id, it.message)).collect::<Vec<_>>();
-        let message = "a, b would go back from block 185 to 157: the chain has gone on, so nobody would sequence";
-        assert_eq!(found(true), [("GUARD-004", message.to_owned())]);
+        let [(id, message)] = &found(true)[..] else { panic!("{:?}", found(true)) };
+        assert_eq!((*id, numbers_in(message)), ("GUARD-004", vec![185, 157]));
+        assert!(message.contains("a, b") && message.contains(CHAIN_AHEAD), "{message}");
         assert_eq!(found(false).iter().map(|(id, _)| *id).collect::<Vec<_>>(), ["GUARD-002", "GUARD-003", "GUARD-004"]);
     }
 
@@ -337,7 +367,7 @@ mod tests {
         };
         assert_eq!((found(&[]), found(&["a", "b", "c"])), (None, None));
         assert_eq!(found(&["a"]), None, "one machine has moved");
-        assert!(found(&["a", "b"]).is_some_and(|message| message.contains("c (c:1) would keep")));
+        assert!(found(&["a", "b"]).is_some_and(|message| message.contains("c:1") && !message.contains("a:1")));
         let same = ["a", "b", "c"].map(|id| (format!("{id}:1"), format!("{id}:{}", u8::from(id == "c") + 1)));
         let named = Rename { servers: Vec::new(), addresses: same.to_vec() };
         assert_eq!(kept_addresses(&members, &named), None, "it was named");
@@ -349,10 +379,7 @@ mod tests {
         now.snapshots = vec![SnapshotInfo { id: "5-9-1".to_owned(), index: 9, term: 5, size: 1 }];
         assert_eq!(ways(&now, true, true, &info(5, None, 9, 5)), [""; 0]);
         let found = back(&backwards("a", &now, true, true, &info(5, None, 8, 5)), false);
-        assert!(
-            found[0].message.starts_with("a would go back from entry 9 of term 5 to entry 8 of term 5: "),
-            "{found:?}"
-        );
+        assert_eq!(numbers_in(&found[0].message), [9, 5, 8, 5]);
     }
 
     #[test]
@@ -361,13 +388,12 @@ mod tests {
         let message = |ids: &[&'static str]| {
             let warning = Finding::warning(FindingId::BackupFileUnlisted, "made up");
             let findings: Vec<Finding> = ids.iter().map(|id| error(id)).chain([warning]).collect();
-            verification(&findings).map(|guard| guard.message)
+            verification(&findings).map(|guard| numbers_in(&guard.message))
         };
-        let fails = |more: &str| Some(format!("the backup fails verification: BOLT-002{more}"));
         assert_eq!(message(&[]), None);
         assert_eq!(message(&["RAFT-015"]), None, "it has a guard of its own");
-        assert_eq!(message(&["BOLT-002", "RAFT-015"]), fails(""));
-        assert_eq!(message(&["BOLT-002", "RAFT-002"]), fails(" and one more error"));
-        assert_eq!(message(&["BOLT-002", "RAFT-002", "RAFT-008"]), fails(" and 2 more errors"));
+        assert_eq!(message(&["BOLT-002", "RAFT-015"]), Some(vec![2]), "only the number of BOLT-002");
+        assert_eq!(message(&["BOLT-002", "RAFT-002"]), Some(vec![2, 1]));
+        assert_eq!(message(&["BOLT-002", "RAFT-002", "RAFT-008"]), Some(vec![2, 2]));
     }
 }

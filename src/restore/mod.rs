@@ -301,7 +301,7 @@ fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, 
 /// Refuses a backup inside a directory that would be replaced, because it would be moved away, and a target inside the
 /// backup, because the backup would be changed.
 fn refuse_inside(backup: &Path, place: &Destinations) -> Result<(), Error> {
-    let looking = IoError::when("looking at", backup);
+    let looking = IoError::when("inspecting", backup);
     if backup.is_dir() && durable::is_within(&place.places.root, [backup]).map_err(&looking)? {
         return Err(Error::IntoBackup { path: place.places.root.clone() });
     }

@@ -15,7 +15,7 @@ use crate::raft::{
 use crate::state::{StateDir, snapshots::list};
 
 /// The action that errors of the file system name.
-const DOING: &str = "changing names in";
+const DOING: &str = "renaming servers in";
 
 /// New names for old ones.
 pub(crate) trait NewNames {

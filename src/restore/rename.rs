@@ -93,7 +93,7 @@ impl Rename {
     /// Changes the names in a staged cluster.json.
     pub(super) fn cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
-        let fail = IoError::when("changing names in", &path);
+        let fail = IoError::when("renaming servers in", &path);
         // A file that is no description isn't compared with, either.
         let Some(Ok(mut file)) = read_cluster_file(&path)? else { return Ok(()) };
         let members = Configuration { servers: file.servers };

@@ -35,7 +35,7 @@ for place in ("b", "b/raft-log.db", "b/snapshots"):
             expect(f"{place} is a mount", verb, True, f"s/{place} is a mount point")
         subprocess.run(["umount", f"s/{place}"], check=True)
 
-# A directory in a lower layer can't be renamed, its files can; their devices are others than that of the mount.
+# A directory in a lower layer cannot be renamed, its files can; their devices are others than that of the mount.
 for verb in scene.verbs:
     reset("s", "old")
     os.makedirs("upper", exist_ok=True)
@@ -43,6 +43,6 @@ for verb in scene.verbs:
     os.makedirs("upper/data")
     os.makedirs("upper/work")
     mount("-t", "overlay", "-o", "lowerdir=old,upperdir=upper/data,workdir=upper/work", "overlay", "s")
-    expect("a lower layer", verb, verb != "compact", "" if verb == "compact" else "can't be renamed")
+    expect("a lower layer", verb, verb != "compact", "" if verb == "compact" else "cannot be renamed")
     subprocess.run(["umount", "s", "upper"], check=True)
 finish()

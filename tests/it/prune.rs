@@ -4,7 +4,9 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
+use op_conductor_init::durable;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -166,9 +168,10 @@ fn two_prunes_at_once_wait_for_each_other() {
     let held = fs::File::open(&place.backups).unwrap();
     held.lock().unwrap();
     let prune = ["backups", "prune", place.backups.to_str().unwrap(), "--keep", "1"];
+    let locked = durable::Error::Locked { path: place.backups.clone(), lock_timeout: Duration::ZERO };
     let (code, _, stderr) = run(&prune);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("is locked by another op-conductor-init"), "{stderr}");
+    assert!(stderr.contains(locked.hint().unwrap()), "{stderr}");
     assert_eq!(run(&[&prune[..], &["--dry-run"]].concat()).0, 0, "what removes nothing needn't wait");
     drop(held);
     assert_eq!(run(&prune).0, 0);
@@ -188,9 +191,9 @@ fn a_backup_with_a_date_in_the_future_does_not_push_out_the_newest() {
     assert!(Command::new("sh").current_dir(manifest.parent().unwrap()).args(["-c", sums]).status().unwrap().success());
     let pruned = place.prune(&["--keep", "1"]);
     assert_eq!((&pruned["removed"][0], &pruned["from_the_future"][0]), (&old.into(), &ahead.clone().into()));
-    let again = run(&["backups", "prune", place.backups.to_str().unwrap(), "--keep", "1"]);
-    let note = "note: kept and not counted, because their date is in the future: raft-backup-ahead\n";
-    assert_eq!(again, (0, "0 backups removed, 2 kept.\n".to_owned(), note.to_owned()));
+    let (code, stdout, stderr) = run(&["backups", "prune", place.backups.to_str().unwrap(), "--keep", "1"]);
+    assert!(code == 0 && stdout.starts_with("OK:"), "{stdout}");
+    assert!(stderr.starts_with("note:") && stderr.ends_with(&format!(": {ahead}\n")), "{stderr}");
     assert_eq!(pruned["kept"], serde_json::json!([new, ahead]));
     assert_eq!(place.names(), sorted(&[&new, &ahead]));
 }

@@ -7,7 +7,9 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use insta::assert_snapshot;
+use op_conductor_init::backup::NoBackup;
 use op_conductor_init::compact::{Destination, compact};
+use op_conductor_init::durable;
 use op_conductor_init::state::{StateDir, lock};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -80,6 +82,28 @@ fn restore(backup: &Path, state: &Path, more: &[&str]) -> (i32, String, String) 
     run(&[&flags[..], more].concat())
 }
 
+/// Returns the `error:` line of `stderr`, without the path of the temporary directory.
+fn error_line(stderr: &str, place: &Place) -> String {
+    let line = stderr.lines().find(|line| line.starts_with("error:")).unwrap();
+    line.replace(&format!("{}/", place.dir.path().display()), "")
+}
+
+/// Returns whether `stderr` names server `b` together with the term and the unsafe head of its used state.
+fn describes_used_state(stderr: &str) -> bool {
+    let words: Vec<&str> = stderr.split(|character: char| !character.is_alphanumeric()).collect();
+    ["b", "1004", "100"].iter().all(|expected| words.contains(expected))
+}
+
+/// Returns the message of the error for a symbolic link at `path`.
+fn symlink_error(path: PathBuf) -> String {
+    durable::Error::Symlink { path }.to_string()
+}
+
+/// Returns whether `stderr` has a note that ends with this list of names.
+fn has_note_about(stderr: &str, names: &str) -> bool {
+    stderr.lines().any(|line| line.starts_with("note:") && line.ends_with(&format!(": {names}")))
+}
+
 /// Leaves in `root` what a call left that was killed when `entries` were decided and still staged.
 pub(crate) fn interrupt(root: &Path, entries: &[(&str, &Path)]) {
     let stage = root.join(".op-conductor-init-dead");
@@ -105,15 +129,9 @@ fn a_replacement_whose_files_were_removed_names_them_and_a_way_out_that_works() 
     let (code, _, stderr) = place.generate(&place.state, &["--force"]);
     assert_eq!(code, 1, "{stderr}");
     assert!(tree(&place.state) == before);
-    assert_snapshot!(stderr.replace(place.state.to_str().unwrap(), "state"), @r"
-    error: a replacement was interrupted, and can be neither finished nor undone, because files were changed or used since
-      missing or changed: state/.op-conductor-init-dead/new/a
-      missing or changed: state/b
-    to go on without it: mv 'state/.op-conductor-init-dead' 'state/.replaced-dead'
-    hint: that keeps all that is left, old and new; then run `verify`, which says what to do
-    ");
-    let (_, command) = stderr.split_once("to go on without it: ").unwrap();
-    let done = Command::new("sh").args(["-c", command.lines().next().unwrap()]).status().unwrap();
+    assert_snapshot!(stderr.replace(place.state.to_str().unwrap(), "state"));
+    let command = stderr.lines().map(str::trim).find(|line| line.starts_with("mv ")).unwrap();
+    let done = Command::new("sh").args(["-c", command]).status().unwrap();
     assert!(done.success(), "{command}");
     let (code, _, stderr) = place.generate(&place.state, &["--force"]);
     assert_eq!(code, 0, "{stderr}");
@@ -175,7 +193,7 @@ fn a_servers_directory_that_is_a_link_is_refused_or_stays_one() {
         place.compact(&["--in-place"]),
     ] {
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("state/b is a symbolic link"), "{stderr}");
+        assert!(stderr.contains(&symlink_error(place.state.join("b"))), "{stderr}");
         assert!((tree(&place.state), tree(&place.path("disk"))) == before, "nothing is changed, and nothing is left");
     }
     // By its own name it works, and what it leads to is changed.
@@ -229,7 +247,7 @@ fn a_dry_run_and_a_refusal_settle_nothing() {
     }
     let (code, _, stderr) = place.restore(&place.backup(&place.newer), &["--force"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("finished a replacement that had been interrupted: a"), "{stderr}");
+    assert!(has_note_about(&stderr, "a"), "{stderr}");
     assert!(fs::read(place.state.join("a/raft-stable.db")).unwrap() == fs::read(newer.join("raft-stable.db")).unwrap());
 }
 
@@ -246,7 +264,7 @@ fn a_linked_directory_is_settled_before_it_is_compacted_or_recovered() {
         interrupt(&disk, &[("raft-log.db", &disk.join("raft-log.db"))]);
         let (code, _, stderr) = run(&[command, &["--state-dir", server.to_str().unwrap()]].concat());
         assert_eq!(code, 0, "{stderr}");
-        assert!(stderr.contains("finished a replacement that had been interrupted: raft-log.db"), "{stderr}");
+        assert!(has_note_about(&stderr, "raft-log.db"), "{stderr}");
     }
 }
 
@@ -269,7 +287,7 @@ fn a_servers_own_directory_is_judged_when_it_is_whole_again() {
     let (code, stdout, stderr) =
         run(&["recover", "apply", &plan, "--only", "a", "--state-dir", server.to_str().unwrap()]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("finished a replacement that had been interrupted"), "{stderr}");
+    assert!(has_note_about(&stderr, "raft-log.db, raft-stable.db, snapshots"), "{stderr}");
     assert!(stdout.contains("unchanged"), "{stdout}");
 }
 
@@ -297,7 +315,7 @@ fn damage_that_keeps_compact_from_its_work_keeps_it_from_settling_too() {
     fs::write(&log, sound).unwrap();
     let (code, _, stderr) = place.compact(&["--in-place"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("finished a replacement that had been interrupted: a"), "{stderr}");
+    assert!(has_note_about(&stderr, "a"), "{stderr}");
 }
 
 #[test]
@@ -307,6 +325,7 @@ fn a_call_that_was_killed_after_its_swap_is_finished_by_the_same_call() {
     let made = output.join("a");
     fs::create_dir(&output).unwrap();
     let server = place.state.join("a");
+    let mut errors = Vec::new();
     for command in [
         vec!["log", "import", "--state-dir", made.to_str().unwrap(), "/dev/null"],
         vec!["compact", "--state-dir", place.state.to_str().unwrap(), "--output-dir", output.to_str().unwrap()],
@@ -317,11 +336,12 @@ fn a_call_that_was_killed_after_its_swap_is_finished_by_the_same_call() {
         let before = tree(&made);
         let (code, _, stderr) = run(&command);
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("a already exists"), "{stderr}");
+        errors.push(error_line(&stderr, &place));
         assert!(tree(&made) == before);
         assert_eq!(fs::read_dir(&output).unwrap().count(), 1, "only what was made is left");
         fs::remove_dir_all(&made).unwrap();
     }
+    assert_snapshot!(errors.join("\n"));
 }
 
 #[test]
@@ -353,7 +373,7 @@ fn settling_waits_for_the_node_whose_databases_it_moves() {
         ]),
     ] {
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("a replacement was interrupted"), "{stderr}");
+        assert!(stderr.contains("a/.op-conductor-init-dead"), "{stderr}");
         let after = tree(&place.state);
         assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
     }
@@ -414,10 +434,7 @@ fn what_is_not_rafts_is_neither_discarded_nor_restored() {
     fs::create_dir(place.state.join("a/keys")).unwrap();
     let (code, _, stderr) = place.restore(&backup, &["--force", "--discard-replaced"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(
-        stderr.contains("not restored, because raft has no such files: a/helper") && stderr.contains("a/jwt.hex"),
-        "{stderr}"
-    );
+    assert!(has_note_about(&stderr, "a/helper") && stderr.contains("a/jwt.hex"), "{stderr}");
     assert!(!place.state.join("a/helper").exists());
     let first = place.state.join(value["files"][0]["path"].as_str().unwrap());
     assert_eq!(fs::metadata(first).unwrap().mode() & 0o7777, 0o777, "no program of a backup runs as its owner");
@@ -491,7 +508,7 @@ fn generate_says_what_state_that_has_run_it_would_replace() {
     for more in [&[][..], &["--dry-run"]] {
         let (code, _, stderr) = place.generate(&place.state, &[&["--initial-term", "9"], more].concat());
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("b, which has run (term 1004, entry 3, block 100)"), "{stderr}");
+        assert!(describes_used_state(&stderr), "{stderr}");
         assert!(!stderr.contains("--force"), "forcing is not the advice for state that has run: {stderr}");
         let after = tree(&place.state);
         assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
@@ -500,10 +517,10 @@ fn generate_says_what_state_that_has_run_it_would_replace() {
     let nodes = ["--nodes", "x.example:1,y.example:1,z.example:1", "--server-ids", "x,y,z", "--initial-leader", "x"];
     let output = ["generate", "--output-dir", place.state.to_str().unwrap()];
     let (code, _, stderr) = run(&[&output[..], &nodes].concat());
-    assert!(code == 1 && stderr.contains("b, which has run") && !stderr.contains("--force"), "{stderr}");
+    assert!(code == 1 && describes_used_state(&stderr) && !stderr.contains("--force"), "{stderr}");
     let (code, _, stderr) = place.generate(&place.state, &["--initial-term", "9", "--force"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(stderr.contains("replaced b, which has run"), "{stderr}");
+    assert!(describes_used_state(&stderr), "{stderr}");
 }
 
 /// An empty server beside those could vote against what they know.
@@ -516,7 +533,7 @@ fn one_server_is_not_generated_beside_others_that_have_run() {
     let before = tree(&place.state);
     let (code, _, stderr) = place.generate(&place.state, &["--only", "a"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("other servers of the cluster have run") && stderr.contains("term 1004"), "{stderr}");
+    assert!(describes_used_state(&stderr), "{stderr}");
     assert!(stderr.contains("conductor_addServerAsVoter") && !stderr.contains("--force"), "{stderr}");
     let after = tree(&place.state);
     assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
@@ -541,7 +558,9 @@ fn a_backup_is_not_restored_into_itself() {
     for into in [backup.clone(), backup.join("a")] {
         let (code, _, stderr) = restore(&backup, &into, &["--force", "--node", "a"]);
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("is inside the backup"), "{stderr}");
+        let expected =
+            [&backup, &into].map(|path| op_conductor_init::restore::Error::IntoBackup { path: path.clone() });
+        assert!(expected.iter().any(|error| stderr.contains(&error.to_string())), "{stderr}");
     }
     assert!(tree(&backup) == before);
 }
@@ -557,7 +576,7 @@ fn a_backup_for_which_there_is_no_room_is_refused_before_anything_is_copied() {
     let before = tree(&place.state);
     let (code, stdout, stderr) = place.restore(&backup, &["--force"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("refused by GUARD-009") && stdout.contains("error  GUARD-009"), "{stdout}{stderr}");
+    assert!(stderr.contains("GUARD-009") && stdout.contains("error[GUARD-009]"), "{stdout}{stderr}");
     let after = tree(&place.state);
     assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
 }
@@ -610,7 +629,7 @@ fn what_was_done_is_said_although_the_answer_can_not_be_written() {
         .unwrap();
     let stderr = String::from_utf8(output.stderr).unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(stderr.starts_with("error: compacted, but the answer could not be written"), "{stderr}");
+    assert_snapshot!(stderr);
 }
 
 #[test]
@@ -650,9 +669,9 @@ fn an_archive_that_another_tool_packed_is_named_as_what_it_is() {
     let backup = place.backup(&place.state);
     let (above, name) = (backup.parent().unwrap(), backup.file_name().unwrap());
     for (file, flags, said) in [
-        ("plain.tar", "-cf", "a tar archive without zstd"),
-        ("gzip.tar.gz", "-czf", "a gzip file"),
-        ("zstd.tar.zst", "--sort=name --zstd -cf", "expected manifest.json first in the archive"),
+        ("plain.tar", "-cf", NoBackup::PlainTar),
+        ("gzip.tar.gz", "-czf", NoBackup::Gzip),
+        ("zstd.tar.zst", "--sort=name --zstd -cf", NoBackup::ManifestNotFirst),
     ] {
         let archive = place.path(file);
         let mut tar = Command::new("tar");
@@ -661,11 +680,11 @@ fn an_archive_that_another_tool_packed_is_named_as_what_it_is() {
         assert!(tar.arg("--exclude=manifest.json").arg(name).status().unwrap().success());
         let (code, _, stderr) = run(&["backups", "verify", archive.to_str().unwrap()]);
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains(said) && stderr.contains("unpack it with tar"), "{stderr}");
+        assert!(stderr.contains(&said.to_string()) && stderr.contains("tar -xf"), "{stderr}");
     }
     let (code, _, stderr) = run(&["backups", "verify", "/etc/passwd"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("expected a directory or a .tar.zst archive"), "{stderr}");
+    assert!(stderr.contains(&NoBackup::OtherFile.to_string()), "{stderr}");
 }
 
 /// With 40 stores' logs locked at the moment of the swap, 24 handles are left for all else.
@@ -720,7 +739,7 @@ fn what_a_server_has_on_another_disk_is_not_left_behind_by_a_replacement() {
         }
         for (code, _, stderr) in refused {
             assert_eq!(code, 1, "{stderr}");
-            assert!(stderr.contains(&format!("state/b/{name} is a symbolic link")), "{stderr}");
+            assert!(stderr.contains(&symlink_error(link.clone())), "{stderr}");
             assert!(
                 (tree(&place.state), tree(&place.path("disk"))) == before,
                 "nothing is changed, and nothing is left"
@@ -740,11 +759,13 @@ fn a_copy_is_never_made_in_snapshots_that_are_copied_from_another_disk() {
     symlink("..", place.path("disk/1-2-3/snapshots")).unwrap();
     let output = place.path("disk/1-2-3/output");
     let flags = ["backup", "--state-dir", place.state.to_str().unwrap(), "--backup-dir", output.to_str().unwrap()];
+    let mut errors = Vec::new();
     for (code, _, stderr) in [run(&flags), place.compact(&["--output-dir", output.to_str().unwrap()])] {
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains("output is inside "), "{stderr}");
+        errors.push(error_line(&stderr, &place));
         assert!(!output.exists());
     }
+    assert_snapshot!(errors.join("\n"));
     let (code, _, stderr) = place.compact(&["--output-dir", place.path("compacted").to_str().unwrap()]);
     assert_eq!(code, 0, "{stderr}");
     assert_eq!(fs::read_dir(place.path("compacted/a/snapshots/1-2-3")).unwrap().count(), 0);
@@ -800,7 +821,7 @@ fn what_a_restore_leaves_alone_is_named() {
     let (code, stdout, stderr) = place.restore(&backup, &["--force"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(place.state.join("d").is_dir());
-    assert!((stdout + &stderr).contains("left unchanged: d"), "{stderr}");
+    assert!(has_note_about(&stderr, "d"), "{stdout}{stderr}");
 }
 
 #[test]
@@ -809,15 +830,18 @@ fn a_backup_stays_as_it_was_made() {
     let backup = place.backup(&place.state);
     let (whole, one) = (backup.to_str().unwrap().to_owned(), backup.join("a").to_str().unwrap().to_owned());
     let before = tree(&backup);
+    let mut errors = Vec::new();
     for arguments in [
         vec!["compact", "--in-place", "--state-dir", &whole],
         vec!["compact", "--in-place", "--state-dir", &one],
         [&["generate", "--force", "--output-dir", &whole][..], &CLUSTER].concat(),
     ] {
         let (code, _, stderr) = run(&arguments);
-        assert!(code == 1 && stderr.contains("is a backup"), "{arguments:?}: {stderr}");
+        assert_eq!(code, 1, "{arguments:?}: {stderr}");
+        errors.push(error_line(&stderr.replace(&whole, "BACKUP"), &place));
         assert_eq!(tree(&backup), before, "{arguments:?}");
     }
+    assert_snapshot!(errors.join("\n"));
 }
 
 #[test]
@@ -833,8 +857,11 @@ fn nothing_is_made_in_a_servers_own_directory() {
         ["salvage", "--state-dir", &newer, "--output-dir", &out],
         ["compact", "--state-dir", &state, "--output-dir", &own],
     ];
+    let mut errors = Vec::new();
     for (code, _, stderr) in [generate].into_iter().chain(others.map(|words| run(&words))) {
-        assert!(code == 1 && stderr.contains("is inside of a server's directory"), "{code}: {stderr}");
+        assert_eq!(code, 1, "{stderr}");
+        errors.push(error_line(&stderr, &place));
     }
+    assert_snapshot!(errors.join("\n"));
     assert_eq!(tree(place.dir.path()), before);
 }

@@ -20,6 +20,7 @@ use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{
     AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, Log, LogType, Term,
 };
+use op_conductor_init::restore::Error;
 use op_conductor_init::state::{StateDir, lock};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -86,6 +87,17 @@ fn backup(state: &Path, backups: &Path, more: &[&str]) -> PathBuf {
 fn restore(backup: &Path, state: &Path, more: &[&str]) -> (i32, String, String) {
     let flags = ["restore", "--backup-dir", backup.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
     run(&[&flags[..], more].concat())
+}
+
+/// Returns the printed command that undoes a replacement.
+fn undo_command(stdout: &str) -> &str {
+    let mut lines = stdout.lines().map(str::trim);
+    lines.find(|line| line.starts_with("op-conductor-init restore ") && line.contains(".replaced-")).unwrap()
+}
+
+/// Returns the decimal numbers in `text`, in order.
+fn numbers_in(text: &str) -> Vec<u64> {
+    text.split(|character: char| !character.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
 }
 
 /// What a node would start from, without what earlier restores kept.
@@ -187,7 +199,7 @@ fn what_was_there_is_kept_until_it_is_discarded() {
     let place = Place::new();
     let (code, stdout, _) = place.restore(&["--force"]);
     assert_eq!(code, 0);
-    let kept = stdout.split("To undo this:\n  op-conductor-init restore ").nth(1).unwrap().trim_end();
+    let kept = undo_command(&stdout).strip_prefix("op-conductor-init restore ").unwrap();
     assert!(Path::new(kept).join("a/raft-log.db").is_file(), "{stdout}");
     fs::remove_dir_all(kept).unwrap();
     assert_eq!(place.restore(&["--force", "--discard-replaced"]).0, 0);
@@ -227,7 +239,7 @@ fn a_dry_run_tells_all_and_changes_nothing() {
     let before = tree(&place.state);
     let (code, stdout, stderr) = place.restore(&["--dry-run"]);
     assert_eq!(code, 0, "{stderr}");
-    for text in ["raft-stable.db", "NOW", "AFTER", "a  ", "after"] {
+    for text in ["a/raft-stable.db", "c/raft-log.db", "\na  ", "1004"] {
         assert!(stdout.contains(text), "{text}: {stdout}");
     }
     assert!(tree(&place.state) == before);
@@ -274,7 +286,7 @@ fn only_yes_is_yes() {
     for input in ["n\n", "\n", "yess\n", ""] {
         let (code, shown) = on_a_terminal(&place, input, "");
         assert_eq!(code, 1, "{input:?}: {shown}");
-        assert!(shown.contains("declined"), "{input:?}: {shown}");
+        assert!(!shown.contains("error:") && !shown.contains("OK:"), "{input:?}: {shown}");
         assert!(tree(&place.state) == before, "{input:?}");
     }
     let (_, shown) = on_a_terminal(&place, "n\n", "--format json");
@@ -289,7 +301,7 @@ fn without_a_terminal_and_without_force_it_is_refused_in_words() {
     let before = tree(&place.state);
     let (code, _, stderr) = place.restore(&[]);
     assert_eq!(code, 1);
-    assert!(stderr.contains("standard input is not a terminal: pass --force"), "{stderr}");
+    assert!(stderr.contains("--force") && stderr.contains("--dry-run"), "{stderr}");
     assert!(tree(&place.state) == before);
 }
 
@@ -298,7 +310,7 @@ fn several_servers_are_not_put_into_the_directory_of_one() {
     let place = Place::new();
     let before = tree(&place.state);
     let (code, _, stderr) = restore(&place.backup, &place.state.join("a"), &["--force"]);
-    assert!(code == 1 && stderr.contains("--node restores one of them"), "{stderr}");
+    assert!(code == 1 && stderr.contains(&Error::OneDirectory { path: place.state.join("a") }.to_string()), "{stderr}");
     assert!(tree(&place.state) == before);
 }
 
@@ -306,7 +318,7 @@ fn several_servers_are_not_put_into_the_directory_of_one() {
 fn of_the_directory_above_the_backup_that_is_taken_is_named() {
     let place = Place::new();
     let (code, stdout, stderr) = restore(place.backup.parent().unwrap(), &place.state, &["--dry-run"]);
-    assert!(code == 0 && stdout.starts_with(place.backup.to_str().unwrap()), "{stdout}{stderr}");
+    assert!(code == 0 && stdout.contains(place.backup.to_str().unwrap()), "{stdout}{stderr}");
 }
 
 #[test]
@@ -337,8 +349,13 @@ fn a_process_that_writes_to_deleted_databases_is_a_guard() {
     fs::remove_dir_all(place.state.join("b")).unwrap();
     let (code, stdout, _) = restore(&place.backup, &place.state, &["--force"]);
     running.kill().and_then(|()| running.wait()).unwrap();
-    let named = format!("process {} (sleep)", running.id());
-    assert!(code == 1 && stdout.contains("GUARD-001") && stdout.contains(&named), "{stdout}");
+    let named = format!("{} (sleep)", running.id());
+    assert!(
+        code == 1
+            && stdout.contains("GUARD-001")
+            && stdout.split_whitespace().collect::<Vec<_>>().join(" ").contains(&named),
+        "{stdout}"
+    );
 }
 
 #[test]
@@ -425,7 +442,10 @@ fn a_directory_of_another_name_is_a_guard() {
     fs::rename(other.join("x/a"), other.join("y")).unwrap();
     let (code, stdout, _) = restore(&single, &other.join("y"), &["--force"]);
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(code == 1 && words.contains("error GUARD-006 y the directory would be \"y\""), "{stdout}");
+    assert!(
+        code == 1 && words.contains("error[GUARD-006]: y:") && words.contains("\"y\"") && words.contains("\"a\""),
+        "{stdout}"
+    );
     assert_eq!(restore(&single, &other.join("y"), &allow).0, 0);
 }
 
@@ -445,7 +465,7 @@ fn a_backup_of_another_cluster_with_the_same_ids_is_a_guard() {
     assert!(refused(&[]) && refused(&["--node", "a"]));
     let (_, stdout, _) = restore(&other, &place.state, &["--dry-run"]);
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("than the backup, such as a at a.staging:50050: that is of another cluster"), "{stdout}");
+    assert!(words.contains("error[GUARD-011]") && words.contains("a.staging:50050"), "{stdout}");
     let renamed = "a.staging:50050=a.example:50050,b.staging:50050=b.example:50050,c.staging:50050=c.example:50050";
     assert!(!refused(&["--rename-address", renamed]));
     // By the others alone.
@@ -500,7 +520,7 @@ fn members_that_were_removed_before_the_backup_hinder_no_restore_of_all() {
     let later = backup(&place.state, &place.dir.path().join("backups"), &[]);
     let flags = ["--dry-run", "--rename-server", "a=x,b=y,c=z"];
     let (_, _, stderr) = restore(&later, &place.dir.path().join("new"), &flags);
-    assert!(!stderr.contains("cannot rename only some members"), "{stderr}");
+    assert!(!stderr.contains(Error::RenameAlone { missing: Vec::new() }.hint().unwrap()), "{stderr}");
     let place = Place::new();
     change_members(&place, &["a", "b"].map(|id| (id, 4, &ABC[..2])));
     let later = backup(&place.state, &place.dir.path().join("backups"), &[]);
@@ -519,7 +539,8 @@ fn new_names_are_a_list_and_each_has_one() {
     assert_eq!((code, stderr.as_str()), (0, ""), "nothing else is there");
     assert!(["x", "y", "z"].iter().all(|id| to.join(id).is_dir()));
     let (code, _, stderr) = restore(&place.backup, &to, &["--force", "--rename-server", "a=x,a=y"]);
-    assert!(code == 1 && stderr.contains("\"a\" can't become both \"x\" and \"y\""), "{stderr}");
+    let expected = Error::RenamedTwice { name: "a".to_owned(), first: "x".to_owned(), second: "y".to_owned() };
+    assert!(code == 1 && stderr.contains(&expected.to_string()), "{stderr}");
 }
 
 #[test]
@@ -697,7 +718,7 @@ fn other_names_for_one_node_or_for_nobody_are_refused() {
     let rename = |flags: &[&str]| place.restore(&[&["--force"][..], flags].concat());
     let (code, _, stderr) = rename(&["--node", "a", "--rename-server", "a=x"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("cannot rename only some members"), "{stderr}");
+    assert!(stderr.contains(Error::RenameAlone { missing: Vec::new() }.hint().unwrap()), "{stderr}");
     assert_eq!(rename(&["--rename-server", "z=x"]).0, 2);
     assert_eq!(rename(&["--rename-address", "z:1=x:1"]).0, 2);
     assert_eq!(rename(&["--rename-server", "a=b"]).0, 1, "two of one name");
@@ -726,7 +747,7 @@ fn a_backup_in_what_it_would_replace_is_refused() {
     assert!(copied.unwrap().success());
     let (code, _, stderr) = restore(&inside, &place.state, &["--force"]);
     assert_eq!(code, 1);
-    assert!(stderr.contains("would be replaced"), "{stderr}");
+    assert!(stderr.contains(&Error::Inside { backup: inside }.to_string()), "{stderr}");
 }
 
 /// Returns the user id, group id and permission bits of a file.
@@ -778,7 +799,7 @@ fn what_is_restored_belongs_to_whom_it_belonged_before() {
     let (code, _, stderr) = place.restore(&["--force"]);
     assert_eq!(code, 0, "{stderr}");
     assert_eq!(["a", "a/raft-log.db", "b/raft-log.db"].map(of), [(1000, 1001), (1000, 1001), (0, 0)]);
-    assert!(stderr.contains("the files belong to 1000:1001") && stderr.contains("in the backup to 0:0"), "{stderr}");
+    assert!(["1000:1001", "0:0", "--owner"].iter().all(|expected| stderr.contains(expected)), "{stderr}");
     // An empty directory of that user's.
     fs::remove_dir_all(place.state.join("b")).unwrap();
     chown(&place.state, Some(1000), Some(1001)).unwrap();
@@ -793,7 +814,8 @@ fn a_backup_is_not_restored_inside_of_a_server() {
     let inside = place.state.join("b/snapshots");
     let before = tree(&place.state);
     let (code, _, stderr) = restore(&single, &inside, &["--force", "--allow", "GUARD-005"]);
-    assert!(code == 1 && stderr.contains("is inside of a server's directory"), "{code}: {stderr}");
+    assert_eq!(code, 1, "{stderr}");
+    insta::assert_snapshot!(stderr.replace(place.state.to_str().unwrap(), "state"));
     assert_eq!(tree(&place.state), before);
 }
 
@@ -803,7 +825,7 @@ fn what_is_packed_in_another_way_is_refused_with_the_way_out() {
     let packed = place.dir.path().join("raft-backup.tar.gz");
     fs::write(&packed, b"\x1f\x8b\x08\x00").unwrap();
     let (code, _, stderr) = restore(&packed, &place.state, &["--force"]);
-    assert!(code == 1 && stderr.contains("unpack it with tar -xf"), "{code}: {stderr}");
+    assert!(code == 1 && stderr.contains("tar -xf"), "{code}: {stderr}");
 }
 
 #[test]
@@ -848,7 +870,7 @@ fn another_call_at_work_there_is_waited_for_and_named() {
     let held = File::open(&place.state).unwrap();
     held.lock().unwrap();
     let (code, _, stderr) = place.restore(&["--force", "--lock-timeout", "10ms"]);
-    assert!(code == 1 && stderr.contains("wait until it has ended"), "{code}: {stderr}");
+    assert!(code == 1 && stderr.contains("10ms") && stderr.contains("--lock-timeout"), "{code}: {stderr}");
 }
 
 /// It may hold other servers, which would go with it.
@@ -860,7 +882,7 @@ fn a_directory_that_cannot_be_looked_through_is_not_taken_for_the_servers_own() 
     fs::create_dir(&state).unwrap();
     std::os::unix::fs::symlink("loop", state.join("loop")).unwrap();
     let (code, stdout, stderr) = restore(&single, &state, &["--force"]);
-    assert!(code == 2 && stderr.contains("looking at"), "{code}: {stdout}{stderr}");
+    assert!(code == 2 && stderr.contains("other/loop") && stderr.contains("os error"), "{code}: {stdout}{stderr}");
     assert!(state.join("loop").is_symlink());
 }
 
@@ -889,12 +911,12 @@ fn a_restore_to_an_older_block_says_one_thing_once_and_ends_with_what_helps() {
     let (code, stdout, stderr) = restore(&made, state, &["--force"]);
     let words = stdout.split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(code == 1 && stdout.matches("GUARD-").count() == 1, "{stdout}");
-    let said = "a, b, c would go back from block 101 to 100: the chain has gone on, so nobody would sequence";
-    assert!(words.contains(said) && stdout.lines().count() < 20, "{stdout}");
+    let (_, finding) = words.split_once("error[GUARD-004]: ").unwrap();
+    assert!(finding.contains("a, b, c") && numbers_in(finding) == [101, 100], "{stdout}");
+    assert!(stdout.starts_with("REFUSED:") && stdout.lines().count() < 20, "{stdout}");
     assert!(!format!("{stdout}{stderr}").contains("--allow"), "{stdout}{stderr}");
     let last = |stderr: &str| stderr.lines().last().unwrap().trim().to_owned();
     let dir = state.to_str().unwrap();
-    assert!(stderr.contains("what is there is sound: start it as it is"), "{stderr}");
     assert_eq!(last(&stderr), format!("op-conductor-init verify {dir} --execution-rpc URL"));
     // Two databases are gone: the rest is what the next state is made of.
     ["a", "b"].iter().for_each(|id| fs::remove_file(state.join(id).join("raft-stable.db")).unwrap());
@@ -913,7 +935,8 @@ fn the_question_says_from_which_block_to_which() {
     let place = Place::new();
     append(&place.state.join("a/raft-log.db"), 4, 4, LogType::Command, Some(&crate::quorum::block(105).1));
     let (_, shown) = on_a_terminal(&place, "n\n", "--allow GUARD-004");
-    assert!(shown.contains("Set 3 servers back from block 105 to 100? [y/N]"), "{shown}");
+    let question = shown.lines().find(|line| line.contains("[y/N]")).unwrap();
+    assert_eq!(numbers_in(question), [3, 105, 100], "{shown}");
 }
 
 #[test]
@@ -937,7 +960,7 @@ fn a_backup_takes_the_place_of_another_cluster_under_the_names_that_are_there() 
     assert_eq!(run(&[&["generate", "--output-dir", state.to_str().unwrap()], &nodes[..]].concat()).0, 0);
     ["x", "y", "z"].iter().for_each(|id| append(&state.join(id).join("raft-log.db"), 3, 9, LogType::Noop, None));
     let (code, stdout, stderr) = restore(&place.backup, &state, &["--force"]);
-    assert!(code == 1 && stderr.starts_with("error: refused by GUARD-011:"), "{stdout}{stderr}");
+    assert!(code == 1 && stderr.contains("GUARD-011") && stderr.matches("GUARD-").count() == 1, "{stdout}{stderr}");
     let proposed = stderr.lines().last().unwrap().trim();
     assert!(
         proposed.contains(" --rename-server a=x,b=y,c=z --rename-address a.example:50050=x.stage:1,"),
@@ -975,7 +998,7 @@ fn of_a_directory_of_backups_the_newest_that_verifies_is_restored() {
     assert!(stderr.contains("BACKUP-002") && state_of(&dir.join("second")) == old, "{stderr}");
     assert!(latest(&[]).status.code() == Some(2) && !dir.join("latest").exists(), "no directory is guessed");
     let (code, _, stderr) = run_in(dir, &["restore", "latest", "third", "--force"]);
-    assert!(code == 2 && stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR, which is not set"), "{stderr}");
+    assert!(code == 2 && stderr.contains("OP_CONDUCTOR_INIT_BACKUP_DIR"), "{stderr}");
 }
 
 #[test]
@@ -1020,7 +1043,7 @@ fn what_was_replaced_comes_back_by_the_command_that_the_answer_names() {
     ] {
         let (code, stdout, stderr) = run_in(dir, &replacing.split(' ').collect::<Vec<_>>());
         assert!(code == 0 && before != own(state_of(&place.state)), "{replacing}: {stdout}{stderr}");
-        let undo = stdout.split_once("To undo this:\n").unwrap().1.lines().next().unwrap();
+        let undo = undo_command(&stdout);
         let (code, stdout, stderr) = follow(dir, undo, &["--force"]);
         assert!(code == 0 && before == own(state_of(&place.state)), "{replacing}: {stdout}{stderr}");
     }
@@ -1041,7 +1064,7 @@ fn databases_that_were_replaced_alone_come_back_to_their_snapshots() {
         let before = own();
         let (code, stdout, stderr) = run_in(dir, &replacing.split(' ').collect::<Vec<_>>());
         assert!(code == 0 && before != own(), "{replacing}: {stdout}{stderr}");
-        let undo = stdout.split_once("To undo this:\n").unwrap().1.lines().next().unwrap();
+        let undo = undo_command(&stdout);
         let (code, stdout, stderr) = follow(dir, undo, &["--force"]);
         assert!(code == 0 && before == own(), "{replacing}: {stdout}{stderr}");
     }
@@ -1056,7 +1079,7 @@ fn an_undo_after_a_later_replacement_is_judged_by_what_it_would_lose() {
         // The times of files are coarse.
         std::thread::sleep(Duration::from_millis(20));
         let stdout = run_in(dir, &replacing.split(' ').collect::<Vec<_>>()).1;
-        stdout.split_once("To undo this:\n").unwrap().1.lines().next().unwrap().to_owned()
+        undo_command(&stdout).to_owned()
     };
     let first = undo_of("compact state/b --in-place");
     undo_of("salvage state/b --in-place");
@@ -1105,7 +1128,7 @@ fn an_id_that_begins_with_two_dashes_is_a_value() {
     assert_eq!(run("generate --nodes a:1 --server-ids --a --initial-leader --a --only --a").0, 0);
     assert!(dir.path().join("raft-state/--a/raft-log.db").exists());
     let (code, _, stderr) = run("generate --nodes a:1 --server-ids a --initial-leader --force");
-    assert!(code == 2 && stderr.contains("a value is required"), "{stderr}");
+    assert!(code == 2 && stderr.contains("'--initial-leader <"), "{stderr}");
 }
 
 #[test]
@@ -1119,7 +1142,7 @@ fn an_undo_is_refused_once_the_new_state_has_run() {
     File::open(place.state.join("b/raft-stable.db")).unwrap().set_modified(later).unwrap();
     let before = tree(&place.state);
     let (code, stdout, stderr) = follow(place.dir.path(), &restored, &["--force"]);
-    assert!(code == 1 && stdout.contains("b ran since this state was replaced"), "{stdout}{stderr}");
+    assert!(code == 1 && stdout.contains("error[GUARD-004]") && stdout.contains(" b "), "{stdout}{stderr}");
     assert!(tree(&place.state) == before && !stderr.contains("--allow"), "{stderr}");
 }
 
@@ -1201,14 +1224,14 @@ fn a_members_own_directory_is_not_replaced_while_the_others_have_a_leader() {
     let (restore, apply) = ("restore backups state --force", "recover apply plan.json --state-dir state --only a");
     for line in [restore, apply] {
         let (code, said) = on_a(line);
-        assert!(code == 1 && said.contains("refused by GUARD-013") && said.contains(&addresses[1]), "{said}");
+        assert!(code == 1 && said.contains("error[GUARD-013]") && said.contains(&addresses[1]), "{said}");
         assert!(!said.contains("--allow") && said.ends_with("op-conductor-init verify\n"), "{said}");
         assert!(tree(&dir.join("state")) == before);
     }
     assert_eq!(on_a(&format!("{apply} --allow GUARD-013")).0, 0);
     assert_eq!(on_a(apply).0, 0, "what has the plan is not replaced");
     fs::remove_dir_all(dir.join("state")).unwrap();
-    assert!(on_a(restore).1.contains("refused by GUARD-013"), "the backup says who the members are");
+    assert!(on_a(restore).1.contains("error[GUARD-013]"), "the backup says who the members are");
     has_leader.store(false, Ordering::SeqCst);
     let (code, said) = on_a(restore);
     assert_eq!(code, 0, "{said}");

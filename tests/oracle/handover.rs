@@ -158,7 +158,10 @@ fn faults() {
     assert_eq!(site.active(), [0]);
     let is_unpublished =
         matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Unpublished { .. }));
-    holds("op-node continues to sequence even if no peer accepts its blocks, for example because `--p2p.sequencer.key` is wrong.", is_unpublished);
+    holds(
+        "op-node continues to sequence even if no peer accepts its blocks, for example because `--p2p.sequencer.key` is wrong.",
+        is_unpublished,
+    );
     site.goes_on(start, "a wrong key");
     site.restart(1, |flag| key(flag, &wrong, &right));
 
@@ -267,7 +270,10 @@ fn rules(site: &mut Site) {
         "op-node rejects `admin_startSequencer` with \"not the leader\" if its op-conductor is not the leader.",
         start(&other).contains("not the leader"),
     );
-    holds("op-node rejects `admin_startSequencer` with \"already running\" if it is already sequencing.", start(&old).contains("already running"));
+    holds(
+        "op-node rejects `admin_startSequencer` with \"already running\" if it is already sequencing.",
+        start(&old).contains("already running"),
+    );
     holds(
         "op-node lists `admin` in its response to `rpc_modules`. kona-node lacks that method, and some of its releases start sequencing without checking the hash.",
         has(&old, "admin"),
@@ -315,7 +321,10 @@ fn rules(site: &mut Site) {
     let without: Vec<String> = flags.iter().filter(|flag| !is_sequencer(flag)).cloned().collect();
     site.reader.devnet.run(&host, "op-node", &without);
     wait_for("op-node", || ask(&other, "optimism_rollupConfig", &json!([])));
-    holds("op-node rejects `admin_startSequencer` with \"not enabled\" if it runs without `--sequencer.enabled`.", start(&other).contains("not enabled"));
+    holds(
+        "op-node rejects `admin_startSequencer` with \"not enabled\" if it runs without `--sequencer.enabled`.",
+        start(&other).contains("not enabled"),
+    );
     let kept = [&flags[..], &["--rpc.admin-state=admin-state.json".to_owned()]].concat();
     let starts = [(); 2].map(|()| {
         site.reader.devnet.run(&host, "op-node", &kept);
@@ -326,9 +335,15 @@ fn rules(site: &mut Site) {
             (runs || is_refused).then_some(runs)
         })
     });
-    holds("With both `--conductor.enabled` and `--rpc.admin-state`, op-node starts once, but fails at every restart.", starts == [true, false]);
+    holds(
+        "With both `--conductor.enabled` and `--rpc.admin-state`, op-node starts once, but fails at every restart.",
+        starts == [true, false],
+    );
     site.reader.devnet.run(&host, "op-node", &flags);
     let stops = std::fs::read_to_string(crate::upstream::source().join("op-node/node/node.go")).unwrap();
     let (rpc, sequencer) = (stops.find("n.server.Stop()"), stops.find("n.l2Driver.StopSequencer(ctx)"));
-    holds("During shutdown, op-node closes its RPC server before it stops sequencing.", rpc.is_some() && rpc < sequencer);
+    holds(
+        "During shutdown, op-node closes its RPC server before it stops sequencing.",
+        rpc.is_some() && rpc < sequencer,
+    );
 }

@@ -7,6 +7,7 @@ use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 use crate::common::state::{cluster, run, snapshot, tree};
+use op_conductor_init::durable;
 use serde_json::Value;
 
 fn backup(state: &Path, backups: &Path) -> PathBuf {
@@ -112,6 +113,13 @@ fn failing(args: &[&str], calls: &str, error: &str, number: u32, trace: &Path) -
     fs::read_to_string(trace).unwrap().contains("INJECTED").then_some(output)
 }
 
+/// Returns whether `stderr` has the message of [`durable::Error::Unfinished`], for any staging directory.
+fn reports_unfinished_replacement(stderr: &str) -> bool {
+    let cause = Box::new(durable::Error::Changed { path: PathBuf::new() });
+    let message = durable::Error::Unfinished { stage: PathBuf::from("STAGE"), cause }.to_string();
+    message.split("STAGE").all(|part| stderr.contains(part))
+}
+
 /// `just attack` does this at each call, and for all verbs.
 #[test]
 fn a_restore_whose_calls_fail_leaves_old_or_new_and_says_which() {
@@ -134,7 +142,7 @@ fn a_restore_whose_calls_fail_leaves_old_or_new_and_says_which() {
             let case = format!("{calls} {number} {error}: {stderr}");
             assert!(output.status.code().is_some_and(|code| code <= 2), "{case}");
             assert!(!output.status.success() || found == new, "{case}");
-            assert!(found == old || found == new || stderr.contains("next command"), "{case}");
+            assert!(found == old || found == new || reports_unfinished_replacement(&stderr), "{case}");
             failed += u32::from(!output.status.success());
             let (code, _, stderr) = run(&args);
             assert_eq!(code, 0, "{stderr}");
@@ -226,7 +234,7 @@ fn a_full_disk_is_told_first_and_changes_nothing() {
         out
     };
     assert_eq!(code, 2);
-    assert!(stderr.contains("bytes are needed"), "{stderr}");
+    assert!(stderr.contains("backups prune"), "{stderr}");
     let made = backup(&state, &dir.path().join("backups"));
     let small = Mount::new(dir.path().join("target"), "300k");
     copy(&state.join("a"), &small.0.join("a"));
@@ -327,7 +335,8 @@ fn a_servers_directory_that_is_a_mount_point_is_refused_before_anything_changes(
         let (code, _, stderr) =
             run(&[&["generate", "--force"], &cluster[..], &["--output-dir", state.to_str().unwrap()]].concat());
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains(&format!("state/{mounted} is a mount point")), "{stderr}");
+        let expected = durable::Error::MountPoint { path: Path::new("state").join(mounted) };
+        assert!(stderr.contains(&expected.to_string()), "{stderr}");
         assert!((changed(), tree(&state)) == before);
     }
 }

@@ -90,7 +90,8 @@ pub(super) fn serialize<S: Serializer>(nodes: &[NodeEntry], serializer: S) -> Re
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeEntry>, D::Error> {
     let Nodes { configurations, nodes } = Nodes::deserialize(deserializer)?;
     let find = |at: usize| {
-        let missing = || D::Error::custom(format_args!("expected a position in configurations, found {at}"));
+        let missing =
+            || D::Error::custom(format_args!("a server refers to configurations[{at}], which does not exist"));
         configurations.get(at).ok_or_else(missing)
     };
     let mut room = MOST_SERVERS;
@@ -107,11 +108,8 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
                 }
             },
         };
-        let too_many = || {
-            D::Error::custom(format_args!(
-                "expected at most {MOST_SERVERS} servers in the configurations of all servers together"
-            ))
-        };
+        let too_many =
+            || D::Error::custom(format_args!("the configurations list more than {MOST_SERVERS} members in total"));
         room = room.checked_sub(info.servers.len()).ok_or_else(too_many)?;
         Ok(info)
     };

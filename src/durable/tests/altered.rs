@@ -135,7 +135,7 @@ fn check_next(root: &Path, case: &str) -> bool {
         Err(error @ Error::Altered { .. }) => {
             assert_eq!(read_tree(root), before, "{case}: a refusal changes nothing");
             let text = error.to_string();
-            let (_, command) = text.split_once("\nto go on without it: ").unwrap();
+            let command = text.lines().last().unwrap().trim_start();
             let ["mv ", from, " ", to, ""] = command.split('\'').collect::<Vec<_>>()[..] else { panic!("{command}") };
             fs::rename(from, to).unwrap();
             replace(Disk::default(), root).unwrap();

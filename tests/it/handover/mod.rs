@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use op_conductor_init::handover::nodes::{Conductor, OpNode};
-use op_conductor_init::handover::{Done, Error, Limits, Nodes, Step, Watcher, hand_over, look};
+use op_conductor_init::handover::{Cause, Done, Error, Limits, Nodes, Step, Watcher, hand_over, look};
 use op_conductor_init::head::Endpoint;
 use serde_json::Value;
 
@@ -217,22 +217,47 @@ fn two_calls_at_a_time_start_one_sequencer() {
 #[test]
 fn what_could_fail_is_refused_before_anything_changes() {
     type Change = fn(&mut State);
-    let cases: [(&str, &str, Change); 9] = [
-        ("are on different chains", "correct", |state| state.conductors_genesis = 9),
-        ("can't ask its execution client: ", "--execution.rpc", |state| state.client_error = Some("401 Unauthorized")),
-        ("can't be started: ", "--conductor.rpc must", |state| state.has_no_conductor = true),
-        ("doesn't lead, c does", "the leader's op-node", |state| state.is_led_elsewhere = true),
-        ("both sequence", "admin_stopSequencer", |state| state.active = [true; 2]),
-        ("finds its sequencer unhealthy", "conductor_sequencerHealthy", |state| state.healthy[1] = false),
-        ("makes no block", "call this again", |state| state.stuck = Some(Who::Single)),
-        ("another server makes them", "--from", |state| (state.active, state.other_sequences) = ([false; 2], true)),
-        ("doesn't get block", "see its peers", |state| state.is_behind = true),
+    type IsExpected = fn(&Error) -> bool;
+    let cases: [(IsExpected, &str, Change); 9] = [
+        (|error| matches!(error, Error::OtherChain { .. }), "URL", |state| state.conductors_genesis = 9),
+        (
+            |error| matches!(error, Error::NoClient { .. }),
+            "--execution.rpc",
+            |state| state.client_error = Some("401 Unauthorized"),
+        ),
+        (|error| matches!(error, Error::NoStart { .. }), "--conductor.rpc", |state| state.has_no_conductor = true),
+        (
+            |error| matches!(error, Error::NotLeader { leader, .. } if leader == "c"),
+            "conductor_transferLeaderToServer",
+            |state| state.is_led_elsewhere = true,
+        ),
+        (|error| matches!(error, Error::BothActive { .. }), "admin_stopSequencer", |state| state.active = [true; 2]),
+        (
+            |error| matches!(error, Error::Unhealthy { .. }),
+            "conductor_sequencerHealthy",
+            |state| state.healthy[1] = false,
+        ),
+        (
+            |error| matches!(error, Error::Kept { cause, .. } if matches!(**cause, Cause::NoBlock { .. })),
+            "`handover`",
+            |state| state.stuck = Some(Who::Single),
+        ),
+        (
+            |error| matches!(error, Error::OtherSequencer),
+            "--from",
+            |state| (state.active, state.other_sequences) = ([false; 2], true),
+        ),
+        (
+            |error| matches!(error, Error::Kept { cause, .. } if matches!(**cause, Cause::Behind { .. })),
+            "p2p",
+            |state| state.is_behind = true,
+        ),
     ];
-    for (message, hint, change) in cases {
+    for (is_expected, hint, change) in cases {
         let world = World::with(change);
         let before = world.active();
         let error = attempt(&world, Who::Leader, PATIENCE, TIMEOUT).unwrap_err();
-        assert!(error.to_string().contains(message), "{error}");
+        assert!(is_expected(&error), "{error:?}");
         assert!(error.hint().unwrap().contains(hint), "{error}: {:?}", error.hint());
         assert_eq!(world.active(), before, "{error}");
         let calls = &world.state.lock().unwrap().calls;
@@ -258,9 +283,9 @@ fn one_server_is_not_taken_for_two_however_its_url_is_spelled() {
         }];
     for spelled in spellings {
         let said = refused(4, 2, spelled);
-        assert!(said.contains("--from and --to are one op-node"), "{said}");
+        assert!(said.contains(&Error::OneNode { url: String::new() }.hint().unwrap()), "{said}");
         let said = refused(8, 6, spelled);
-        assert!(said.contains("are one op-conductor"), "{said}");
+        assert!(said.contains(&Error::OneConductor { url: String::new() }.hint().unwrap()), "{said}");
     }
     assert_eq!(world.state.lock().unwrap().calls, [], "nobody is asked");
 }
@@ -271,11 +296,11 @@ fn another_program_at_a_url_is_named() {
     let nodes = world.nodes(Who::Leader, TIMEOUT);
     let of = |who: Who| Endpoint::new(&world.urls[who as usize], []).unwrap();
     let to = OpNode::new(of(Who::Conductor), TIMEOUT);
-    let error = look(&Nodes { to, ..nodes.clone() }).unwrap_err().to_string();
-    assert!(error.contains("expected an op-node at") && error.contains("found an op-conductor\n"), "{error}");
+    let error = look(&Nodes { to, ..nodes.clone() }).unwrap_err();
+    assert!(matches!(error, Error::OtherProgram { expected: "an op-node", found: "an op-conductor", .. }), "{error}");
     let conductors = vec![Conductor::new(of(Who::Leader), TIMEOUT)];
-    let error = look(&Nodes { conductors, ..nodes }).unwrap_err().to_string();
-    assert!(error.contains("expected an op-conductor at") && error.contains("found an op-node\n"), "{error}");
+    let error = look(&Nodes { conductors, ..nodes }).unwrap_err();
+    assert!(matches!(error, Error::OtherProgram { expected: "an op-conductor", found: "an op-node", .. }), "{error}");
 }
 
 /// op-node waits for a block before it stops, but not where its op-conductor doesn't lead.
@@ -311,7 +336,7 @@ fn a_new_sequencer_that_dies_loses_the_lead_before_the_old_one_goes_on() {
         let world = ready(Who::Leader);
         let error = dies(&world, Who::Leader, fault);
         assert!(matches!(error, Error::Returned { .. }), "{error}");
-        assert!(error.hint().unwrap().contains("restart the new op-node"), "{error}");
+        assert!(matches!(&error, Error::Returned { cause, .. } if matches!(**cause, Cause::Fenced { .. })), "{error}");
         assert!(world.state.lock().unwrap().is_led_elsewhere);
         assert_eq!(world.active(), [Who::Single], "{error}");
         world.heal();
@@ -334,7 +359,7 @@ fn on_the_way_back_the_old_one_goes_on_only_if_the_new_ones_own_machine_refuses_
         assert_eq!(matches!(error, Error::Returned { .. }), goes_on, "{host}, {fault:?}: {error}");
         assert_eq!(world.active().contains(&Who::Leader), goes_on, "{error}");
         let hint = error.hint().unwrap();
-        assert!(goes_on || hint.contains("stop that op-node first"), "{hint}");
+        assert!(goes_on || matches!(error, Error::Unclear { .. }) && hint.contains("admin_startSequencer"), "{hint}");
         assert_eq!(world.state.lock().unwrap().paused, [!goes_on; 2], "its op-conductors watch it again");
         world.heal();
         finishes(&world, Who::Single, "the next call");
@@ -380,12 +405,16 @@ fn an_error_says_who_sequences_now() {
     let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
     let output = run(Path::new("."), &flags);
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
-    let row = |who: Who, what: &str| {
-        said.lines().any(|line| line.contains(&world.urls[who as usize]) && line.ends_with(what))
-    };
-    assert!(said.contains("THE CHAIN STANDS STILL at block 7."), "{said}");
-    assert!(row(Who::Single, "doesn't sequence, block 7") && row(Who::Leader, "doesn't answer"), "{said}");
-    assert!(row(Who::Conductor, "leads, paused") && row(Who::Follower, "follows, paused, unhealthy"), "{said}");
+    // The first line has the operating system's message, and the width of the table depends on the ports.
+    let mut status = String::new();
+    for line in said.lines().skip(1) {
+        status += &line.split_whitespace().collect::<Vec<_>>().join(" ");
+        status += "\n";
+    }
+    for who in [Who::Single, Who::Leader, Who::Conductor, Who::Follower] {
+        status = status.replace(&format!("{} ", world.urls[who as usize]), &format!("{who:?}: "));
+    }
+    insta::assert_snapshot!(status);
 }
 
 #[test]
@@ -423,6 +452,24 @@ fn an_op_node_that_cannot_sequence_is_refused_before_anything_changes() {
 }
 
 #[test]
+fn the_hint_for_a_rejected_start_depends_on_the_reason() {
+    let unreachable_conductor = World::with(|state| state.has_no_conductor = true);
+    let disabled = ready(Who::Single);
+    disabled.state.lock().unwrap().is_disabled = true;
+    let mut rollback_flags = flags(&disabled);
+    rollback_flags.swap(2, 4);
+    for (flags, expected, unexpected) in [
+        (flags(&unreachable_conductor), "--conductor.rpc", "--sequencer.enabled"),
+        (rollback_flags, "--sequencer.enabled", "--conductor.rpc"),
+    ] {
+        let output = run(Path::new("."), &flags.iter().map(String::as_str).collect::<Vec<_>>());
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let (_, hint) = stderr.split_once("hint: ").unwrap();
+        assert!(hint.contains(expected) && !hint.contains(unexpected), "{stderr}");
+    }
+}
+
+#[test]
 fn a_dry_run_names_the_calls_and_makes_none_of_them() {
     let world = World::new();
     let calls: Vec<&str> =
@@ -450,7 +497,7 @@ fn a_call_that_finds_nothing_to_move_succeeds_and_says_so() {
         let output = run(Path::new("."), &flags.collect::<Vec<_>>());
         let said = String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ");
         assert_eq!(output.status.code(), Some(0), "{said}");
-        assert!(said.contains("exchange --from and --to"), "{said}");
+        assert!(said.starts_with("OK:") && said.contains("--from") && said.contains("--to"), "{said}");
         assert_eq!(world.active(), [Who::Single]);
     }
 }
@@ -499,6 +546,7 @@ fn ctrl_c_lets_the_old_sequencer_go_on() {
     let output = child.wait_with_output().unwrap();
     let said = String::from_utf8_lossy(&output.stderr).into_owned();
     assert_eq!(output.status.code(), Some(130), "{said}");
-    assert!(said.contains("still sequences: interrupted"), "{said}");
+    let expected = Error::Kept { url: world.urls[Who::Single as usize].clone(), cause: Box::new(Cause::Interrupted) };
+    assert!(said.contains(expected.to_string().lines().next().unwrap()), "{said}");
     assert_eq!(world.active(), [Who::Single]);
 }
