@@ -14,7 +14,8 @@ use super::values::{self, Format};
 /// `--state-dir` of verbs that take one server or several.
 #[derive(Debug, Args)]
 pub(super) struct StateDirOption {
-    /// A server's directory (<storage dir>/<server id>), or a directory of such directories
+    /// State directory of one server, or the parent directory of several. A server's directory is
+    /// <raft.storage.dir>/<server id>
     #[arg(long, value_name = "DIR")]
     state_dir: PathBuf,
 }
@@ -54,7 +55,7 @@ impl FormatOption {
 /// `--lock-timeout` of verbs that replace state.
 #[derive(Debug, Args)]
 pub(super) struct LockTimeoutOption {
-    /// How long to wait for a running server, or another command on the directory, to release its lock
+    /// Maximum time to wait if a running server or another command has locked the state
     #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::duration)]
     lock_timeout: Duration,
 }
@@ -68,7 +69,7 @@ impl LockTimeoutOption {
 /// `--owner` of verbs that write files.
 #[derive(Debug, Args)]
 pub(super) struct OwnerOption {
-    /// Numeric owner of the files, UID:GID
+    /// Numeric user and group id that will own the written files
     #[arg(long, value_name = "UID:GID", value_parser = values::owner)]
     owner: Option<Owner>,
 }

@@ -42,7 +42,8 @@ pub(super) struct ConfigFile {
 /// Reads a configuration file, or as much of it as is valid.
 pub(super) fn read(path: &Path) -> ConfigFile {
     let mut values = Vec::new();
-    let result = read_into(path, &mut values).with_context(|| format!("the configuration file {}", path.display()));
+    let result =
+        read_into(path, &mut values).with_context(|| format!("cannot load the configuration file {}", path.display()));
     ConfigFile { values, failure: result.err().map(Failure::unable) }
 }
 
@@ -55,7 +56,7 @@ fn read_into(path: &Path, values: &mut Vec<(String, String)>) -> anyhow::Result<
     };
     let result = match text.parse() {
         Ok(table) => add("", &table, values),
-        Err(error) => Err(anyhow!("not TOML: {}", describe_toml_error(&error))),
+        Err(error) => Err(anyhow!("invalid TOML: {}", describe_toml_error(&error))),
     };
     if result.is_err() {
         *values = values_of_valid_lines(&text);
@@ -97,7 +98,7 @@ fn text(key: &str, value: &Value) -> anyhow::Result<String> {
         Value::String(text) => text.clone(),
         Value::Integer(number) => number.to_string(),
         Value::Boolean(yes) => yes.to_string(),
-        other => bail!("{key}: expected text, a number, true or false, found {}", other.type_str()),
+        other => bail!("{key}: expected a string, an integer or a boolean, found {}", other.type_str()),
     })
 }
 
@@ -138,9 +139,6 @@ mod tests {
         let mut found = values(text).unwrap();
         found.sort();
         assert_eq!(found, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        assert_eq!(
-            values("[gate]\ntarget = [[]]").unwrap_err().to_string(),
-            "gate.target: expected text, a number, true or false, found array"
-        );
+        assert!(values("[gate]\ntarget = [[]]").unwrap_err().to_string().starts_with("gate.target: "));
     }
 }

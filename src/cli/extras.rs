@@ -19,7 +19,7 @@ const NAME: &str = "op-conductor-init";
 /// Stands in completions for the call that gives the ids of servers.
 const SERVERS: &str = "SERVER-IDS";
 
-/// Print the completions for a shell
+/// Print a shell completion script
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -27,9 +27,11 @@ Examples:
     > /usr/share/bash-completion/completions/op-conductor-init
   op-conductor-init completions zsh > ~/.zfunc/_op-conductor-init
 
-Exit status: 0 printed; 2 wrong usage.")]
+Exit status:
+  0  the script was printed
+  2  invalid usage")]
 pub(super) struct CompletionsOptions {
-    /// Which shell
+    /// Shell to print the completion script for
     shell: Shell,
 
     /// The words typed so far: the completions ask for the ids of the servers that they lead to
@@ -37,16 +39,18 @@ pub(super) struct CompletionsOptions {
     typed: Vec<String>,
 }
 
-/// Write the man pages: one for the command, one for each verb
+/// Write the man pages for the program and each of its commands
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   op-conductor-init man --output-dir /usr/local/share/man/man1
   op-conductor-init man --output-dir . && man ./op-conductor-init-verify.1
 
-Exit status: 0 written; 2 failed.")]
+Exit status:
+  0  the man pages were written
+  2  invalid usage or an I/O error")]
 pub(super) struct ManOptions {
-    /// Directory to write them to; it must exist
+    /// Existing directory to write the man pages to
     #[arg(long, value_name = "DIR")]
     output_dir: PathBuf,
 }
@@ -152,6 +156,8 @@ fn sections(page: &str) -> String {
             "Examples:" => ("EXAMPLES", ""),
             _ => match line.strip_prefix("Exit status:") {
                 Some(rest) => ("EXIT STATUS", rest.trim_start()),
+                // A command can have several lists, such as "Exit status for a running cluster:".
+                None if line.starts_with("Exit status ") && line.ends_with(':') => ("EXIT STATUS", line),
                 // Examples are indented, and what is said about all of them is not.
                 None if section == "VERSION" || line.is_empty() || line.starts_with(' ') => (section, line),
                 None => ("NOTES", line),
@@ -178,6 +184,10 @@ mod tests {
         let page = ".TH x\n.SH EXTRA\nExamples:\n  x y\n\nReads only.\n\nExit status:\n  0  fine\n.SH VERSION\nv1\n";
         let expected = ".TH x\n.SH \"EXAMPLES\"\n  x y\n\n.SH \"NOTES\"\nReads only.\n\n.SH \"EXIT STATUS\"\n  0  fine\n.SH VERSION\nv1\n";
         assert_eq!(sections(page), expected);
+        assert_eq!(
+            sections("x\n.SH EXTRA\nExit status for files:\n  0  ok\n"),
+            "x\n.SH \"EXIT STATUS\"\nExit status for files:\n  0  ok\n"
+        );
         assert_eq!(sections(".SH NAME\nx\n"), ".SH NAME\nx\n");
     }
 }

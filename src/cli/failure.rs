@@ -13,7 +13,7 @@ pub(crate) const REFUSED: u8 = 1;
 pub(crate) const UNABLE: u8 = 2;
 
 /// What to do about a database that can't be read to its end.
-pub(crate) const LOOK_AT_FILE: &str = "run `verify` to see what is wrong with the file, and what to do";
+pub(crate) const LOOK_AT_FILE: &str = "run `verify` for a diagnosis of the file and the next steps";
 
 /// How a command ended that could do its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -85,7 +85,8 @@ impl Failure {
     /// Ended by a signal while containers ran.
     #[cfg(feature = "gate")]
     pub(crate) fn interrupted(by: &str, signal: i32) -> Failure {
-        Failure::unable(anyhow::anyhow!("interrupted by {by}; what was started is removed")).by_signal(signal)
+        Failure::unable(anyhow::anyhow!("interrupted by {by}. The containers that this run started were removed"))
+            .by_signal(signal)
     }
 
     /// The same, ended by a signal, as shells count it: 128 and its number.
@@ -104,7 +105,7 @@ impl Failure {
         if let Some(durable::Error::Locked { .. }) = durable_cause(&self.error)
             && let Some(hint) = &mut self.hint
         {
-            hint.push_str(", or give a longer --lock-timeout");
+            hint.push_str(", or increase --lock-timeout");
         }
         self
     }
@@ -118,7 +119,7 @@ impl Failure {
 
     /// Says what was done although the answer could not be written.
     pub(crate) fn after(self, done: &str) -> Failure {
-        self.at(format!("{done}, but the answer could not be written"))
+        self.at(format!("the operation succeeded ({done}), but its output could not be printed"))
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Failure {
@@ -139,7 +140,7 @@ impl Failure {
     fn next_step(&self) -> Option<String> {
         let mut causes = self.error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
         let is_denied = causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied);
-        let denied = is_denied.then(|| "run this with sudo, or as the user who owns the files".to_owned());
+        let denied = is_denied.then(|| "run this command with sudo, or as the user who owns the files".to_owned());
         self.hint.clone().or(denied)
     }
 
@@ -153,7 +154,7 @@ impl Failure {
 
     /// Title of the page and the summary that report it.
     pub(crate) fn title(&self) -> &'static str {
-        if self.exit_code == REFUSED { "refused" } else { "no answer" }
+        if self.exit_code == REFUSED { "refused" } else { "incomplete" }
     }
 
     pub(crate) fn exit_code(&self) -> u8 {

@@ -33,15 +33,19 @@ pub(super) fn directory(line: &mut Line<'_>, here: &Processes, usual: &Path) -> 
     let (dir, first, is_doubtful) = match (dirs.as_slice(), Servers::find(usual)) {
         ([], Ok(servers)) if conductors.is_empty() => {
             let has_run = |dir| Node::look(dir, Depth::Content).map_or(true, |node| node.has_run());
-            (usual, "No op-conductor found here. These are the files in", servers.dirs().iter().any(has_run))
+            (
+                usual,
+                "note: no op-conductor was found on this host, so this command reads",
+                servers.dirs().iter().any(has_run),
+            )
         }
         // `verify` asks those that run.
         (dirs, _) if dirs.is_empty() || verb == "verify" => return Ok(None),
-        ([dir], _) => (dir.as_path(), "These are the files of the op-conductor here, in", false),
+        ([dir], _) => (dir.as_path(), "note: reading the state of the local op-conductor in", false),
         (dirs, _) => {
             let dirs: Vec<String> = dirs.iter().map(|dir| path_word(dir)).collect();
-            let error = anyhow!("a directory is missing, and several op-conductors are here");
-            return Err(Failure::unable(error).hint(format!("name one of {}", dirs.join(", "))));
+            let error = anyhow!("no state directory was given, and this host has several op-conductors");
+            return Err(Failure::unable(error).hint(format!("pass one of these directories: {}", dirs.join(", "))));
         }
     };
     line.add(flag, dir, None);
@@ -54,9 +58,10 @@ impl Guess {
         if verdict != Verdict::Fine || !self.is_doubtful {
             return Ok(verdict);
         }
-        let error =
-            anyhow!("the files in ./raft-state have run, and may be an old copy: no op-conductor is found here");
-        Err(Failure::unable(error).hint("name the directory if these files are meant").after_answer())
+        let error = anyhow!(
+            "./raft-state may be an outdated copy, because its state has been used but no op-conductor was found on this host"
+        );
+        Err(Failure::unable(error).hint("to check these files anyway, pass the directory explicitly").after_answer())
     }
 }
 

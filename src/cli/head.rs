@@ -23,26 +23,27 @@ const LONGEST_BLOCK_SECONDS: u64 = 12;
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Unsafe head")]
 pub(super) struct HeadOptions {
-    /// File with the chain's unsafe head, or - for standard input: an SSZ envelope, or the JSON answer of
-    /// engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber (with full transactions).
+    /// File to read the unsafe head from, or - for standard input. It must contain an SSZ envelope, or the JSON
+    /// response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber (with full transactions)
     #[arg(long, value_name = "FILE", conflicts_with = "execution_rpc")]
     unsafe_head: Option<PathBuf>,
 
-    /// URL of an execution client that has it. It is asked once for all servers, and a new block a moment later again: the
-    /// chain must stand still. The timeout is 10 s. A user name and a password in the URL are sent; @FILE reads it from a
-    /// file. http_proxy, https_proxy, all_proxy and no_proxy apply, except for this machine.
+    /// Execution client to read the unsafe head from. Sequencing must be stopped, so a recent block is requested twice
+    /// to check that no new block follows it. Requests time out after 10 s. Credentials in the URL are sent as basic
+    /// authentication, and @FILE reads the URL from a file. http_proxy, https_proxy, all_proxy and no_proxy apply,
+    /// except to loopback addresses
     #[arg(long, value_name = "URL")]
     execution_rpc: Option<Secret>,
 
-    /// Which block of the execution client: latest, a number or a hash [default: latest].
+    /// Block to request from --execution-rpc: latest, a block number or a block hash [default: latest]
     #[arg(long, value_name = "BLOCK", conflicts_with = "unsafe_head")]
     block: Option<BlockId>,
 
-    /// Header for the execution client, as 'Name: value', or @FILE with one a line. Repeatable.
+    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line. Repeatable
     #[arg(long, value_name = "HEADER", conflicts_with = "unsafe_head")]
     rpc_header: Vec<Secret>,
 
-    /// Accept the block even if its content doesn't match its hash.
+    /// Accept the unsafe head even if its content does not match its block hash
     // No variable: one that is left in an environment would turn the check off for good.
     #[arg(long)]
     no_hash_check: bool,
@@ -51,11 +52,12 @@ pub(super) struct HeadOptions {
 /// The options of an execution client that a stored head is compared with.
 #[derive(Debug, clap::Args)]
 pub(super) struct ClientOptions {
-    /// URL of an execution client: refuse when it is neither at the restored head nor at its parent
+    /// Execution client to compare the restored unsafe head with. The restore is refused unless the client is at that
+    /// block or at its parent
     #[arg(long, value_name = "URL")]
     execution_rpc: Option<Secret>,
 
-    /// Header for the execution client, as 'Name: value', or @FILE with one a line. Repeatable
+    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line. Repeatable
     #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
     rpc_header: Vec<Secret>,
 }
@@ -70,12 +72,13 @@ impl ClientOptions {
 /// The options of several execution clients, one for each server.
 #[derive(Debug, clap::Args)]
 pub(super) struct ClientsOptions {
-    /// URL of an execution client, or ID=URL for that of one server: an error when it is neither at the stored head nor at its
-    /// parent, since a new leader doesn't sequence then. Repeatable
+    /// Execution client to compare the stored unsafe head with. Pass ID=URL for the client of one server. It is an
+    /// error if the client is neither at that block nor at its parent, because a new leader cannot start sequencing
+    /// then. Repeatable
     #[arg(long, value_name = "URL")]
     execution_rpc: Vec<Secret>,
 
-    /// Header for the execution clients, as 'Name: value'. Repeatable
+    /// HTTP header for every --execution-rpc. Pass 'Name: value', or @FILE with one header per line. Repeatable
     #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
     rpc_header: Vec<Secret>,
 }
@@ -111,7 +114,7 @@ pub(super) fn endpoint_of(flag: &'static str, url: &Secret, headers: &[Secret]) 
     Endpoint::new(&url, headers?.iter().flatten().map(Cow::as_ref)).map_err(|error| {
         let flag = if matches!(error, RpcError::Header { .. }) { "--rpc-header" } else { flag };
         let hint = matches!(error, RpcError::EncodedPassword)
-            .then_some("give --rpc-header 'Authorization: Basic <base64 of name:password>' instead");
+            .then_some("pass the credentials as --rpc-header 'Authorization: Basic <base64 of name:password>'");
         Failure::unable(error).at(flag).with_hint(hint)
     })
 }
@@ -130,7 +133,9 @@ impl HeadOptions {
             // What a shell opens for <(command) is a link to a pipe that has its writer; a named pipe would be waited for.
             (Some(path), _) if path.symlink_metadata().is_ok_and(|it| it.file_type().is_fifo()) => {
                 let error = anyhow!("--unsafe-head: {}: expected a regular file", path.display());
-                return Err(Failure::unable(error).hint("- reads standard input"));
+                return Err(
+                    Failure::unable(error).hint("to read from a pipe, pass --unsafe-head - and use standard input")
+                );
             }
             (Some(path), _) => Source::File(path.clone()),
             (None, Some(endpoint)) => Source::Rpc(endpoint, self.block.unwrap_or(BlockId::Latest)),
@@ -168,9 +173,9 @@ impl HeadOptions {
         }
         let (newest, number) = (newest.number, head.head.number);
         let error = anyhow!(
-            "{CLIENT}: the chain goes on: block {newest} came after block {number}, and no server would sequence on a head that is not the last one"
+            "{CLIENT}: the chain is still producing blocks (block {newest} followed block {number}), and op-conductor cannot start sequencing from an outdated unsafe head"
         );
-        let hint = "leave --execution-rpc out, and move the chain to the new cluster with `handover` (docs/guides/migrate-to-ha.md); or stop the sequencer first (admin_stopSequencer), which halts the chain";
+        let hint = "to keep the chain running, omit --execution-rpc and use `handover` (docs/guides/migrate-to-ha.md). Otherwise stop the sequencer first with admin_stopSequencer, which halts the chain";
         Err(Failure::refused(error).hint(hint))
     }
 
@@ -186,7 +191,7 @@ impl HeadOptions {
             (None, Some(_), _) => "--block",
             (None, None, _) => "--rpc-header",
         };
-        Err(Failure::unable(anyhow!("{flag} is for {CLIENT}, which was not given")))
+        Err(Failure::unable(anyhow!("{flag} requires {CLIENT}")))
     }
 
     fn load_from(&self, source: &Source) -> Result<UnsafeHead, Failure> {
@@ -196,9 +201,9 @@ impl HeadOptions {
         })?;
         if head.hash == Some(RightHash::OnlyAsIsthmus) {
             notice(
-                "warning: this chain never had a withdrawal, and op-conductor can't store all of an Isthmus block of such a \
-                 chain. Each execution client must be at this block: if one is at its parent, op-node refuses the \
-                 block that op-conductor posts",
+                "warning: op-conductor cannot store this Isthmus block completely, because the chain has never had a \
+                 withdrawal. Make sure that every execution client is at this block. If a client is at the parent \
+                 block, op-node rejects the block that op-conductor posts",
             );
         }
         Ok(head)
@@ -208,13 +213,13 @@ impl HeadOptions {
 fn hint(error: &Error) -> Option<&'static str> {
     match error {
         Error::Envelope(EnvelopeError::Hash { .. }) => Some(
-            "the block was changed, or is of a fork that this release does not know; --no-hash-check accepts it as it is",
+            "the block was modified, or belongs to a hard fork that this release does not support. To accept the block anyway, add --no-hash-check",
         ),
         Error::Envelope(EnvelopeError::BeforeEcotone(_)) => {
-            Some("generate without a head, and start op-conductor as the answer says")
+            Some("run generate without an unsafe head, and follow the steps that it prints")
         }
         Error::Envelope(_) | Error::Json(JsonError::Unknown | JsonError::Syntax(_) | JsonError::Hex(_)) => Some(
-            "give an SSZ envelope, or the JSON answer of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber",
+            "pass an SSZ envelope, or the JSON response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber",
         ),
         _ => None,
     }

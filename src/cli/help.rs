@@ -8,38 +8,39 @@ use super::{output, variables};
 
 /// The first page of the help: the commands that people need.
 const COMMANDS: &str = "\
-Start:
-  generate     Write the state of a new cluster
-  handover     Move sequencing to another op-node while the chain goes on
-Trouble:
-  verify       Say what is wrong with a cluster, and what to do
-  explain      Explain a finding, or a line of a log
-  recover      Recover a cluster that lost its quorum, its addresses or its head
-Backups:
-  backup       Copy the state of a server, or of all, and verify the copy
+Set up:
+  generate     Generate the initial Raft state of a new cluster
+  handover     Move sequencing to another op-node without halting the chain
+Troubleshoot:
+  status       Show the health of a running cluster (alias of verify)
+  verify       Check Raft state for problems, and show how to fix them
+  explain      Explain an error code, a log message or a symptom
+  recover      Recover from a lost quorum, or change addresses or unsafe head
+Back up:
+  backup       Back up the state of one or all servers, and verify the backup
   backups      List, verify or prune backups
-  restore      Replace the state of a server, or of all, with a backup
-Look:
-  info         Show what a server has: term, vote, log, members
-  log          Show, search and compare logs, entry by entry
+  restore      Restore the state of one or all servers from a backup
+Inspect:
+  info         Show a server's role, term, last vote, members and log
+  log          Show, search and compare Raft log entries
 ";
 /// On the first page where it is built in.
 const GATE: &str = "\
-Releases:
-  gate         Boot a cluster's state on real op-conductor, in containers
+Test upgrades:
+  gate         Test Raft state against op-conductor releases, in containers
 ";
 const OTHERS: &str = "\
-Others:
-  salvage      Save what can be read of a server's broken databases
-  compact      Rewrite databases without their free pages
+Other commands:
+  salvage      Extract the readable data from a server's corrupt databases
+  compact      Shrink databases by removing their free pages
   snapshot     Show and check the snapshots of a server
-  pages        Show the pages of a bolt file
-  completions  Print the completions for a shell
+  pages        Show the pages of a bbolt database file
+  completions  Print a shell completion script
   man          Write the man pages";
 const PAGE: &str = "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}Options:\n{options}{after-help}";
 /// Flags that `-h` has, where there is room, the most needed first.
 const USUAL: &str = "nodes server-ids initial-leader from to conductor follower target output output-dir in-place execution-rpc \
-    remove set dry-run force only keep archive after block term payload members upgrade expect preflight allow format";
+    remove set dry-run force only keep archive after block term payload members upgrade expect preflight allow verbose format";
 /// Lines of `-h`: with the prompt they are a screen.
 const MOST_LINES: usize = 23;
 
@@ -68,13 +69,13 @@ fn brief(verb: &Command, is_first_page: bool) -> String {
     let top = format!("{about}\n{}\n\n", verb.clone().render_usage());
     if is_first_page {
         return format!(
-            "{top}{COMMANDS}{}\nMore commands are in --help.\n",
+            "{top}{COMMANDS}{}\nRun with --help to list all commands.\n",
             if cfg!(feature = "gate") { GATE } else { "" }
         );
     }
     let after = verb.get_after_help().map(ToString::to_string).unwrap_or_default();
     let example = after.split("\n\n").find(|part| part.starts_with("Examples:")).map(|part| format!("\n{part}\n"));
-    let end = example.unwrap_or_default() + "\nMore is in --help.\n";
+    let end = example.unwrap_or_default() + "\nRun with --help to list all options.\n";
     let verbs = verb.get_subcommands().filter(|it| it.get_name() != "help");
     let verbs = verbs.map(|it| (it.get_name().to_owned(), it.get_about()));
     let flags = USUAL.split(' ').filter_map(|long| verb.get_arguments().find(|arg| arg.get_long() == Some(long)));

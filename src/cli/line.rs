@@ -202,8 +202,8 @@ impl<'a> Line<'a> {
             flags.retain(|arg| !is_set(arg));
             if flags.len() > count {
                 let verb = self.verb().get_name();
-                let hint = format!("op-conductor-init {verb} {}, or {}", short.join(" "), long.join(" "));
-                let error = anyhow::anyhow!("{verb} needs two directories, and one was given");
+                let hint = format!("run op-conductor-init {verb} {}, or pass {}", short.join(" "), long.join(" "));
+                let error = anyhow::anyhow!("{verb} requires two directories, but only one was given");
                 return Err(Failure::unable(error).hint(hint));
             }
         }
@@ -318,7 +318,10 @@ mod tests {
         assert_eq!(placed("backup DIR", "backup_dir"), Ok("backup --state-dir=DIR".to_owned()));
         assert_eq!(placed("info DIR", "state_dir"), Ok("info --state-dir=DIR".to_owned()), "what is typed counts");
         let refused = placed("backup DIR", "").unwrap_err();
-        assert!(refused.contains("backup <DIR> <TO>, or --state-dir <DIR> --backup-dir <TO>"), "{refused}");
+        assert!(
+            refused.contains("backup <DIR> <TO>") && refused.contains("--state-dir <DIR> --backup-dir <TO>"),
+            "{refused}"
+        );
         assert!(placed("restore K", "").unwrap_err().contains("restore <BACKUP> <DIR>"));
     }
 }

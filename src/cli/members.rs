@@ -29,7 +29,8 @@ pub(super) fn read(flag: &str, file: &Path) -> Result<MembersFile, Failure> {
 /// Why `file` doesn't say who is in the cluster.
 pub(super) fn failure(flag: &str, file: &Path, error: MembersError) -> Failure {
     let hint = matches!(error, MembersError::SeveralNetworks { .. } | MembersError::UnknownNetwork { .. });
-    Failure::unable(Error::new(error).context(place(flag, file))).with_hint(hint.then_some("--network NAME picks one"))
+    Failure::unable(Error::new(error).context(place(flag, file)))
+        .with_hint(hint.then_some("select a network with --network NAME"))
 }
 
 /// Takes the votes of those that --nonvoters names.

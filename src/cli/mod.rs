@@ -70,28 +70,34 @@ use redact::{redact_arguments, refuse_unquoted_header};
 use variables::Environment;
 
 const EXIT_STATUS: &str = "\
+Environment variables:
+  Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. Each
+  command's --help lists the names. OP_CONDUCTOR_INIT_CONFIG names TOML files
+  with default values. A flag overrides a variable, which overrides a file.
+
 Exit status:
-  0  fine
-  1  an error was found, or the call was refused
-  2  inconclusive: wrong usage, or an I/O error";
+  0  success
+  1  the command found an error, or a safety check refused the operation
+  2  the command could not finish, because of invalid usage or an I/O error";
 
 #[cfg(not(feature = "gate"))]
 const NO_GATE: &str = "\
-This build has no gate. To get it, build with --features gate:
+This build does not include the gate command. To install a build that does, run:
   cargo install --path . --features gate
-or use the image that docker/build.sh makes. It needs Docker to run.";
+You can also use the image that docker/build.sh builds. gate requires Docker.";
 
-/// Make, show, verify, back up and restore the raft state of op-conductor clusters, offline
+/// Bootstrap, inspect, back up and recover the Raft state of op-conductor clusters
 ///
-/// generate writes the first state of a whole cluster, so that all servers start as equals and the named leader leads
-/// first. info and verify read the state of any server, running or not, and change nothing.
+/// `generate` writes the initial state of every server, so that a high-availability cluster starts without a bootstrap
+/// server and elects the leader that you choose. `info`, `verify` and `status` change nothing, and are safe to use on
+/// running servers.
 #[derive(Debug, Parser)]
 #[command(name = "op-conductor-init", version, max_term_width = 80, after_help = EXIT_STATUS)]
 struct Cli {
     #[command(subcommand)]
     verb: Verb,
 
-    /// Print nothing but errors
+    /// Print only errors
     #[arg(long, short, global = true)]
     quiet: bool,
 }
@@ -115,7 +121,7 @@ enum Verb {
     Handover(handover::Options),
     #[cfg(feature = "gate")]
     Gate(Box<gate::Gate>),
-    /// Boot a cluster's state on real op-conductor or raft, in containers (not in this build)
+    /// Test Raft state against op-conductor releases, in containers (not included in this build)
     #[cfg(not(feature = "gate"))]
     #[command(after_help = NO_GATE)]
     Gate {
@@ -233,7 +239,7 @@ fn not_understood(error: &clap::Error, line: &Line<'_>, warnings: &[String]) -> 
 fn answer(verb: Verb) -> Result<Verdict, Failure> {
     let replaces = matches!(verb, Verb::Generate(_) | Verb::Restore(_) | Verb::Recover(_));
     if let Some(unseen) = replaces.then(|| Processes::here().unseen()).flatten() {
-        notice(format_args!("note: {unseen}: if it uses these servers' directories, stop it first"));
+        notice(format_args!("note: {unseen}. Make sure that no op-conductor is using these state directories"));
     }
     match verb {
         Verb::Generate(generate) => generate.run().map(|()| Verdict::Fine),
@@ -255,8 +261,8 @@ fn answer(verb: Verb) -> Result<Verdict, Failure> {
         #[cfg(feature = "gate")]
         Verb::Gate(gate) => gate.run(),
         #[cfg(not(feature = "gate"))]
-        Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!("this build has no gate"))
-            .hint("build it with --features gate, or use the image that docker/build.sh makes")),
+        Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!("this build does not include the gate command"))
+            .hint("build with --features gate, or use the image that docker/build.sh builds")),
     }
 }
 

@@ -9,23 +9,23 @@ const PREFIX: &str = "OP_CDTR_";
 const VERBS: [(&[&str], &str, &str); 4] = [
     (
         &["raft", "recover"],
-        "a recovery is planned once, for all servers, and then applied on each machine",
-        "op-conductor-init recover plan DIR... --output plan.json, then op-conductor-init recover apply plan.json --state-dir DIR --only ID",
+        "a recovery is planned once for all servers, and then applied on each host",
+        "run op-conductor-init recover plan DIR... --output plan.json, then op-conductor-init recover apply plan.json --state-dir DIR --only ID",
     ),
     (
         &["raft", "edit"],
-        "an entry on one server alone can make the logs diverge, so the head is set for all servers at once",
-        "op-conductor-init recover plan DIR... --execution-rpc URL --output plan.json; for a new cluster op-conductor-init generate --execution-rpc URL",
+        "the unsafe head is set on all servers at once, because editing one server can make the logs diverge",
+        "run op-conductor-init recover plan DIR... --execution-rpc URL --output plan.json. For a new cluster, run op-conductor-init generate --execution-rpc URL",
     ),
     (
         &["raft", "search"],
-        "entries are found by `log search`",
-        "op-conductor-init log search --state-dir DIR --block NUMBER",
+        "`log search` finds log entries",
+        "run op-conductor-init log search --state-dir DIR --block NUMBER",
     ),
     (
         &["bootstrap"],
-        "no changed op-conductor is needed here",
-        "op-conductor-init generate --execution-rpc URL ..., then start op-conductor with --raft.bootstrap=false",
+        "`generate` bootstraps a cluster for an unmodified op-conductor",
+        "run op-conductor-init generate --execution-rpc URL ..., then start op-conductor with --raft.bootstrap=false",
     ),
 ];
 /// Words after `raft recover` that are meant for `recover` here: op-cdtr's has flags alone.
@@ -37,7 +37,7 @@ pub(super) fn answer(words: &[OsString]) -> Option<Failure> {
     let (verb, why, instead) = VERBS.iter().find(|(verb, ..)| words.starts_with(verb))?;
     let next = words.get(verb.len());
     let is_ours = verb.ends_with(&["recover"]) && next.is_none_or(|next| OF_RECOVER.contains(next));
-    let error = || anyhow::anyhow!("`{}` is op-cdtr's: {why}", verb.join(" "));
+    let error = || anyhow::anyhow!("`{}` is an op-cdtr command. In op-conductor-init, {why}", verb.join(" "));
     (!is_ours).then(|| Failure::unable(error()).hint(*instead))
 }
 
@@ -47,8 +47,8 @@ pub(super) fn warnings(variables: impl IntoIterator<Item = (OsString, OsString)>
     let mut names: Vec<String> = set.filter_map(|(name, _)| name.into_string().ok()).collect();
     names.sort();
     let line = |flag: &str| {
-        let here = format!("OP_CONDUCTOR_INIT_<VERB>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}");
-        format!("warning: the variable {PREFIX}{flag} is op-cdtr's and has no effect: here it is {here}")
+        let here = format!("OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}");
+        format!("warning: the environment variable {PREFIX}{flag} belongs to op-cdtr and has no effect. Use {here}")
     };
     names.iter().filter_map(|name| name.strip_prefix(PREFIX)).map(line).collect()
 }

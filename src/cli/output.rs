@@ -106,7 +106,7 @@ pub(super) fn print_json(answer: &impl Serialize) -> Result<(), Failure> {
     if is_quiet() {
         return Ok(());
     }
-    let text = serde_json::to_string_pretty(&Versioned::new(answer)).context("writing the answer as JSON");
+    let text = serde_json::to_string_pretty(&Versioned::new(answer)).context("cannot encode the output as JSON");
     // Control characters are escaped already.
     write_stdout((text.map_err(Failure::unable)? + "\n").as_bytes())
 }
@@ -245,7 +245,7 @@ fn reader(written: io::Result<()>) -> Result<Reader, Failure> {
         Ok(()) => Ok(Reader::Present),
         // `| head` has had enough.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
-        Err(error) => Err(Failure::unable(anyhow::Error::new(error).context("writing to stdout"))),
+        Err(error) => Err(Failure::unable(anyhow::Error::new(error).context("cannot write to standard output"))),
     }
 }
 

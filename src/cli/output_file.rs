@@ -46,14 +46,14 @@ pub(super) fn without_room(written: anyhow::Result<()>) -> anyhow::Result<()> {
 
 /// Says that a report is missing, also with --quiet: whoever reads reports would take an older one for this one.
 pub(super) fn warn(error: &anyhow::Error) {
-    output::error(format_args!("warning: {error:#}; the verdict doesn't depend on it"));
+    output::error(format_args!("warning: {error:#}. This does not affect the result of the command"));
 }
 
 /// Refuses two reports to one file, of which only the second would be left.
 pub(super) fn refuse_one_file(junit: Option<&Path>, html: Option<&Path>) -> Result<(), Failure> {
     match (junit, html) {
         (Some(junit), Some(html)) if is_one_file(junit, html) => {
-            Err(Failure::unable(anyhow!("--junit and --html: expected two files, found {} twice", html.display())))
+            Err(Failure::unable(anyhow!("--junit and --html must be different files, but both are {}", html.display())))
         }
         _ => Ok(()),
     }
@@ -96,12 +96,12 @@ fn is_want_of_room(error: &io::Error) -> bool {
 
 /// Refuses to take the place of a server's state, of a device, or of anything else that is no regular file.
 fn write(path: &Path, text: &[u8]) -> anyhow::Result<()> {
-    let name = path.file_name().context("expected the name of a file")?;
+    let name = path.file_name().context("the path does not end in a file name")?;
     if [LOG_FILE, STABLE_FILE, CLUSTER_FILE, "-"].iter().any(|taken| name == *taken) {
-        bail!("expected the name of a file that is not a server's state");
+        bail!("this file name is reserved for Raft state or standard output");
     }
     if path.symlink_metadata().is_ok_and(|there| !there.is_file() && !there.is_symlink()) {
-        bail!("expected a regular file, or none");
+        bail!("the path exists and is not a regular file");
     }
     let mut file = NamedTempFile::new_in(parent(path))?;
     file.write_all(text)?;

@@ -21,7 +21,7 @@ pub(super) fn local_path(text: &str) -> Result<Option<String>, String> {
     }
     if rest.starts_with('/') {
         return Err(
-            "expected a local path, found a URL. If it is the name of a local file, write ./ before it".to_owned()
+            "expected a local path, found a URL. If you mean a local file with this name, prefix it with ./".to_owned()
         );
     }
     Ok(None)

@@ -22,7 +22,7 @@ enum Event {
 /// Asks on stderr; anything but yes is no. A signal is an error that the caller returns with, so that it cleans up on its
 /// way; after the answer signals end the process as ever.
 pub(super) fn confirmed(question: &str) -> Result<bool, Failure> {
-    let fail = |error: io::Error| Failure::unable(anyhow::Error::new(error).context("asking"));
+    let fail = |error: io::Error| Failure::unable(anyhow::Error::new(error).context("cannot ask for confirmation"));
     let (send, events) = channel();
     let is_answered = Arc::new(AtomicBool::new(false));
     // First: an answer may come as soon as the question is there.
@@ -34,7 +34,7 @@ pub(super) fn confirmed(question: &str) -> Result<bool, Failure> {
     let line = match Builder::new().spawn(read).ok().and_then(|_| events.recv().ok()) {
         Some(Event::Line(line)) => line,
         Some(Event::Signal(signal)) => {
-            return Err(Failure::unable(anyhow!("interrupted by a signal: nothing was changed")).by_signal(signal));
+            return Err(Failure::unable(anyhow!("interrupted by a signal. Nothing was changed")).by_signal(signal));
         }
         None => read_line(),
     };

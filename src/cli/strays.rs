@@ -16,7 +16,7 @@ pub(super) fn note(servers: &Servers) {
     let strays = servers.strays();
     if !strays.is_empty() {
         notice(format_args!(
-            "note: {} in {} were not looked at: they are beside the servers' directories, where op-conductor never looks",
+            "note: ignoring {} in {}, because op-conductor reads only the files inside a server's directory",
             listed(&strays),
             servers.root().display()
         ));

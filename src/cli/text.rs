@@ -96,11 +96,6 @@ pub(super) fn fields(fields: &[(&str, String)]) -> String {
     text
 }
 
-/// Lines of at most 80 columns, indented by two.
-pub(super) fn wrapped(text: &str) -> String {
-    filled("  ", 2, text)
-}
-
 /// Lines of at most 80 columns: the first begins with `first`, the others with `indent` blanks. A name, a flag or a hash stays whole.
 pub(super) fn filled(first: &str, indent: usize, text: &str) -> String {
     let indent = " ".repeat(indent);

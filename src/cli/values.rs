@@ -15,9 +15,9 @@ use nix::unistd::{Group, Uid};
 /// How the answer is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// For people
+    /// Human-readable text
     Text,
-    /// For programs
+    /// JSON, for scripts
     Json,
 }
 
@@ -31,10 +31,10 @@ pub(crate) fn pair(text: &str, expected: &str) -> Result<(String, String), Strin
 /// `uid:gid`, both numbers: the names of this machine mean nothing inside a container.
 pub(crate) fn owner(text: &str) -> Result<Owner, String> {
     let parsed = text.split_once(':').and_then(|(uid, gid)| Some((uid.parse().ok()?, gid.parse().ok()?)));
-    let (uid, gid) = parsed.ok_or("expected two numbers, such as 1000:1000")?;
+    let (uid, gid) = parsed.ok_or("expected a numeric UID:GID, such as 1000:1000")?;
     // chown(2): this number leaves the owner as it is.
     if [uid, gid].contains(&u32::MAX) {
-        return Err(format!("expected numbers below {}", u32::MAX));
+        return Err(format!("the UID and the GID must be less than {}", u32::MAX));
     }
     Ok(Owner { uid, gid })
 }
@@ -50,7 +50,7 @@ pub(crate) fn user(text: &str) -> Result<User, String> {
     };
     let known = known.map_err(|error| error.to_string())?;
     let Some(uid) = number.or(known.as_ref().map(|known| known.uid.as_raw())) else {
-        return Err(format!("this system has no user {user:?}: give the number"));
+        return Err(format!("the user {user:?} does not exist on this host. Pass the numeric user id instead"));
     };
     let gids = match group {
         Some(group) => vec![gid(group)?],
@@ -64,7 +64,9 @@ fn gid(text: &str) -> Result<u32, String> {
         return Ok(gid);
     }
     let known = Group::from_name(text).map_err(|error| error.to_string())?;
-    known.map(|group| group.gid.as_raw()).ok_or_else(|| format!("this system has no group {text:?}: give the number"))
+    known
+        .map(|group| group.gid.as_raw())
+        .ok_or_else(|| format!("the group {text:?} does not exist on this host. Pass the numeric group id instead"))
 }
 
 /// The user's own group, then all others that it is in.
@@ -86,7 +88,7 @@ pub(crate) fn page_size(text: &str) -> Result<usize, String> {
 /// A file that is written besides the answer.
 pub(crate) fn other_file() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| match path.as_os_str() == "-" {
-        true => Err("expected a file: standard output has the answer"),
+        true => Err("expected a file path, because standard output is used for the command's result"),
         false => Ok(path),
     })
 }
@@ -95,7 +97,7 @@ pub(crate) fn other_file() -> impl TypedValueParser<Value = PathBuf> {
 pub(crate) fn needed_file() -> impl TypedValueParser<Value = PathBuf> {
     other_file().try_map(|path| match parent(&path).is_dir() {
         true => Ok(path),
-        false => Err("expected a file in a directory that exists"),
+        false => Err("the parent directory of this file does not exist"),
     })
 }
 
@@ -104,7 +106,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let parsed = text.parse::<SignedDuration>().ok().and_then(|duration| Duration::try_from(duration).ok());
     // A deadline further away than a day is a typing error, and too far for the clock in the end.
     let parsed = parsed.filter(|duration| *duration <= Duration::from_hours(24));
-    parsed.ok_or_else(|| "expected a time of at most a day, such as 1s or 500ms".to_owned())
+    parsed.ok_or_else(|| "expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned())
 }
 
 #[cfg(test)]

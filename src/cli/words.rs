@@ -126,7 +126,7 @@ fn exists(path: &str) -> bool {
 fn one_path(text: &str) -> Result<String, String> {
     match text.contains('*') && !exists(text) {
         true => Err(format!(
-            "nothing is called {text:?}: a shell replaces * by names only where it has no quotes, and not in a variable's value"
+            "{text:?} does not exist. The shell does not expand * inside quotes or in the value of an environment variable"
         )),
         false => path(text),
     }
@@ -143,12 +143,12 @@ fn path(text: &str) -> Result<String, String> {
     refuse_placeholder(path)?;
     if path == "~" || path.starts_with("~/") {
         return Err(format!(
-            "{path:?} begins with ~, which a shell expands to the home directory only at the beginning of a word: write $HOME, or ./~ for a directory of that name"
+            "{path:?} starts with a ~ that the shell did not expand. Use $HOME for the home directory, or ./~ for a directory named ~"
         ));
     }
     match path.chars().find(|letter| *letter == '"' || letter.is_control() || is_invisible(*letter)) {
-        Some('"') => Err(format!("{path:?} has a quote in it")),
-        Some(found) => Err(format!("{path:?} has the control or invisible character {found:?} in it")),
+        Some('"') => Err(format!("{path:?} contains a quotation mark")),
+        Some(found) => Err(format!("{path:?} contains the control or invisible character {found:?}")),
         None => Ok(path.to_owned()),
     }
 }
@@ -158,9 +158,7 @@ fn refuse_placeholder(text: &str) -> Result<(), String> {
     let Some(found) = unfilled(text) else { return Ok(()) };
     // What looks like a variable may be part of a password.
     let shown = if redact_url(text).contains(found) { format!("{found:?}") } else { "a part of the URL".to_owned() };
-    Err(format!(
-        "{shown} was never replaced by a value: no shell or template has expanded this variable or placeholder"
-    ))
+    Err(format!("{shown} looks like a variable or placeholder that the shell or template did not expand"))
 }
 
 #[cfg(test)]
@@ -206,7 +204,7 @@ mod tests {
             assert_eq!(meant(&list).unwrap(), format!("{a},{b}"), "{list}");
         }
         assert_eq!([meant(&spaced).unwrap(), meant(&new).unwrap()], [spaced, new], "blanks are of the name");
-        assert!(meant(&path("*")).unwrap_err().contains("a shell replaces *"));
+        assert!(meant(&path("*")).unwrap_err().contains(&path("*")));
 
         let urls = |list: &str| shown(&["generate", "--peer-rpc", list]).unwrap()[1].replace("--peer-rpc=", "");
         assert_eq!(urls("http://a; http://b"), "http://a,http://b");
@@ -224,13 +222,10 @@ mod tests {
     #[test]
     fn what_nothing_filled_in_is_refused_with_its_flag() {
         let reason = |words: &[&str]| shown(words).unwrap_err();
-        assert!(
-            reason(&["info", "--state-dir=/data/$POD_NAME"])
-                .starts_with("--state-dir: \"$POD_NAME\" was never replaced")
-        );
+        assert!(reason(&["info", "--state-dir=/data/$POD_NAME"]).starts_with("--state-dir: \"$POD_NAME\""));
         assert!(reason(&["generate", "--only", "<id>"]).starts_with("--only: \"<id>\""));
-        assert!(reason(&["generate", "--output-dir=~/raft"]).contains("home directory"));
-        assert!(reason(&["backups", "list", "a\nb"]).starts_with("BACKUP_DIR: \"a\\nb\" has the control"));
+        assert!(reason(&["generate", "--output-dir=~/raft"]).starts_with("--output-dir: \"~/raft\""));
+        assert!(reason(&["backups", "list", "a\nb"]).starts_with("BACKUP_DIR: \"a\\nb\""));
     }
 
     #[test]

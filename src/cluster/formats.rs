@@ -141,16 +141,16 @@ fn why_neither(text: &str, json: serde_json::Error, toml: toml::de::Error) -> Me
     let is_table = !first.contains('=') && [',', ';', '\t'].iter().any(|sign| first.split(*sign).count() > 1);
     match text {
         _ if is_json => MembersError::Json(json),
-        _ if text.starts_with('<') => MembersError::Form { found: "a page of HTML" },
+        _ if text.starts_with('<') => MembersError::Form { found: "an HTML page" },
         _ if first.starts_with("---") || first.ends_with(':') || first.contains(": ") => {
-            MembersError::Form { found: "YAML: make JSON of it, as by yq -o json" }
+            MembersError::Form { found: "YAML. Convert it to JSON first, for example with yq -o json" }
         }
         _ if BASE64_STANDARD.decode(text.split_whitespace().collect::<String>()).is_ok()
             && !text.trim_end().contains(' ') =>
         {
-            MembersError::Form { found: "base64, as in a Secret: decode it first, with base64 -d" }
+            MembersError::Form { found: "base64, as in a Kubernetes Secret. Decode it first with base64 -d" }
         }
-        _ if is_table => MembersError::Form { found: "a table (CSV)" },
+        _ if is_table => MembersError::Form { found: "a CSV table" },
         _ => MembersError::Toml(toml),
     }
 }
@@ -177,6 +177,15 @@ mod tests {
         let file = MembersFile::parse(text).map_err(|error| error.to_string())?;
         let list = file.list_of(&["a"]).map_err(|error| error.to_string())?;
         Ok(list.servers.iter().map(|it| (it.id.clone(), it.address.clone(), it.suffrage)).collect())
+    }
+
+    /// Returns each of these invalid files with its error.
+    fn errors(files: &[impl AsRef<str>]) -> String {
+        let mut text = String::new();
+        for file in files {
+            text += &format!("{}\n=> {}\n\n", file.as_ref().trim_end(), servers(file.as_ref()).unwrap_err());
+        }
+        text
     }
 
     #[test]
@@ -219,19 +228,16 @@ mod tests {
 
     #[test]
     fn a_nonvoter_never_becomes_a_voter_by_spelling() {
-        let reason = |rest: &str| servers(&format!(r#"[{{"id":"a","address":"x:1"{rest}}}]"#)).unwrap_err();
-        for key in ["votng", "sufrage", "role", "learner"] {
-            let expected = format!(
-                "a: nothing that is known says whether it votes, and {key} is unknown: expected suffrage, non_voter or voting"
-            );
-            assert_eq!(reason(&format!(r#","{key}":false"#)), expected);
-        }
-        assert_eq!(
-            reason(r#","non_voter":true,"suffrage":0"#),
-            "a: suffrage and non_voter don't agree on whether it votes"
-        );
-        assert!(reason(r#","voting":null"#).contains("null"));
-        assert!(reason(r#","suffrage":"learner""#).ends_with("found learner"));
+        let fields = [
+            r#""votng":false"#,
+            r#""sufrage":false"#,
+            r#""role":false"#,
+            r#""learner":false"#,
+            r#""non_voter":true,"suffrage":0"#,
+            r#""voting":null"#,
+            r#""suffrage":"learner""#,
+        ];
+        insta::assert_snapshot!(errors(&fields.map(|field| format!(r#"[{{"id":"a","address":"x:1",{field}}}]"#))));
     }
 
     #[test]
@@ -244,72 +250,61 @@ mod tests {
         };
         assert_eq!(file("", "").unwrap(), [Suffrage::Voter; 2]);
         assert_eq!(file("hosting = 'x'", "node_rpc_url = 'y'").unwrap(), [Suffrage::Voter; 2]);
-        assert_eq!(file("", "voting = true").unwrap_err(), "sequencers.a: expected \"voting\", found only raft_addr");
-        for key in ["votng", "votes", "sufrage", "boting"] {
-            let reason = file("", &format!("{key} = false")).unwrap_err();
-            assert!(
-                reason.starts_with("b: nothing that is known says whether it votes") && reason.contains(key),
-                "{reason}"
-            );
-        }
+        let lines = ["voting = true", "votng = false", "votes = false", "sufrage = false", "boting = false"];
+        insta::assert_snapshot!(lines.map(|line| file("", line).unwrap_err()).join("\n"));
     }
 
     #[test]
     fn what_is_no_list_of_members_is_named() {
-        let reason = |text: &str| servers(text).unwrap_err();
-        assert!(reason("id;address\na;x:1\n").ends_with("found a table (CSV)"));
-        assert!(reason("servers:\n  - id: a\n").contains("found YAML"));
-        assert!(reason("{\n\u{201c}id\u{201d}: 1}").starts_with("line 2 has the typographic quote"));
-        assert!(reason("null").ends_with("found null"));
         let answer = r#"{"jsonrpc":"2.0","id":1,"result":{"servers":[{"id":"a","addr":"x:1"}]}}"#;
         assert_eq!(servers(&format!("[{answer}]")).unwrap().len(), 1);
-        assert!(reason(&format!("[{answer},{answer}]")).starts_with("a batch of 2 answers"));
+        let batch = format!("[{answer},{answer}]");
+        insta::assert_snapshot!(errors(&[
+            "id;address\na;x:1\n",
+            "servers:\n  - id: a\n",
+            "{\n\u{201c}id\u{201d}: 1}",
+            "null",
+            &batch,
+            "<html><body>Bad gateway"
+        ]));
         assert_eq!(servers("{\"id\":\"a\",\"addr\":\"x:1\"}\n{\"id\":\"b\",\"addr\":\"y:1\"}\n").unwrap().len(), 2);
     }
 
     #[test]
     fn a_mistake_in_a_list_is_named_with_its_place() {
-        let reason = |text: &str| servers(text).unwrap_err();
         let first = r#"{"id":"a","address":"x:1"}"#;
-        let second = |member: &str| reason(&format!("[{first},\n {member}]"));
-        assert_eq!(second("{}"), r#"server 2: expected "id", found an empty object"#);
-        assert_eq!(second(r#"{"id":"b","adress":"y:1"}"#), r#"server 2: expected "address", found only adress, id"#);
-        assert_eq!(second(r#"{"id":7,"address":"y:1"}"#), r#"server 2: expected "id", found 7, which is not a string"#);
-        assert_eq!(
-            second(r#"{"id":"b","address":"y:1","voting":"no"}"#),
-            r#"server 2: expected "voting", found "no", which is neither true nor false"#
-        );
-        assert_eq!(second("7"), r#"server 2: expected "id", found 7"#);
-        assert!(reason(&format!("[{first},\n {first},]")).contains("line 2"), "a syntax error of JSON, not of TOML");
-        let twice = r#"{"id":"b","address":"y:1","address":"z:1"}"#;
-        assert!(second(twice).contains(r#""address" has two values, "y:1" and "z:1" at line 2"#), "{}", second(twice));
+        let second = [
+            "{}",
+            r#"{"id":"b","adress":"y:1"}"#,
+            r#"{"id":7,"address":"y:1"}"#,
+            r#"{"id":"b","address":"y:1","voting":"no"}"#,
+            "7",
+            r#"{"id":"a","address":"x:1"},"#,
+            r#"{"id":"b","address":"y:1","address":"z:1"}"#,
+        ];
+        insta::assert_snapshot!(errors(&second.map(|member| format!("[{first},\n {member}]"))));
         assert!(servers(r#"[{"id":"a","address":"x:1","id":"a"}]"#).is_ok(), "they agree");
-        assert!(reason("<html><body>Bad gateway").ends_with("found a page of HTML"));
     }
 
     #[test]
     fn what_names_nobody_is_refused_with_its_reason() {
-        let reason = |text: &str| servers(text).unwrap_err();
-        assert!(reason("{\"servers\": 1}").contains("without a list of servers"));
-        assert!(reason("{").contains("EOF"));
-        assert!(reason("x = ").contains("TOML"), "{}", reason("x = "));
-        assert_eq!(reason("[]"), "it names no server");
-        assert_eq!(
-            reason(r#"[{"id":"a","address":"raft.50050"}]"#),
-            "a: the address \"raft.50050\" has no port: expected host:port"
-        );
-        assert_eq!(reason(r#"[{"id":"a","address":"x:1"},{"id":"a","address":"y:1"}]"#), "a is listed twice");
-        assert!(reason(r#"[{"id":"a","address":"x:1","suffrage":9}]"#).ends_with("found 9"));
         let staging = r#"[{"id":"a","address":"x:1","suffrage":"staging"}]"#;
         assert_eq!(servers(staging).unwrap()[0].2, Suffrage::Staging);
-        assert!(reason(r#"[{"id":"a","address":"x:1","suffrage":"other"}]"#).ends_with("found other"));
-        let rpc = r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32601,"message":"the method does not exist"}}"#;
-        assert_eq!(reason(rpc), "the server answered error -32601: the method does not exist");
-        assert!(reason(r#"["x:1", "y:2"]"#).starts_with("the old form of peers.json"));
-        let others = "[networks.m]\nsequencers = ['b']\n[networks.n]\nsequencers = ['c']\n\
-                      [sequencers.b]\nraft_addr = 'x:1'\n[sequencers.c]\nraft_addr = 'y:2'\n";
-        assert!(reason(others).contains("m, n"), "{}", reason(others));
-        let undescribed = "[networks.n]\nsequencers = ['a']\n[sequencers]\n";
-        assert_eq!(reason(undescribed), "networks.n lists a, but there is no sequencers.a");
+        let other_networks = "[networks.m]\nsequencers = ['b']\n[networks.n]\nsequencers = ['c']\n\
+                              [sequencers.b]\nraft_addr = 'x:1'\n[sequencers.c]\nraft_addr = 'y:2'\n";
+        insta::assert_snapshot!(errors(&[
+            r#"{"servers": 1}"#,
+            "{",
+            "x = ",
+            "[]",
+            r#"[{"id":"a","address":"raft.50050"}]"#,
+            r#"[{"id":"a","address":"x:1"},{"id":"a","address":"y:1"}]"#,
+            r#"[{"id":"a","address":"x:1","suffrage":9}]"#,
+            r#"[{"id":"a","address":"x:1","suffrage":"other"}]"#,
+            r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32601,"message":"the method does not exist"}}"#,
+            r#"["x:1", "y:2"]"#,
+            other_networks,
+            "[networks.n]\nsequencers = ['a']\n[sequencers]\n"
+        ]));
     }
 }

@@ -95,59 +95,58 @@ impl MemberList {
 }
 
 /// The formats that [`MembersFile::parse`](super::MembersFile::parse) reads.
-const MEMBERS_FORMATS: &str =
-    "cluster.json, peers.json, the answer of conductor_clusterMembership, or the config.toml of op-conductor-ops";
+const MEMBERS_FORMATS: &str = "Supported formats are cluster.json, peers.json, a response of conductor_clusterMembership, and the config.toml of op-conductor-ops";
 
 /// Reasons why a file doesn't say which members a cluster should have.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum MembersError {
-    #[error("expected {MEMBERS_FORMATS}: {0}")]
+    #[error("invalid JSON ({0}). {MEMBERS_FORMATS}")]
     Json(serde_json::Error),
-    #[error("expected {MEMBERS_FORMATS}: {}", crate::report::describe_toml_error(.0))]
+    #[error("the file is neither JSON nor valid TOML ({}). {MEMBERS_FORMATS}", crate::report::describe_toml_error(.0))]
     Toml(toml::de::Error),
-    #[error("expected {MEMBERS_FORMATS}, found {found}")]
+    #[error("the file contains {found}. {MEMBERS_FORMATS}")]
     Form { found: &'static str },
-    #[error("line {line} has the typographic quote {quote:?} (U+{:04X}) in place of a plain one", u32::from(*.quote))]
+    #[error("line {line} contains the typographic quote {quote:?} (U+{:04X}) instead of an ASCII quote", u32::from(*.quote))]
     Quote { line: usize, quote: char },
-    #[error("the server answered error {code}: {message}")]
+    #[error("the response is the RPC error {code}: {message}")]
     Answer { code: i64, message: String },
-    #[error("a batch of {count} answers: expected that of conductor_clusterMembership alone")]
+    #[error("expected a single response of conductor_clusterMembership, found a batch of {count} responses")]
     Batch { count: usize },
     #[error(
-        "the old form of peers.json: a list of addresses. The current one has an object for each server: {{\"id\", \"address\", \"non_voter\"}}"
+        "this peers.json has the old format, a list of addresses. Use the current format, with one object per server: {{\"id\", \"address\", \"non_voter\"}}"
     )]
     OldPeers,
-    #[error("{place}: expected {expected:?}, found {found}")]
+    #[error("{place}: expected a valid {expected:?} field, found {found}")]
     Member { place: String, expected: &'static str, found: String },
     #[error(
-        "{id}: nothing that is known says whether it votes, and {keys} is unknown: expected suffrage, non_voter or voting"
+        "cannot tell whether {id} is a voter, because the key {keys} is unknown. Use suffrage, non_voter or voting"
     )]
     Vote { id: String, keys: String },
-    #[error("{id}: {one} and {other} don't agree on whether it votes")]
+    #[error("the keys {one} and {other} disagree on whether {id} is a voter")]
     Votes { id: String, one: String, other: String },
-    #[error("expected {MEMBERS_FORMATS}: {form}, but without a list of servers with id and address; found {found}")]
+    #[error("the file is valid {form}, but has no list of servers (found {found}). {MEMBERS_FORMATS}")]
     NoList { form: &'static str, found: String },
-    #[error("expected format_version {expected}, found {found}: a later version of this tool wrote it")]
+    #[error("expected format_version {expected}, found {found}. The file was written by a newer op-conductor-init")]
     Version { expected: u32, found: String },
     #[error("{key}: expected {expected}, found {found}")]
     Field { key: String, expected: &'static str, found: String },
-    #[error("unknown: {keys}; and these are missing: {missing}")]
+    #[error("unknown key {keys}. Did you mean {missing}?")]
     UnknownKeys { keys: String, missing: String },
-    #[error("{id}: expected the suffrage voter, nonvoter or staging, or 0, 1 or 2, found {found}")]
+    #[error("{id} has the unknown suffrage {found} (expected voter, nonvoter, staging, 0, 1 or 2)")]
     Suffrage { id: String, found: String },
     #[error("{id}: the address {address:?} {reason}")]
     Address { id: String, address: String, reason: NameError },
-    #[error("{id} is listed twice")]
+    #[error("the server {id} is listed twice")]
     Duplicate { id: String },
-    #[error("it names no server")]
+    #[error("the list of servers is empty")]
     Empty,
-    #[error("networks.{network} lists {id}, but there is no sequencers.{id}")]
+    #[error("networks.{network} lists {id}, but the table sequencers.{id} is missing")]
     Undescribed { network: String, id: String },
-    #[error("there is no network {name:?}, only {}", networks.join(", "))]
+    #[error("the file has no network {name:?} (available: {})", networks.join(", "))]
     UnknownNetwork { name: String, networks: Vec<String> },
-    #[error("it has several networks: {}", networks.join(", "))]
+    #[error("the file describes several networks: {}", networks.join(", "))]
     SeveralNetworks { networks: Vec<String> },
     #[error("none of the networks {} has a server named {}", networks.join(", "), ids.join(" or "))]
     OtherNetworks { networks: Vec<String>, ids: Vec<String> },
@@ -179,12 +178,12 @@ mod tests {
         assert_eq!((described.election, described.initial_term), (Some(Election::Open), Some(Term(5))));
         assert_eq!(file("").unwrap(), Described::default());
         assert_eq!(file(r#","comment":"prod","network_id":7"#).unwrap(), Described::default());
-        assert!(file(r#","format_version":2"#).unwrap_err().starts_with("expected format_version 1, found 2"));
-        assert_eq!(file(r#","election":"opne""#).unwrap_err(), "election: expected named or open, found \"opne\"");
-        assert_eq!(
-            file(r#","term":5,"network":"x","leader":"a","election":"open""#).unwrap_err(),
-            "unknown: term; and these are missing: initial_term"
-        );
+        let invalid = [
+            r#","format_version":2"#,
+            r#","election":"opne""#,
+            r#","term":5,"network":"x","leader":"a","election":"open""#,
+        ];
+        insta::assert_snapshot!(invalid.map(|rest| file(rest).unwrap_err()).join("\n"));
     }
 
     #[test]
@@ -196,10 +195,9 @@ mod tests {
             file.list_of_network(name).map(|list| list.servers[0].id.clone()).map_err(|error| error.to_string())
         };
         assert_eq!(pick(two, Some("two")), Ok("b".to_owned()));
-        assert_eq!(pick(two, None), Err("it has several networks: one, two".to_owned()));
-        assert_eq!(pick(two, Some("x")), Err("there is no network \"x\", only one, two".to_owned()));
         let one = "[networks.one]\nsequencers = ['a']\n[sequencers.a]\nraft_addr = 'x:1'\n";
-        assert_eq!(pick(one, Some("two")), Err("there is no network \"two\", only one".to_owned()));
+        let errors = [pick(two, None), pick(two, Some("x")), pick(one, Some("two"))];
+        insta::assert_snapshot!(errors.map(Result::unwrap_err).join("\n"));
         let peers = r#"[{"id":"a","address":"x:1"}]"#;
         assert_eq!(pick(peers, Some("any")), Ok("a".to_owned()));
         assert_eq!(pick(peers, None), Ok("a".to_owned()));

@@ -12,51 +12,51 @@ pub enum NameError {
     Empty,
     #[error("contains a space")]
     Blank,
-    #[error("has the control character {found:?}")]
+    #[error("contains the control character {found:?}")]
     Control { found: char },
-    #[error("contains {found:?}, which can't be in a directory's name")]
+    #[error("contains {found:?}, which is not allowed in a directory name")]
     Separator { found: char },
     #[error("starts with a dot, which would hide its directory")]
     LeadingDot,
-    #[error("expected at most {NAME_MAX_LEN} bytes, found {len}")]
+    #[error("is too long ({len} bytes, at most {NAME_MAX_LEN} are allowed)")]
     TooLong { len: usize },
-    #[error("is reserved")]
+    #[error("is a reserved file name")]
     Reserved,
-    #[error("contains {found:?}, which is not a character of an id")]
+    #[error("contains {found:?}, which is not allowed in a server id")]
     Character { found: char },
     #[error("contains {found:?} (U+{:04X}), {}", u32::from(*found), instead(*like))]
     Alike { found: char, like: Option<char> },
-    #[error("contains {found}, which was never replaced by a value")]
+    #[error("contains {found}, which looks like an unexpanded variable or placeholder")]
     Unfilled { found: String },
-    #[error("has a scheme: expected host:port, without ://")]
+    #[error("has a URL scheme (expected host:port)")]
     Scheme,
-    #[error("has no port: expected host:port")]
+    #[error("has no port (expected host:port)")]
     NoPort,
-    #[error("expected a port from 1 to 65535, found {found:?}")]
+    #[error("has the invalid port {found:?} (expected 1 to 65535)")]
     Port { found: String },
-    #[error("has no host: expected host:port")]
+    #[error("has no host (expected host:port)")]
     NoHost,
-    #[error("expected an IPv6 address in brackets: [2001:db8::1]:50050")]
+    #[error("has several colons (write an IPv6 address in brackets, as in [2001:db8::1]:50050)")]
     Unbracketed,
-    #[error("expected an IPv6 address between the brackets")]
+    #[error("has no valid IPv6 address between its brackets")]
     Ipv6,
-    #[error("has {found:?} in its host name")]
+    #[error("has the invalid character {found:?} in its host name")]
     HostCharacter { found: char },
-    #[error("expected an IPv4 address of four numbers from 0 to 255 without leading zeros, found {found:?}")]
+    #[error("has the invalid IPv4 address {found:?} (expected four numbers from 0 to 255, without leading zeros)")]
     Ipv4 { found: String },
-    #[error("has an empty part in its host name: two dots, or one at the beginning")]
+    #[error("has a host name with a leading dot or two consecutive dots")]
     EmptyLabel,
-    #[error("has a host name of which a part begins or ends with a hyphen")]
+    #[error("has a host name with a label that starts or ends with a hyphen")]
     Hyphen,
-    #[error("has a host name that is too long: expected at most 63 characters between dots and 253 in all")]
+    #[error("has a host name that is too long (at most 63 characters per label, and 253 in total)")]
     LongHost,
-    #[error("has the prefix length {found:?} of a network: expected host:port")]
+    #[error("contains the network prefix length {found:?} (expected host:port)")]
     Network { found: String },
 }
 
 fn instead(like: Option<char>) -> String {
     like.map_or_else(
-        || "an invisible or special character: type it anew".to_owned(),
+        || "an invisible or special character. Type the value again instead of pasting it".to_owned(),
         |like| format!("which only looks like the ASCII character {like:?}"),
     )
 }

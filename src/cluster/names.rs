@@ -114,13 +114,9 @@ mod tests {
         for id in ["n1", "seq-1.example", "größe-1", "сервер-1", "-n1", "a:1", "a@b"] {
             assert_eq!(check_new_id(id), Ok(()), "{id}");
         }
-        let text = |id: &str| format!("{id:?} {}", check_new_id(id).unwrap_err());
-        assert_eq!(text("с2"), "\"с2\" contains 'с' (U+0441), which only looks like the ASCII character 'c'");
-        assert_eq!(
-            text("a\u{200b}"),
-            "\"a\\u{200b}\" contains '\\u{200b}' (U+200B), an invisible or special character: type it anew"
-        );
-        assert_eq!(text("$(POD_NAME)"), "\"$(POD_NAME)\" contains $(POD_NAME), which was never replaced by a value");
-        assert_eq!(text("\"n1"), r#""\"n1" contains '"', which is not a character of an id"#);
+        assert_eq!(check_new_id("с2"), Err(NameError::Alike { found: 'с', like: Some('c') }));
+        assert_eq!(check_new_id("a\u{200b}"), Err(NameError::Alike { found: '\u{200b}', like: None }));
+        assert_eq!(check_new_id("$(POD_NAME)"), Err(NameError::Unfilled { found: "$(POD_NAME)".to_owned() }));
+        assert_eq!(check_new_id("\"n1"), Err(NameError::Character { found: '"' }));
     }
 }

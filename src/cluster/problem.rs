@@ -40,7 +40,7 @@ impl fmt::Display for SpecField {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum SpecError {
-    #[error("expected as many addresses as server ids ({ids}), found {addresses}")]
+    #[error("the number of addresses ({addresses}) differs from the number of server ids ({ids})")]
     Lengths { ids: usize, addresses: usize },
     #[error("expected at most {most} servers, found {ids}")]
     TooMany { ids: usize, most: usize },
@@ -48,7 +48,7 @@ pub enum SpecError {
     Id { position: usize, item: String, error: NameError },
     #[error("item {position} {item:?} {error}")]
     Address { position: usize, item: String, error: NameError },
-    #[error("item {position} {item:?} can't be used: {reason}")]
+    #[error("item {position} {item:?} cannot be used: {reason}")]
     Unreached { position: usize, item: String, reason: String },
     #[error("item {position} {item:?} is the same as item {first} {other:?}{}", except_for_case(.item, .other))]
     Duplicate { field: SpecField, position: usize, item: String, first: usize, other: String },
@@ -56,13 +56,13 @@ pub enum SpecError {
     UnknownNonvoter { position: usize, item: String },
     #[error("{leader:?} is not one of the server ids{}", unlike_ids(.leader))]
     UnknownLeader { leader: String },
-    #[error("{leader:?} is a nonvoter, and only a voter can lead")]
+    #[error("{leader:?} is a nonvoter, but the initial leader must be a voter")]
     NonvotingLeader { leader: String },
-    #[error("expected at least one server that is not a nonvoter, found none")]
+    #[error("all servers are nonvoters, but a cluster needs at least one voter")]
     NoVoter,
-    #[error("expected at least 1, found 0")]
+    #[error("the term must be at least 1")]
     ZeroTerm,
-    #[error("expected at most {max}, so that the plan's terms and the next one fit, found {term}")]
+    #[error("the term {term} is too high. The maximum is {max}, because the first election needs higher terms")]
     TermTooHigh { term: u64, max: u64 },
 }
 
@@ -82,7 +82,7 @@ impl SpecError {
 
 /// The reason why no server can have this id, as the end of a message; empty if one can.
 fn unlike_ids(id: &str) -> String {
-    check_new_id(id).err().map_or_else(String::new, |error| format!(": it {error}"))
+    check_new_id(id).err().map_or_else(String::new, |error| format!(", and it {error}"))
 }
 
 fn except_for_case(item: &str, other: &str) -> &'static str {
@@ -115,15 +115,15 @@ impl std::error::Error for SpecErrors {}
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum SpecWarning {
-    #[error("{voters} voters survive the loss of {}, and so would {}: prefer an odd number", .voters.saturating_sub(1) / 2, .voters.saturating_sub(1))]
+    #[error("{voters} voters give a fault tolerance of {}, which is no more than with {}. Use an odd number of voters", .voters.saturating_sub(1) / 2, .voters.saturating_sub(1))]
     EvenVoters { voters: usize },
-    #[error("{address:?} of {id:?} is not the address of one host: other servers can't dial it")]
+    #[error("the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect to it")]
     Unspecified { id: String, address: String },
-    #[error("{address:?} of {id:?} is this machine only: servers elsewhere can't dial it")]
+    #[error("the address {address:?} of {id:?} is a loopback address, so servers on other hosts cannot connect to it")]
     Loopback { id: String, address: String },
-    #[error("{address:?} of {id:?} can't be used: {reason}")]
+    #[error("the address {address:?} of {id:?} cannot be used: {reason}")]
     Unreached { id: String, address: String, reason: String },
-    #[error("{usual}: the port of raft is that of --consensus.port, 50050 by default")]
+    #[error("{usual}. A Raft address must use op-conductor's --consensus.port, which is 50050 by default")]
     Ports { usual: String },
 }
 

@@ -43,7 +43,7 @@ struct Dialled {
 /// # Errors
 /// The reason, when it refuses the text, or can't connect to what that says whatever runs there.
 fn dial(address: &str) -> Result<Dialled, String> {
-    let other = "has a host that is neither a name nor the IP address of one machine";
+    let other = "has a host that is neither a host name nor a unicast IP address";
     let refused = || check_address(address).err().map_or_else(|| other.to_owned(), |error| error.to_string());
     let (host, port) = split(address).map_err(|_| refused())?;
     // Go takes a plus and leading zeros, too. Names of services depend on the machine's /etc/services, and port 0 is nobody's.
@@ -78,12 +78,12 @@ pub(crate) enum Unreachable<'a> {
 impl fmt::Display for Unreachable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unreachable::Refused(reason) => write!(f, "no server can dial it ({reason})"),
+            Unreachable::Refused(reason) => write!(f, "no server can connect to this address (it {reason})"),
             Unreachable::Own => f.write_str(
-                "each of the others reaches itself there: a leader gets its own heartbeats and steps down, so none stays",
+                "this address leads every other server back to itself, so any leader receives its own heartbeats and steps down",
             ),
             Unreachable::Shared(other) => {
-                write!(f, "that is also the address of {other}: only one of them is reached")
+                write!(f, "{other} has the same address, so only one of the two servers is reachable")
             }
         }
     }
@@ -181,27 +181,27 @@ fn resolve(host: &str) -> Option<(String, bool)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cluster::NameError;
     use crate::raft::Suffrage;
 
     #[test]
     fn what_go_refuses_is_refused_with_the_reason() {
         for (address, error) in [
-            ("2001:db8::1:50050", "in brackets"),
-            ("http://10.9.0.2:50050", "has a scheme"),
-            ("http://n2.example:50050/", "has a scheme"),
-            (" n2.example:50050", "contains a space"),
-            ("seq-3.example", "has no port"),
-            ("[2001:db8::1]", "has no port"),
-            ("", "is empty"),
-            ("n1:0", "found \"0\""),
-            ("n1:70000", "found \"70000\""),
-            ("n1:", "found \"\""),
-            ("10.9.0.300:50050", ""),
-            ("n1..example:50050", ""),
-            ("224.0.0.1:50050", ""),
-            ("[fe80::1]:50050", ""),
+            ("2001:db8::1:50050", NameError::Unbracketed),
+            ("http://10.9.0.2:50050", NameError::Scheme),
+            ("http://n2.example:50050/", NameError::Scheme),
+            (" n2.example:50050", NameError::Blank),
+            ("seq-3.example", NameError::NoPort),
+            ("[2001:db8::1]", NameError::NoPort),
+            ("", NameError::Empty),
+            ("n1:0", NameError::Port { found: "0".to_owned() }),
+            ("n1:70000", NameError::Port { found: "70000".to_owned() }),
+            ("n1:", NameError::Port { found: String::new() }),
         ] {
-            assert!(dial(address).is_err_and(|reason| reason.contains(error)), "{address}");
+            assert_eq!(dial(address), Err(error.to_string()), "{address}");
+        }
+        for address in ["10.9.0.300:50050", "n1..example:50050", "224.0.0.1:50050", "[fe80::1]:50050"] {
+            assert!(dial(address).is_err(), "{address}");
         }
     }
 
@@ -272,10 +272,7 @@ mod tests {
             (&["localhost:1", "[::1]:1"], vec![("b", Unreachable::Shared("a"))]),
             (
                 &["n1:1", "N1.:1", "n1"],
-                vec![
-                    ("b", Unreachable::Shared("a")),
-                    ("c", Unreachable::Refused("has no port: expected host:port".to_owned())),
-                ],
+                vec![("b", Unreachable::Shared("a")), ("c", Unreachable::Refused(NameError::NoPort.to_string()))],
             ),
             (&["n1"], vec![]),
             (&[], vec![]),
@@ -289,8 +286,7 @@ mod tests {
     #[test]
     fn ports_of_other_servers_are_named_in_one_line() {
         let found = ports_of_others(&members(&["n1:8547", "n2:50050", "n3:9545"]));
-        let expected = "a's port 8547 is usually op-conductor's RPC, c's port 9545 is usually op-node's RPC";
-        assert_eq!(found.as_deref(), Some(expected));
+        insta::assert_snapshot!(found.unwrap());
         assert_eq!(ports_of_others(&members(&["n1:50050"])), None);
     }
 }

@@ -98,8 +98,7 @@ fn one_address_in_two_spellings_is_refused() {
         let nodes = format!("{first},{second}");
         let text = SpecText { nodes: &nodes, server_ids: "a,b", initial_leader: "a", ..GOOD };
         let errors = ClusterSpec::parse(&text).unwrap_err();
-        let expected = format!("item 2 {second:?} is the same as item 1 {first:?}");
-        assert!(errors.to_string().starts_with(&expected), "{errors}");
+        assert!(matches!(&errors.0[..], [SpecError::Duplicate { position: 2, first: 1, .. }]), "{errors}");
     }
 }
 
@@ -107,13 +106,7 @@ fn one_address_in_two_spellings_is_refused() {
 fn duplicates_that_differ_in_case_alone_are_refused() {
     let found = errors(&SpecText { nodes: "H:1,h:1,x:1", server_ids: "a,b,A", ..GOOD });
     let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
-    assert_eq!(
-        lines,
-        [
-            r#"item 3 "A" is the same as item 1 "a" except for case"#,
-            r#"item 2 "h:1" is the same as item 1 "H:1" except for case"#,
-        ]
-    );
+    insta::assert_snapshot!(lines.join("\n"));
 }
 
 #[test]
@@ -160,14 +153,7 @@ fn the_election_after_the_plan_must_have_a_term() {
 fn all_errors_are_reported_at_once() {
     let text = SpecText { nodes: "a,b:1", server_ids: "a,,c", initial_leader: "z", initial_term: 0, ..GOOD };
     let lines = ClusterSpec::parse(&text).unwrap_err().to_string();
-    assert_eq!(
-        lines,
-        "expected as many addresses as server ids (3), found 2\n\
-         item 2 \"\" is empty\n\
-         item 1 \"a\" has no port: expected host:port\n\
-         \"z\" is not one of the server ids\n\
-         expected at least 1, found 0"
-    );
+    insta::assert_snapshot!(lines);
 }
 
 #[test]
@@ -175,7 +161,7 @@ fn an_even_number_of_voters_is_a_warning() {
     assert_eq!(ClusterSpec::parse(&GOOD).unwrap().warnings(), []);
     let even = ClusterSpec::parse(&SpecText { nonvoters: "b", ..GOOD }).unwrap();
     assert_eq!(even.warnings(), [SpecWarning::EvenVoters { voters: 2 }]);
-    assert_eq!(even.warnings()[0].to_string(), "2 voters survive the loss of 0, and so would 1: prefer an odd number");
+    insta::assert_snapshot!(even.warnings()[0]);
 }
 
 #[test]

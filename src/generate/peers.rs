@@ -99,15 +99,14 @@ impl Peers {
         if let Some(Answer { url, members, .. }) = self.answers.iter().find(is_stranger) {
             let members: Vec<String> =
                 members.servers.iter().map(|it| format!("{} at {}", it.id, it.address)).collect();
-            let hint =
-                "correct --peer-rpc. If it is the right cluster, and all of its servers have moved, correct --nodes";
-            return unfit(format!("{url} answers for another cluster: its members are {}", members.join(", ")), hint);
+            let hint = "correct --peer-rpc. If the cluster is the right one and all its addresses have changed, correct --nodes instead";
+            return unfit(format!("{url} belongs to another cluster (members: {})", members.join(", ")), hint);
         }
         let wait = |why: String, hint| unfit(format!("{id} has no state, {why}"), hint);
         if let Some((Answer { url, members, .. }, leader)) = self.leader() {
             if leader == id {
-                let hint = "stop the other op-conductor of this id, or wait until it is gone";
-                return wait(format!("but {url} says that it leads"), hint);
+                let hint = "stop the other op-conductor that uses this server id, or wait until it has exited";
+                return wait(format!("but {url} reports that {id} is the leader"), hint);
             }
             let (own, source) = (members.server(id), url.clone());
             let is_other = |found: &String| {
@@ -117,8 +116,8 @@ impl Peers {
             return Ok(Some(Join { leader: Some(leader), source, is_member: own.is_some(), other_address }));
         }
         if let Some((url, reason)) = self.answers.iter().find_map(|it| Some((&it.url, it.leader.as_ref().err()?))) {
-            let hint = "start this again when that server answers";
-            return wait(format!("and {url} doesn't say whether a server leads: {reason}"), hint);
+            let hint = "run this command again when that server responds";
+            return wait(format!("and {url} did not report whether the cluster has a leader: {reason}"), hint);
         }
         if let Some(node) =
             self.nodes.iter().find(|it| it.members().is_some_and(|at| at.configuration.server(id).is_none()))
@@ -132,24 +131,27 @@ impl Peers {
             (_, None) if is_first_start && self.unasked.is_empty() => Ok(None),
             (_, None) if is_first_start => wait(
                 format!(
-                    "and these servers could not be asked, so the cluster may be running{}",
+                    "and the cluster may be running, because these servers are unreachable:{}",
                     indented(&self.unasked)
                 ),
-                "start this again when they can be asked: look at --peer-rpc, at the firewall and at http_proxy and no_proxy. A server that is gone for good doesn't belong in --peer-rpc",
+                "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command again. If a server no longer exists, remove it from --peer-rpc",
             ),
             (Some(answer), _) => wait(
-                format!("and {} answers, but no server leads", answer.url),
-                "start this again when another server leads: an empty server could help to elect one that lacks blocks. If none ever leads, a quorum is lost: see `recover --help`. If this is the cluster's first start: --first-start",
+                format!("and {} reports that the cluster has no leader", answer.url),
+                "run this command again when the cluster has a leader, because an empty server could help to elect a leader that lacks blocks. If no leader is ever elected, the quorum is lost (see `recover --help`). If the cluster has never run, add --first-start",
             ),
             // An empty server votes for anybody: it must not complete a quorum that lacks blocks.
             (None, Some(node)) => wait(
-                format!("{} shows that the cluster has run, and no server is known to lead", node.path.display()),
-                "start the servers that have their state; this one starts when --peer-rpc says that one of them leads. If none ever does, a quorum is lost: see `recover --help`",
+                format!(
+                    "and no leader is known, although {} shows that the cluster has already run",
+                    node.path.display()
+                ),
+                "start the servers that still have state. This server can start once --peer-rpc reports a leader. If no leader is ever elected, the quorum is lost (see `recover --help`)",
             ),
             (None, None) => {
                 let silent = indented(&[&self.silent[..], &self.unasked, &self.without_state].concat());
-                let hint = "if this cluster has never run: --first-start. If it has, start the servers that have their state first; if none has, restore a backup (`recover --help`)";
-                wait(format!("and no other server says whether the cluster has run{silent}"), hint)
+                let hint = "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)";
+                wait(format!("and no other server can confirm whether the cluster has already run{silent}"), hint)
             }
         }
     }
@@ -167,11 +169,11 @@ fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
     );
     let members = members.map_err(|error| (error.to_string(), Endpoint::is_nobody(&error)))?;
     if is_without_members(&members) {
-        return Err((format!("{endpoint} runs without state: it knows of no cluster"), true));
+        return Err((format!("{endpoint} is running, but has no cluster configuration"), true));
     }
     let members = MembersFile::parse(&String::from_utf8_lossy(&members)).and_then(|file| file.list_of(&[]).cloned());
     let members = members.map_err(|error| {
-        (format!("asking {endpoint} for the members: {}", endpoint.redact(&error.to_string())), false)
+        (format!("cannot read the cluster membership from {endpoint}: {}", endpoint.redact(&error.to_string())), false)
     })?;
     let members = Configuration { servers: members.servers };
     let leader = leader.map_err(|panicked| panicked.to_string()).and_then(|it| it.map_err(|error| error.to_string()));
@@ -218,10 +220,10 @@ mod tests {
     #[test]
     fn an_empty_server_waits_until_another_one_leads() {
         let decide = |leader, is_first_start| peers(leader).decide("a", &members(&["a", "b", "c"]), is_first_start);
-        assert!(waits(decide(None, false), "no server leads"));
+        assert!(waits(decide(None, false), "http://b:8547"));
         assert_eq!(decide(None, true).unwrap(), None, "the named leader may be this one");
         for is_first_start in [false, true] {
-            assert!(waits(decide(Some("a"), is_first_start), "says that it leads"));
+            assert!(waits(decide(Some("a"), is_first_start), "http://b:8547"));
             let join = decide(Some("c"), is_first_start).unwrap().unwrap();
             assert_eq!((join.leader.as_deref(), join.is_member, join.other_address), (Some("c"), true, None));
         }
@@ -246,7 +248,7 @@ mod tests {
     fn a_cluster_with_other_members_is_not_joined_and_nothing_is_generated_beside_it() {
         for (leader, is_first_start) in [(Some("b"), false), (Some("a"), true), (None, true)] {
             let decision = peers(leader).decide("x", &members(&["x", "y"]), is_first_start);
-            assert!(waits(decision, "another cluster: its members are a at a.example:1, b at b.example:1, c at"));
+            assert!(waits(decision, "c.example:1"));
         }
     }
 
@@ -261,7 +263,7 @@ mod tests {
         let mut peers = peers(None);
         peers.answers[0].leader = Err("no complete answer".to_owned());
         for is_first_start in [false, true] {
-            assert!(waits(peers.decide("a", &members(&["a", "b", "c"]), is_first_start), "doesn't say whether"));
+            assert!(waits(peers.decide("a", &members(&["a", "b", "c"]), is_first_start), "no complete answer"));
         }
     }
 
@@ -269,9 +271,9 @@ mod tests {
     fn a_server_that_cannot_be_asked_is_no_reason_to_generate() {
         let mut peers = Peers { unasked: vec!["a firewall".to_owned()], ..Peers::default() };
         let decide = |peers: &Peers| peers.decide("a", &members(&["a", "b", "c"]), true);
-        assert!(waits(decide(&peers), "could not be asked"));
+        assert!(waits(decide(&peers), "a firewall"));
         peers.answers = self::peers(None).answers;
-        assert!(waits(decide(&peers), "could not be asked"), "another one may lead it");
+        assert!(waits(decide(&peers), "a firewall"), "another one may lead it");
         peers.unasked.clear();
         assert_eq!(decide(&peers).unwrap(), None);
     }

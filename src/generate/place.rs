@@ -11,11 +11,12 @@ use super::{Error, indented, unfit};
 use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
 use crate::durable::{self, Decided, IoError};
 use crate::raft::{Configuration, Server, Suffrage};
-use crate::report::Severity;
+use crate::report::{Finding, Severity};
 use crate::state::{self, Depth, Node, Part, Servers, StateDir, has_state, is_server, read_cluster_file};
 
-const MOVE_AWAY: &str = "if nobody needs it, move it away and run this again";
-const OWN_VOLUME: &str = "mount this server's own volume. If its state is lost and another server leads, create its directory and leave it empty: the leader sends the log";
+const MOVE_AWAY: &str =
+    "if the contents of this path are no longer needed, move them elsewhere and run this command again";
+const OWN_VOLUME: &str = "mount this server's own volume. If its state is lost and the cluster has a leader, create an empty directory for the server, and the leader will replicate the log to it";
 
 /// Content of a server's place.
 #[derive(Debug)]
@@ -43,19 +44,22 @@ pub(crate) fn look_at_place(id: &str, spec: &ClusterSpec, root: &Path) -> Result
         return Ok(Place::Unfinished);
     }
     if is_server(root)? {
-        let hint = "--output-dir and --raft.storage.dir name the directory above the server's own: mount the volume there, or move these files into the directory that has the server's id";
-        return unfit(format!("{} holds a server's databases itself: expected them in {shown}", root.display()), hint);
+        let hint = "--output-dir and --raft.storage.dir must be the parent of the server's directory. Correct the mount path of the volume, or move the databases into a subdirectory named after the server id";
+        return unfit(
+            format!("found Raft databases directly in {}, but expected them in {shown}", root.display()),
+            hint,
+        );
     }
     let found = match path.metadata() {
         Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => return Ok(Place::Free),
-        found => found.map_err(|source| state::Error::from(IoError::when("looking at", path)(source)))?,
+        found => found.map_err(|source| state::Error::from(IoError::when("inspecting", path)(source)))?,
     };
     if !found.is_dir() {
-        return unfit(format!("expected a directory, found something else: {shown}"), MOVE_AWAY);
+        return unfit(format!("{shown} exists but is not a directory"), MOVE_AWAY);
     }
     if let Some(store) = dir.other_store() {
-        let hint = "a fork of op-conductor keeps it there, and can start on it; if nobody needs that log any more, move it away and run this again";
-        return unfit(format!("raft's log is in {store}, which this tool doesn't read"), hint);
+        let hint = "a fork of op-conductor uses this log format, and can start with this state. If the log is no longer needed, move it elsewhere and run this command again";
+        return unfit(format!("the Raft log is stored in {store}, a format that this tool cannot read"), hint);
     }
     if has_state(path)? {
         return judge(Node::look(&dir, Depth::Pages)?, spec, root);
@@ -65,7 +69,7 @@ pub(crate) fn look_at_place(id: &str, spec: &ClusterSpec, root: &Path) -> Result
     names.retain(|name| Part::of(name) == Part::Foreign);
     match names.join(", ").as_str() {
         "" => Ok(Place::Free),
-        names => unfit(format!("{shown} has no raft state, but other files: {names}"), MOVE_AWAY),
+        names => unfit(format!("{shown} contains no Raft state, but is not empty: {names}"), MOVE_AWAY),
     }
 }
 
@@ -81,14 +85,16 @@ pub(crate) fn servers_beside(id: &str, root: &Path) -> Result<Vec<Node>, Error> 
     let others = servers.dirs().iter().filter(|dir| dir.id() != id);
     let nodes: Vec<Node> = others.map(|dir| Node::look(dir, Depth::Content)).collect::<Result<_, state::Error>>()?;
     let ([other], false) = (nodes.as_slice(), root.join(id).exists()) else { return Ok(nodes) };
-    let has = format!("{} has the state of {}", root.display(), other.id);
+    let has = format!("{} contains the state of {}", root.display(), other.id);
     match other.members().filter(|at| at.configuration.server(id).is_none()) {
         // With a directory for each server, this one's would be beside it.
         Some(at) if at.configuration.servers.len() > 1 => unfit(
-            format!("{has}, whose cluster has no {id}"),
-            "mount this server's own volume. If the server was renamed, keep its old id: the cluster knows it by that. If it is new in that cluster, give it a volume of its own",
+            format!("{has}, and {id} is not a member of that server's cluster"),
+            "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
         ),
-        None if !other.is_planned() => unfit(format!("{has}, which has run, but no state of {id}"), OWN_VOLUME),
+        None if !other.is_planned() => {
+            unfit(format!("{has}, which has already run, but no state for {id}"), OWN_VOLUME)
+        }
         _ => Ok(nodes),
     }
 }
@@ -109,8 +115,14 @@ fn is_unfinished(id: &str, root: &Path) -> Result<bool, Error> {
             continue;
         }
         if of_place || journal.entries.iter().any(|entry| entry.old.is_some()) {
-            let hint = "run the interrupted command again, with the same flags: it finishes the replacement first";
-            return unfit(format!("a replacement was interrupted half-way: {}", found.stage.display()), hint);
+            let hint = "run the interrupted command again with the same flags, so that it completes the replacement";
+            return unfit(
+                format!(
+                    "a command was interrupted while it was replacing this state, and left {}",
+                    found.stage.display()
+                ),
+                hint,
+            );
         }
         return if found.is_trusted { Ok(true) } else { Err(found.refusal().into()) };
     }
@@ -120,23 +132,23 @@ fn is_unfinished(id: &str, root: &Path) -> Result<bool, Error> {
 fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
     let (id, path, flags) = (&node.id, node.path.display(), spec.configuration());
     let errors = node.findings.iter().filter(|finding| finding.severity == Severity::Error);
-    let errors: Vec<String> = errors.map(|finding| format!("{}  {}", finding.id, finding.message)).collect();
+    let errors: Vec<String> = errors.map(describe_error).collect();
     if !errors.is_empty() || !node.is_readable() {
-        let hint = "if another server leads: call conductor_removeServer there, move this directory away, start op-conductor on an empty one, and call conductor_addServerAsVoter. If no server leads: change nothing, and see `recover --help`. `verify` says more";
-        return unfit(format!("the state in {path} is damaged:{}", indented(&errors)), hint);
+        let hint = "if the cluster has a leader, remove and re-add this server: call conductor_removeServer on the leader, move this directory elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter. If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for details";
+        return unfit(format!("the state in {path} is corrupt or incomplete:{}", indented(&errors)), hint);
     }
     let Some(at) = node.members() else { return Ok(Place::Waiting(Box::new(node))) };
     let members = at.configuration.as_ref();
     if let Some(owner) = owner(&node).filter(|owner| owner != id) {
-        return unfit(format!("{path} has the state of {owner}, not of {id}"), OWN_VOLUME);
+        return unfit(format!("{path} contains state that was generated for {owner}, not for {id}"), OWN_VOLUME);
     }
     // All entries that had a server may be gone, and so may all servers that the cluster began with.
     let first = node.log.first_configuration.as_ref().map_or(members, |at| at.configuration.as_ref());
     if members.server(id).is_none() && first.server(id).is_none() && !have_common_member(members, flags) {
         let ids: Vec<&str> = members.servers.iter().map(|server| server.id.as_str()).collect();
-        let hint = "mount this server's own volume. If this server is new in that cluster, move the state away, start op-conductor on the empty directory, and call conductor_addServerAsVoter on the leader";
+        let hint = "mount this server's own volume. If this server is meant to join that cluster, move the state elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter on the leader";
         return unfit(
-            format!("{path} has the state of a cluster that has no {id}: its members are {}", ids.join(", ")),
+            format!("{path} contains the state of a cluster that does not include {id} (members: {})", ids.join(", ")),
             hint,
         );
     }
@@ -145,14 +157,17 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
         && canonical_address(found) != canonical_address(address)
         && !(node.has_run() && [members, first].iter().any(|members| have_common_member(members, flags)))
     {
-        let hint = "mount this server's own volume, or correct the flags. If the addresses have changed for good, `recover plan --set ID=HOST:PORT` changes them, for all servers";
-        return unfit(format!("{path} has the state of a cluster in which {id} is at {found}, not at {address}"), hint);
+        let hint = "mount this server's own volume, or correct the flags. If the addresses have changed permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`";
+        return unfit(format!("the state in {path} lists {id} at {found}, but the flags specify {address}"), hint);
     }
     // cluster.json is no state, but may say whose volume it is.
     let file = root.join(CLUSTER_FILE);
     let networks = read_cluster_file(&file).ok().flatten().and_then(|file| file.ok()?.network).zip(spec.network());
     if let Some((found, expected)) = networks.filter(|(found, expected)| found != expected) {
-        let reason = format!("{} says that the state is of the network {found:?}, not of {expected:?}", file.display());
+        let reason = format!(
+            "according to {}, this state belongs to the network {found:?}, not to {expected:?}",
+            file.display()
+        );
         return unfit(reason, "mount this server's own volume, or correct --network");
     }
     Ok(Place::Own { is_outdated: node.is_untouched() && !is_planned_by(spec, &node, members), node: Box::new(node) })
@@ -186,6 +201,14 @@ fn owner(node: &Node) -> Option<String> {
     let ((_, last), (_, leader)) = (node.log.last?, node.stable.vote()?);
     let leader = first.configuration.servers.iter().find(|server| last > first.term && server.address == leader);
     leader.map(|leader| leader.id.clone())
+}
+
+/// Returns a finding as one line, with the name of its file if it has one.
+fn describe_error(finding: &Finding) -> String {
+    match &finding.place.file {
+        Some(file) => format!("{}: {file}: {}", finding.id, finding.message),
+        None => format!("{}: {}", finding.id, finding.message),
+    }
 }
 
 #[cfg(test)]

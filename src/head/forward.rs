@@ -84,7 +84,7 @@ impl<In: Transport> Transport for Rewriting<In> {
         let path = output.iter().take(len).position(|byte| *byte == b' ').map(|space| space + 1);
         let end = len + origin.len();
         let Some(path) = path.filter(|_| end <= output.len()) else {
-            return Err(Error::Io(io::Error::other("the headers are too long for a proxy")));
+            return Err(Error::Io(io::Error::other("the request headers are too long to send through a proxy")));
         };
         output.copy_within(path..len, path + origin.len());
         output[path..path + origin.len()].copy_from_slice(origin.as_bytes());

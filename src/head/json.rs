@@ -21,30 +21,32 @@ const MAX_MESSAGE_CHARS: usize = 200;
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum JsonError {
-    #[error("not JSON: {0}")]
+    #[error("invalid JSON: {0}")]
     Syntax(serde_json::Error),
-    #[error("not an execution payload, but text that begins with {first:?}")]
+    #[error("expected an execution payload, found text that starts with {first:?}")]
     Text { first: String },
-    #[error("not hexadecimal: {0}")]
+    #[error("invalid hexadecimal data: {0}")]
     Hex(FromHexError),
     #[error(
-        "JSON of no known form: expected the answer of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber"
+        "unrecognized JSON. Expected a response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber"
     )]
     Unknown,
-    #[error("the node answered error {code}: {message}")]
+    #[error("the node returned error {code}: {message}")]
     Answer { code: i64, message: String },
-    #[error("the node answered null: no such block")]
+    #[error("the node does not have this block (the result is null)")]
     NoBlock,
     #[error(
-        "the block lists only the hashes of its transactions: ask eth_getBlockByNumber for it with true as second parameter"
+        "the block contains only transaction hashes. To get full transactions, call eth_getBlockByNumber with true as the second parameter"
     )]
     HashesOnly,
     #[error("{part}: {cause}")]
     Part { part: &'static str, cause: serde_json::Error },
     /// Not returned any more: [`JsonError::Part`] names a field that is missing.
-    #[error("{field}: missing")]
+    #[error("the field {field} is missing")]
     Missing { field: &'static str },
-    #[error("parentBeaconBlockRoot: missing: take it from eth_getBlockByHash, or give that block itself")]
+    #[error(
+        "the field parentBeaconBlockRoot is missing. Copy it from the response of eth_getBlockByHash, or pass that response instead"
+    )]
     NoBeaconRoot,
 }
 

@@ -161,8 +161,8 @@ mod tests {
     #[test]
     fn blocks_before_ecotone_are_refused_with_the_reason() {
         for form in ["engine.json", "block.json"] {
-            let error = from_file(&format!("v2.{form}")).unwrap_err().to_string();
-            assert!(error.contains("before Ecotone"), "{form}: {error}");
+            let error = from_file(&format!("v2.{form}")).unwrap_err();
+            assert!(matches!(error, Error::Envelope(EnvelopeError::BeforeEcotone(_))), "{form}: {error}");
         }
         let mut block: serde_json::Value =
             serde_json::from_slice(&std::fs::read(vector("v2.block.json")).unwrap()).unwrap();
@@ -190,13 +190,15 @@ mod tests {
 
     #[test]
     fn what_is_no_block_is_named() {
-        let error = |text: &str| decode(text.as_bytes()).unwrap_err().to_string();
-        assert!(error("hello").contains("not an execution payload"), "{}", error("hello"));
-        assert!(error("{").contains("JSON"), "{}", error("{"));
-        assert!(error("{\"a\": 1}").contains("engine_getPayload"), "{}", error("{\"a\": 1}"));
-        assert!(error("0xzz").contains("hexadecimal"), "{}", error("0xzz"));
-        assert!(error(r#"{"jsonrpc":"2.0","id":1,"result":null}"#).contains("no such block"));
-        assert!(error(r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"boom"}}"#).contains("boom"));
+        let inputs = [
+            "hello",
+            "{",
+            "{\"a\": 1}",
+            "0xzz",
+            r#"{"jsonrpc":"2.0","id":1,"result":null}"#,
+            r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"boom"}}"#,
+        ];
+        insta::assert_snapshot!(inputs.map(|text| decode(text.as_bytes()).unwrap_err().to_string()).join("\n"));
     }
 
     #[test]
@@ -204,7 +206,7 @@ mod tests {
         let text = std::fs::read_to_string(vector("v3.block.json")).unwrap();
         let mut block: serde_json::Value = serde_json::from_str(&text).unwrap();
         block["transactions"] = serde_json::json!([block["transactions"][0]["hash"]]);
-        let error = decode(block.to_string().as_bytes()).unwrap_err().to_string();
-        assert!(error.contains("with true"), "{error}");
+        let error = decode(block.to_string().as_bytes()).unwrap_err();
+        assert!(matches!(error, Error::Json(JsonError::HashesOnly)), "{error}");
     }
 }

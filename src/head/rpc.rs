@@ -70,34 +70,36 @@ pub struct Endpoint {
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum RpcError {
     /// Not a URL, or not one of HTTP. It isn't repeated.
-    #[error("not a URL that can be asked: expected http://host:port or https://host")]
+    #[error("invalid URL (expected http://host:port or https://host)")]
     Url,
     /// ureq sends a name and a password as they are, so that the server would get another password.
-    #[error("the URL's name or password has a percent sign, which isn't decoded here")]
+    #[error("the user name or password in the URL contains a percent sign, and percent-encoding is not supported")]
     EncodedPassword,
     /// Not a header. It isn't repeated.
     #[error("header {number}: expected 'Name: value'")]
     Header { number: usize },
     /// No connection, no answer in time, no TLS, or too long an answer.
-    #[error("asking {url}: {cause}{}", through(proxy.as_deref()))]
+    #[error("request to {url} failed: {cause}{}", through(proxy.as_deref()))]
     Exchange { url: String, cause: ExchangeError, proxy: Option<String> },
     /// The environment has a proxy for it that can't be used. It isn't repeated.
-    #[error("asking {url}: the environment's proxy is not a URL that can be used: expected http://host:port")]
+    #[error(
+        "request to {url} failed: the proxy environment variable has an unsupported URL (expected http://host:port)"
+    )]
     Proxy { url: String },
     /// The port is not valid. It is `...` if it may be part of a password.
     #[error("expected a port from 1 to 65535 in the URL, found {port:?}")]
     Port { port: String },
     /// The server redirects to another one. That would get the headers too, so it isn't followed.
-    #[error("asking {url}: the server redirects to {to}: give that URL")]
+    #[error("request to {url} failed: the server redirects to {to}. Redirects are not followed, so pass the final URL")]
     Redirect { url: String, to: String },
     /// Not the answer of a JSON-RPC server.
-    #[error("asking {url}: HTTP status {status}: {body}")]
+    #[error("request to {url} failed: HTTP status {status}: {body}")]
     Status { url: String, status: u16, body: String },
     /// An answer that is not a block.
-    #[error("asking {url}: {error}")]
+    #[error("request to {url} failed: {error}")]
     Answer { url: String, error: JsonError },
     /// A different block.
-    #[error("asking {url}: expected block {asked}, found block {number} {hash}")]
+    #[error("request to {url} failed: expected block {asked}, found block {number} {hash}")]
     OtherBlock { url: String, asked: BlockId, number: u64, hash: Hash },
 }
 
@@ -107,13 +109,13 @@ pub enum RpcError {
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum ExchangeError {
     /// It took too long.
-    #[error("no complete answer within {} s", limit.as_secs_f32())]
+    #[error("no complete response within {} s", limit.as_secs_f32())]
     Timeout { limit: Duration },
     /// The server accepted no connection in time, so it was asked nothing.
     #[error("no connection within {} s", limit.as_secs_f32())]
     NoConnection { limit: Duration },
     /// It was too long.
-    #[error("an answer of more than {limit} bytes: no block is that large")]
+    #[error("the response exceeds the limit of {limit} bytes")]
     TooLong { limit: u64 },
     /// No connection, or no TLS.
     #[error(transparent)]
@@ -327,7 +329,7 @@ impl Endpoint {
         match location.and_then(|location| location.parse::<Uri>().ok()) {
             Some(uri) if uri.host().is_some() => shown(&uri),
             Some(_) => "another path on the same server".to_owned(),
-            None => "an address that it does not name".to_owned(),
+            None => "an unspecified location".to_owned(),
         }
     }
 

@@ -106,8 +106,8 @@ impl Transaction {
             0x7e => (Some(0x7e), vec![source, from, to, mint, value, gas, is_system, input]),
             0x7d => return Ok([&[0x7d], &data.0[..]].concat()),
             other => {
-                let way = "pass the block as an SSZ envelope or as the answer of engine_getPayload, which have the transactions encoded";
-                return Err(format!("type {other:#x} is not known here: {way}"));
+                let way = "pass the block as an SSZ envelope or as a response of engine_getPayload, because both contain encoded transactions";
+                return Err(format!("type {other:#x} is not supported. To work around this, {way}"));
             }
         };
         let fields: Result<Vec<_>, _> = fields.into_iter().collect();
@@ -259,7 +259,7 @@ mod tests {
             json!([{"type": "0x7e", "sourceHash": "00".repeat(32), "from": "00".repeat(20), "gas": "0x0", "input": "0x"},
             {"type": "0x3", "input": "0x"}]),
         );
-        assert!(blob.starts_with("transaction 1: type 0x3 is not known here"), "{blob}");
+        assert!(blob.starts_with("transaction 1: type 0x3"), "{blob}");
         assert!(error(json!([{"input": "0x"}])).starts_with("transaction 0: missing field `nonce`"));
         assert!(error(json!([{"isSystemTx": "0x2"}])).contains("expected true or false"));
         assert!(error(json!([7])).contains("expected a transaction"));

@@ -11,15 +11,15 @@ const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum TextError {
-    #[error("a compressed file: unpack it first, with {program}")]
+    #[error("the file is compressed. Decompress it first with {program}")]
     Compressed { program: &'static str },
-    #[error("the file is empty: what should have written it may have failed")]
+    #[error("the file is empty. Check whether the command that created it failed")]
     Empty,
-    #[error("a page of HTML{}: something else answered", titled(title))]
+    #[error("the file is an HTML page{}, probably an error page from a proxy or another web server", titled(title))]
     Page { title: String },
-    #[error("line {line} is a conflict marker of git: choose one side first")]
+    #[error("line {line} is a Git conflict marker. Resolve the merge conflict first")]
     Conflict { line: usize },
-    #[error("not text: expected UTF-8 or UTF-16 with a byte order mark, found other bytes at offset {offset}")]
+    #[error("invalid text encoding at byte {offset} (expected UTF-8, or UTF-16 with a byte order mark)")]
     Encoding { offset: usize },
 }
 
@@ -146,7 +146,12 @@ impl Read for Utf16 {
 impl Utf16 {
     /// Decodes the next units; false at the end.
     fn decode(&mut self) -> io::Result<bool> {
-        let invalid = || io::Error::new(io::ErrorKind::InvalidData, "not UTF-16, though it begins so");
+        let invalid = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the file starts with a UTF-16 byte order mark, but is not valid UTF-16",
+            )
+        };
         let mut bytes = Vec::new();
         (&mut self.source).take(2 * UNITS as u64).read_to_end(&mut bytes)?;
         let (pairs, rest) = bytes.as_chunks::<2>();
@@ -198,7 +203,7 @@ mod tests {
         assert_eq!(decode_text(b"\x1f\x8b\x08"), Err(TextError::Compressed { program: "gunzip" }));
         assert_eq!(decode_text(b"\xef\xbb\xbf \n"), Err(TextError::Empty));
         let error = decode_text(b"<!DOCTYPE html>\n<html><Title a='b'>502\n Bad Gateway</title>").unwrap_err();
-        assert_eq!(error.to_string(), "a page of HTML (\"502 Bad Gateway\"): something else answered");
+        assert_eq!(error, TextError::Page { title: "502 Bad Gateway".to_owned() });
         assert_eq!(decode_text(b"ab\xff"), Err(TextError::Encoding { offset: 2 }));
         assert_eq!(decode_text(b"\xff\xfea"), Err(TextError::Encoding { offset: 2 }));
     }

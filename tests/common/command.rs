@@ -54,8 +54,8 @@ fn check_severities(output: &Output) {
     }
     for line in [&output.stdout, &output.stderr].into_iter().flat_map(|text| text.split(|byte| *byte == b'\n')) {
         let text = String::from_utf8_lossy(line);
-        let mut words = text.split_whitespace();
-        if let (Some(severity @ ("error" | "warning" | "note")), Some(id)) = (words.next(), words.next()) {
+        let headline = text.trim_start().split_once("]:").and_then(|(start, _)| start.split_once('['));
+        if let Some((severity @ ("error" | "warning" | "note"), id)) = headline {
             judge_severity(severity, id);
         }
     }

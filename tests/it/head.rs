@@ -66,7 +66,7 @@ fn the_head_of_a_chain_that_goes_on_is_refused() {
         let output = generate(&["--execution-rpc", &url, "--no-hash-check"], &[]);
         let error = text(&output.stderr);
         assert_eq!(output.status.code(), Some(code), "{error}");
-        assert_eq!(error.contains("block 101 came after block 100"), code == 1, "{error}");
+        assert_eq!(error.contains("block 101") && error.contains("block 100"), code == 1, "{error}");
         assert_eq!(error.contains("hint: ") && error.contains("handover"), code == 1, "{error}");
     }
     let url = server(vec![made(100)]);
@@ -81,8 +81,8 @@ fn this_machine_is_asked_without_the_proxy_that_others_need() {
     assert!(text(&output.stdout).contains(HASH), "{}", text(&output.stderr));
     let other = generate(&["--execution-rpc", "http://192.0.2.1/key"], &[("HTTP_PROXY", "http://u:p@127.0.0.1:1")]);
     let error = text(&other.stderr);
-    assert!(error.contains("asking http://192.0.2.1/...: "), "{error}");
-    assert!(error.contains("(through the proxy http://127.0.0.1:1)"), "{error}");
+    assert!(error.contains("http://192.0.2.1/..."), "{error}");
+    assert!(error.contains("http://127.0.0.1:1"), "{error}");
 }
 
 #[test]
@@ -95,8 +95,8 @@ fn no_variable_turns_the_check_of_the_hash_off() {
     let refused = generate(&["--unsafe-head", path], &[("OP_CONDUCTOR_INIT_NO_HASH_CHECK", "true")]);
     assert_eq!(refused.status.code(), Some(2));
     let error = text(&refused.stderr);
-    assert!(error.contains(&format!("\nerror: --unsafe-head {path}: block 100 claims the hash {HASH}")), "{error}");
-    assert!(error.starts_with("warning: the variable OP_CONDUCTOR_INIT_NO_HASH_CHECK has no effect"), "{error}");
+    assert!(error.contains(&format!("\nerror: --unsafe-head {path}: ")) && error.contains(HASH), "{error}");
+    assert!(error.starts_with("warning: ") && error.contains("OP_CONDUCTOR_INIT_NO_HASH_CHECK"), "{error}");
     assert!(error.contains("hint: ") && error.contains("--no-hash-check"), "{error}");
     assert!(generate(&["--unsafe-head", path, "--no-hash-check"], &[]).status.success());
 }
@@ -108,7 +108,7 @@ fn a_header_that_is_none_is_not_repeated() {
             generate(&["--execution-rpc", "http://127.0.0.1:1", "--rpc-header", "A: b", "--rpc-header", header], &[]);
         let error = text(&output.stderr);
         assert_eq!(output.status.code(), Some(2), "{error}");
-        assert!(error.starts_with("error: --rpc-header: header 2: expected 'Name: value'"), "{error}");
+        assert!(error.starts_with("error: --rpc-header: header 2"), "{error}");
         assert!(!error.contains("cret"), "{error}");
     }
 }
@@ -145,10 +145,10 @@ fn a_url_and_headers_can_be_in_files() {
     }
     let wrong = file("wrong", "X-Key: secret\nno header of secret\n");
     for (flag, value, expected) in [
-        ("--execution-rpc", "@absent".to_owned(), "--execution-rpc: reading absent"),
-        ("--execution-rpc", file("two", "http://127.0.0.1:1\nhttp://127.0.0.1:1"), "expected one line, found 2"),
-        ("--execution-rpc", file("empty", "\n"), "is empty"),
-        ("--rpc-header", wrong, "--rpc-header: header 2: expected 'Name: value'"),
+        ("--execution-rpc", "@absent".to_owned(), "absent: No such file"),
+        ("--execution-rpc", file("two", "http://127.0.0.1:1\nhttp://127.0.0.1:1"), "/two: "),
+        ("--execution-rpc", file("empty", "\n"), "/empty"),
+        ("--rpc-header", wrong, "--rpc-header: header 2"),
     ] {
         let more = if flag == "--rpc-header" { &["--execution-rpc", "http://127.0.0.1:1"][..] } else { &[] };
         let output = generate(&[&[flag, &value], more].concat(), &[]);
@@ -178,13 +178,13 @@ fn a_block_that_op_conductor_cannot_store_whole_is_taken_with_a_warning() {
         let output = generate(&["--unsafe-head", &format!("{VECTORS}/v3-isthmus.{form}")], &[]);
         let told = text(&output.stderr);
         assert!(output.status.success(), "{form}: {told}");
-        assert!(told.starts_with("warning: this chain never had a withdrawal"), "{form}: {told}");
+        assert!(told.starts_with("warning: "), "{form}: {told}");
     }
 }
 
 #[test]
 fn each_variable_of_a_proxy_counts_and_no_proxy_excepts_a_host() {
-    let through = "(through the proxy http://127.0.0.1:1)";
+    let through = "http://127.0.0.1:1";
     let ask = |variables: &[(&str, &str)]| {
         text(&generate(&["--execution-rpc", "http://client.invalid:8545"], variables).stderr)
     };
@@ -193,10 +193,10 @@ fn each_variable_of_a_proxy_counts_and_no_proxy_excepts_a_host() {
         let asked = ask(&[proxy]);
         assert!(asked.contains(through), "{name}: {asked}");
         let asked = ask(&[proxy, ("NO_PROXY", "client.invalid")]);
-        assert!(asked.contains("asking http://client.invalid") && !asked.contains(through), "{name}: {asked}");
+        assert!(asked.contains("http://client.invalid") && !asked.contains(through), "{name}: {asked}");
     }
     let asked = ask(&[("HTTPS_PROXY", "http://127.0.0.1:1")]);
-    assert!(asked.contains("asking http://client.invalid") && !asked.contains(through), "it is for https: {asked}");
+    assert!(asked.contains("http://client.invalid") && !asked.contains(through), "it is for https: {asked}");
 }
 
 /// The server's certificate is of a company's own authority. curl takes it with the same variable.

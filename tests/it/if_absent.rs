@@ -9,6 +9,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use insta::assert_snapshot;
 use op_conductor_init::raft::LogType;
 use op_conductor_init::state::{StateDir, lock};
 
@@ -63,6 +64,18 @@ impl Volume {
         (code, (stdout + &stderr).split_whitespace().collect::<Vec<_>>().join(" "))
     }
 
+    /// Runs the init container, which must succeed, and returns its JSON output.
+    fn start_json(&self, only: &str, more: &[&str]) -> serde_json::Value {
+        let (code, output) = self.start(only, &[more, &["--format", "json"]].concat());
+        assert_eq!(code, 0, "{output}");
+        serde_json::from_str(&output).unwrap()
+    }
+
+    /// Replaces the temporary directory in `output` with a fixed name.
+    fn without_path(&self, output: &str) -> String {
+        output.replace(self.0.path().to_str().unwrap(), "VOLUME")
+    }
+
     /// Gives the volume the directory of a server that ran in a cluster of `members`, with more entries of its last leader.
     fn has_run(&self, id: &str, members: &[&str], entries: &[(u64, (LogType, Vec<u8>))]) {
         let cluster = Cluster::new();
@@ -79,10 +92,10 @@ impl Volume {
 enum Expected {
     /// Status 0, and the server is generated.
     Generated,
-    /// Status 0, nothing is touched, and this is said.
-    Left(&'static str),
-    /// Status 1, nothing is touched, and this is advised.
-    Refused(&'static str),
+    /// Status 0, nothing is touched, and the state is reported.
+    Left,
+    /// Status 1, nothing is touched, and the error has a hint.
+    Refused,
 }
 use Expected::{Generated, Left, Refused};
 
@@ -92,7 +105,7 @@ type Case = (&'static str, fn(&Volume), &'static [&'static str], Expected);
 const CASES: &[Case] = &[
     ("no directory", |it| fs::remove_dir(it.data()).unwrap(), &["--first-start"], Generated),
     ("an empty volume", |_| {}, &["--first-start"], Generated),
-    ("an empty volume, and nobody says whether the cluster has run", |_| {}, &[], Refused("--first-start")),
+    ("an empty volume, and nobody says whether the cluster has run", |_| {}, &[], Refused),
     ("a new volume with lost+found", |it| fs::create_dir(it.of("lost+found")).unwrap(), &["--first-start"], Generated),
     ("an empty directory of the server", |it| fs::create_dir(it.of("a")).unwrap(), &["--first-start"], Generated),
     (
@@ -111,7 +124,7 @@ const CASES: &[Case] = &[
         "the log of a fork of op-conductor",
         |it| fs::create_dir_all(it.of("a/raft-wal")).unwrap(),
         &["--first-start"],
-        Refused("a fork of op-conductor keeps it there"),
+        Refused,
     ),
     (
         "a first generation that was killed before it decided anything",
@@ -139,9 +152,9 @@ const CASES: &[Case] = &[
         },
         // Without it the state is opened, which refuses too.
         &["--dry-run"],
-        Refused("give it the mode 0700 and run this again"),
+        Refused,
     ),
-    ("generated", |it| assert_eq!(it.generate(&["--only", "a"]).0, 0), &[], Left("has not run yet")),
+    ("generated", |it| assert_eq!(it.generate(&["--only", "a"]).0, 0), &[], Left),
     (
         "run, and beside it another server's generation was killed half-way",
         |it| {
@@ -151,33 +164,28 @@ const CASES: &[Case] = &[
             interrupt(&it.data(), &[("b", &other.of("b"))]);
         },
         &[],
-        Left("last entry 4"),
+        Left,
     ),
     (
         "generated, and the flags have another term since",
         |it| assert_eq!(it.generate(&["--only", "a"]).0, 0),
         &["--initial-term", "9"],
-        Left("has its state already"),
+        Left,
     ),
     (
         "generated, and the flags have another address since",
         |it| assert_eq!(it.generate(&["--only", "a"]).0, 0),
         &["--nodes", "a.example:50050,b.new:50050,c.example:50050", "--server-ids", "a,b,c"],
-        Left("If no server of this cluster has run yet"),
+        Left,
     ),
-    ("has run", |it| it.has_run_as_planned("a"), &[], Left("term 2, last entry 4")),
+    ("has run", |it| it.has_run_as_planned("a"), &[], Left),
     (
         "has run, and the execution client is down",
         |it| it.has_run_as_planned("a"),
         &["--execution-rpc", "http://127.0.0.1:1"],
-        Left("term 2, last entry 4"),
+        Left,
     ),
-    (
-        "has run, and nobody answers",
-        |it| it.has_run_as_planned("a"),
-        &["--peer-rpc", "http://127.0.0.1:1"],
-        Left("term 2, last entry 4"),
-    ),
+    ("has run, and nobody answers", |it| it.has_run_as_planned("a"), &["--peer-rpc", "http://127.0.0.1:1"], Left),
     (
         "has run, with a snapshot",
         |it| {
@@ -185,7 +193,7 @@ const CASES: &[Case] = &[
             snapshot(&it.of("a"), 2, 1);
         },
         &[],
-        Left("block 100"),
+        Left,
     ),
     (
         "has run, on another disk",
@@ -195,7 +203,7 @@ const CASES: &[Case] = &[
             symlink("../disk", it.of("a")).unwrap();
         },
         &[],
-        Left("term 2, last entry 4"),
+        Left,
     ),
     (
         "has run, with leftovers of calls and lost+found",
@@ -206,32 +214,17 @@ const CASES: &[Case] = &[
             fs::create_dir(it.of("lost+found")).unwrap();
         },
         &[],
-        Left("term 2, last entry 4"),
+        Left,
     ),
-    (
-        "has run, and the flags name a new server",
-        |it| it.has_run_as_planned("a"),
-        &ONE_MORE,
-        Left("conductor_addServerAsVoter"),
-    ),
+    ("has run, and the flags name a new server", |it| it.has_run_as_planned("a"), &ONE_MORE, Left),
     (
         "has run, and its address was changed on the leader",
         |it| it.has_run_as_planned("a"),
         &["--nodes", "a.old:50050,b.example:50050,c.example:50050", "--server-ids", "a,b,c"],
-        Left("The cluster has a at a.example:50050"),
+        Left,
     ),
-    (
-        "was removed from the cluster",
-        |it| it.has_run("a", ABC, &[(2, noop()), (2, members(&["b", "c"]))]),
-        &[],
-        Left("conductor_addServerAsVoter"),
-    ),
-    (
-        "was added later, and removed again",
-        |it| it.has_run("a", &["b", "c"], &[(2, noop()), (2, noop())]),
-        &[],
-        Left("conductor_addServerAsVoter"),
-    ),
+    ("was removed from the cluster", |it| it.has_run("a", ABC, &[(2, noop()), (2, members(&["b", "c"]))]), &[], Left),
+    ("was added later, and removed again", |it| it.has_run("a", &["b", "c"], &[(2, noop()), (2, noop())]), &[], Left),
     (
         "op-conductor was started on an empty directory",
         |it| {
@@ -240,33 +233,33 @@ const CASES: &[Case] = &[
             fs::rename(empty.0.path().join("a"), it.of("a")).unwrap();
         },
         &[],
-        Refused("--first-start"),
+        Refused,
     ),
     (
         "all share a directory, and the others have run",
         |it| ["b", "c"].iter().for_each(|id| it.has_run_as_planned(id)),
         &["--first-start"],
-        Refused("start the servers that have their state"),
+        Refused,
     ),
     (
         "the others have run without it",
         |it| ["b", "c"].iter().for_each(|id| it.has_run(id, &["b", "c"], &[(2, noop())])),
         &[],
-        Left("conductor_addServerAsVoter"),
+        Left,
     ),
     (
         "the server has another id than before",
         |it| it.has_run("b", &["x", "b", "y"], &[(2, noop())]),
         &["--first-start"],
-        Refused("keep its old id"),
+        Refused,
     ),
     (
         "a cluster of one server shares its directory with a new one",
         |it| it.has_run("b", &["b"], &[(2, noop())]),
         &[],
-        Left("conductor_addServerAsVoter"),
+        Left,
     ),
-    ("the volume of another server", |it| it.has_run_as_planned("b"), &[], Refused("mount this server's own volume")),
+    ("the volume of another server", |it| it.has_run_as_planned("b"), &[], Refused),
     (
         "the generated state of another server",
         |it| {
@@ -274,31 +267,26 @@ const CASES: &[Case] = &[
             fs::rename(it.of("b"), it.of("a")).unwrap();
         },
         &[],
-        Refused("mount this server's own volume"),
+        Refused,
     ),
-    (
-        "the state of another cluster",
-        |it| it.has_run("a", &["x", "y", "z"], &[(2, noop())]),
-        &[],
-        Refused("mount this server's own volume"),
-    ),
+    ("the state of another cluster", |it| it.has_run("a", &["x", "y", "z"], &[(2, noop())]), &[], Refused),
     (
         "the state of a cluster at other addresses",
         |it| it.has_run_as_planned("a"),
         &["--nodes", "a.other:1,b.other:1,c.other:1", "--server-ids", "a,b,c"],
-        Refused("recover plan --set"),
+        Refused,
     ),
     (
         "the state of another network",
         |it| assert_eq!(it.generate(&["--only", "a", "--network", "one"]).0, 0),
         &["--network", "two"],
-        Refused("correct --network"),
+        Refused,
     ),
     (
         "generated, and the network is the same",
         |it| assert_eq!(it.generate(&["--only", "a", "--network", "one"]).0, 0),
         &["--network", "one"],
-        Left("has not run yet"),
+        Left,
     ),
     (
         "the log is missing",
@@ -307,7 +295,7 @@ const CASES: &[Case] = &[
             fs::remove_file(it.of("a/raft-log.db")).unwrap();
         },
         &[],
-        Refused("If no server leads: change nothing"),
+        Refused,
     ),
     (
         "term and vote are missing",
@@ -316,7 +304,7 @@ const CASES: &[Case] = &[
             fs::remove_file(it.of("a/raft-stable.db")).unwrap();
         },
         &[],
-        Refused("If no server leads: change nothing"),
+        Refused,
     ),
     (
         "the log has no byte",
@@ -325,7 +313,7 @@ const CASES: &[Case] = &[
             fs::write(it.of("a/raft-log.db"), "").unwrap();
         },
         &[],
-        Refused("If no server leads: change nothing"),
+        Refused,
     ),
     (
         "the log is cut off",
@@ -334,7 +322,7 @@ const CASES: &[Case] = &[
             File::options().write(true).open(it.of("a/raft-log.db")).unwrap().set_len(9000).unwrap();
         },
         &[],
-        Refused("If no server leads: change nothing"),
+        Refused,
     ),
     (
         "both metas are zero",
@@ -345,7 +333,7 @@ const CASES: &[Case] = &[
             fs::write(it.of("a/raft-stable.db"), bytes).unwrap();
         },
         &[],
-        Refused("BOLT-002"),
+        Refused,
     ),
     (
         "the databases are exchanged",
@@ -356,9 +344,9 @@ const CASES: &[Case] = &[
             fs::rename(it.of("a/x"), it.of("a/raft-stable.db")).unwrap();
         },
         &[],
-        Refused("If no server leads: change nothing"),
+        Refused,
     ),
-    ("only snapshots are left", |it| snapshot(&it.of("a"), 9, 2), &[], Refused("If no server leads: change nothing")),
+    ("only snapshots are left", |it| snapshot(&it.of("a"), 9, 2), &[], Refused),
     (
         "a restore was killed half-way",
         |it| {
@@ -368,7 +356,7 @@ const CASES: &[Case] = &[
             interrupt(&it.data(), &[("a", &other.of("a"))]);
         },
         &[],
-        Refused("run the interrupted command again"),
+        Refused,
     ),
     (
         "compact was killed half-way",
@@ -379,7 +367,7 @@ const CASES: &[Case] = &[
             interrupt(&it.of("a"), &[("raft-log.db", &other.of("a/raft-log.db"))]);
         },
         &[],
-        Refused("run the interrupted command again"),
+        Refused,
     ),
     (
         "the volume is mounted one level too low",
@@ -391,9 +379,9 @@ const CASES: &[Case] = &[
             fs::remove_dir(it.of("a")).unwrap();
         },
         &[],
-        Refused("the directory above the server's own"),
+        Refused,
     ),
-    ("a file has the server's name", |it| fs::write(it.of("a"), "x").unwrap(), &[], Refused("move it away")),
+    ("a file has the server's name", |it| fs::write(it.of("a"), "x").unwrap(), &[], Refused),
     (
         "other files are in the server's directory",
         |it| {
@@ -401,7 +389,7 @@ const CASES: &[Case] = &[
             fs::write(it.of("a/jwt.hex"), "key").unwrap();
         },
         &[],
-        Refused("move it away"),
+        Refused,
     ),
     (
         "only the description of another cluster is there",
@@ -410,7 +398,7 @@ const CASES: &[Case] = &[
             fs::remove_dir_all(it.of("a")).unwrap();
         },
         &["--first-start"],
-        Refused("move it away"),
+        Refused,
     ),
 ];
 
@@ -424,6 +412,7 @@ fn content(path: &Path) -> std::collections::BTreeMap<String, Vec<u8>> {
 #[test]
 fn each_kind_of_state_has_its_status_and_its_advice() {
     let mut wrong = Vec::new();
+    let mut outputs = String::new();
     for (name, make, more, expected) in CASES {
         let volume = Volume::new();
         make(&volume);
@@ -433,16 +422,23 @@ fn each_kind_of_state_has_its_status_and_its_advice() {
         let is_right = match expected {
             Generated => {
                 let again = volume.start("a", more);
-                code == 0 && volume.of("a/raft-log.db").is_file() && again.0 == 0 && again.1.contains("has not run yet")
+                code == 0
+                    && volume.of("a/raft-log.db").is_file()
+                    && again.0 == 0
+                    && again.1.contains(volume.of("a").to_str().unwrap())
             }
-            Left(words) => code == 0 && is_same && output.contains(words),
-            Refused(words) => code == 1 && is_same && output.contains(words),
+            Left => code == 0 && is_same,
+            Refused => code == 1 && is_same && output.contains("hint: "),
         };
+        if !matches!(expected, Generated) {
+            outputs += &format!("## {name}\n{}\n\n", volume.without_path(&output));
+        }
         if !is_right || output.contains("--force") || output.contains("panicked") {
             wrong.push(format!("{name}: status {code}, {}\n{output}", if is_same { "untouched" } else { "changed" }));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert_snapshot!(outputs);
 }
 
 /// What the link leads to may be a volume that isn't mounted yet, with the server's state.
@@ -451,7 +447,7 @@ fn a_link_that_leads_nowhere_is_no_free_place() {
     let volume = Volume::new();
     symlink("../disk", volume.of("a")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
-    assert!(code != 0 && output.contains("looking at"), "{code}: {output}");
+    assert!(code != 0 && output.contains("(os error"), "{code}: {output}");
     assert!(volume.of("a").is_symlink() && !volume.0.path().join("disk").exists());
 }
 
@@ -461,7 +457,7 @@ fn peers_that_are_not_there_are_named_at_a_first_start() {
     let (code, output) = volume.start("a", &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"]);
     assert!(code == 0 && volume.of("a/raft-log.db").is_file(), "{code}: {output}");
     assert!(
-        output.contains("note: --peer-state: looking at /nowhere/B: No such file") && output.contains("/nowhere/C:")
+        output.contains("note: --peer-state: ") && output.contains("/nowhere/B:") && output.contains("/nowhere/C:")
     );
 }
 
@@ -470,7 +466,7 @@ fn a_server_beside_that_cannot_be_looked_at_may_have_run() {
     let volume = Volume::new();
     symlink("b", volume.of("b")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
-    assert!(code != 0 && output.contains("looking at"), "{code}: {output}");
+    assert!(code != 0 && output.contains("(os error"), "{code}: {output}");
     assert!(!volume.of("a").exists());
 }
 
@@ -479,8 +475,8 @@ fn a_server_that_runs_is_read_without_its_locks() {
     let volume = Volume::new();
     volume.has_run_as_planned("a");
     let _held = lock(&[StateDir::new(volume.of("a"))], Duration::ZERO).unwrap();
-    let (code, output) = volume.start("a", &[]);
-    assert!(code == 0 && output.contains("last entry 4"), "{output}");
+    assert_snapshot!(volume.without_path(&volume.start("a", &[]).1));
+    assert_eq!(volume.start_json("a", &[])["outcome"], "kept");
 }
 
 #[test]
@@ -534,7 +530,8 @@ fn members_in_another_order_and_spelling_are_the_same() {
     assert_eq!(volume.generate(&["--only", "a"]).0, 0);
     let flags = ["--nodes", "c.example:50050,A.example.:50050,b.example:50050", "--server-ids", "c,a,b"];
     let (code, output) = volume.start("a", &flags);
-    assert!(code == 0 && output.ends_with("generated, and has not run yet"), "{output}");
+    assert!(code == 0 && output.starts_with("OK: "), "{output}");
+    assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
 }
 
 #[test]
@@ -544,7 +541,8 @@ fn a_lost_volume_stays_empty_while_another_server_leads() {
     for first_start in [&["--first-start"][..], &[]] {
         let volume = Volume::new();
         let (code, output) = volume.start("a", &[&["--peer-rpc", silent, "--peer-rpc", &url], first_start].concat());
-        assert!(code == 0 && output.contains("b leads") && output.contains("a is a member"), "{code}: {output}");
+        assert_eq!(code, 0, "{output}");
+        assert_snapshot!("lost_volume", output.replace(&url, "URL"));
         assert!(content(&volume.data()).is_empty());
     }
 }
@@ -556,8 +554,11 @@ fn a_server_that_is_added_gets_no_state_and_the_call_that_adds_it() {
         let volume = Volume::new();
         let (code, output) = volume.start("d", &[&["--peer-rpc", &url], more].concat());
         let address = if more.is_empty() { "<host:port>" } else { "d.example:50050" };
-        let call = format!("conductor_addServerAsVoter with \"d\", \"{address}\", 0");
-        assert!(code == 0 && output.contains(&call), "{code}: {output}");
+        let call = format!("\"d\", \"{address}\", 0");
+        assert!(
+            code == 0 && output.contains("conductor_addServerAsVoter") && output.contains(&call),
+            "{code}: {output}"
+        );
         assert!(content(&volume.data()).is_empty());
     }
 }
@@ -588,7 +589,7 @@ fn when_nobody_answers_the_operator_says_whether_it_is_the_first_start() {
     let volume = Volume::new();
     let peers = ["--peer-rpc", "http://127.0.0.1:1,http://127.0.0.1:2"];
     let (code, output) = volume.start("a", &peers);
-    assert!(code == 1 && output.contains("--first-start") && output.contains("restore a backup"), "{output}");
+    assert!(code == 1 && output.contains("--first-start") && output.contains("recover --help"), "{output}");
     assert!(content(&volume.data()).is_empty());
     let (code, output) = volume.start("a", &[&peers[..], &["--first-start"]].concat());
     assert_eq!(code, 0, "{output}");
@@ -602,7 +603,7 @@ fn a_server_that_cannot_be_asked_may_be_running() {
     let url = format!("http://{}", listener.local_addr().unwrap());
     let volume = Volume::new();
     let (code, output) = volume.start("a", &["--first-start", "--peer-rpc", "http://127.0.0.1:1", "--peer-rpc", &url]);
-    assert!(code == 1 && output.contains("could not be asked") && output.contains("no_proxy"), "{code}: {output}");
+    assert!(code == 1 && output.contains(&url) && output.contains("no_proxy"), "{code}: {output}");
     assert!(content(&volume.data()).is_empty());
 }
 
@@ -615,8 +616,7 @@ fn peers_without_a_leader_are_those_of_a_first_start_or_are_waited_for() {
     // An election goes on, and ends.
     let url = conductor(ABC, &["", "", "b"]);
     let volume = Volume::new();
-    let (code, output) = volume.start("a", &["--peer-rpc", &url]);
-    assert!(code == 0 && output.contains("b leads"), "{output}");
+    assert_eq!(volume.start_json("a", &["--peer-rpc", &url])["leader"], "b");
 }
 
 #[test]
@@ -628,7 +628,7 @@ fn the_directories_of_other_servers_say_whether_the_cluster_has_run() {
     other.has_run_as_planned("b");
     let (code, output) = volume.start("a", &[&peer[..], &["--first-start"]].concat());
     // None leads: an empty server must not be the one that completes a quorum.
-    assert!(code == 1 && output.contains("start the servers that have their state"), "{output}");
+    assert!(code == 1 && output.contains(other.of("b").to_str().unwrap()), "{output}");
     assert!(content(&volume.data()).is_empty());
 }
 
@@ -639,7 +639,7 @@ fn another_server_whose_state_cannot_be_read_may_have_run() {
     fs::write(other.of("b/raft-log.db"), "").unwrap();
     let peers = other.data();
     let (code, output) = volume.start("a", &["--first-start", "--peer-state", peers.to_str().unwrap()]);
-    assert!(code == 1 && output.contains("start the servers that have their state"), "{code}: {output}");
+    assert!(code == 1 && output.contains(other.of("b").to_str().unwrap()), "{code}: {output}");
     assert!(content(&volume.data()).is_empty());
 }
 
@@ -720,7 +720,8 @@ fn the_leaders_generated_state_is_no_other_servers() {
     assert_eq!(volume.generate(&["--only", "a"]).0, 0);
     fs::rename(volume.of("a"), volume.of("b")).unwrap();
     let (code, text) = volume.start("b", &[]);
-    assert!(code == 1 && text.contains("has the state of a, not of b"), "{text}");
+    assert_eq!(code, 1, "{text}");
+    assert_snapshot!(volume.without_path(&text));
     // Not the first of the members.
     let volume = Volume::new();
     for more in [&["--initial-leader", "b", "--first-start"][..], &["--initial-leader", "b"]] {
@@ -734,8 +735,9 @@ fn another_plan_is_told_until_the_server_has_run() {
     let volume = Volume::new();
     let told = |leader| {
         let (code, text) = volume.start("a", &["--initial-leader", leader]);
-        assert!(code == 0 && text.contains("nothing was changed"), "{text}");
-        text.contains("with other members or another leader")
+        assert_eq!(code, 0, "{text}");
+        assert_eq!(volume.start_json("a", &["--initial-leader", leader])["outcome"], "kept");
+        text.starts_with("WARNING: ") && text.contains("--first-start")
     };
     assert_eq!(volume.generate(&["--only", "a"]).0, 0);
     assert!(!told("a") && told("b"));

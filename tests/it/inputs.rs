@@ -1,6 +1,6 @@
 //! What people type, paste and save: each row of tests/inputs/rows.tsv is one input, the bash command that takes it, and its
-//! outcome. That is the name of a row with clean input whose answer it must get too, or `!` and words of the refusal, which
-//! writes nothing.
+//! outcome. That is the name of a row with clean input whose answer it must get too, or `refused`. A refusal writes
+//! nothing, and its message is in a snapshot.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -126,12 +126,11 @@ fn rows() -> Vec<Row> {
 /// Why the outcome is another one.
 fn judge(row: &Row, played: &Played, clean: &BTreeMap<&str, Played>) -> Option<String> {
     let Played { status, written, stdout, all } = played;
-    let is_right = match row.outcome.strip_prefix('!') {
-        Some(words) => [1, 2].contains(status) && written.is_empty() && all.contains(words),
-        None => {
-            let clean = &clean[row.outcome];
-            *status == 0 && *written == clean.written && (!written.is_empty() || *stdout == clean.stdout)
-        }
+    let is_right = if row.outcome == "refused" {
+        [1, 2].contains(status) && written.is_empty()
+    } else {
+        let clean = &clean[row.outcome];
+        *status == 0 && *written == clean.written && (!written.is_empty() || *stdout == clean.stdout)
     };
     let files: Vec<&String> = written.keys().collect();
     (!is_right)
@@ -164,6 +163,10 @@ fn what_people_type_paste_and_save_is_read_as_it_is_meant_or_refused_with_the_ca
     let played = play(&others);
     let wrong: Vec<String> = others.iter().filter_map(|row| judge(row, &played[row.name], &clean)).collect();
     assert!(wrong.is_empty(), "{} of {}:\n{}", wrong.len(), others.len(), wrong.join("\n"));
+
+    let refused = others.iter().filter(|row| row.outcome == "refused");
+    let messages: Vec<String> = refused.map(|row| format!("## {}\n{}", row.name, played[row.name].all)).collect();
+    insta::assert_snapshot!("refusals", messages.join("\n"));
 }
 
 /// Ids and paths that hold line ends, commands for GitHub, and marks that turn the writing around.

@@ -60,15 +60,18 @@ fn what_the_file_leaves_open_is_asked_for() {
     let dir = temp_dir();
     fs::write(dir.path().join("config.toml"), CONFIG).unwrap();
     let members = ["--members", "config.toml"];
-    for (more, expected) in [
-        (&[][..], "the file names no leader\nhint: --initial-leader ID"),
-        (&["--initial-leader", "a"], "it has several networks: one, two\nhint: --network NAME"),
-        (&["--initial-leader", "a", "--network", "x"], "there is no network \"x\", only one, two"),
-        (&["--initial-leader", "c", "--network", "one"], "--initial-leader: \"c\" is a nonvoter"),
-        (&["--initial-leader", "a", "--network", "one", "--nonvoters", "x"], "--nonvoters: \"x\" is not one"),
+    let mut errors = String::new();
+    for more in [
+        &[][..],
+        &["--initial-leader", "a"],
+        &["--initial-leader", "a", "--network", "x"],
+        &["--initial-leader", "c", "--network", "one"],
+        &["--initial-leader", "a", "--network", "one", "--nonvoters", "x"],
     ] {
         let (code, stderr) = generate(dir.path(), "new", &[&members[..], more].concat());
-        assert!(code == 2 && stderr.contains(expected), "{more:?}: {stderr}");
+        assert_eq!(code, 2, "{more:?}: {stderr}");
+        errors += &stderr;
     }
+    insta::assert_snapshot!(errors);
     assert!(!dir.path().join("new").exists());
 }

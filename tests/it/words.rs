@@ -42,7 +42,16 @@ fn info_marks_who_differs_and_what_is_unknown() {
     let log = [noops(2, 3), vec![(3, block(99)), (3, block(100))], noops(3, 2)].concat();
     it.server("a", 3, ABC, &log).server("b", 3, ABC, &log).server("c", 2, ABC, &noops(2, 3));
     it.snapshot("a", 6, 3, 1, ABC);
-    let all = said(&it, &["info --state-dir .", "info --state-dir a --entries 3", "info --state-dir c --entries 0"]);
+    let all = said(
+        &it,
+        &[
+            "info --state-dir .",
+            "info --state-dir . --verbose",
+            "info --state-dir a --entries 3",
+            "info --state-dir a --entries 3 --verbose",
+            "info --state-dir c --entries 0",
+        ],
+    );
     wreck_log(&it, "b");
     it.blank("d", 2);
     let change = members_with_suffrage(&[("a", Suffrage::Voter), ("e", Suffrage::Nonvoter)]);
@@ -64,11 +73,10 @@ fn stats_of_a_log_with_many_terms_count_the_older_ones() {
     assert_snapshot!(lines.join("\n"));
 }
 
-/// What `verify` advises, with these flags.
+/// Returns the output of `verify` with these flags, under a title.
 fn advised(title: &str, it: &Cluster, flags: &str) -> String {
     let text = said(it, &[&format!("verify {flags}")]);
-    let (_, advice) = text.split_once("What to do: ").unwrap_or_else(|| panic!("{text}"));
-    format!("## {title}: {}", advice.replace("-- stderr\n", ""))
+    format!("## {title}\n{}", text.replace("-- stderr\n", ""))
 }
 
 #[test]

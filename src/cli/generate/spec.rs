@@ -21,8 +21,8 @@ impl Options {
         let file = self.members.as_ref().map(|path| members::read(MEMBERS, path)).transpose()?;
         let described = file.as_ref().map_or(Ok(Described::default()), |file| file.described().map_err(of_file))?;
         let Some(leader) = self.initial_leader.as_deref().or(described.leader.as_deref()) else {
-            let error = anyhow!("{MEMBERS}: {}: the file names no leader", path.display());
-            return Err(Failure::unable(error).hint("--initial-leader ID names the first leader"));
+            let error = anyhow!("{MEMBERS}: {}: the file does not specify an initial leader", path.display());
+            return Err(Failure::unable(error).hint("add --initial-leader ID"));
         };
         let term = self.initial_term.map(Term).or(described.initial_term).unwrap_or(Term(1));
         let election = self.election.or(described.election).unwrap_or(Election::Named);

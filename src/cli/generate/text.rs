@@ -1,129 +1,220 @@
-//! The answer for people, on one screen: what was written, the next steps, and what to know before them.
+//! The text output of `generate`: the result, the servers, the next steps and the warnings.
 
 use super::Options;
+use crate::cli::next_steps::{Step, next_steps};
 use crate::cli::replaced::kept_text;
-use crate::cli::text::{filled, listed, path_word};
+use crate::cli::text::{ResultWord, count, fields, filled, narrow_table, paragraph, result_line};
 use crate::cluster::{CLUSTER_FILE, Election};
 use crate::generate::{Change, Generated};
 use crate::payload::Head;
-use crate::plan::{NodePlan, Plan, Role};
+use crate::plan::{Plan, Role};
 use crate::raft::{Log, LogType};
 
+/// Renders the output of a run. A dry run has no `outcome`.
 pub(super) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
-    let Some(outcome) = outcome else { return first_election(plan) + &dry_run(plan, options) };
-    let place = options.output_dir.display();
-    let is_written = |change: &Change| *change == Change::Written;
-    if !outcome.nodes.iter().chain([&outcome.cluster_file]).any(is_written) {
-        return filled("", 0, &format!("Nothing was changed: {place} has this very state already."));
+    let Some(outcome) = outcome else { return dry_run(plan, options) };
+    let destination = destination(plan, options);
+    let written_count = outcome.nodes.iter().filter(|change| **change == Change::Written).count();
+    if written_count == 0 && outcome.cluster_file != Change::Written {
+        return result_line(
+            ResultWord::Ok,
+            &format!("the same state already exists in {destination}. Nothing changed."),
+        );
     }
-    let servers = || plan.spec().configuration().servers.iter().zip(&outcome.nodes);
-    let ids = |wanted: bool| -> Vec<&str> {
-        servers().filter(|(_, change)| is_written(change) == wanted).map(|(server, _)| server.id.as_str()).collect()
+
+    let summary = if written_count == 0 {
+        format!("wrote only {CLUSTER_FILE} in {destination}")
+    } else {
+        format!("generated Raft state for {} in {destination}", servers_of_total(written_count, outcome.nodes.len()))
     };
-    let (written, left) = (ids(true), ids(false));
-    let what = if written.is_empty() { CLUSTER_FILE.to_owned() } else { listed(&written) };
-    let from = head_of(plan).map_or_else(String::new, |head| format!(", from block {} ({})", head.number, head.hash));
-    let network = plan.spec().network().map_or_else(String::new, |network| format!(" for {network}"));
-    let left = if left.is_empty() { String::new() } else { format!(" Not written: {}.", listed(&left)) };
-    let first = filled("", 0, &format!("Written to {place}{network}: {what}{from}.{left}"));
-    let kept = outcome.replaced.as_deref().map(kept_text).unwrap_or_default();
-    [first, first_election(plan), steps(plan, options), warnings(plan, options), kept].concat()
+    let mut sections = vec![result_line(ResultWord::Ok, &summary), server_table(plan, &outcome.nodes)];
+    sections.extend(head_of(plan).as_ref().map(head_fields));
+    sections.push(next_steps(&steps(plan)));
+    sections.extend(diagnostics(plan, options));
+    sections.extend(outcome.replaced.as_deref().map(kept_text));
+    sections.join("\n")
 }
 
-/// Who can win it.
-fn first_election(plan: &Plan<'_>) -> String {
-    let (spec, leader) = (plan.spec(), &plan.spec().leader().id);
-    let text = match spec.election() {
-        Election::Open => "Any voter may win the first election.".to_owned(),
-        Election::Named if spec.configuration().voters().count() == 1 => format!("{leader} leads."),
-        Election::Named => format!("Only {leader} can lead first: if it never starts, nobody leads."),
-    };
-    filled("", 0, &text) + "\n"
+/// Returns the output directory, followed by the network if the cluster names one.
+fn destination(plan: &Plan<'_>, options: &Options) -> String {
+    let directory = options.output_dir.display();
+    match plan.spec().network() {
+        Some(network) => format!("{directory} (network {network})"),
+        None => directory.to_string(),
+    }
 }
 
-/// The block that the plan seeds.
+/// Returns `3 servers`, or `1 of 3 servers`.
+fn servers_of_total(selected: usize, total: usize) -> String {
+    let all = count(total as u64, "server", "servers");
+    if selected == total { all } else { format!("{selected} of {all}") }
+}
+
+/// Returns the unsafe head that the generated state contains.
 fn head_of(plan: &Plan<'_>) -> Option<Head> {
-    plan.payload().and_then(|payload| Head::peek(payload).ok())
+    Head::peek(plan.payload()?).ok()
 }
 
-fn steps(plan: &Plan<'_>, options: &Options) -> String {
-    let (members, leader) = (plan.spec().configuration(), plan.spec().leader());
-    let storage = path_word(&options.output_dir);
-    let flags =
-        format!("       --raft.storage.dir={storage}\n       --raft.server.id=<server id> --raft.bootstrap=false");
-    let step = |number: usize, text: &str| filled(&format!("  {number}. "), 5, text);
-    let place = step(1, "Put each server's directory into its --raft.storage.dir.");
+fn head_fields(head: &Head) -> String {
+    fields(&[("Unsafe head", format!("block {}", head.number)), ("", head.hash.to_string())])
+}
+
+/// Renders one row per server. The column STATE appears only if a server is not written.
+fn server_table(plan: &Plan<'_>, changes: &[Change]) -> String {
+    let is_partial = changes.iter().any(|change| *change != Change::Written);
+    let mut header = vec!["SERVER", "ROLE", "ADDRESS"];
+    if is_partial {
+        header.push("STATE");
+    }
+    let mut rows = Vec::new();
+    for ((server, role), change) in plan.roles().zip(changes) {
+        let role = role_name(role, plan.spec().election());
+        let mut row = vec![server.id.clone(), role.to_owned(), server.address.clone()];
+        if is_partial {
+            row.push(change_name(*change).to_owned());
+        }
+        rows.push(row);
+    }
+    narrow_table(&header, rows)
+}
+
+fn role_name(role: Role, election: Election) -> &'static str {
+    match (role, election) {
+        (Role::Nonvoter, _) => "nonvoter",
+        (_, Election::Open) => "voter",
+        (Role::Leader, Election::Named) => "initial leader",
+        (Role::Follower(_), Election::Named) => "follower",
+    }
+}
+
+fn change_name(change: Change) -> &'static str {
+    match change {
+        Change::Written => "new",
+        Change::Unchanged => "unchanged",
+        Change::Skipped => "skipped",
+    }
+}
+
+fn steps(plan: &Plan<'_>) -> Vec<Step> {
+    let mut steps = vec![Step::new("Copy each server's directory into its --raft.storage.dir.")];
     if let Some(head) = head_of(plan) {
-        let number = head.number;
-        let still =
-            format!("Leave sequencing stopped: each execution client must be at block {number} or at its parent.");
-        let start = step(3, "Start op-conductor on all servers, in any order, with");
-        return format!("Next steps\n{place}{}{start}{flags}\n", step(2, &still));
+        steps.push(Step::new(format!(
+            "Keep sequencing stopped. Every execution client must be at block {} or at its parent block.",
+            head.number
+        )));
     }
-    // The server that sequences now joins last: the others must be a quorum.
-    let voters = members.voters().count();
-    if voters <= members.quorum() {
-        let few = format!("Stop sequencing: a chain that runs can be moved to three servers, and not to {voters}.");
-        let again = step(2, "Generate again with the chain's last block: --execution-rpc URL.");
-        return format!("Next steps\n{}{again}", step(1, &few));
-    }
-    let start = step(2, "Start op-conductor on the new servers only, with");
-    let when = step(3, &format!("When {} leads, a new server, `handover` moves the chain to it.", leader.id));
-    let last = step(4, "As that page says, take --paused out of all flags, and add the old server.");
-    let title = "Next steps, for a chain that runs on one sequencer (docs/guides/migrate-to-ha.md)";
-    format!("{title}\n{place}{start}{flags} --paused\n{when}{last}")
+    let election = match plan.spec().election() {
+        Election::Named => format!("{} must be running for the first election.", plan.spec().leader().id),
+        Election::Open => "Any voter can win the first election.".to_owned(),
+    };
+    steps.push(Step::new(format!("Start every op-conductor with --raft.bootstrap=false.\n{election}")));
+    steps
 }
 
-fn warnings(plan: &Plan<'_>, options: &Options) -> String {
-    let mut text = "Generate all servers or none: a server that has run would forget its blocks.".to_owned();
+/// Returns the warnings and notes that follow the next steps.
+fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
+    let mut diagnostics = Vec::new();
+    if plan.payload().is_none() {
+        diagnostics.push(missing_head_warning(plan, options));
+    }
     if options.only.is_some() {
-        text += " --only is safe if every server's directory is made with the same flags.";
+        let note = "note: generate the other servers with the same flags. Do not use this state in a cluster that \
+            has already run, because the cluster could lose blocks.";
+        diagnostics.push(filled("", 2, note));
     }
     if plan.spec().election() == Election::Open {
-        text += " Start none with --raft.bootstrap=true: on an empty disk it would take itself for the only member, and blocks be lost, until a member has changed.";
+        let note = "note: with --election open, never start a server with --raft.bootstrap=true. Until the first \
+            membership change, a server that bootstraps on an empty disk acts as the only member, and blocks can be \
+            lost.";
+        diagnostics.push(filled("", 2, note));
     }
-    format!("\n{}", filled("", 0, &text))
+    diagnostics
 }
 
+fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
+    // An init container runs again at every start, so it must never be given --force.
+    let stopped_chain = if options.absent.if_absent {
+        "move the generated state of all servers elsewhere, and generate again with --execution-rpc URL"
+    } else {
+        "run generate again with --execution-rpc URL --force"
+    };
+    let members = plan.spec().configuration();
+    // In a migration, the running sequencer joins last, so the other voters must form a quorum.
+    let live_chain = if members.voters().count() > members.quorum() {
+        "start op-conductor with --paused, on the new servers only, and follow docs/guides/migrate-to-ha.md"
+    } else {
+        "stop sequencing first, because a migration without downtime requires at least 3 voters"
+    };
+    let headline = "warning[PAY-002]: no unsafe head. The cluster will elect a leader, but will not produce blocks.";
+    [
+        filled("", 2, headline),
+        filled("  New or stopped chain: ", 24, stopped_chain),
+        filled("  Live chain:           ", 24, live_chain),
+    ]
+    .concat()
+}
+
+/// Renders the state that each server would start with.
 fn dry_run(plan: &Plan<'_>, options: &Options) -> String {
-    let head = head_of(plan)
-        .map(|head| filled("", 0, &format!("The state has block {} ({}).", head.number, head.hash)) + "\n");
-    let nodes: String = plan.nodes().map(|node| node_table(&node, options)).collect();
-    let why = match plan.spec().election() {
-        Election::Named => {
-            "what the cluster appends gets later terms than a server reaches that is bootstrapped anew on an empty disk, so that raft never takes the two for one."
+    let mut changes = Vec::new();
+    let mut entry_rows = Vec::new();
+    let mut vote_rows = Vec::new();
+    for node in plan.nodes() {
+        let id = &node.server.id;
+        let is_skipped = options.only.as_ref().is_some_and(|only| only != id);
+        changes.push(if is_skipped { Change::Skipped } else { Change::Written });
+        for entry in &node.entries {
+            let content = entry_content(entry, node.role).to_owned();
+            let kind = entry.kind.to_string().to_lowercase();
+            entry_rows.push(vec![id.clone(), entry.index.to_string(), entry.term.to_string(), kind, content]);
         }
-        Election::Open => "it is the initial term, the only one in the logs.",
-    };
-    let (current, next) = (plan.final_term(), plan.final_term().0.saturating_add(1));
-    let term = format!("Why CurrentTerm is {current}: {why} The first election is held in term {next}.");
-    head.unwrap_or_default() + &nodes + &filled("", 0, &term)
+        let stable = node.stable_state();
+        let vote = match stable.vote() {
+            Some((term, _)) => format!("{}, in term {term}", plan.spec().leader().id),
+            None => "none".to_owned(),
+        };
+        vote_rows.push(vec![id.clone(), stable.term().to_string(), vote]);
+    }
+
+    let selected_count = changes.iter().filter(|change| **change == Change::Written).count();
+    let summary = format!(
+        "dry run, nothing written. Plan for {} in {}",
+        servers_of_total(selected_count, changes.len()),
+        destination(plan, options)
+    );
+    let mut sections = vec![result_line(ResultWord::Ok, &summary), server_table(plan, &changes)];
+    sections.extend(head_of(plan).as_ref().map(head_fields));
+    sections.push(narrow_table(&["SERVER", "INDEX", "TERM", "TYPE", "CONTENT"], entry_rows));
+    sections.push(narrow_table(&["SERVER", "CURRENT TERM", "LAST VOTE"], vote_rows));
+    sections.push(election_explanation(plan));
+    sections.extend(diagnostics(plan, options));
+    sections.join("\n")
 }
 
-fn node_table(node: &NodePlan<'_>, options: &Options) -> String {
-    let (id, address, stable) = (&node.server.id, &node.server.address, node.stable_state());
-    let role = match node.role {
-        Role::Leader => "initial leader".to_owned(),
-        Role::Follower(number) => format!("follower {number}"),
-        Role::Nonvoter => "nonvoter".to_owned(),
-    };
-    let skipped = if options.only.as_ref().is_some_and(|only| only != id) { ", skipped (--only)" } else { "" };
-    let row =
-        |it: &Log<'_>| format!("  {:>5}  {:>5}  {:<13}  {}\n", it.index, it.term, it.kind, content(it, node.role));
-    let (rows, term) = (node.entries.iter().map(row).collect::<String>(), stable.term());
-    let vote =
-        stable.vote().map_or_else(|| "no vote".to_owned(), |(term, who)| format!("voted in term {term} for {who}"));
-    format!(
-        "{id} at {address} ({role}{skipped})\n  index   term  type           content\n{rows}  CurrentTerm {term}; {vote}\n\n"
-    )
-}
-
-fn content(log: &Log<'_>, role: Role) -> &'static str {
-    match log.kind {
-        LogType::Configuration if log.index.0 == 1 => "all servers",
-        LogType::Configuration if role == Role::Leader => "all servers; its term makes this the best log",
-        LogType::Configuration => "the same, but itself as a nonvoter: no campaign",
-        LogType::Command => "the unsafe head: sequencing starts on it",
+fn entry_content(entry: &Log<'_>, role: Role) -> &'static str {
+    match entry.kind {
+        LogType::Configuration if entry.index.0 == 1 || role == Role::Leader => "all members",
+        LogType::Configuration => "all members, itself as a nonvoter",
+        LogType::Command => "unsafe head",
         _ => "",
+    }
+}
+
+/// Explains which server can win the first election, and why the current term has its value.
+fn election_explanation(plan: &Plan<'_>) -> String {
+    let current_term = plan.final_term();
+    let first_term = current_term.0.saturating_add(1);
+    let leader = &plan.spec().leader().id;
+    match plan.spec().election() {
+        Election::Named => paragraph(&format!(
+            "Only {leader} can win the first election, in term {first_term}. Its log ends with the highest term, \
+             and a follower starts no election while its own log lists it as a nonvoter. The current term is set to \
+             {current_term} so that Raft cannot confuse the cluster's entries with those of a server that is \
+             bootstrapped again on an empty disk."
+        )),
+        Election::Open => paragraph(&format!(
+            "Any voter can win the first election, in term {first_term}. The current term is the initial term, \
+             {current_term}, because the logs contain no other term."
+        )),
     }
 }

@@ -47,7 +47,7 @@ type Values = BTreeMap<String, Value>;
 struct Value {
     /// Trimmed.
     text: OsString,
-    /// `the variable NAME`, or the key and its file.
+    /// `the environment variable NAME`, or the key and its file.
     from: String,
 }
 
@@ -56,7 +56,7 @@ impl Environment {
         let ours = |(name, text): (OsString, OsString)| {
             let name = name.into_string().ok().filter(|name| name.starts_with(PREFIX) && !is_of_kubernetes(name))?;
             let text = text.as_bytes().trim_ascii();
-            let from = format!("the variable {name}");
+            let from = format!("the environment variable {name}");
             (!text.is_empty()).then(|| (name, Value { text: OsString::from_vec(text.to_vec()), from }))
         };
         Environment { sources: vec![variables.into_iter().filter_map(ours).collect()] }
@@ -80,7 +80,7 @@ impl Environment {
                 // A build without the gate can share the file of one with it.
                 let is_known = keys.iter().any(|known| names::upper(known) == name);
                 if !is_known && (cfg!(feature = "gate") || !name.starts_with("GATE_")) {
-                    let error = anyhow::anyhow!("{}: no flag is set by the key {key}", path.display());
+                    let error = anyhow::anyhow!("{}: unknown configuration key {key}", path.display());
                     first_failure.get_or_insert_with(|| Failure::unable(error).with_hint(nearest_key(&key, &keys)));
                 } else if !text.trim().is_empty() {
                     let from = format!("{key} in {}", path.display());
@@ -99,7 +99,7 @@ impl Environment {
     }
 
     /// Adds the values of flags that are not given: of variables, then of files. What counts more also counts more than the
-    /// values of flags that it conflicts with. Returns a line for each variable that has another name now.
+    /// values of flags that it conflicts with. Returns a note for each variable that was renamed or is ignored.
     pub(super) fn apply(&self, line: &mut Line<'_>) -> Vec<String> {
         let mut notes = Vec::new();
         for source in self.sources.iter().filter(|source| !source.is_empty()) {
@@ -112,11 +112,31 @@ impl Environment {
                     line.add(flag.arg, text, Some(value.from.clone()));
                 }
                 if flag.old.as_ref() == Some(variable) {
-                    notes.push(format!("note: the variable {variable} is now called {}", flag.variables[0]));
+                    notes.push(format!(
+                        "note: the environment variable {variable} still works, but its new name is {}",
+                        flag.variables[0]
+                    ));
                 }
             }
         }
+        notes.extend(self.ignored_force_note(line));
         notes
+    }
+
+    /// Returns a note if `OP_CONDUCTOR_INIT_FORCE`, which only `generate` reads, is set for another command that has
+    /// `--force`.
+    fn ignored_force_note(&self, line: &Line<'_>) -> Option<String> {
+        let general_name = format!("{PREFIX}FORCE");
+        let value = self.sources.iter().find_map(|source| source.get(&general_name))?;
+        let force = flags(&line.verbs).into_iter().find(|flag| flag.arg.get_long() == Some("force"))?;
+        if line.has(force.arg) || force.variables.contains(&general_name) {
+            return None;
+        }
+        Some(format!(
+            "note: {} is ignored, because it applies only to `generate`. For this command, pass --force or set {}",
+            value.from,
+            force.variables.first()?
+        ))
     }
 
     /// A line for each variable that no flag of any verb has.
@@ -128,8 +148,8 @@ impl Environment {
         known.extend(all_flags(command).into_iter().flat_map(|flag| flag.variables.into_iter().chain(flag.old)));
         let warning = |name: &String| {
             let nearest = nearest(known.iter(), |other| strsim::jaro_winkler(suffix(name), suffix(other)));
-            let hint = nearest.map_or_else(String::new, |other| format!("; the nearest name is {other}"));
-            format!("warning: the variable {name} has no effect: no flag has this name{hint}")
+            let hint = nearest.map_or_else(String::new, |other| format!(". Did you mean {other}?"));
+            format!("warning: the environment variable {name} is unknown and has no effect{hint}")
         };
         self.sources[0].keys().filter(|name| !known.contains(*name)).map(warning).collect()
     }
@@ -146,7 +166,7 @@ fn nearest_key(key: &str, keys: &[String]) -> Option<String> {
     let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
     let alike =
         |other: &str| strsim::jaro_winkler(key, other).max(strsim::jaro_winkler(&last(key), &last(other)) * 0.9);
-    nearest(keys.iter(), alike).map(|other| format!("the nearest key is {other}"))
+    nearest(keys.iter(), alike).map(|other| format!("did you mean {other}?"))
 }
 
 /// The name without the prefix, which all have.

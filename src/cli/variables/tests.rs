@@ -127,11 +127,21 @@ fn force_of_generate_forces_no_restore() {
 }
 
 #[test]
+fn force_of_generate_is_reported_only_where_it_is_ignored() {
+    let force = [("FORCE", "1")];
+    let (_, notes) = noted(&force, &["restore"]);
+    assert!(matches!(&notes[..], [note] if note.contains("OP_CONDUCTOR_INIT_RESTORE_FORCE")), "{notes:?}");
+    for words in [&["generate"][..], &["generate", "--if-absent"], &["restore", "--force"], &["info"]] {
+        assert_eq!(noted(&force, words).1, Vec::<String>::new(), "{words:?}");
+    }
+    assert_eq!(noted(&[("FORCE", "1"), ("RESTORE_FORCE", "1")], &["restore"]).1, Vec::<String>::new());
+}
+
+#[test]
 fn a_name_of_0_1_0_works_after_those_of_today_and_is_noted() {
     let (words, notes) = noted(&[("DRY_RUN", "1")], &["generate"]);
     assert_eq!(words[1], "--dry-run=1");
-    let note = "note: the variable OP_CONDUCTOR_INIT_DRY_RUN is now called OP_CONDUCTOR_INIT_GENERATE_DRY_RUN";
-    assert_eq!(notes, [note]);
+    assert!(matches!(&notes[..], [note] if note.ends_with("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN")), "{notes:?}");
     let (words, notes) = noted(&[("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")], &["generate"]);
     assert_eq!((words[1].as_str(), notes), ("--dry-run=0", Vec::new()));
     // It was `generate` alone that had it.
@@ -159,12 +169,8 @@ fn a_directory_of_backups_needs_no_flag() {
 #[test]
 fn a_name_that_means_nothing_is_reported_with_the_nearest_one() {
     let warnings = |name| environment(&[(name, "x")]).warnings(&crate::cli::command());
-    assert_eq!(
-        warnings("VERIFY_EXPECTED"),
-        [
-            "warning: the variable OP_CONDUCTOR_INIT_VERIFY_EXPECTED has no effect: no flag has this name; the nearest name is OP_CONDUCTOR_INIT_VERIFY_EXPECT"
-        ]
-    );
+    let [warning] = &warnings("VERIFY_EXPECTED")[..] else { panic!("expected one warning") };
+    assert_eq!(warning.matches("OP_CONDUCTOR_INIT_VERIFY_EXPECT").count(), 2, "both names appear: {warning}");
     assert_eq!(warnings("QQQ").len(), 1);
     for name in ["LOG_LEVEL", "STATE_DIR", "RESTORE_FORCE", "SERVICE_HOST", "PORT_80_TCP"] {
         assert_eq!(warnings(name), Vec::<String>::new(), "{name}");
@@ -203,7 +209,7 @@ fn a_variable_goes_before_a_file_and_a_file_before_the_next() {
         ["[verify]\nstate-dir = 'own'\nexpect = 'first'", "state-dir = 'shared'\nexpect = 'second'\nformat = 'json'"];
     let added = with_files(&[("STATE_DIR", "a")], &files, &["verify"]).unwrap();
     let expected = [
-        ("--state-dir=a", "the variable OP_CONDUCTOR_INIT_STATE_DIR"),
+        ("--state-dir=a", "the environment variable OP_CONDUCTOR_INIT_STATE_DIR"),
         ("--expect=first", "verify.expect in 0.toml"),
         ("--format=json", "format in 1.toml"),
     ];
@@ -216,9 +222,11 @@ fn a_variable_goes_before_a_file_and_a_file_before_the_next() {
 #[test]
 fn a_key_that_sets_no_flag_is_an_error_with_the_nearest_one() {
     let error = |text: &str| with_files(&[], &[text], &["verify"]).unwrap_err();
-    let expected = "error: 0.toml: no flag is set by the key verify.ignored\nhint: the nearest key is verify.ignore";
-    assert_eq!(error("[verify]\nignored = ['PAY-002']"), expected);
-    assert!(error("ignore = ['PAY-002']").ends_with("hint: the nearest key is verify.ignore"));
+    let misspelt = error("[verify]\nignored = ['PAY-002']");
+    let (message, hint) = misspelt.split_once("\nhint: ").unwrap();
+    assert!(message.starts_with("error: 0.toml: ") && message.contains("verify.ignored"), "{message}");
+    assert!(hint.contains("verify.ignore") && !hint.contains("verify.ignored"), "{hint}");
+    assert!(error("ignore = ['PAY-002']").contains("verify.ignore"));
     assert!(error("[restore]\nallow = ['GUARD-001']").contains("restore.allow"), "guards are overridden by hand");
     // Also in a build without the gate, which can't know its flags.
     assert_eq!(with_files(&[], &["gate.target = 'v0.9.4'"], &["verify"]), Ok(Vec::new()));

@@ -63,12 +63,12 @@ fn a_block_is_asked_for_once_with_its_transactions() {
 #[test]
 fn each_way_to_fail_says_so() {
     assert!(reason(http("403 Forbidden", "go away\nplease")).ends_with("HTTP status 403: go away"));
-    assert!(reason(http("200 OK", "<html>")).contains("not JSON"));
-    assert!(reason(http("200 OK", r#"{"result":null}"#)).contains("no such block"));
+    assert!(reason(http("200 OK", "<html>")).contains("line 1 column 1"));
+    assert!(reason(http("200 OK", r#"{"result":null}"#)).contains(&JsonError::NoBlock.to_string()));
     let error = r#"{"error":{"code":-32601,"message":"method not found"}}"#;
     assert!(reason(http("400 Bad Request", error)).contains("error -32601: method not found"));
     assert!(reason(http("200 OK", r#"{"error":"no"}"#)).contains(r#"error 0: "no""#));
-    assert!(reason(String::new()).contains("asking http://127.0.0.1:"));
+    assert!(reason(String::new()).contains("http://127.0.0.1:"));
     let nobody = Endpoint::new("http://127.0.0.1:1", []).unwrap();
     assert!(matches!(nobody.block(BlockId::Latest), Err(Error::Rpc(RpcError::Exchange { .. }))));
 }
@@ -94,11 +94,9 @@ fn a_redirect_is_not_followed_and_says_where_to() {
     let redirect =
         |to: &str| reason(format!("HTTP/1.1 307 Temporary Redirect\r\nLocation: {to}\r\nContent-Length: 0\r\n\r\n"));
     let elsewhere = redirect("https://user:word@other.example:8545/key?and=more");
-    assert!(
-        elsewhere.ends_with("the server redirects to https://other.example:8545/...: give that URL"),
-        "{elsewhere}"
-    );
-    assert!(redirect("/key").ends_with("the server redirects to another path on the same server: give that URL"));
+    assert!(elsewhere.contains("https://other.example:8545/..."), "{elsewhere}");
+    let same_server = redirect("/key");
+    assert!(same_server.contains("redirect") && !same_server.contains("key"), "{same_server}");
 }
 
 #[test]
@@ -158,7 +156,7 @@ fn an_answer_that_drips_ends_at_the_time_limit() {
     let mut endpoint = Endpoint::new(&url, []).unwrap();
     endpoint.timeout = Duration::from_millis(300);
     let error = endpoint.block(BlockId::Latest).unwrap_err().to_string();
-    assert!(error.ends_with("no complete answer within 0.3 s"), "{error}");
+    assert!(error.ends_with(&ExchangeError::Timeout { limit: Duration::from_millis(300) }.to_string()), "{error}");
     asked.join().unwrap();
 }
 
@@ -171,7 +169,7 @@ fn an_endless_answer_ends_at_the_length_limit() {
     let mut endpoint = Endpoint::new(&url, []).unwrap();
     endpoint.max_len = 1 << 16;
     let error = endpoint.block(BlockId::Latest).unwrap_err().to_string();
-    assert!(error.ends_with("an answer of more than 65536 bytes: no block is that large"), "{error}");
+    assert!(error.ends_with(&ExchangeError::TooLong { limit: 65_536 }.to_string()), "{error}");
     asked.join().unwrap();
 }
 
@@ -186,7 +184,7 @@ fn hostile_json_is_an_error() {
     };
     for json in [&deep, &nulls, "7", "\"text\"", "[]", "{}", "true", "{\"hash\":1}"] {
         let error = reason(result(json));
-        assert!(error.contains("JSON of no known form"), "{json:.40}: {error}");
+        assert!(error.contains(&JsonError::Unknown.to_string()), "{json:.40}: {error}");
     }
     for field in ["transactions", "hash", "number", "extraData", "withdrawals", "baseFeePerGas"] {
         for value in [&deep, &nulls, "{}", "-1", "\"0x\\u0000\"", "\"zz\""] {

@@ -160,18 +160,19 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
 
     life.event("a night with a backup");
     let output = life.night();
-    assert!(output.contains("Backed up to /backups/") && output.contains("1 kept"), "{output}");
+    assert!(output.contains("/backups/raft-backup-") && output.contains("kept 1"), "{output}");
 
     life.event("two pods at once");
     let (code, output) = life.try_init("op-conductor-2");
-    assert!(code == 0 && output.contains("has its state already"), "{output}");
+    assert!(code == 0 && output.contains("/op-conductor-2 "), "{output}");
     life.goes_on();
 
     life.event("a volume is lost, and the rest is alive");
     life.kill("op-conductor-2");
     life.lose_volume("op-conductor-2");
     let output = life.start(&["op-conductor-2"]);
-    assert!(output.contains("starts empty"), "{output}");
+    // The output names the peer that reported a leader, and has no steps for generated state.
+    assert!(output.contains("http://") && !output.contains("--raft.bootstrap"), "{output}");
     life.goes_on();
 
     life.event("scale up");
@@ -200,7 +201,7 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
     }
     for pod in all {
         let (code, output) = life.try_init(pod);
-        assert!(code == 1 && output.contains("restore a backup"), "{output}");
+        assert!(code == 1 && output.contains("--first-start") && output.contains("restore"), "{output}");
     }
     life.end();
 }

@@ -1,0 +1,52 @@
+//! The role that a server has according to its stored state.
+
+use crate::raft::{Configuration, Suffrage};
+use crate::state::Node;
+
+/// The role of a server, as far as its files show it. Files cannot prove which server is the leader now.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum StoredRole {
+    /// The state is unused, and only this server can win the first election.
+    InitialLeader,
+    /// The server starts no election until the initial leader has replaced its last entry.
+    Follower { initial_leader: Option<String> },
+    /// The server is a member, and has no special part in the next election.
+    Member(Suffrage),
+    /// The server is not in its stored configuration, or has none.
+    NotMember,
+    /// The log cannot be read.
+    Unknown,
+}
+
+/// Returns the role that the state of `node` gives it.
+pub(crate) fn stored_role(node: &Node) -> StoredRole {
+    if node.known_log().is_none() {
+        return StoredRole::Unknown;
+    }
+    let (Some(members), Some(latest)) = (node.members(), node.latest_configuration()) else {
+        return StoredRole::NotMember;
+    };
+    let Some(server) = members.configuration.server(&node.id) else { return StoredRole::NotMember };
+    if server.suffrage != Suffrage::Voter {
+        return StoredRole::Member(server.suffrage);
+    }
+
+    let voted_for = voted_for(node, &members.configuration);
+    if !latest.configuration.voters().any(|voter| voter.id == node.id) {
+        return StoredRole::Follower { initial_leader: voted_for };
+    }
+    // The initial leader is the only voter whose log ends in a later term without demoting a server.
+    let demotes_no_server = latest.configuration == members.configuration;
+    let ends_in_later_term = node.log.first.zip(node.log.last).is_some_and(|((_, first), (_, last))| last > first);
+    if node.is_planned() && demotes_no_server && ends_in_later_term && voted_for.as_ref() == Some(&node.id) {
+        return StoredRole::InitialLeader;
+    }
+    StoredRole::Member(Suffrage::Voter)
+}
+
+/// Returns the id of the member that `node` last voted for. Raft stores the candidate's address.
+pub(crate) fn voted_for(node: &Node, members: &Configuration) -> Option<String> {
+    let (_, address) = node.known_stable()?.vote()?;
+    let candidate = members.servers.iter().find(|server| server.address == address)?;
+    Some(candidate.id.clone())
+}
