@@ -115,6 +115,10 @@ cluster-differential N:
     oracle/build.sh 1.7.3 1.8.0
     CLUSTER_HISTORIES={{N}} cargo test --features gate --test oracle cluster_histories -- --nocapture
 
+# Run N random sequences of backup, corruption, prune, restore, compact, undo and recover against a model.
+random-operations N="200":
+    OPERATIONS_COUNT={{N}} cargo test --test it -- random_operations:: --nocapture
+
 # Test `salvage` on N corrupt logs and N corrupt stable stores (1,000 take about a minute).
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture
