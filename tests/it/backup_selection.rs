@@ -136,6 +136,26 @@ fn backup_reports_a_block_with_a_wrong_hash() {
 }
 
 #[test]
+fn restore_reports_a_backup_whose_date_is_corrupt_as_skipped() {
+    let backups = Backups::new();
+    let intact = backups.add(&cluster_at(101));
+    // The name of a backup has whole seconds, so the intact backup must be from an earlier second.
+    let first_second = jiff::Timestamp::now().as_second();
+    while jiff::Timestamp::now().as_second() == first_second {
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    let corrupt = backups.add(&cluster_at(104));
+    let manifest = backups.path(&corrupt, "manifest.json");
+    let mut content: Value = serde_json::from_slice(&fs::read(&manifest).unwrap()).unwrap();
+    content["created"] = json!("2020-01-01T00:00:00Z");
+    fs::write(manifest, content.to_string()).unwrap();
+
+    let (code, output, stderr) = backups.run("restore backups new --force");
+    assert_eq!((code, &output["plan"]["backup"]), (0, &json!(intact)), "{stderr}");
+    assert_eq!(output["skipped"].as_array().unwrap().len(), 1, "{output:#}");
+}
+
+#[test]
 fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
     let backups = Backups::new();
     let intact = backups.add(&cluster_at(101));
