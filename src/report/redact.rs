@@ -37,7 +37,7 @@ pub(crate) fn redact_url(url: &str) -> String {
 
 /// Redacts `user:password@host/key`, which is a URL without its scheme.
 fn redact_user_info(text: &str) -> String {
-    let Some((user_info, rest)) = text.rsplit_once('@') else { return text.to_owned() };
+    let Some((user_info, rest)) = text.rsplit_once('@') else { return redact_after_port(text) };
     let Some((user, _)) = user_info.split_once(':') else { return text.to_owned() };
     let is_image_digest = rest.starts_with("sha256:");
     if user.contains('/') || is_image_digest {
@@ -46,6 +46,21 @@ fn redact_user_info(text: &str) -> String {
     let opening_quotes = &user[..user.len() - user.trim_start_matches(['"', '\'', '`', '(']).len()];
     let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
     format!("{opening_quotes}{REDACTED}@{host}")
+}
+
+/// Redacts `host:port/key`, which is a URL without its scheme and user.
+fn redact_after_port(text: &str) -> String {
+    if let Some((authority, path)) = text.split_once('/')
+        && let Some((host, port)) = authority.rsplit_once(':')
+        && !host.is_empty()
+        && !path.is_empty()
+        // `registry:5000/image:tag` names a container image.
+        && !path.contains(':')
+        && port.parse::<u32>().is_ok()
+    {
+        return format!("{authority}/{REDACTED}");
+    }
+    text.to_owned()
 }
 
 /// Describes a TOML syntax error by its position. The library's own text quotes the line, which may contain a secret.
@@ -66,6 +81,7 @@ mod tests {
         for (text, expected) in [
             ("found 'ws://me:pass@host:1/key?a=b' here", "found 'ws://...@host:1/...' here"),
             ("reading https://host?key: no such file", "reading https://host/...: no such file"),
+            ("reading 127.0.0.1:8545/v2/key: no such file", "reading 127.0.0.1:8545/...: no such file"),
             ("http://me:pa/ss@host", "http://..."),
             ("http://me:p@ss@host/", "http://...@host/"),
             ("item \"me:pass@host:1/key\"", "item \"...@host:1\""),
