@@ -44,15 +44,28 @@ pub(super) fn subcommand<'a>(line: &Line<'a>) -> &'a str {
 
 fn write_where(line: &Line<'_>, failure: &Failure, should_write: impl Fn(&Path) -> bool) {
     let name = subcommand(line);
-    let junit_paths: Vec<PathBuf> = line.values_of("--junit").into_iter().map(PathBuf::from).collect();
+    let junit_paths = report_paths(line, "--junit");
     for path in junit_paths.iter().filter(|path| should_write(path)) {
         replace("--junit", path, junit::render(junit::failed(name, failure)));
     }
-    for path in line.values_of("--html").into_iter().map(PathBuf::from) {
+    for path in report_paths(line, "--html") {
         if should_write(&path) && !junit_paths.iter().any(|junit_path| is_one_file(junit_path, &path)) {
             replace("--html", &path, Ok(html::failure(name, failure)));
         }
     }
+}
+
+/// Returns the paths that were given for the report `flag`.
+fn report_paths(line: &Line<'_>, flag: &str) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = line.values_of(flag).into_iter().map(PathBuf::from).collect();
+    // Environment variables are applied to the command line only after its subcommand has been recognized.
+    if line.verbs.len() == 1 {
+        for subcommand in REPORTING {
+            let name = format!("OP_CONDUCTOR_INIT_{subcommand}_{}", flag.trim_start_matches('-'));
+            paths.extend(std::env::var_os(name.to_uppercase()).map(PathBuf::from));
+        }
+    }
+    paths
 }
 
 /// Writes a report. If that fails, an earlier report is removed, or else emptied: neither needs free space, and emptying needs no

@@ -72,7 +72,7 @@ fn every_spelling_of_a_failing_command_replaces_the_reports() {
 fn reports_that_variables_name_are_replaced() {
     let job = Job::new();
     let variables = [("OP_CONDUCTOR_INIT_VERIFY_JUNIT", FILES[0]), ("OP_CONDUCTOR_INIT_VERIFY_HTML", FILES[1])];
-    for line in ["status missing", "verify state --unknown"] {
+    for line in ["status missing", "verify state --unknown", "verfiy state"] {
         job.assert_fails(job.command(line).envs(variables));
     }
 }
