@@ -375,7 +375,7 @@ fn random(oracle: &mut Oracle<'_>, blocks: &[u8], seed: u64, scenario: Scenario)
         _ if !log.exists() || made["damage"] == "files exchanged" => {}
         0..3 if scenario == Scenario::TwoFaults => fs::remove_dir_all(state.join(&one)).unwrap(),
         _ if scenario == Scenario::TwoFaults => {
-            fs::File::options().write(true).open(log).unwrap().set_len(9000).unwrap()
+            fs::File::options().write(true).open(log).unwrap().set_len(9000).unwrap();
         }
         0 => flip_a_bit(&log),
         3 => fs::write(log, "").unwrap(),

@@ -61,7 +61,7 @@ impl StagePlan {
             match entry.old {
                 OldEntry::Absent => plan.removals.push(entry.name.clone()),
                 OldEntry::EmptyDirectory(attributes) => {
-                    plan.items.push(Item { path, content: Content::Directory, attributes })
+                    plan.items.push(Item { path, content: Content::Directory, attributes });
                 }
                 OldEntry::Kept => match plan.add_tree(&kept.path.join(&path), path, kept.is_inside_server) {
                     // The safety checks report an entry that was deleted from the kept directory.
@@ -99,7 +99,7 @@ impl StagePlan {
                 }
                 match kept.server_record(id) {
                     Some(record) if part == SNAPSHOTS_DIR => {
-                        self.add_snapshots(name, &current, &record.before, places)?
+                        self.add_snapshots(name, &current, &record.before, places)?;
                     }
                     _ => self.unchanged.push(name),
                 }
@@ -224,7 +224,7 @@ impl Item {
         match &self.content {
             Content::Directory => stage.files.create_dir(&self.path, 0o700)?,
             Content::Symlink { target } => {
-                stage.files.create_symlink(&self.path, target, owner_to_set(self.attributes))?
+                stage.files.create_symlink(&self.path, target, owner_to_set(self.attributes))?;
             }
             Content::File { source, .. } => {
                 let copying = IoError::when("copying", source);
