@@ -61,8 +61,8 @@ fn no_unsafe_head(headless: &[&Node], nodes: &[Node]) -> Finding {
         "the state contains no block and no snapshot"
     };
     let message = format!(
-        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. Releases without the \
-         upstream fix also crash at their first snapshot (optimism #13363)"
+        "{evidence}, so op-conductor will report \"no unsafe head\" and will not produce blocks. All known releases of \
+         op-conductor also crash at their first snapshot without a block (optimism #13363)"
     );
     let if_halted = if nodes.iter().any(Node::has_run) {
         "run `explain 'no unsafe head'` for the RPC calls that start sequencing. Do not generate this state again, \
