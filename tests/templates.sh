@@ -44,4 +44,4 @@ grep -q state-of-the-project "$place/log" || { cat "$place/log" >&2; exit 1; }
     --unsafe-head "$root/tests/vectors/payload/v3.ssz" --output-dir state-of-the-project >/dev/null
 git add --all
 play || { cat "$place/log" >&2; exit 1; }
-grep "Verdict: .* accepts " "$place/log"
+grep "OK: .* accepts " "$place/log"
