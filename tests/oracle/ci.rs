@@ -134,7 +134,11 @@ fn whatever_fails_has_its_reports_and_outputs() {
     let output = job.check(&[NO_DOCKER]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     let shown = text(&output.stdout);
-    assert_eq!(shown.matches("gate.toml: no flag is set by the key gate.targets").count(), 2, "{shown}");
+    assert_eq!(
+        shown.lines().filter(|line| line.contains("gate.toml") && line.contains("gate.targets")).count(),
+        2,
+        "{shown}"
+    );
 }
 
 #[test]

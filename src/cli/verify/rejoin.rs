@@ -167,12 +167,13 @@ pub(super) fn add_or_save(servers: &[String], damaged: &[String], may_be_new: bo
 /// server's. Otherwise it may be a storage directory, whose name is no server id.
 pub(super) fn without_state(id: Option<&str>, place: Place<'_>) -> WhatToDo {
     let id = id.unwrap_or(SERVER_ID);
-    let steps = [place.remove(id)].into_iter().chain(join(id, ADDRESS, place));
-    let condition = format!("the disk of {} is lost, and the other servers are running", one_line(id));
-    let mut situation = "if a volume is not mounted, mount it before op-conductor starts.".to_owned();
+    let mut remove = place.remove(id);
     if id == SERVER_ID {
-        situation += " In the steps below, replace SERVER_ID with the server's --raft.server.id.";
+        remove.text += " In all steps, replace SERVER_ID with the server's --raft.server.id.";
     }
+    let steps = [remove].into_iter().chain(join(id, ADDRESS, place));
+    let condition = format!("the disk of {} is lost, and the other servers are running", one_line(id));
+    let situation = "if a volume is not mounted, mount it before op-conductor starts.";
     advice(situation, only_if(&condition, steps))
 }
 
