@@ -116,6 +116,10 @@ cluster-differential N:
 salvage-attack N="1000":
     SALVAGE_COUNT={{N}} cargo test --test it -- salvage:: --nocapture
 
+# Run N random sequences of backup, corruption, prune, restore, compact, undo and recover against a model.
+random-operations N="200":
+    OPERATIONS_COUNT={{N}} cargo test --test it -- random_operations:: --nocapture
+
 # Let real op-conductors work for HOURS while all that the command does with their state is tried and compared (docs/TESTING.md).
 soak HOURS:
     SOAK_MINUTES="$(({{HOURS}} * 60))" SOAK_SEED="${SOAK_SEED:-$(date +%s)}" \

@@ -49,6 +49,7 @@ mod promises;
 mod prune;
 mod puts;
 mod quorum;
+mod random_operations;
 mod recover;
 mod recover_evidence;
 mod released;
