@@ -174,7 +174,7 @@ pub(super) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Fin
         let message = format!(
             "the current state {}, but the replaced state in {} has block {}. Committed blocks will be lost if this \
              server helps to elect a leader that lacks them",
-            now.map_or_else(|| "has no block".to_owned(), |now| format!("ends at block {}", now.number)),
+            now.map_or_else(|| "has no readable block".to_owned(), |now| format!("ends at block {}", now.number)),
             path.display(),
             had.number
         );
