@@ -14,10 +14,22 @@ pub(super) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>)
             None => all.push((finding, Vec::from_iter(node))),
         }
     }
-    let text = |(finding, nodes): (Finding, Vec<String>)| {
-        finding_text(&if nodes.is_empty() { finding } else { finding.in_node(&listed(&nodes)) })
-    };
-    all.into_iter().map(text).collect()
+    all.into_iter().map(|(finding, nodes)| finding_text(&locate_on_servers(finding, &nodes))).collect()
+}
+
+/// Returns the finding with a place that names `servers`. Only the file of a single server is shown as a path.
+fn locate_on_servers(mut finding: Finding, servers: &[String]) -> Finding {
+    match servers {
+        [] => finding,
+        [server] => finding.in_node(server),
+        _ => {
+            let location = match finding.place.file.take() {
+                Some(file) => format!("{file} on servers {}", listed(servers)),
+                None => format!("servers {}", listed(servers)),
+            };
+            finding.in_node(&location)
+        }
+    }
 }
 
 /// Returns the errors, or the warnings if there is no error.

@@ -102,7 +102,7 @@ impl Peers {
             let hint = "correct --peer-rpc. If the cluster is the right one and all its addresses have changed, correct --nodes instead";
             return unfit(format!("{url} belongs to another cluster (members: {})", members.join(", ")), hint);
         }
-        let wait = |why: String, hint| unfit(format!("{id} has no state, {why}"), hint);
+        let wait = |why: String, hint| unfit(format!("server {id} has no state, {why}"), hint);
         if let Some((Answer { url, members, .. }, leader)) = self.leader() {
             if leader == id {
                 let hint = "stop the other op-conductor that uses this server id, or wait until it has exited";

@@ -16,7 +16,7 @@ use crate::state::{self, Depth, Node, Part, Servers, StateDir, has_state, is_ser
 
 const MOVE_AWAY: &str =
     "if the contents of this path are no longer needed, move them elsewhere and run this command again";
-const OWN_VOLUME: &str = "mount this server's own volume. If its state is lost and the cluster has a leader, create an empty directory for the server, and the leader will replicate the log to it";
+const OWN_VOLUME: &str = "mount this server's own volume. If the server's state is lost and the cluster has a leader, create an empty directory for the server, and the leader will replicate the log to it";
 
 /// Content of a server's place.
 #[derive(Debug)]
@@ -89,11 +89,11 @@ pub(crate) fn servers_beside(id: &str, root: &Path) -> Result<Vec<Node>, Error> 
     match other.members().filter(|at| at.configuration.server(id).is_none()) {
         // With a directory for each server, this one's would be beside it.
         Some(at) if at.configuration.servers.len() > 1 => unfit(
-            format!("{has}, and {id} is not a member of that server's cluster"),
+            format!("{has}, and server {id} is not a member of that server's cluster"),
             "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
         ),
         None if !other.is_planned() => {
-            unfit(format!("{has}, which has already run, but no state for {id}"), OWN_VOLUME)
+            unfit(format!("{has}, which has already run, but no state for server {id}"), OWN_VOLUME)
         }
         _ => Ok(nodes),
     }
@@ -140,7 +140,10 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
     let Some(at) = node.members() else { return Ok(Place::Waiting(Box::new(node))) };
     let members = at.configuration.as_ref();
     if let Some(owner) = owner(&node).filter(|owner| owner != id) {
-        return unfit(format!("{path} contains state that was generated for {owner}, not for {id}"), OWN_VOLUME);
+        return unfit(
+            format!("{path} contains state that was generated for server {owner}, not for server {id}"),
+            OWN_VOLUME,
+        );
     }
     // All entries that had a server may be gone, and so may all servers that the cluster began with.
     let first = node.log.first_configuration.as_ref().map_or(members, |at| at.configuration.as_ref());
@@ -148,7 +151,10 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
         let ids: Vec<&str> = members.servers.iter().map(|server| server.id.as_str()).collect();
         let hint = "mount this server's own volume. If this server is meant to join that cluster, move the state elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter on the leader";
         return unfit(
-            format!("{path} contains the state of a cluster that does not include {id} (members: {})", ids.join(", ")),
+            format!(
+                "{path} contains the state of a cluster that does not include server {id} (members: {})",
+                ids.join(", ")
+            ),
             hint,
         );
     }
@@ -158,7 +164,10 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
         && !(node.has_run() && [members, first].iter().any(|members| have_common_member(members, flags)))
     {
         let hint = "mount this server's own volume, or correct the flags. If the addresses have changed permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`";
-        return unfit(format!("the state in {path} lists {id} at {found}, but the flags specify {address}"), hint);
+        return unfit(
+            format!("the state in {path} lists server {id} at {found}, but the flags specify {address}"),
+            hint,
+        );
     }
     // cluster.json is no state, but may say whose volume it is.
     let file = root.join(CLUSTER_FILE);

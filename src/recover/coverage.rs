@@ -92,11 +92,16 @@ impl Coverage {
             if unconfirmed.is_empty() {
                 return format!("No committed entry can be lost. {found}");
             }
-            return format!("Committed entries are kept unless the facts of {unconfirmed} come from a backup. {found}");
+            return format!(
+                "Committed entries are kept unless the `recover collect` output for {unconfirmed} comes from a backup. {found}"
+            );
         }
         let loss = format!("Entries after index {} may be lost.", base.index);
         if *voter_count == 0 {
-            return format!("{loss} The voters are unknown, because {} has no configuration.", base.input.facts.id);
+            return format!(
+                "{loss} The voters are unknown, because server {} has no configuration.",
+                base.input.facts.id
+            );
         }
         format!("{loss} {found}")
     }
@@ -119,13 +124,15 @@ pub(super) enum Exclusion {
     Empty,
     #[error("the state is freshly generated")]
     Generated,
-    #[error("the state is freshly recovered, but {source_id} has been used")]
+    #[error("the state is freshly recovered, but server {source_id} has been used")]
     RecoveredButUnused { source_id: String },
-    #[error("{source_id} has been recovered, and this server may have run on older state since")]
+    #[error("server {source_id} has been recovered, and this server may have run on older state since")]
     NotRecovered { source_id: String },
     #[error("the state was rolled back: {evidence}")]
     RolledBack { evidence: String },
-    #[error("the state was rolled back: {voter} voted for this server in term {term}, but its term is {own_term}")]
+    #[error(
+        "the state was rolled back: server {voter} voted for this server in term {term}, but its term is {own_term}"
+    )]
     LostCandidacy { voter: String, term: Term, own_term: Term },
 }
 

@@ -54,7 +54,7 @@ pub enum Error {
     #[error("the members are unknown, because the source server has no configuration")]
     NoConfiguration,
     /// The stored numbers are too close to 2^64.
-    #[error("{id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue")]
+    #[error("server {id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue")]
     NoRoom { id: String, index: Index, term: Term },
     /// The plan's index leaves no room.
     #[error(transparent)]
@@ -94,7 +94,7 @@ pub enum Error {
     RanAgain { id: String, path: PathBuf },
     /// A server without state, beside one that has run on the recovered state.
     #[error(
-        "{id} has no state, but {other} has run since the plan was applied, so {id} may have lost entries that it acknowledged"
+        "server {id} has no state, but server {other} has run since the plan was applied, so {id} may have lost entries that it acknowledged"
     )]
     Forgotten { id: String, other: String },
     /// The target has state that the plan doesn't know.

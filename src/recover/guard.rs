@@ -42,7 +42,7 @@ pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> 
     let hint = if base.input.facts.history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
     } else {
-        "add the current state of these servers to this command, as directories or with `recover collect`. If it is lost, pass --execution-rpc URL to continue from an execution client's latest block"
+        "add the current state of these servers to this command, as directories or with `recover collect`. If that state is lost, pass --execution-rpc URL to continue from an execution client's latest block"
     };
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
@@ -67,11 +67,12 @@ pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], 
         return None;
     }
     let message = format!(
-        "old state on {} can form a second cluster, or overwrite the recovered log at {}",
+        "the old state of the lost servers ({}) can form a second cluster, or overwrite the recovered log at {}",
         lost.join(", "),
         kept_addresses.join(", ")
     );
-    let hint = "wipe or isolate the lost servers, or give every member a new address that they cannot reach";
+    let hint =
+        "wipe or isolate the lost servers, or give every member a new address that the lost servers cannot reach";
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
@@ -82,10 +83,13 @@ pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Find
         return None;
     }
     let survivor = spec.configuration().voters().find(|voter| has_input(inputs, &voter.id))?;
-    let message =
-        format!("no state was found for the initial leader {leader}. If it cannot start, no leader can be elected");
-    let hint =
-        format!("unless {leader} is certain to start, pass {}", flag_with_value("--initial-leader", &survivor.id));
+    let message = format!(
+        "no state was found for the initial leader {leader}. If that server cannot start, no leader can be elected"
+    );
+    let hint = format!(
+        "unless server {leader} is certain to start, pass {}",
+        flag_with_value("--initial-leader", &survivor.id)
+    );
     Some(Finding::warning(FindingId::PlannedLeaderHasNoState, message).hint(hint))
 }
 
@@ -120,7 +124,7 @@ pub(super) fn replay_start(base: &Base<'_>, head: &Head) -> Option<Index> {
 
 /// Warns if the quorum depends on facts that may have been collected from a backup.
 pub(super) fn unknown_origin(coverage: &Coverage, base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
-    let message = "the facts were collected by a release that did not record whether they came from a backup";
+    let message = "this server's `recover collect` file was written by a release that did not record whether the state came from a backup";
     let hint = "run `recover collect` again with this release, on the server's own directory";
     let finding = Finding::warning(FindingId::RecoveryFactsOriginUnknown, message).hint(hint);
     coverage.unconfirmed_voters(base, inputs).into_iter().map(|id| finding.clone().in_node(id)).collect()
@@ -168,7 +172,7 @@ pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -
         return None;
     }
     let message = format!(
-        "the planned head is block {}, but {id} has block {highest}, which may have been committed",
+        "the planned head is block {}, but server {id} has block {highest}, which may have been committed",
         head.number
     );
     let hint = "pass --execution-rpc URL to continue from an execution client's latest block";

@@ -143,7 +143,7 @@ fn strangers<'a>(inputs: &'a [Input], base: &Base<'_>) -> Result<Vec<&'a Input>,
         if (index, first) == (Index(1), Index(1)) && !others.has_same_members(&members) {
             let (id, here, there) = (&base.input.facts.id, input.path.display(), base.input.path.display());
             let reason = format!(
-                "{here} belongs to another cluster than {id} in {there}, because the members in their first log entries differ"
+                "{here} belongs to a different cluster than {id} in {there}, because the members in their first log entries differ"
             );
             return Err(Error::TwoClusters { id: input.facts.id.clone(), reason });
         }

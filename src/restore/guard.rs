@@ -72,7 +72,8 @@ pub(super) fn ran_since(servers: &[&str]) -> Finding {
 
 /// Refuses an undo that would remove the state of a server, if that state may have been used.
 pub(super) fn state_removed(id: &str) -> Finding {
-    let message = format!("{id} had no state before the replacement, so the undo would remove its current state");
+    let message =
+        format!("server {id} had no state before the replacement, so the undo would remove its current state");
     Finding::error(FindingId::RestoreLosesEntries, message).in_node(id)
 }
 

@@ -57,7 +57,7 @@ pub enum Error {
         "found a Raft log in {store}, which this tool cannot read. Nothing was changed, because the bolt databases may be outdated"
     )]
     OtherStore { store: OtherStore },
-    #[error("{} is inside the server directory {}", path.display(), server.display())]
+    #[error("cannot write to {}, because {} is the directory of an existing server", path.display(), server.display())]
     Inside { path: PathBuf, server: PathBuf },
     #[error("{} is a backup, and backups cannot be modified", path.display())]
     Backup { path: PathBuf },

@@ -60,7 +60,7 @@ fn compare(description: &ClusterFile, nodes: &[Node], winners: Option<&[String]>
         && winners.iter().any(|id| *id != description.leader)
     {
         let message = format!(
-            "{CLUSTER_FILE} names {:?} as the initial leader, but the first election can be won by {}",
+            "{CLUSTER_FILE} names {:?} as the initial leader, but the stored logs let these servers win the first election: {}",
             description.leader,
             winners.join(", ")
         );

@@ -90,7 +90,7 @@ pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
         let (usual, usual_hash) = claims[position];
         for (node, hash) in claims.iter().filter(|(_, hash)| *hash != usual_hash) {
             let message = format!(
-                "the latest block, {number}, has hash {0} on this server but hash {2} on {1}, so one of the two \
+                "the latest block, {number}, has hash {0} on this server but hash {2} on server {1}, so one of the two \
                  blocks was never committed",
                 Hash(*hash),
                 usual.id,
@@ -116,7 +116,7 @@ pub(super) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
         let (usual, usual_crc) = checksums[position];
         for (node, meta) in snapshots.iter().filter(|(_, meta)| meta.crc != usual_crc) {
             let message = format!(
-                "the snapshot at index {index} (term {term}) differs from the snapshot of {} at the same index, so \
+                "the snapshot at index {index} (term {term}) differs from the snapshot of server {} at the same index, so \
                  the state of the two servers has diverged",
                 usual.id
             );

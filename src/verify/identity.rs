@@ -20,7 +20,7 @@ pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut seen: Vec<(&Node, Trace<'_>)> = Vec::new();
     for node in nodes {
         if let Some(id) = planned_for_other(node) {
-            let message = format!("this directory contains the state that was generated for {id}");
+            let message = format!("this directory contains the state that was generated for server {id}");
             findings.push(Finding::error(FindingId::DirectoryOfOtherServer, message).in_node(&node.id));
             continue;
         }
@@ -71,13 +71,14 @@ impl Trace<'_> {
 
     fn compare(&self, other: &Trace<'_>, id: &str) -> Option<Finding> {
         if let Some((name, _)) = self.files.iter().find(|file| other.files.contains(file)) {
-            let message = format!("this server and {id} share one {name} file, but each server needs its own database");
+            let message =
+                format!("this server and server {id} share one {name} file, but each server needs its own database");
             return Some(Finding::error(FindingId::DirectoryOfOtherServer, message));
         }
         let snapshot = self.snapshot.filter(|_| self.stable == other.stable);
         let snapshot = snapshot.filter(|meta| other.snapshot.is_some_and(|known| known.id == meta.id))?;
         let message = format!(
-            "this snapshot was taken in the same millisecond as the snapshot of {id}, so the directory may be a \
+            "this snapshot was taken in the same millisecond as the snapshot of server {id}, so the directory may be a \
              copy. If it is, this server has lost its own votes"
         );
         let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
@@ -97,7 +98,7 @@ pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut 
         let Some(known) = alike.or(only) else { continue };
         let message = format!(
             "this directory has no log entries and is not named after a member, so op-conductor was probably started \
-             with the wrong server id. The existing state belongs to {}",
+             with the wrong server id. The existing state belongs to server {}",
             known.id
         );
         let hint = format!(

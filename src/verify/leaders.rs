@@ -19,7 +19,7 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
         };
         let Some(node) = nodes.iter().find(is_short) else { continue };
         let message = format!(
-            "this server was the leader of term {term}, and {} has entry {} of that term, but this log ends at entry \
+            "this server was the leader of term {term}, and server {} has entry {} of that term, but this log ends at entry \
              {} of term {}. A leader stores each entry before it replicates it, so this log is outdated",
             newest.id,
             newest.last().0,
@@ -85,7 +85,7 @@ pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mu
         let matched = histories[position].matched(newest, history, node);
         if mine > Index(1) && matched < mine && theirs.0 <= matched.0.saturating_add(1) {
             let message = format!(
-                "the log starts at index {mine} and diverges from {} at that index. Raft needs the preceding entry \
+                "the log starts at index {mine} and diverges from the log of server {} at that index. Raft needs the preceding entry \
                  to repair the log, so this server cannot replicate from a leader that has the other log",
                 newest.id
             );

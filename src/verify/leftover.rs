@@ -37,7 +37,7 @@ pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
             return Vec::new();
         }
         let message = format!(
-            "this state is {blocks_behind} blocks behind {}, and its log ends before that server joined the cluster. \
+            "this state is {blocks_behind} blocks behind server {}, and its log ends before that server joined the cluster. \
              It may be a leftover copy from a cloned disk",
             newest.id
         );

@@ -139,7 +139,7 @@ pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Er
 pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
     for Odd { node, usual, index, term, .. } in find(logs)? {
         let message = format!(
-            "the log diverges from {} at this entry of term {term}, or at the entry before it. Raft will not detect \
+            "the log diverges from the log of server {} at this entry of term {term}, or at the entry before it. Raft will not detect \
              this, because it compares only the index and the term",
             nodes[usual].id
         );

@@ -58,20 +58,20 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
             None => add(
                 FindingId::ExpectedMemberMissing,
                 format!(
-                    "{id} ({address}) is an expected member, but is missing from the configuration at index {}",
+                    "server {id} ({address}) is an expected member, but is missing from the configuration at index {}",
                     at.index
                 ),
             ),
             Some(found) => {
                 if found.address != *address && canonical_address(&found.address) != canonical_address(address) {
                     let message =
-                        format!("{id} has the address {}, but the expected address is {address}", found.address);
+                        format!("server {id} has the address {}, but the expected address is {address}", found.address);
                     add(FindingId::UnexpectedAddress, message);
                 }
                 if found.suffrage != *suffrage {
                     add(
                         FindingId::UnexpectedSuffrage,
-                        format!("{id} is a {}, but is expected to be a {suffrage}", found.suffrage),
+                        format!("server {id} is a {}, but is expected to be a {suffrage}", found.suffrage),
                     );
                 }
             }
@@ -81,7 +81,9 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
     for Server { id, address, suffrage } in servers.iter().map(Arc::as_ref).filter(|it| !expected.contains(&*it.id)) {
         add(
             FindingId::UnexpectedMember,
-            format!("{id} ({address}, {suffrage}) is a cluster member, but is not in the list of expected members"),
+            format!(
+                "server {id} ({address}, {suffrage}) is a cluster member, but is not in the list of expected members"
+            ),
         );
     }
     found

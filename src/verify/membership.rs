@@ -172,7 +172,7 @@ pub(super) fn strangers(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding
             continue;
         }
         let message = format!(
-            "this server and {2} belong to different clusters, because their configurations (index {0} and index \
+            "this server and server {2} belong to different clusters, because their configurations (index {0} and index \
              {1}) have no member in common ({3})",
             first.index,
             usual.index,
@@ -243,8 +243,8 @@ fn differing(sources: &[Held<'_>], are_joined: &dyn Fn(&Node, &Node) -> bool) ->
         }
         let place = |source: &Held<'_>| if source.in_snapshot { "snapshot" } else { "log" };
         let message = format!(
-            "this server and {3} belong to different clusters, because the configuration at index {0} differs \
-             between this server's {1} and the {2} of {3} ({4})",
+            "this server and server {3} belong to different clusters, because the configuration at index {0} differs \
+             between this server's {1} and the {2} of server {3} ({4})",
             source.index,
             place(source),
             place(usual),

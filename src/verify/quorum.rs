@@ -114,7 +114,8 @@ impl<'a> Quorums<'a> {
         };
         let forgot = |node: &&Node| node.seen_term().is_some_and(|seen| seen < term);
         let behind = self.voters_that(configuration, |node, _| forgot(&node));
-        let proof = format!("{} has entries of term {term}, so a majority must have reached that term", holder.id);
+        let proof =
+            format!("server {} has entries of term {term}, so a majority must have reached that term", holder.id);
         self.set_back(&[configuration], &behind, &proof, ["has an earlier term", "have an earlier term"])
     }
 
@@ -134,7 +135,7 @@ impl<'a> Quorums<'a> {
         let behind = self.without_entry(&meta.configuration, meta.index, meta.term);
         let SnapshotMeta { index, term, .. } = meta;
         let proof = format!(
-            "the snapshot of {} ends at entry {index} of term {term}, so a majority must have stored that entry",
+            "the snapshot of server {} ends at entry {index} of term {term}, so a majority must have stored that entry",
             holder.id
         );
         self.set_back(&configurations, &behind, &proof, HAVE_NOT)
@@ -149,7 +150,7 @@ impl<'a> Quorums<'a> {
         let (committed, last, holder) = self.pairs().filter_map(changed).max_by_key(|(_, last, _)| last.term)?;
         let ConfigurationAt { index, term, configuration } = committed;
         let proof = format!(
-            "{} has a membership change at index {}, so a majority must have stored entry {index} of term {term}",
+            "server {} has a membership change at index {}, so a majority must have stored entry {index} of term {term}",
             holder.id, last.index
         );
         self.set_back(&[configuration], &self.without_entry(configuration, *index, *term), &proof, HAVE_NOT)
@@ -196,7 +197,7 @@ impl<'a> Quorums<'a> {
         let behind: BTreeSet<&str> =
             configurations.iter().flat_map(|members| self.without_entry(members, index, term)).collect();
         let proof = format!(
-            "{} has blocks {first} to {last}, and a block is built only after its parent is committed, so a majority \
+            "server {} has blocks {first} to {last}, and a block is built only after its parent is committed, so a majority \
              must have stored entry {index} of term {term}",
             holder.id
         );
@@ -240,7 +241,7 @@ impl<'a> Quorums<'a> {
         let took_long = seconds > LONGEST_LEASE.as_secs()
             && lacking.len() > at.configuration.voters().count() - at.configuration.quorum();
         let mut message = format!(
-            "{} has {range}, but {subject} found on fewer than a quorum of the voters. If {subject} committed, \
+            "server {} has {range}, but {subject} found on fewer than a quorum of the voters. If {subject} committed, \
              electing a leader that lacks {pronoun} would lose data",
             holder.id
         );

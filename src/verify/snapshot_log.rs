@@ -72,7 +72,7 @@ fn others_term(node: &Node, meta: &SnapshotMeta, nodes: &[Node], histories: &[Hi
     let mut terms = others.filter_map(|(other, history)| Some((&other.id, history.term_at(meta.index)?)));
     let (other, term) = terms.find(|(_, term)| *term > meta.term)?;
     let message = format!(
-        "entry {} has term {} in the snapshot but term {term} in the log of {other}, although a committed entry can \
+        "entry {} has term {} in the snapshot but term {term} in the log of server {other}, although a committed entry can \
          never change",
         meta.index, meta.term
     );

@@ -104,7 +104,7 @@ fn steps(plan: &Plan<'_>) -> Vec<Step> {
         )));
     }
     let election = match plan.spec().election() {
-        Election::Named => format!("{} must be running for the first election.", plan.spec().leader().id),
+        Election::Named => format!("Server {} must be running for the first election.", plan.spec().leader().id),
         Election::Open => "Any voter can win the first election.".to_owned(),
     };
     steps.push(Step::new(format!("Start every op-conductor with --raft.bootstrap=false.\n{election}")));
@@ -118,7 +118,7 @@ fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
         diagnostics.push(missing_head_warning(plan, options));
     }
     if options.only.is_some() {
-        let note = "note: generate the other servers with the same flags. Do not use this state in a cluster that \
+        let note = "note: generate the state of the other servers with the same flags. Do not use this state in a cluster that \
             has already run, because the cluster could lose blocks.";
         diagnostics.push(filled("", 2, note));
     }
@@ -207,7 +207,7 @@ fn election_explanation(plan: &Plan<'_>) -> String {
     let leader = &plan.spec().leader().id;
     match plan.spec().election() {
         Election::Named => paragraph(&format!(
-            "Only {leader} can win the first election, in term {first_term}. Its log ends with the highest term, \
+            "Only server {leader} can win the first election, in term {first_term}. Its log ends with the highest term, \
              and a follower starts no election while its own log lists it as a nonvoter. The current term is set to \
              {current_term} so that Raft cannot confuse the cluster's entries with those of a server that is \
              bootstrapped again on an empty disk."

@@ -60,7 +60,7 @@ fn source_line(file: &PlanFile) -> String {
     }
     if let Some(newer) = file.inputs.iter().find(|input| input.facts.rank() > Some((source.term, source.index))) {
         let reason = newer.uncounted.as_deref().unwrap_or("the state has never been used");
-        line += &format!(" {} has a more recent log, which is not used ({reason}).", newer.facts.id);
+        line += &format!(" Server {} has a more recent log, which is not used ({reason}).", newer.facts.id);
     }
     line
 }
@@ -144,7 +144,7 @@ fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
     let missing = missing_members(file, &file.members);
     if !missing.is_empty() {
         steps.push(Step::new(format!(
-            "Provide a host for each member that has no state ({}). To continue without them, plan again with {}.",
+            "Provide a host for each member that has no state ({}). To continue without those members, plan again with {}.",
             missing.join(", "),
             flag_with_value("--remove", &word(&missing.join(",")))
         )));
@@ -185,7 +185,7 @@ fn execution_client_step(file: &PlanFile) -> Step {
 fn start_step(file: &PlanFile) -> Step {
     let leader = &file.leader;
     let mut instruction = format!(
-        "Start every op-conductor with --raft.bootstrap=false. {leader} must be running for the first election. If {leader} cannot start, plan again from the recovered directories with another --initial-leader."
+        "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running for the first election. If {leader} cannot start, plan again from the recovered directories with another --initial-leader."
     );
     if file.members.iter().filter(|server| server.suffrage == Suffrage::Voter).count() == 1 {
         instruction += " A single op-conductor stops permanently when its op-node loses its only peer. Until there are three servers again, run op-node without --conductor.enabled and --sequencer.stopped.";

@@ -1,7 +1,7 @@
 //! The advice of `verify` in words and commands.
 
 use super::clusters::{restore_all, separate};
-use super::place::{Known, Place, joined, who};
+use super::place::{Known, Place, joined, server_names, who};
 use super::recovery::{
     catch_up_clients, finish_recovery, generate, give_addresses, give_head, newest_log, plan, recover_from,
     resolve_membership_change,
@@ -109,7 +109,7 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
             let mut steps: Vec<Step> = strangers.iter().flat_map(|id| not_a_member(id, unseen, place)).collect();
             let text = |id| {
                 format!(
-                    "Move the directory of {id} aside, and do not start op-conductor on it, because {id} was removed from the cluster."
+                    "Move the directory of server {id} aside, and do not start op-conductor on it, because the server was removed from the cluster."
                 )
             };
             steps.extend(removed.iter().map(|id| run(text(id), place.move_away(id))));
@@ -152,7 +152,7 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
         Advice::Elsewhere { servers } => {
             let text = "Do not change these directories. Start them only with the op-conductor build that wrote them, because only that build can read them.";
             advice(
-                format!("The Raft log of {} is in a store that this tool does not support.", joined(servers)),
+                format!("The Raft log of {} is in a store that this tool does not support.", server_names(servers)),
                 [step(text)],
             )
         }
@@ -160,7 +160,8 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
             let text =
                 "Run the interrupted command again, or run the following command. Both complete the replacement first.";
             let command = format!("op-conductor-init compact --in-place --state-dir {}", place.word());
-            let again = "Run the interrupted command again, with the same flags. It completes the replacement first.";
+            let again =
+                "Run the interrupted command again, with the same flags. The command completes the replacement first.";
             let first = if *by_any { run(text, command) } else { step(again) };
             advice("A command was interrupted while it was replacing the state.", [first, place.look_again()])
         }
@@ -220,7 +221,8 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
         }
         Advice::AddAgain { servers, sound, shared, .. } => {
             let ids: Vec<&String> = servers.iter().map(|server| &server.id).collect();
-            let situation = format!("The state of {} is intact, so remove and re-add {}.", joined(sound), joined(&ids));
+            let intact = server_names(sound);
+            let situation = format!("The state of {intact} is intact, so remove and re-add {}.", server_names(&ids));
             advice(situation, add_again(&named(servers), sound, shared, place))
         }
         Advice::AddAgainElsewhere { servers, absent, damaged } => {
@@ -247,7 +249,7 @@ fn say(it: &Advice, place: Place<'_>) -> WhatToDo {
         Advice::ApplyPlan { servers, outside } => apply_plan(servers, outside, place),
         Advice::DropPlan { servers } => {
             let text = "Do not apply the plan to any server. Run `verify` without --expect to get the steps for servers that already have the plan's state.";
-            let situation = "The plan is outdated, because {} continued to run after it was created. It lacks the entries that were committed since.";
+            let situation = "The plan is outdated, because {} continued to run after it was created. The plan lacks the entries that were committed since.";
             advice(situation.replace("{}", &joined(servers)), [run(text, place.verify(""))])
         }
         Advice::Recover { readable, broken, absent, newest, may_run_elsewhere, damaged, rolled_back } => {
@@ -290,8 +292,8 @@ fn recover(
     place: Place<'_>,
 ) -> WhatToDo {
     let look = format!(
-        "Look for newer or intact disks of {}, because they may have entries that no other server has. If you find any, copy their state here and run `verify` again. Otherwise, continue.",
-        joined(missing)
+        "Look for newer or intact disks of {}, because they may have entries that no other server has. If you find any, copy their state to this host and run `verify` again. Otherwise, continue.",
+        server_names(missing)
     );
     let look = Vec::from_iter((!missing.is_empty()).then(|| step(look)));
     let stop = step("Stop every op-conductor. Do not change the state directories.");
@@ -324,7 +326,7 @@ fn recover(
 fn cause(cause: &Cause) -> Step {
     let text = match cause {
         Cause::CopiedAsText { .. } => {
-            "Copy the databases of {} again in binary mode, and verify the new copy. They were copied in text mode, which does not harm the originals. Continue only if the originals are lost."
+            "Copy the databases of {} again in binary mode, and verify the new copy. The files were copied in text mode, which does not harm the originals. Continue only if the originals are lost."
         }
         Cause::TextInstead { .. } => {
             "Get the real databases of {}, as NODE-020 describes, and run `verify` again. The checked files contain text instead. Continue only if the databases are lost."
@@ -348,7 +350,7 @@ fn cause(cause: &Cause) -> Step {
             "If op-conductor for {} runs on other hosts, the local directories are unused copies. In that case, move them aside and run `verify` again. Continue only if these servers ran on this host."
         }
     };
-    step(text.replace("{}", &joined(cause.servers())))
+    step(text.replace("{}", &server_names(cause.servers())))
 }
 
 /// For directories that were copied under other names than their servers' ids.
@@ -390,18 +392,21 @@ fn apply_plan(servers: &[String], outside: &[String], place: Place<'_>) -> WhatT
         let is_other =
             |node: &Node| node.is_recovered() || node.findings.iter().any(|it| it.severity == Severity::Error);
         let away = if place.node(id).is_some_and(is_other) { place.move_away(id) + " && " } else { String::new() };
-        run(format!("Stop op-conductor on {id}, and apply the plan to its directory."), away + &command)
+        run(format!("Stop op-conductor on server {id}, and apply the plan to its directory."), away + &command)
     };
     let leave = |id: &String| {
-        run(format!("Move the directory of {id} aside, and do not start op-conductor on it."), place.move_away(id))
+        run(
+            format!("Move the directory of server {id} aside, and do not start op-conductor on it."),
+            place.move_away(id),
+        )
     };
     let refused = step(
         "If `recover apply` refuses because a server has run since the plan was created, create a new plan for all servers.",
     );
     let steps = servers.iter().map(apply).chain((!servers.is_empty()).then_some(refused));
     let situation = match servers {
-        [] => format!("The recovery plan does not include {}.", joined(outside)),
-        _ => format!("The recovery plan has not been applied to {} yet.", joined(servers)),
+        [] => format!("The recovery plan does not include {}.", server_names(outside)),
+        _ => format!("The recovery plan has not been applied to {} yet.", server_names(servers)),
     };
     advice(situation, steps.chain(outside.iter().map(leave)))
 }

@@ -77,6 +77,12 @@ pub(super) fn joined(ids: &[impl AsRef<str>]) -> String {
     }
 }
 
+/// Returns the ids after the noun that agrees with them: `server a`, or `servers a and b`.
+pub(super) fn server_names(ids: &[impl AsRef<str>]) -> String {
+    let noun = if ids.len() == 1 { "server" } else { "servers" };
+    format!("{noun} {}", joined(ids))
+}
+
 /// Returns the ids followed by the verb that agrees with them: `a is`, or `a and b are`.
 pub(super) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
     format!("{} {}", joined(ids), if ids.len() == 1 { one } else { several })
@@ -170,7 +176,7 @@ impl<'a> Place<'a> {
 
     /// Returns the step that removes a member from the cluster.
     pub(super) fn remove(self, id: &str) -> Step {
-        let mut text = format!("Remove {} from the cluster.", one_line(id));
+        let mut text = format!("Remove server {} from the cluster.", one_line(id));
         if self.known.leader.is_none() {
             text += " Only the leader accepts the call. If your --rpc.port is not 8547, change the port.";
         }
@@ -185,7 +191,7 @@ impl<'a> Place<'a> {
         };
         let mut text = text.into();
         if address == NEW_ADDRESS || address == ADDRESS {
-            text += &format!(" Replace {address} with the Raft address of {}.", one_line(id));
+            text += &format!(" Replace {address} with the Raft address of server {}.", one_line(id));
         }
         call(text, self.leaders(id), method, &[id, address])
     }

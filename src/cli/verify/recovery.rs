@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::place::{NEW_ADDRESS, NewAddress, Place, joined, who};
+use super::place::{NEW_ADDRESS, NewAddress, Place, joined, server_names, who};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::{Trial, try_plan};
 use crate::cli::output_file::{free_name, free_plan};
@@ -151,7 +151,7 @@ pub(super) fn resolve_membership_change(
     let Server { id, address, .. } = server;
     let needed = if awaited.is_empty() { id.clone() } else { awaited.join(" or ") };
     let situation = format!(
-        "The change that makes {id} a voter at {address} may never have been committed, and no leader can be elected without {needed}."
+        "The change that makes server {id} a voter at {address} may never have been committed, and no leader can be elected without {needed}."
     );
     let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
 
@@ -205,8 +205,8 @@ pub(super) fn generate(flags: &str, place: Place<'_>) -> String {
 
 /// For servers of which only some have the state of a recovery.
 pub(super) fn finish_recovery(recovered: &[String], others: &[String], place: Place<'_>) -> WhatToDo {
-    let recovered = joined(recovered);
-    let others = joined(others);
+    let recovered = server_names(recovered);
+    let others = server_names(others);
     let apply = format!("op-conductor-init recover apply PLAN --state-dir {}", place.word());
     let first = run(
         format!("Stop every op-conductor, and apply the same plan to {others}. Replace PLAN with the plan file."),
@@ -229,26 +229,31 @@ pub(super) fn salvage(text: String, id: &str, saved: &str, place: Place<'_>) -> 
 
 /// Returns the step after which op-conductor is running on these servers.
 pub(super) fn ensure_running(ids: &[String]) -> Step {
-    step(format!("Make sure that op-conductor is running on {}.", joined(ids))).and_start(ids)
+    step(format!("Make sure that op-conductor is running on {}.", server_names(ids))).and_start(ids)
 }
 
 /// Returns the steps that make a server with an empty directory a member. An `address` that is not
 /// known to work is replaced.
 pub(super) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
     let address = place.address_change(id).map_or(address, NewAddress::as_argument);
-    let start = step(format!("Start op-conductor on {id} with an empty directory and --raft.bootstrap=false."));
+    let start = step(format!("Start op-conductor on server {id} with an empty directory and --raft.bootstrap=false."));
     [
         start.and_start(&[id.to_owned()]),
-        place.add(format!("On the leader, add {id} to the cluster. Wait until {id} has caught up."), id, address),
+        place.add(
+            format!("On the leader, add server {id} to the cluster. Wait until that server has caught up."),
+            id,
+            address,
+        ),
     ]
 }
 
 /// From what is left here to servers that run; none when nothing here can be recovered. Of `damaged` servers as much as can be read is
 /// saved first.
 pub(super) fn recover_from(damaged: &[String], head_source: RecoveryHead, place: Place<'_>) -> Option<Vec<Step>> {
-    let (file, saved) = (free_plan(), free_name(Path::new(""), "saved", ""));
+    let (file, saved) = (free_plan(), free_name(Path::new(""), "salvaged-state", ""));
     let Trial { flags, allow, leader, ids, removed, needs, is_untried } = try_plan(place, head_source)?;
-    let text = |id| format!("Salvage the readable data of {id}. Continue even if `salvage` reports lost entries.");
+    let text =
+        |id| format!("Salvage the readable data of server {id}. Continue even if `salvage` reports lost entries.");
     let mut steps: Vec<Step> = damaged.iter().map(|id| salvage(text(id), id, &saved, place)).collect();
     let mut text = "Create a recovery plan.".to_owned();
     if head_source == RecoveryHead::NewerThanSnapshot {
@@ -279,7 +284,7 @@ pub(super) fn recover_from(damaged: &[String], head_source: RecoveryHead, place:
     steps.push(run(text, plan(&inputs, &(flags + &allow))));
     // One server's own directory takes the state of that alone.
     let (text, only) = match place.only().map(|node| &node.id) {
-        None => ("Apply the plan to all servers, either on each host or to all directories here.", String::new()),
+        None => ("Apply the plan to all servers, either on each host or to all local directories.", String::new()),
         Some(id) if ids == [id.clone()] => ("Apply the plan.", format!(" {}", flag_with_value("--only", &word(id)))),
         Some(id) => {
             let id = if ids.is_empty() || ids.contains(id) { word(id) } else { "ID".to_owned() };
@@ -293,7 +298,7 @@ pub(super) fn recover_from(damaged: &[String], head_source: RecoveryHead, place:
     // What is saved can be the base, which isn't known before.
     let first = leader
         .filter(|_| damaged.is_empty())
-        .map_or_else(String::new, |id| format!(" {id} must be running for the first election."));
+        .map_or_else(String::new, |id| format!(" Server {id} must be running for the first election."));
     steps.push(step(format!("Start every op-conductor with --raft.bootstrap=false.{first}")).and_start(&ids));
     let add = |server: &Server| {
         let is_in = |it: &&Arc<Server>| it.id == server.id || !removed.contains(&it.id);

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::place::{ADDRESS, Place, joined, who};
+use super::place::{ADDRESS, Place, joined, server_names, who};
 use super::recovery::{change_address, ensure_running, generate, join, plan, recover_from, salvage};
 use super::steps::{Step, WhatToDo, advice, only_if, run, step};
 use super::trial::described;
@@ -74,14 +74,17 @@ fn may_be_of<'a>(directory: &str, unseen: &'a Unseen) -> Option<&'a Server> {
 pub(super) fn add_again(servers: &[(&str, &str)], others: &[String], shared: &[String], place: Place<'_>) -> Vec<Step> {
     let mut start_others = String::new();
     if place.known.leader.is_none() && !others.is_empty() {
-        start_others = format!(" Make sure that op-conductor is running on {}.", joined(others));
+        start_others = format!(" Make sure that op-conductor is running on {}.", server_names(others));
     }
     let mut steps = Vec::new();
     for (id, _) in servers {
         let stop = if shared.iter().any(|other| other == id) {
-            step(format!("Stop op-conductor on {id}, and give it an empty directory of its own.{start_others}"))
+            step(format!("Stop op-conductor on server {id}, and give it an empty directory of its own.{start_others}"))
         } else {
-            run(format!("Stop op-conductor on {id}, and move its directory aside.{start_others}"), place.move_away(id))
+            run(
+                format!("Stop op-conductor on server {id}, and move its directory aside.{start_others}"),
+                place.move_away(id),
+            )
         };
         steps.extend([stop.and_start(others), place.remove(id)]);
     }
@@ -110,7 +113,7 @@ pub(super) fn add_again_elsewhere(
 ) -> WhatToDo {
     let ids: Vec<&str> = servers.iter().map(|server| server.id.as_str()).collect();
     let with = if sound.is_empty() { String::new() } else { format!(" together with {}", joined(sound)) };
-    let unusable = format!("The state of {} cannot be used", joined(&ids));
+    let unusable = format!("The state of {} cannot be used", server_names(&ids));
     let others = who(absent, "was", "were");
     let lost = || match recover_from(damaged, place.recovery_head(), place) {
         Some(steps) => [
@@ -129,10 +132,12 @@ pub(super) fn add_again_elsewhere(
 
 /// For servers whose cluster may run, though none of them knows its members.
 pub(super) fn add_or_save(servers: &[String], damaged: &[String], may_be_new: bool, place: Place<'_>) -> WhatToDo {
-    let (ids, file) = (joined(servers), described(place.dirs));
+    let (ids, file) = (server_names(servers), described(place.dirs));
     let situation = if may_be_new {
         let have = who(servers, "has", "have");
-        format!("{have} no log entries. This is normal for a server that was just added, until the leader sends them.")
+        format!(
+            "{have} no log entries. This is normal for a server that was just added, until the leader sends its log."
+        )
     } else {
         format!("The other members are unknown, because no list of members can be read from {ids}.")
     };
@@ -141,11 +146,12 @@ pub(super) fn add_or_save(servers: &[String], damaged: &[String], may_be_new: bo
         [id] => add_again(&[(id, address(id))], &[], &[], place),
         _ => vec![step(format!("Remove and re-add {ids}, one at a time. Follow docs/runbooks/replace-server.md."))],
     };
-    let (stop, saved) = (step("Stop every op-conductor."), free_name(Path::new(""), "saved", ""));
+    let (stop, saved) = (step("Stop every op-conductor."), free_name(Path::new(""), "salvaged-state", ""));
     let lost = || match () {
         () if !damaged.is_empty() => {
-            let save =
-                damaged.iter().map(|id| salvage(format!("Salvage the readable data of {id}."), id, &saved, place));
+            let save = damaged
+                .iter()
+                .map(|id| salvage(format!("Salvage the readable data of server {id}."), id, &saved, place));
             let verify = format!("op-conductor-init verify --state-dir {saved}");
             let look = run("Verify the salvaged state, and follow the steps in the output.", verify);
             [stop].into_iter().chain(save).chain([look]).collect()

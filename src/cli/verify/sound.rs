@@ -26,9 +26,9 @@ pub(super) fn nothing(newest: Option<&Newest>, unseen: &Unseen, place: Place<'_>
                 && let Some(first) = outlook.one_lost.first.as_ref().or(ids.first()) =>
         {
             let text = format!(
-                "Start op-conductor on {first} too. If the state of {first} is lost, generate all servers again with another --initial-leader."
+                "Start op-conductor on {first} too. If the state of {first} is lost, generate the state of all servers again with another --initial-leader."
             );
-            return advice(format!("The first election requires {first}, which was not checked."), [step(text)]);
+            return advice(format!("The first election requires server {first}, which was not checked."), [step(text)]);
         }
         (None, _) => "The checked state is valid, and has not been used yet.".to_owned(),
         (Some(Newest { block: Some(block), .. }), _) if place.known.has_clients => {
@@ -79,7 +79,9 @@ pub(super) fn alone(id: &str, others: &[String], has_warnings: bool, place: Plac
     steps.extend(of_warnings(place));
     let first = place.report.outlook.one_lost.first.as_ref().filter(|first| *first != id);
     if let Some(first) = first {
-        steps.push(step(format!("Start op-conductor on {first}, because the first election requires it.")).optional());
+        steps.push(
+            step(format!("Start op-conductor on server {first}, because the first election requires it.")).optional(),
+        );
     }
     let name = one_line(id);
     // The entries of unused state have higher terms than those of a running cluster, and would replace them.
@@ -180,7 +182,7 @@ pub(super) fn restore_fault_tolerance(place: Place<'_>) -> Vec<Step> {
     let mut steps = Vec::new();
     for node in place.nodes.iter().filter(|node| outlook.capabilities.cannot_append(&node.id)) {
         steps.push(step(format!(
-            "Remove {} from the cluster, and re-add it with an empty directory. It cannot append entries, so it does not count towards the quorum.",
+            "Remove {} from the cluster, and re-add it with an empty directory. The server cannot append entries, so it does not count towards the quorum.",
             one_line(&node.id)
         )));
     }

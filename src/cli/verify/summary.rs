@@ -248,7 +248,7 @@ fn unused_state_text(report: &Report) -> String {
     let mut text =
         format!("This state has not been used yet. Start it only with servers that began from the same {origin}.");
     if let Some(first) = &report.outlook.one_lost.first {
-        text += &format!(" The first election requires {}.", joined(&[first]));
+        text += &format!(" The first election requires server {}.", joined(&[first]));
     }
     paragraph(&text)
 }

@@ -61,7 +61,7 @@ impl PendingChange {
     pub(in crate::verify) fn finding(&self) -> Finding {
         let Server { id, address, .. } = &self.server;
         let message = format!(
-            "the membership change that makes {id} a voter at {address} may never have been committed, and the \
+            "the membership change that makes server {id} a voter at {address} may never have been committed, and the \
              checked servers do not form a quorum without {id}"
         );
         Finding::warning(FindingId::MembershipChangePending, message)
