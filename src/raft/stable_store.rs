@@ -109,7 +109,7 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
             add(
                 FindingId::VoteTermAboveCurrent,
                 Severity::Error,
-                format!("{message}, so the server has lost a term in which it voted"),
+                format!("{message}, so the stored term is older than the last election in which the server voted"),
             );
         }
     }

@@ -140,7 +140,7 @@ fn ignored_snapshots(node: &Node) -> Vec<Finding> {
     {
         let size: u64 = old.iter().map(|(name, _)| dir_len(&node.path.join(SNAPSHOTS_DIR).join(name))).sum();
         let message = format!(
-            "Raft ignores {} snapshots ({size} bytes in total), from {first} to {last}. Reason for the first one: {reason}",
+            "Raft ignores {} snapshots ({size} bytes in total) in the directories {first} to {last}. Reason for the first one: {reason}",
             old.len()
         );
         let finding = Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);

@@ -85,7 +85,7 @@ fn help() -> String {
 
 /// Test op-conductor releases on a copy of a cluster's state, in containers
 ///
-/// Checks that a release starts on the state, elects the initial leader, sequences, and survives a restart. The
+/// Checks that a release loads the Raft state, elects the initial leader, produces blocks, and survives a restart. The
 /// original state is never modified. Without --state-dir or --nodes, gate uses ./raft-state if it exists, and otherwise
 /// a sample cluster. Requires Docker.
 #[derive(Debug, Args)]

@@ -36,7 +36,7 @@ pub(super) struct Options {
     #[arg(value_name = "RANGE")]
     indexes: Option<Indexes>,
 
-    /// Write each block payload to its own file in this new directory. The exported lines then refer to those files
+    /// Write each block payload to its own file in this new directory. Each exported entry then contains the name of its file instead of the payload
     #[arg(long, value_name = "DIR")]
     payloads: Option<PathBuf>,
 }
