@@ -120,7 +120,7 @@ fn judge(dir: &Path, (state, stack, release): (&str, &str, &str), expected: Word
     let (outputs, xml) = (read(file("output")), read(xml));
     let verdict = outputs.lines().find_map(|line| line.strip_prefix("verdict=")).unwrap_or_default();
     let first = String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned();
-    let escaped = verdict.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let escaped = verdict.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;");
     let word = match verdict {
         said if said.contains(" not accept ") || said.contains(" has errors, ") => Refuses,
         said if said.contains(" accepts ") => Accepts,
