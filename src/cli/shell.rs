@@ -206,6 +206,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "extended: needs jq"]
     fn replay_sends_blocks_that_are_larger_than_an_argument() {
         let (requests, succeeded) = replay(r#"{"jsonrpc":"2.0","id":1,"result":null}"#);
         let numbers: Vec<&Value> = requests.iter().map(|request| &request["params"][0]["number"]).collect();
@@ -214,6 +215,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "extended: needs jq"]
     fn replay_stops_at_the_first_failure() {
         for response in [r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"bad"}}"#, "<html>", ""] {
             let (requests, succeeded) = replay(response);
