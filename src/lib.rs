@@ -66,7 +66,7 @@ pub mod gate;
 pub mod generate;
 pub mod handover;
 pub mod head;
-mod here;
+mod host;
 pub mod payload;
 pub mod plan;
 pub mod raft;
@@ -75,6 +75,7 @@ pub mod report;
 pub mod restore;
 pub mod salvage;
 pub mod state;
+mod status;
 pub mod verify;
 
 #[doc(hidden)]

@@ -4,18 +4,18 @@ use std::net::UdpSocket;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::here::{Conductor, Processes};
+use crate::host::{Conductor, Processes};
 use crate::raft::{Server, Suffrage};
 use crate::report::{Finding, FindingId};
-use crate::verify::live::{Limits, Listed, Live, Local};
+use crate::status::{Limits, Listed, Live, Local};
 
 /// The last words of a refusal.
-pub(super) const INSTEAD: &str =
+pub(crate) const INSTEAD: &str =
     "the cluster still has a leader. To see how to repair this server, run:\n  op-conductor-init verify";
 
 /// The finding, if an op-conductor of this machine uses one of `dirs` and another member leads. `members` count where its own state
 /// names none. Nobody is asked about copies, whose members may be production: only on a member's machine.
-pub(super) fn others_lead(dirs: &[&Path], members: &[Arc<Server>]) -> Option<Finding> {
+pub(crate) fn others_lead(dirs: &[&Path], members: &[Arc<Server>]) -> Option<Finding> {
     let (processes, limits) = (Processes::here(), Limits::default());
     let is_meant = |it: &Conductor| it.network == processes.network() && dirs.iter().any(|dir| it.uses(dir));
     let listed = |it: &Arc<Server>| Listed {

@@ -1,73 +1,34 @@
 //! The command line: one file a verb, each with its options, its help and a short run.
 #![allow(rustdoc::invalid_html_tags, reason = "comments on flags are their help")]
 
-mod answer;
 mod args;
-mod backup;
-mod backups;
-mod color;
-mod compact;
-mod config;
-mod expected;
-mod explain;
-mod extras;
+mod commands;
 mod failure;
-mod findings;
-#[cfg(feature = "gate")]
-mod gate;
-mod generate;
-mod github;
-mod guess;
-mod handover;
-mod head;
-mod help;
-mod html;
-mod info;
-mod junit;
+mod failure_report;
 mod leads;
-mod line;
-mod log;
-mod members;
-mod next_steps;
-mod op_cdtr;
-mod output;
-mod output_file;
-mod pages;
-mod path_url;
-mod progress;
-mod prompt;
-mod recover;
-mod redact;
 #[cfg(test)]
 mod reference;
-mod replaced;
+mod render;
 mod report_files;
-mod restore;
-mod salvage;
-mod secret;
-mod shell;
-mod snapshot;
-mod source;
-mod strays;
-mod text;
-mod unanswered;
-mod values;
-mod variables;
-mod verify;
-mod words;
+
+use args::{argv as line, default_directory as guess, env as variables, help, normalize as words, op_cdtr, redact};
+#[cfg(feature = "gate")]
+use commands::gate;
+use commands::{backup, backups, compact, explain, extras, generate, handover, info, log, pages, recover, restore, salvage, snapshot, verify};
+use render::output;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ErrorKind};
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-
-use crate::here::Processes;
 use failure::{Failure, Verdict};
 use line::Line;
 use output::notice;
 use redact::{redact_arguments, refuse_unquoted_header};
 use variables::Environment;
+
+use crate::host::Processes;
 
 const EXIT_STATUS: &str = "\
 Environment variables:
@@ -151,7 +112,8 @@ fn raise_file_limit() {
 /// Makes a file that may not grow any more an error like a full disk. By default the signal ends the process, and nothing is
 /// cleaned up.
 fn outlive_size_limit() {
-    use signal_hook::{consts::SIGXFSZ, flag};
+    use signal_hook::consts::SIGXFSZ;
+    use signal_hook::flag;
     // Without it the next command cleans up.
     let _ = flag::register(SIGXFSZ, std::sync::Arc::default());
 }
@@ -161,7 +123,7 @@ fn run(args: &[OsString]) -> ExitCode {
     let declared = command();
     let (mut line, mut warnings) = (Line::new(&declared, args), op_cdtr::warnings(std::env::vars_os()));
     if let Some(failure) = op_cdtr::answer(args) {
-        return unanswered::end(failure, &line);
+        return failure_report::end(failure, &line);
     }
     let guess = match line.is_help {
         // Help is there whatever variables and files say.
@@ -171,7 +133,7 @@ fn run(args: &[OsString]) -> ExitCode {
     let words = line.words();
     let guess = match guess {
         Ok(guess) => guess,
-        Err(failure) => return unanswered::end(failure, &line),
+        Err(failure) => return failure_report::end(failure, &line),
     };
     let parse = |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
     // The answer of a quiet call that fails is for people.
@@ -194,7 +156,7 @@ fn run(args: &[OsString]) -> ExitCode {
         Err(failure) => {
             output::print_quiet_summary();
             let failure = if line.flag("--lock-timeout").is_some() { failure.suggest_lock_timeout() } else { failure };
-            unanswered::end(failure, &line)
+            failure_report::end(failure, &line)
         }
     }
 }
@@ -224,7 +186,7 @@ fn not_understood(error: &clap::Error, line: &Line<'_>, warnings: &[String]) -> 
     }
     if error.use_stderr() {
         warnings.iter().for_each(notice);
-        unanswered::report(&failure::of_usage(error).redacted(|text| redact_arguments(text, line)), line);
+        failure_report::report(&failure::of_usage(error).redacted(|text| redact_arguments(text, line)), line);
     }
     output::print_clap_text(error, &redact_arguments(&error.render().to_string(), line));
     // As `--flag <VALUE>`, or `--flag[=<BOOL>]`.

@@ -16,7 +16,7 @@ const COMMON_FLAGS: [&str; 3] = ["help", "version", "quiet"];
 
 /// Returns the Markdown reference of all commands that this build supports.
 fn render_reference() -> String {
-    let mut program = super::variables::documented(super::command(), &[]).disable_help_subcommand(true);
+    let mut program = crate::cli::args::env::documented(super::command(), &[]).disable_help_subcommand(true);
     program.build();
     let commands: Vec<&Command> = visible_subcommands(&program)
         .filter(|command| cfg!(feature = "gate") || command.get_name() != "gate")

@@ -2,16 +2,18 @@
 //!
 //! CI systems read these files whatever the exit status was, so a report of an earlier run must never survive a later one.
 
-use std::fs::{self, File};
+use std::fs::{
+    File, {self},
+};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
 use super::failure::Failure;
-use super::line::Line;
-use super::output_file::{is_one_file, is_stream, try_report, warn};
-use super::{html, junit};
+use crate::cli::args::argv::Line;
+use crate::cli::render::output_file::{is_one_file, is_stream, try_report, warn};
+use crate::cli::render::{html, junit};
 
 /// The subcommands that write reports.
 const REPORTING: [&str; 2] = ["verify", "gate"];
@@ -19,7 +21,7 @@ const REPORTING: [&str; 2] = ["verify", "gate"];
 const HEADER_LEN: u64 = 1024;
 
 /// Replaces the reports of an earlier run before this run starts, in case it is killed or cannot write its own.
-pub(super) fn invalidate(line: &Line<'_>) {
+pub(crate) fn invalidate(line: &Line<'_>) {
     let only_cleans_up = line.flag("--clean").is_some_and(|flag| line.is_enabled(flag));
     if !only_cleans_up {
         let failure = Failure::unable(anyhow!("the command did not finish, or could not write this report"));
@@ -28,7 +30,7 @@ pub(super) fn invalidate(line: &Line<'_>) {
 }
 
 /// Writes `failure` to every report that the command line names.
-pub(super) fn write_failure(line: &Line<'_>, failure: &Failure) {
+pub(crate) fn write_failure(line: &Line<'_>, failure: &Failure) {
     if REPORTING.contains(&subcommand(line)) {
         write_where(line, failure, |_| true);
     } else {
@@ -38,7 +40,7 @@ pub(super) fn write_failure(line: &Line<'_>, failure: &Failure) {
 }
 
 /// Returns the name of the subcommand, whichever alias was typed.
-pub(super) fn subcommand<'a>(line: &Line<'a>) -> &'a str {
+pub(crate) fn subcommand<'a>(line: &Line<'a>) -> &'a str {
     line.verbs.get(1).unwrap_or(&line.verbs[0]).get_name()
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{Error, indented, unfit};
 use crate::cluster::{MembersFile, canonical_address, have_common_member};
 use crate::head::Endpoint;
-use crate::here::threads;
+use crate::host::threads;
 use crate::raft::Configuration;
 use crate::state::Node;
 

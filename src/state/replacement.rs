@@ -20,7 +20,7 @@ use super::part::{SALVAGE_FILE, is_state};
 use super::replacement_record::{OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by};
 use super::servers::refuse_inside_server;
 use crate::durable::{self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself};
-use crate::here::Processes;
+use crate::host::Processes;
 
 /// Time between two looks at who writes.
 const POLL: Duration = Duration::from_millis(50);

@@ -14,7 +14,6 @@ mod history;
 mod identity;
 mod leaders;
 mod leftover;
-pub(crate) mod live;
 mod log_matching;
 mod looked;
 mod majority;

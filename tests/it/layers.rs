@@ -5,9 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 /// From the ground up; a room may use those left of it, and nothing right of it.
-const LAYERS: [&str; 19] = [
-    "report", "bolt", "raft", "payload", "cluster", "durable", "head", "here", "state", "plan", "verify", "generate",
-    "backup", "restore", "recover", "salvage", "handover", "gate", "cli",
+const LAYERS: [&str; 22] = [
+    "report", "bolt", "raft", "payload", "cluster", "durable", "rpc", "head", "host", "state", "plan", "verify", "status", "generate",
+    "backup", "restore", "recover", "salvage", "handover", "gate", "remediation", "cli",
 ];
 
 /// A path of the crate that a file names: the file, and the segments behind `crate::`.

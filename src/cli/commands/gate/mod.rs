@@ -1,0 +1,379 @@
+//! `gate`: tests real releases on a copy of the state, in containers.
+
+mod clean;
+mod cluster;
+mod github;
+mod html;
+mod outcome;
+mod progress;
+mod signals;
+mod source;
+mod text;
+mod timeline;
+
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::anyhow;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use futures_util::{StreamExt, stream};
+use tokio::runtime::Runtime;
+
+use self::cluster::ClusterOptions;
+use self::outcome::Outcome;
+use self::progress::Progress;
+use self::source::Source;
+use crate::cli::args::values;
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::github::{CiFormat, CiFormatOption, add_output, add_summary};
+use crate::cli::render::output::{error_if_quiet, print, print_commands, print_json};
+use crate::cli::render::output_file::{refuse_one_file, try_report, warn};
+use crate::cli::render::text::path_word;
+use crate::durable::read_given;
+use crate::gate::{
+    GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
+    {self},
+};
+use crate::payload::{RELEASES, Release};
+use crate::report::junit;
+
+const HELP: &str = "\
+Examples:
+  Test generated state in CI:
+    op-conductor-init gate --state-dir ./raft-state --junit gate.xml
+
+  Test any image on the latest backup, and keep it running for a minute:
+    op-conductor-init gate --state-dir /backups --soak 60s \\
+      --target example.org/op-conductor:v1.20.0
+
+  Test two releases and Raft alone in parallel, with an HTML report:
+    op-conductor-init gate --state-dir ./raft-state --parallel 2 \\
+      --target v0.7.3,v0.9.4,raft:1.8.0 --html gate.html
+
+  Test a rolling upgrade and its rollback with your own configuration:
+    op-conductor-init gate --state-dir ./raft-state --upgrade v0.9.3..v0.9.4 \\
+      --rollup-config rollup.json --conductor-settings op-conductor.env
+
+  Test block production and failover with a real op-node and op-geth:
+    op-conductor-init gate --state-dir ./raft-state --stack real
+
+Each target gets a copy of the state, its own network, and a stub in place of
+op-node and the execution client. The checks are:
+{checks}
+Run `explain CHECK` for details. Images of known releases are built on first
+use, with Go or Docker. --clean removes them.
+
+Exit status:
+  0    every target passed; the result names any check that was skipped
+  1    a check failed, or the state has errors
+  2    not tested: no Docker, no image, a locked state, an undecodable unsafe
+       head, invalid usage, or an I/O error
+  130  interrupted by Ctrl-C; the containers are removed
+  143  interrupted by SIGTERM; the containers are removed";
+
+/// Returns the help text, with the titles of the checks from docs/reference/gate-checks.md.
+fn help() -> String {
+    let checks: String = include_str!("../../../../docs/reference/gate-checks.md")
+        .lines()
+        .filter_map(|line| line.strip_prefix("## ")?.split_once(": "))
+        .map(|(name, title)| format!("  {name:<14}{title}\n"))
+        .collect();
+    HELP.replace("{checks}", &checks)
+}
+
+/// Test op-conductor releases on a copy of a cluster's state, in containers
+///
+/// Checks that a release loads the Raft state, elects the initial leader, produces blocks, and survives a restart. The
+/// original state is never modified. Without --state-dir or --nodes, gate uses ./raft-state if it exists, and otherwise
+/// a sample cluster. Requires Docker.
+#[derive(Debug, Args)]
+#[command(after_help = help())]
+pub(crate) struct Gate {
+    /// Directory with one subdirectory per server, a backup, or a directory of backups (the latest is used)
+    /// [default: ./raft-state]
+    #[arg(long, value_name = "DIR")]
+    state_dir: Option<PathBuf>,
+
+    /// Test a sample cluster of three servers instead of your state
+    #[arg(long, conflicts_with_all = ["state_dir", "nodes"])]
+    sample: bool,
+
+    /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>. Repeatable
+    /// [default: v0.9.4, the newest that can be built]
+    #[arg(long, value_name = "TARGET", value_delimiter = ',')]
+    target: Vec<Target>,
+
+    /// Any image of op-conductor, as for --target
+    #[arg(long, hide = true, value_name = "IMAGE", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+    image: Vec<String>,
+
+    /// Test a rolling upgrade from one release or image to another, and its rollback. Repeatable
+    #[arg(long, value_name = "FROM..TO", value_delimiter = ',')]
+    upgrade: Vec<Upgrade>,
+
+    /// Skip the rollback after an upgrade
+    #[arg(long, requires = "upgrade")]
+    no_rollback: bool,
+
+    /// The op-node and execution client that each op-conductor connects to
+    #[arg(long, value_name = "STACK", value_enum, default_value = "stub")]
+    stack: Stack,
+
+    /// Your chain's rollup configuration. Some releases exit on an unknown field
+    #[arg(long, value_name = "FILE")]
+    rollup_config: Option<PathBuf>,
+
+    /// File with your op-conductor's flags or environment: a command line, an env file, a systemd unit or YAML.
+    /// Raft tuning settings are applied, and the release must support every flag
+    #[arg(long, value_name = "FILE")]
+    conductor_settings: Option<PathBuf>,
+
+    /// Flag to pass to op-conductor unchanged, as in --conductor-flag=--name=value. Repeatable
+    #[arg(long, value_name = "FLAG", allow_hyphen_values = true)]
+    conductor_flag: Vec<VerbatimFlag>,
+
+    /// Keep the tested release running and committing blocks for this long, to catch late crashes
+    #[arg(long, value_name = "TIME", value_parser = values::duration)]
+    soak: Option<Duration>,
+
+    /// Also write a JUnit report to this file
+    #[arg(long, value_name = "FILE", value_parser = values::other_file())]
+    junit: Option<PathBuf>,
+
+    /// Also write an HTML report to this file
+    #[arg(long, value_name = "FILE", value_parser = values::other_file())]
+    html: Option<PathBuf>,
+
+    #[command(flatten)]
+    format: CiFormatOption,
+
+    /// Timeout for each expected event
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = values::duration)]
+    timeout: Duration,
+
+    /// Number of targets to test in parallel
+    #[arg(long, value_name = "NUMBER", default_value = "1")]
+    parallel: NonZeroUsize,
+
+    /// Keep the containers and their network for inspection
+    #[arg(long)]
+    keep: bool,
+
+    /// Remove the images that gate built and the containers of earlier runs, then exit
+    #[arg(long, conflicts_with_all = ["state_dir", "target", "image", "upgrade"])]
+    clean: bool,
+
+    #[command(flatten)]
+    cluster: ClusterOptions,
+
+    #[command(flatten)]
+    head: crate::cli::args::unsafe_head::HeadOptions,
+}
+
+/// Restricts `generate`'s flags for the unsafe head to state that `gate` generates.
+pub(crate) fn adapt(arg: clap::Arg) -> clap::Arg {
+    match arg.get_id().as_str() {
+        "unsafe_head" | "execution_rpc" | "block" | "rpc_header" => arg.conflicts_with("state_dir"),
+        _ => arg,
+    }
+}
+
+/// Maximum size of a settings file or a rollup configuration.
+const MAX_LEN: u64 = 16 << 20;
+
+/// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a thread, so that is checked first.
+fn start_runtime() -> Result<Runtime, Failure> {
+    let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
+    // The spinner and tokio's pool for blocking work need one thread each.
+    crate::host::threads::check_available(worker_count + 2).map_err(|error| {
+        Failure::unable(error)
+            .at("cannot start a thread")
+            .hint("raise the process limit (ulimit -u, or the container's pids limit)")
+    })?;
+    Runtime::new().map_err(Failure::unable)
+}
+
+impl Gate {
+    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        let runtime = start_runtime()?;
+        let _in_runtime = runtime.enter();
+        if self.clean {
+            return runtime.block_on(clean::clean()).map(|()| Verdict::Fine);
+        }
+        refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
+        // Signals are handled from here on, so that an interrupt leaves no container or temporary file behind.
+        let signals = signals::listen()?;
+        let progress = Progress::new(self.format.get() == CiFormat::Text);
+        let result = self.test_state(&runtime, signals, &progress);
+        progress.finish();
+        let (source, staged, reports) = result?;
+
+        let next = self.suggest_commands(&source, &reports);
+        let outcome = Outcome { source: &source, staged: &staged, reports: &reports, next: &next };
+        let printed = self.print_outcome(&outcome, &progress);
+        // The reports are written even if standard output is closed.
+        self.write_reports(&outcome);
+        for report in &reports {
+            if let Some(reason) = &report.reason {
+                error_if_quiet(format_args!("error: {}: {reason}", report.target));
+            }
+        }
+        printed.map(|()| outcome.exit_verdict()).map_err(Failure::after_answer)
+    }
+
+    fn print_outcome(&self, outcome: &Outcome<'_>, progress: &Progress) -> Result<(), Failure> {
+        match self.format.get() {
+            CiFormat::Text if progress.is_interactive() => print(&text::render_after_progress(outcome)),
+            CiFormat::Text => print(&text::render(outcome)),
+            CiFormat::Json => print_json(&outcome.json(self.state_dir())),
+            CiFormat::Github => {
+                print_commands(&github::annotations(outcome))?;
+                add_output(&github::outputs(outcome))?;
+                add_summary(&github::summary(outcome))
+            }
+        }
+    }
+
+    /// Writes the files that are asked for. One that can't be written costs a warning, not the verdict.
+    fn write_reports(&self, outcome: &Outcome<'_>) {
+        let xml = || junit::xml("op-conductor-init gate", outcome.reports.iter().map(TargetReport::to_junit));
+        let junit = self.junit.as_ref().map(|file| try_report("--junit", file, &xml()?));
+        let html = self.html.as_ref().map(|file| try_report("--html", file, &html::page(outcome)));
+        [junit, html].into_iter().flatten().filter_map(Result::err).for_each(|error| warn(&error));
+    }
+
+    /// Returns commands that test the images of releases which cannot be built from source.
+    ///
+    /// These are the requested releases, and after a successful default run also the newer ones.
+    fn suggest_commands(&self, source: &Source, reports: &[TargetReport]) -> Vec<String> {
+        let state = match source {
+            Source::Directory(path) | Source::Backup(path) => format!(" --state-dir {}", path_word(path)),
+            Source::Sample => String::new(),
+            // The flags that describe the state may contain secrets.
+            Source::Generated => return Vec::new(),
+        };
+        let stack = if self.stack == Stack::Real { " --stack real" } else { "" };
+        let mut jobs = self.jobs();
+        if self.uses_default_target() && reports.iter().all(|report| report.outcome == Status::Passed) {
+            let newer = RELEASES.into_iter().rev().take_while(|release| *release != Release::newest());
+            jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
+        }
+        jobs.iter()
+            .filter_map(Job::instead)
+            .map(|flag| format!("op-conductor-init gate{state}{stack} {flag}"))
+            .collect()
+    }
+
+    /// Runs every job on a copy of the state, unless no release could run on that state.
+    fn test_state(
+        &self,
+        runtime: &Runtime,
+        signals: impl Future<Output = Failure>,
+        progress: &Progress,
+    ) -> Result<(Source, StateCopy, Vec<TargetReport>), Failure> {
+        let settings = self.read_settings()?;
+        let (source, staged) = match self.state_dir() {
+            Some(path) => source::open(path)?,
+            None => self.cluster.stage(&self.head)?,
+        };
+        for job in self.jobs() {
+            staged.check_for(&job).map_err(|error| source::failure(&error, str::to_owned))?;
+        }
+        self.check_stack(&staged)?;
+        progress.print_interactive(&format!("Testing {source}\n{}\n", text::describe_state(&staged)));
+        let reports = runtime.block_on(async {
+            tokio::select! {
+                reports = self.run_jobs(&staged, &settings, progress) => Ok(reports),
+                signal = signals => Err(signal),
+            }
+        })?;
+        Ok((source, staged, reports))
+    }
+
+    /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another state.
+    fn state_dir(&self) -> Option<&Path> {
+        if self.state_dir.is_some() || self.sample || self.cluster.is_given() || self.head.is_given() {
+            return self.state_dir.as_deref();
+        }
+        Some(Path::new("raft-state")).filter(|path| path.is_dir())
+    }
+
+    fn read_settings(&self) -> Result<Settings, Failure> {
+        let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?.unwrap_or_default();
+        let rollup = read_flag_file("--rollup-config", self.rollup_config.as_deref())?;
+        Settings::new(rollup, &String::from_utf8_lossy(&text), self.conductor_flag.clone())
+            .map_err(|error| Failure::unable(error).at("--conductor-settings"))
+    }
+
+    /// Checks that the real stack, if requested, supports the jobs and the number of servers.
+    fn check_stack(&self, staged: &StateCopy) -> Result<(), Failure> {
+        if self.stack == Stack::Stub {
+            return Ok(());
+        }
+        if let Some(job) = self.jobs().iter().find(|job| !job.from().has_conductor()) {
+            return Err(Failure::unable(anyhow!("--stack real: {job} is Raft alone, which does not use an op-node")));
+        }
+        let server_count = staged.nodes.len();
+        if server_count > MAX_SERVERS {
+            let error = anyhow!("--stack real: expected at most {MAX_SERVERS} servers, found {server_count}");
+            return Err(Failure::unable(error));
+        }
+        Ok(())
+    }
+
+    fn uses_default_target(&self) -> bool {
+        self.target.is_empty() && self.image.is_empty() && self.upgrade.is_empty()
+    }
+
+    /// Returns the requested jobs, in the order of the output.
+    fn jobs(&self) -> Vec<Job> {
+        if self.uses_default_target() {
+            return vec![Job::Boot(Target::Conductor(Release::newest()))];
+        }
+        let images = self.image.iter().cloned().map(Target::Image);
+        let targets = self.target.iter().cloned().chain(images).map(Job::Boot);
+        let rollback = !self.no_rollback;
+        let upgrades = self.upgrade.iter().cloned().map(|upgrade| Job::Upgrade(Upgrade { rollback, ..upgrade }));
+        targets.chain(upgrades).collect()
+    }
+
+    async fn run_jobs(&self, staged: &StateCopy, settings: &Settings, progress: &Progress) -> Vec<TargetReport> {
+        // Containers of a killed run only cost memory, so a failure to remove them is ignored.
+        if let Ok(run_count @ 1..) = gate::sweep_dead().await {
+            let runs = crate::cli::render::text::count(run_count as u64, "killed run", "killed runs");
+            progress.report_step(&format!("removed the containers of {runs}"));
+        }
+        let options = GateOptions { timeout: self.timeout, keep: self.keep, stack: self.stack, soak: self.soak };
+        stream::iter(self.jobs())
+            .map(|job| async move {
+                let target = job.to_string();
+                gate::run_with_settings(staged, &job, options, settings, &|step| progress.report_step(step), &|check| {
+                    progress.report_check(&target, check);
+                })
+                .await
+            })
+            .buffered(self.parallel.get())
+            .collect()
+            .await
+    }
+}
+
+/// Reads the file that `flag` names, if the flag was given.
+fn read_flag_file(flag: &'static str, path: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
+    path.map(|path| read_given(path, MAX_LEN)).transpose().map_err(|error| Failure::unable(error).at(flag))
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    #[test]
+    fn help_names_the_release_that_is_the_default() {
+        let gate = crate::cli::Cli::command().find_subcommand("gate").unwrap().clone();
+        let help = gate.get_arguments().find(|arg| arg.get_id() == "target").unwrap().get_help().unwrap().to_string();
+        let newest = crate::payload::Release::newest().name;
+        assert!(help.contains(&format!("[default: {newest}, ")), "{help}");
+    }
+}

@@ -1,0 +1,64 @@
+//! Progress output during a run: each check on a terminal, and short log lines elsewhere.
+
+use std::io::{IsTerminal, stderr, stdout};
+use std::time::{Duration, Instant};
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::text::check_row;
+use crate::cli::render::output::{notice, print};
+use crate::gate::Check;
+
+/// Prints the progress of a run.
+pub(crate) struct Progress {
+    start: Instant,
+    /// Shows the current step and the elapsed time. It is `None` unless text goes to a terminal.
+    spinner: Option<ProgressBar>,
+}
+
+impl Progress {
+    pub(crate) fn new(is_text_format: bool) -> Progress {
+        let mut progress = Progress { start: Instant::now(), spinner: None };
+        if is_text_format && stdout().is_terminal() && stderr().is_terminal() {
+            let style = ProgressStyle::with_template("  {spinner} {wide_msg} {elapsed_precise}")
+                .unwrap_or_else(|_| ProgressStyle::default_spinner());
+            let spinner = ProgressBar::new_spinner().with_style(style);
+            spinner.enable_steady_tick(Duration::from_millis(200));
+            progress.spinner = Some(spinner);
+        }
+        progress
+    }
+
+    /// Returns whether each check is printed as it finishes.
+    pub(crate) fn is_interactive(&self) -> bool {
+        self.spinner.is_some()
+    }
+
+    /// Reports the current step.
+    pub(crate) fn report_step(&self, step: &str) {
+        match &self.spinner {
+            Some(spinner) => spinner.set_message(step.to_owned()),
+            None => notice(format_args!("{:>4} s  {step}", self.start.elapsed().as_secs())),
+        }
+    }
+
+    /// Prints `text` if the output is interactive.
+    pub(crate) fn print_interactive(&self, text: &str) {
+        if let Some(spinner) = &self.spinner {
+            // A write error recurs, and is reported, when the result is printed.
+            _ = spinner.suspend(|| print(text));
+        }
+    }
+
+    /// Reports a finished check.
+    pub(crate) fn report_check(&self, target: &str, check: &Check) {
+        self.print_interactive(&check_row(Some(target), check));
+        self.report_step(&format!("{target}: {}: {} ({:.1} s)", check.name, check.outcome.word(), check.seconds));
+    }
+
+    pub(crate) fn finish(&self) {
+        if let Some(spinner) = &self.spinner {
+            spinner.finish_and_clear();
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! The text output of `gate`.
+
+use std::fmt::Write;
+
+use super::outcome::{Outcome, short_name};
+use crate::cli::render::text::{count, filled, table};
+use crate::gate::{Check, StateCopy, Status, TargetReport};
+use crate::report::Finding;
+
+/// The column at which the detail of a check starts.
+const DETAIL_COLUMN: usize = 18;
+
+/// Renders the whole output.
+pub(crate) fn render(outcome: &Outcome<'_>) -> String {
+    let mut text = format!("{}\n\n{}", outcome.headline(), describe_state(outcome.staged));
+    for report in outcome.reports {
+        text += &target_heading(report);
+        text.extend(report.reached_checks().iter().map(|check| check_row(None, check)));
+        text += &target_details(report);
+    }
+    text + &next_steps(outcome)
+}
+
+/// Renders the end of the output on a terminal, where the state and the checks were shown during the run.
+pub(crate) fn render_after_progress(outcome: &Outcome<'_>) -> String {
+    let mut text = format!("\n{}\n", outcome.headline());
+    for report in outcome.reports {
+        text += &target_heading(report);
+        text.extend(report.decisive_check().map(|check| check_row(None, check)));
+        text += &target_details(report);
+    }
+    text + &next_steps(outcome)
+}
+
+/// Describes the state under test, with `verify`'s warnings.
+pub(crate) fn describe_state(staged: &StateCopy) -> String {
+    let members = &staged.members;
+    let head = match (&staged.head, &staged.head_error) {
+        (Some((head, _)), _) => format!("unsafe head {}", head.number),
+        (None, Some(_)) => "undecodable unsafe head".to_owned(),
+        (None, None) => "no unsafe head (op-conductor runs with --paused)".to_owned(),
+    };
+    let servers = count(members.servers.len() as u64, "server", "servers");
+    let voters = count(members.voters().count() as u64, "voter", "voters");
+    let mut text = format!("State: {servers} ({voters}), {head}\n");
+
+    if !staged.moved.is_empty() {
+        text += "Addresses replaced in the test copy:\n";
+        let rows =
+            staged.moved.iter().map(|server| vec![server.id.clone(), server.from.clone(), server.reason.to_owned()]);
+        text += &table(&["SERVER", "ADDRESS", "REASON"], rows);
+    }
+    if !staged.warnings.is_empty() {
+        text += "\n";
+        text.extend(staged.warnings.iter().map(|warning| filled("", 2, &describe_warning(warning))));
+    }
+    text
+}
+
+pub(crate) fn describe_warning(warning: &Finding) -> String {
+    let place = warning.place.to_string();
+    let separator = if place.is_empty() { "" } else { ": " };
+    format!("warning[{}]: {place}{separator}{}", warning.id, warning.message)
+}
+
+fn target_heading(report: &TargetReport) -> String {
+    format!("\n{}: {} ({:.1} s)\n", report.target, report.outcome.word(), report.seconds)
+}
+
+/// Renders the checks that were not reached, the images and the notes of a target.
+fn target_details(report: &TargetReport) -> String {
+    let mut text = String::new();
+    let unreached: Vec<&str> =
+        report.checks[report.reached_checks().len()..].iter().map(|check| check.name.as_ref()).collect();
+    if !unreached.is_empty() {
+        text += &row(symbol(Status::Skipped), "skipped", &unreached.join(", "));
+    }
+    for image in &report.images {
+        text += &filled("  image: ", 4, &image.to_string());
+    }
+    for note in report.notes() {
+        text += &filled("  note: ", 4, &note);
+    }
+    if let Some(kept) = &report.kept {
+        _ = writeln!(text, "  kept: docker ps --all --filter label=op-conductor-init.cluster={kept}");
+    }
+    text
+}
+
+fn next_steps(outcome: &Outcome<'_>) -> String {
+    let mut text = String::new();
+    let failed = outcome.reports.iter().flat_map(|report| &report.checks).find(|check| check.outcome == Status::Failed);
+    if let Some(check) = failed {
+        _ = writeln!(text, "\nFor help, run: op-conductor-init explain {}", check.name);
+        if outcome.reports.iter().any(|report| report.logs.is_some()) {
+            text += "The report of --html FILE contains the full logs.\n";
+        }
+    }
+    if !outcome.next.is_empty() {
+        text += "\nTo test a release that cannot be built from source, use its image:\n";
+        for command in outcome.next {
+            _ = writeln!(text, "  {command}");
+        }
+    }
+    text
+}
+
+/// Renders one check. `target` is given if the checks of several targets may be interleaved.
+pub(crate) fn check_row(target: Option<&str>, check: &Check) -> String {
+    let mut detail = target.map(|target| format!("{}: ", short_name(target))).unwrap_or_default();
+    if check.outcome != Status::Passed {
+        _ = write!(detail, "{}: ", check.outcome.word());
+    }
+    row(symbol(check.outcome), &check.name, &(detail + &check.detail))
+}
+
+fn row(symbol: &str, name: &str, detail: &str) -> String {
+    filled(&format!("  {symbol} {name:<14}"), DETAIL_COLUMN, detail)
+}
+
+/// Returns a symbol that shows the status without colour.
+pub(crate) const fn symbol(status: Status) -> &'static str {
+    match status {
+        Status::Passed => "\u{2713}",
+        Status::Failed => "\u{2717}",
+        Status::Skipped => "-",
+        Status::Unknown => "?",
+    }
+}

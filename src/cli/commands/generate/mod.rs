@@ -1,0 +1,215 @@
+//! `generate`: writes the state of a cluster that has never run.
+
+mod if_absent;
+mod spec;
+mod text;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use clap::Args;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+
+use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
+use crate::cli::args::values;
+use crate::cli::failure::Failure;
+use crate::cli::render::json as answer;
+use crate::cli::render::output::notice;
+use crate::cli::render::replacement_notices::{report_moved, report_recovery, report_unchanged};
+use crate::cluster::{Election, SpecErrors, SpecField};
+use crate::durable::Root;
+use crate::generate::{
+    Error, Generated, WriteOptions, {self},
+};
+use crate::plan::Plan;
+use crate::state::Places;
+
+/// clap can't say that one of two groups is required.
+const USAGE: &str = "\
+op-conductor-init generate [OPTIONS] --nodes <LIST> --server-ids <LIST>
+                                  --initial-leader <ID>
+       op-conductor-init generate [OPTIONS] --members <FILE>";
+
+const HELP: &str = "\
+Examples:
+  Generate the state of three servers, with sequencer-1 as the initial leader:
+    op-conductor-init generate \\
+      --server-ids sequencer-1,sequencer-2,sequencer-3 \\
+      --nodes seq1.example:50050,seq2.example:50050,seq3.example:50050 \\
+      --initial-leader sequencer-1
+
+  Generate one server's state in an init container, at every pod start:
+    op-conductor-init generate --if-absent --only \"$POD_NAME\" \\
+      --output-dir /data --peer-rpc http://seq-2:8547,http://seq-3:8547 \\
+      ...followed by the cluster's flags, which are the same in every pod
+
+If the initial leader never starts, no leader is elected and no data is lost.
+Either start that server, or choose another initial leader and generate the
+state of all servers again, including the one that did not start.
+
+Replace the state of all servers or of none. If a single server of a cluster
+that has already run gets generated state, the cluster can lose blocks.
+
+Exit status:
+  0  the state was written, or the same state already exists. With --if-absent,
+     also if the server has its own state or will join a running cluster
+  1  refused, because different state exists (see --force) or a server is
+     running. With --if-absent, also if the cluster may already have run
+  2  invalid usage or an I/O error. Nothing was changed";
+
+/// Generate the initial Raft state for every server of a new cluster
+///
+/// The command writes raft-log.db and raft-stable.db to <output-dir>/<server id>/ for each server, and a description of
+/// the cluster to <output-dir>/cluster.json. Start each op-conductor with --raft.storage.dir=<output-dir>,
+/// --raft.server.id=<server id> and --raft.bootstrap=false. The initial leader then wins the first election. The same
+/// flags always produce the same files, and either all files are written or none.
+#[derive(Debug, Args)]
+#[command(after_help = HELP, override_usage = USAGE)]
+pub(crate) struct Options {
+    /// Raft addresses of all servers, as comma-separated host:port pairs. Each address must be reachable from the other
+    /// servers
+    #[arg(long, value_name = "LIST", required_unless_present = "members", requires = "server_ids")]
+    nodes: Option<String>,
+
+    /// Comma-separated server ids, in the order of --nodes. Each id must match that server's --raft.server.id
+    #[arg(long, value_name = "LIST", required_unless_present = "members", requires = "nodes")]
+    server_ids: Option<String>,
+
+    /// File to read the servers from. It replaces --nodes and --server-ids, and can be a cluster.json, the config.toml
+    /// of op-conductor-ops, a Raft peers.json, or a response of conductor_clusterMembership. A cluster.json also sets
+    /// the initial leader. Flags override the values in the file
+    #[arg(long, value_name = "FILE")]
+    members: Option<PathBuf>,
+
+    /// Id of the server that wins the first election
+    #[arg(long, value_name = "ID", required_unless_present = "members")]
+    initial_leader: Option<String>,
+
+    /// Comma-separated ids of the servers that replicate the log but do not vote
+    #[arg(long, value_name = "LIST")]
+    nonvoters: Option<String>,
+
+    /// Which servers can win the first election: only the initial leader (named), or any voter (open). With `open`,
+    /// blocks can be lost if a server is bootstrapped on an empty disk before the first membership change [default:
+    /// named]
+    #[arg(long, value_name = "MODE", value_parser = PossibleValuesParser::new(["named", "open"]).map(|text| election(&text)))]
+    election: Option<Election>,
+
+    /// Raft term of the first log entry [default: 1]
+    #[arg(long, value_name = "TERM")]
+    initial_term: Option<u64>,
+
+    /// Network name to record in cluster.json, such as the name of the chain. If the --members file describes several
+    /// networks, this flag selects one
+    #[arg(long, value_name = "NAME")]
+    network: Option<String>,
+
+    /// Directory to create the server directories in. It corresponds to op-conductor's --raft.storage.dir
+    #[arg(long, value_name = "DIR", default_value = "./raft-state")]
+    output_dir: PathBuf,
+
+    /// Generate only the state of the server with this id
+    #[arg(long, value_name = "ID")]
+    only: Option<String>,
+
+    /// Replace existing state. The old state is kept in <output-dir>/.replaced-<time>
+    #[arg(long)]
+    force: bool,
+
+    #[command(flatten)]
+    owner: OwnerOption,
+
+    /// Page size of the database files in bytes. Must be a power of two from 1024 to 65536
+    #[arg(long, value_name = "BYTES", default_value = "4096", value_parser = values::page_size)]
+    page_size: usize,
+
+    /// Show the planned state without writing any file
+    #[arg(long)]
+    dry_run: bool,
+
+    #[command(flatten)]
+    format: FormatOption,
+
+    #[command(flatten)]
+    lock_timeout: LockTimeoutOption,
+
+    #[command(flatten)]
+    absent: if_absent::IfAbsentOptions,
+
+    #[command(flatten)]
+    head: crate::cli::args::unsafe_head::HeadOptions,
+}
+
+impl Options {
+    pub(crate) fn run(&self) -> Result<(), Failure> {
+        let spec = self.spec()?;
+        for warning in spec.warnings() {
+            notice(format_args!("warning: {warning}"));
+        }
+        if let Some(id) = self.only.as_deref().filter(|_| self.absent.if_absent)
+            && !self.is_absent(id, &spec)?
+        {
+            return Ok(());
+        }
+        let head = self.head.load()?;
+        head.iter().try_for_each(|head| self.head.check_still(head))?;
+        let plan = head.iter().fold(Plan::new(&spec), |plan, head| plan.with_payload(&head.bytes));
+        let outcome = self.write(&plan).map_err(|error| match error {
+            Error::UnknownServer { id } => not_listed(&id),
+            Error::Unreached(errors) => failure_of(&errors, self.members.as_deref().filter(|_| self.nodes.is_none())),
+            // Nothing of the server, which was looked at before: a description, or what came in the meantime.
+            Error::Existing { .. } if self.absent.if_absent => Failure::from(error)
+                .hint("pass the flags that generated the existing files. If the files are no longer needed, move them elsewhere"),
+            error => error.into(),
+        })?;
+        let json = || answer::generate(&plan, &self.output_dir, self.page_size, outcome.as_ref());
+        let printed = self.format.print(|| text::answer(&plan, self, outcome.as_ref()), json);
+        printed.map_err(|failure| if self.dry_run { failure } else { failure.after("the state was written") })
+    }
+
+    /// A dry run only refuses what the call itself would refuse. A directory that isn't there is not made for that.
+    fn write(&self, plan: &Plan<'_>) -> Result<Option<Generated>, Error> {
+        let (only, lock_timeout) = (self.only.as_deref(), self.lock_timeout.get());
+        let options = WriteOptions { only, force: self.force, page_size: self.page_size, lock_timeout };
+        generate::check_only(plan, only)?;
+        if self.dry_run {
+            return match self.output_dir.exists() {
+                true => generate::look(plan, &Root::open(&self.output_dir, None, lock_timeout)?, &options),
+                false => generate::check_new(plan),
+            }
+            .map(|()| None);
+        }
+        let names = plan.nodes().map(|node| node.server.id.clone()).collect();
+        let replaced = Places { root: self.output_dir.clone(), is_within: false, names };
+        let root = Root::open(&self.output_dir, self.owner.get().or_else(|| replaced.owner()), lock_timeout)?;
+        let outcome = generate::write(plan, root, &options)?;
+        outcome.recovered.iter().for_each(report_recovery);
+        outcome.run.iter().for_each(|server| notice(format_args!("note: replaced {server}")));
+        report_unchanged(&outcome.foreign);
+        outcome.replaced.iter().for_each(|replaced| report_moved(replaced));
+        Ok(Some(outcome))
+    }
+}
+
+fn not_listed(id: &str) -> Failure {
+    Failure::unable(anyhow!("--only: {id:?} is not in --server-ids"))
+}
+
+pub(crate) fn election(text: &str) -> Election {
+    if text == "open" { Election::Open } else { Election::Named }
+}
+
+/// One line an error, each with the flag that it is about.
+pub(crate) fn spec_failure(errors: &SpecErrors) -> Failure {
+    failure_of(errors, None)
+}
+
+/// The same where a `file` has the members: what is wrong with them is wrong there.
+fn failure_of(errors: &SpecErrors, file: Option<&Path>) -> Failure {
+    let place = |field| match (field, file) {
+        (SpecField::Nodes | SpecField::ServerIds, Some(path)) => format!("--members: {}", path.display()),
+        _ => field.to_string(),
+    };
+    let lines: Vec<String> = errors.0.iter().map(|error| format!("{}: {error}", place(error.field()))).collect();
+    Failure::unable(anyhow!(lines.join("\nerror: ")))
+}

@@ -1,0 +1,220 @@
+//! The text output of `generate`: the result, the servers, the next steps and the warnings.
+
+use super::Options;
+use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::text::{ResultWord, count, fields, filled, narrow_table, paragraph, result_line};
+use crate::cluster::{CLUSTER_FILE, Election};
+use crate::generate::{Change, Generated};
+use crate::payload::Head;
+use crate::plan::{Plan, Role};
+use crate::raft::{Log, LogType};
+
+/// Renders the output of a run. A dry run has no `outcome`.
+pub(crate) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
+    let Some(outcome) = outcome else { return dry_run(plan, options) };
+    let destination = destination(plan, options);
+    let written_count = outcome.nodes.iter().filter(|change| **change == Change::Written).count();
+    if written_count == 0 && outcome.cluster_file != Change::Written {
+        return result_line(
+            ResultWord::Ok,
+            &format!("the same state already exists in {destination}. Nothing changed."),
+        );
+    }
+
+    let summary = if written_count == 0 {
+        format!("wrote only {CLUSTER_FILE} in {destination}")
+    } else {
+        format!("generated Raft state for {} in {destination}", servers_of_total(written_count, outcome.nodes.len()))
+    };
+    let mut sections = vec![result_line(ResultWord::Ok, &summary), server_table(plan, &outcome.nodes)];
+    sections.extend(head_of(plan).as_ref().map(head_fields));
+    sections.push(next_steps(&steps(plan)));
+    sections.extend(diagnostics(plan, options));
+    sections.extend(outcome.replaced.as_deref().map(kept_text));
+    sections.join("\n")
+}
+
+/// Returns the output directory, followed by the network if the cluster names one.
+fn destination(plan: &Plan<'_>, options: &Options) -> String {
+    let directory = options.output_dir.display();
+    match plan.spec().network() {
+        Some(network) => format!("{directory} (network {network})"),
+        None => directory.to_string(),
+    }
+}
+
+/// Returns `3 servers`, or `1 of 3 servers`.
+fn servers_of_total(selected: usize, total: usize) -> String {
+    let all = count(total as u64, "server", "servers");
+    if selected == total { all } else { format!("{selected} of {all}") }
+}
+
+/// Returns the unsafe head that the generated state contains.
+fn head_of(plan: &Plan<'_>) -> Option<Head> {
+    Head::peek(plan.payload()?).ok()
+}
+
+fn head_fields(head: &Head) -> String {
+    fields(&[("Unsafe head", format!("block {}", head.number)), ("", head.hash.to_string())])
+}
+
+/// Renders one row per server. The column STATE appears only if a server is not written.
+fn server_table(plan: &Plan<'_>, changes: &[Change]) -> String {
+    let is_partial = changes.iter().any(|change| *change != Change::Written);
+    let mut header = vec!["SERVER", "ROLE", "ADDRESS"];
+    if is_partial {
+        header.push("STATE");
+    }
+    let mut rows = Vec::new();
+    for ((server, role), change) in plan.roles().zip(changes) {
+        let role = role_name(role, plan.spec().election());
+        let mut row = vec![server.id.clone(), role.to_owned(), server.address.clone()];
+        if is_partial {
+            row.push(change_name(*change).to_owned());
+        }
+        rows.push(row);
+    }
+    narrow_table(&header, rows)
+}
+
+fn role_name(role: Role, election: Election) -> &'static str {
+    match (role, election) {
+        (Role::Nonvoter, _) => "nonvoter",
+        (_, Election::Open) => "voter",
+        (Role::Leader, Election::Named) => "initial leader",
+        (Role::Follower(_), Election::Named) => "follower",
+    }
+}
+
+fn change_name(change: Change) -> &'static str {
+    match change {
+        Change::Written => "new",
+        Change::Unchanged => "unchanged",
+        Change::Skipped => "skipped",
+    }
+}
+
+fn steps(plan: &Plan<'_>) -> Vec<Step> {
+    let mut steps = vec![Step::new("Copy each server's directory into its --raft.storage.dir.")];
+    if let Some(head) = head_of(plan) {
+        steps.push(Step::new(format!(
+            "Keep sequencing stopped. Every execution client must be at block {} or at its parent block.",
+            head.number
+        )));
+    }
+    let election = match plan.spec().election() {
+        Election::Named => format!("Server {} must be running for the first election.", plan.spec().leader().id),
+        Election::Open => "Any voter can win the first election.".to_owned(),
+    };
+    steps.push(Step::new(format!("Start every op-conductor with --raft.bootstrap=false.\n{election}")));
+    steps
+}
+
+/// Returns the warnings and notes that follow the next steps.
+fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
+    let mut diagnostics = Vec::new();
+    if plan.payload().is_none() {
+        diagnostics.push(missing_head_warning(plan, options));
+    }
+    if options.only.is_some() {
+        let note = "note: generate the state of the other servers with the same flags. Do not use this state in a cluster that \
+            has already run, because the cluster could lose blocks.";
+        diagnostics.push(filled("", 2, note));
+    }
+    if plan.spec().election() == Election::Open {
+        let note = "note: with --election open, never start a server with --raft.bootstrap=true. Until the first \
+            membership change, a server that bootstraps on an empty disk acts as the only member, and blocks can be \
+            lost.";
+        diagnostics.push(filled("", 2, note));
+    }
+    diagnostics
+}
+
+fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
+    // An init container runs again at every start, so it must never be given --force.
+    let stopped_chain = if options.absent.if_absent {
+        "move the generated state of all servers elsewhere, and generate again with --execution-rpc URL"
+    } else {
+        "run generate again with --execution-rpc URL --force"
+    };
+    let members = plan.spec().configuration();
+    // In a migration, the running sequencer joins last, so the other voters must form a quorum.
+    let live_chain = if members.voters().count() > members.quorum() {
+        "start op-conductor with --paused, on the new servers only, and follow docs/guides/migrate-to-ha.md"
+    } else {
+        "stop sequencing first, because a migration without downtime requires at least 3 voters"
+    };
+    let headline = "warning[PAY-002]: no unsafe head. The cluster will elect a leader, but will not produce blocks.";
+    [
+        filled("", 2, headline),
+        filled("  New or stopped chain: ", 24, stopped_chain),
+        filled("  Live chain:           ", 24, live_chain),
+    ]
+    .concat()
+}
+
+/// Renders the state that each server would start with.
+fn dry_run(plan: &Plan<'_>, options: &Options) -> String {
+    let mut changes = Vec::new();
+    let mut entry_rows = Vec::new();
+    let mut vote_rows = Vec::new();
+    for node in plan.nodes() {
+        let id = &node.server.id;
+        let is_skipped = options.only.as_ref().is_some_and(|only| only != id);
+        changes.push(if is_skipped { Change::Skipped } else { Change::Written });
+        for entry in &node.entries {
+            let content = entry_content(entry, node.role).to_owned();
+            let kind = entry.kind.to_string().to_lowercase();
+            entry_rows.push(vec![id.clone(), entry.index.to_string(), entry.term.to_string(), kind, content]);
+        }
+        let stable = node.stable_state();
+        let vote = match stable.vote() {
+            Some((term, _)) => format!("{}, in term {term}", plan.spec().leader().id),
+            None => "none".to_owned(),
+        };
+        vote_rows.push(vec![id.clone(), stable.term().to_string(), vote]);
+    }
+
+    let selected_count = changes.iter().filter(|change| **change == Change::Written).count();
+    let summary = format!(
+        "dry run, nothing written. Plan for {} in {}",
+        servers_of_total(selected_count, changes.len()),
+        destination(plan, options)
+    );
+    let mut sections = vec![result_line(ResultWord::Ok, &summary), server_table(plan, &changes)];
+    sections.extend(head_of(plan).as_ref().map(head_fields));
+    sections.push(narrow_table(&["SERVER", "INDEX", "TERM", "TYPE", "CONTENT"], entry_rows));
+    sections.push(narrow_table(&["SERVER", "CURRENT TERM", "LAST VOTE"], vote_rows));
+    sections.push(election_explanation(plan));
+    sections.extend(diagnostics(plan, options));
+    sections.join("\n")
+}
+
+fn entry_content(entry: &Log<'_>, role: Role) -> &'static str {
+    match entry.kind {
+        LogType::Configuration if entry.index.0 == 1 || role == Role::Leader => "all members",
+        LogType::Configuration => "all members, itself as a nonvoter",
+        LogType::Command => "unsafe head",
+        _ => "",
+    }
+}
+
+/// Explains which server can win the first election, and why the current term has its value.
+fn election_explanation(plan: &Plan<'_>) -> String {
+    let current_term = plan.final_term();
+    let first_term = current_term.0.saturating_add(1);
+    let leader = &plan.spec().leader().id;
+    match plan.spec().election() {
+        Election::Named => paragraph(&format!(
+            "Only server {leader} can win the first election, in term {first_term}. Its log ends with the highest term, \
+             and a follower starts no election while its own log lists it as a nonvoter. The current term is set to \
+             {current_term} so that Raft cannot confuse the cluster's entries with those of a server that is \
+             bootstrapped again on an empty disk."
+        )),
+        Election::Open => paragraph(&format!(
+            "Any voter can win the first election, in term {first_term}. The current term is the initial term, \
+             {current_term}, because the logs contain no other term."
+        )),
+    }
+}

@@ -1,0 +1,108 @@
+//! `log export`: entries as lines that `log import` takes.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow};
+
+use super::completeness::{
+    ensure_complete, {self},
+};
+use super::{StateDirOption, failure, has_damaged_meta, open};
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::output::{Lines, Reader, notice};
+use crate::cli::render::progress::Bar;
+use crate::raft::Index;
+use crate::report::Progress;
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
+use crate::state::entries::Indexes;
+use crate::state::snapshots;
+use crate::state::transfer::{Line, payload_directory};
+
+/// Export log entries as JSON lines that `log import` can read
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Examples:
+  op-conductor-init log export --state-dir ./raft-state/sequencer-1 > log.ndjson
+  op-conductor-init log export --state-dir ./raft-state/sequencer-1 \\
+    --payloads ./blocks 100..200 > some.ndjson
+
+Exit status:
+  0  the entries were exported
+  2  the log is missing or corrupt, the log has a gap that no snapshot covers,
+     or an I/O error occurred")]
+pub(crate) struct Options {
+    #[command(flatten)]
+    directory: StateDirOption,
+
+    /// Log indexes to export: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries [default: all]
+    #[arg(value_name = "RANGE")]
+    indexes: Option<Indexes>,
+
+    /// Write each block payload to its own file in this new directory. Each exported entry then contains the name of its file instead of the payload
+    #[arg(long, value_name = "DIR")]
+    payloads: Option<PathBuf>,
+}
+
+impl Options {
+    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        let directory = self.directory.path()?;
+        if has_damaged_meta(&directory.join(LOG_FILE)) {
+            let error = anyhow!(
+                "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
+                directory.display()
+            );
+            return Err(Failure::unable(error)
+                .hint("run `verify` for details. To save all entries, run `salvage` with --output-dir"));
+        }
+        let bounds = open("--state-dir", directory, Index(0))?.bounds().map_err(failure)?;
+        let range = self.indexes.clone().unwrap_or_default().within(bounds);
+        let mut entries = open("--state-dir", directory, *range.start())?;
+        let payloads = self.payloads.as_deref().map(payload_directory).transpose();
+        let payloads = payloads.context("--payloads: cannot create the directory").map_err(Failure::unable)?;
+        let mut output = Lines::new();
+        let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
+        let mut read_count = 0;
+        let mut previous: Option<Index> = None;
+        let mut last_gap = None;
+        while let Some(log) = entries.next_log_up_to(*range.end()).map_err(failure)? {
+            if let Some(previous) = previous
+                && log.index.0 > previous.0.saturating_add(1)
+            {
+                last_gap = Some((previous.0 + 1, log.index.0 - 1));
+            }
+            previous = Some(log.index);
+            read_count += 1;
+            bar.advance(1);
+            let line = Line::new(&log, payloads.as_deref())
+                .context("--payloads: cannot write a payload file")
+                .map_err(Failure::unable)?;
+            if output.raw_json(&line)? == Reader::Gone {
+                return Ok(Verdict::Fine);
+            }
+        }
+        output.end()?;
+
+        if let Some((first, last)) = last_gap {
+            report_gap(directory, first, last)?;
+        }
+        ensure_complete(directory, &range, read_count)?;
+        Ok(Verdict::Fine)
+    }
+}
+
+/// Reports the last gap in the exported lines, which `log import` would reject. Fails unless a
+/// snapshot reaches its end.
+///
+/// The file itself need not have this gap: a running server can truncate its log ahead of the export.
+fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
+    let next = last.saturating_add(1);
+    let text = format!(
+        "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` accepts only the entries from index {next} onwards"
+    );
+    let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::unable)?;
+    if snapshots.listed.first().is_none_or(|newest| newest.index.0 < last) {
+        return Err(Failure::unable(anyhow!(text)).hint(completeness::HINT));
+    }
+    notice(format_args!("warning: {text}. A snapshot covers the missing entries"));
+    Ok(())
+}

@@ -1,0 +1,20 @@
+//! One module per subcommand, each with its options, its help and a short `run`.
+
+pub(crate) mod backup;
+pub(crate) mod backups;
+pub(crate) mod compact;
+pub(crate) mod explain;
+pub(crate) mod extras;
+#[cfg(feature = "gate")]
+pub(crate) mod gate;
+pub(crate) mod generate;
+pub(crate) mod handover;
+pub(crate) mod info;
+pub(crate) mod log;
+pub(crate) mod pages;
+pub(crate) mod recover;
+pub(crate) mod restore;
+pub(crate) mod salvage;
+pub(crate) mod snapshot;
+pub(crate) mod status;
+pub(crate) mod verify;

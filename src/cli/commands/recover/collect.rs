@@ -1,0 +1,62 @@
+//! `recover collect`: summarizes state that cannot be copied to the host where the plan is created.
+
+use std::path::PathBuf;
+
+use super::output;
+use crate::cli::args::shared::FormatOption;
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::output::notice;
+use crate::cli::render::text::count;
+use crate::cli::render::{json, stray_files};
+use crate::recover;
+
+const HELP: &str = "\
+Examples:
+  On the host whose state is too large to copy:
+    op-conductor-init recover collect /data/raft/sequencer-2 \\
+      --output sequencer-2.json
+
+  Then, on the host where you create the plan:
+    op-conductor-init recover plan ./old sequencer-2.json --output plan.json
+
+Exit status:
+  0  the file was written
+  1  refused: the output file exists and has other content
+  2  failed: no state, invalid usage, or an I/O error";
+
+/// Summarize a server's state in a small file that `recover plan` accepts
+///
+/// The file holds each server's term, vote, last entry, members and unsafe head, and a hash of its state. The file
+/// contains no log entries. The state is only read. Keep the server stopped until the plan has been applied to it.
+#[derive(Debug, clap::Args)]
+#[command(after_help = HELP)]
+pub(crate) struct Options {
+    /// A server's directory, or a storage directory that holds several
+    #[arg(value_name = "DIR")]
+    directory: PathBuf,
+
+    /// Write the summary of the state to this new file
+    #[arg(long, value_name = "FILE")]
+    output: PathBuf,
+
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+impl Options {
+    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        let collected = recover::collect(&self.directory)?;
+        stray_files::note_in(&self.directory);
+        for server in collected.servers.iter().filter(|server| server.facts.running) {
+            notice(format_args!(
+                "warning: server {} is running. Stop it, and run `recover collect` again",
+                server.facts.id
+            ));
+        }
+        output::write_new(&self.output, &collected.encode())?;
+        let servers = count(collected.servers.len() as u64, "server", "servers");
+        let text = || format!("OK: wrote a summary of the Raft state of {servers} to {}\n", self.output.display());
+        self.format.print(text, || json::recover_collect(&collected, &self.output))?;
+        Ok(Verdict::Fine)
+    }
+}

@@ -1,0 +1,66 @@
+//! `recover`: restarts a cluster that lost its quorum, its addresses or its head.
+
+mod apply;
+mod collect;
+mod output;
+mod plan;
+mod text;
+
+use clap::Subcommand;
+
+use crate::cli::failure::{Failure, Verdict};
+
+const HELP: &str = "\
+To recover from the loss of a quorum:
+  1. Stop sequencing. Stop every op-conductor, and keep it stopped.
+  2. Copy the state directories of all surviving servers to one host, and
+     create a plan:
+       op-conductor-init recover plan ./survivors --output plan.json
+     If a directory is too large to copy, run `recover collect` on its host
+     and pass the resulting file instead.
+  3. Review the possible data loss, the initial leader and the unsafe head.
+     Execution clients must be at the unsafe head or at its parent. To use a
+     client's latest block as the head, add --execution-rpc URL.
+  4. Apply the same plan on every host:
+       op-conductor-init recover apply plan.json --state-dir DIR --only ID
+  5. Check the state, then start every op-conductor with --raft.bootstrap=false:
+       op-conductor-init verify --state-dir DIR --expect plan.json
+
+Examples:
+  Change one address and remove one member:
+    op-conductor-init recover plan ./survivors --set n1=new:50050 --remove n3
+
+  Recover from a backup (refused until you accept the risks with --allow):
+    op-conductor-init recover plan BACKUP --execution-rpc URL
+
+Each safety check has an id. For details, run `explain RECOVER-001`.
+
+Exit status: 0 success; 1 refused, nothing was changed; 2 failed.";
+
+/// Recover a cluster that lost its quorum, its addresses or its head
+///
+/// Create one plan from the surviving state, then apply it on every host. The plan reports whether committed entries can be
+/// lost before any state is changed, and produces identical files wherever it is applied.
+#[derive(Debug, clap::Args)]
+#[command(after_help = HELP)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    command: RecoverCommand,
+}
+
+#[derive(Debug, Subcommand)]
+enum RecoverCommand {
+    Plan(Box<plan::Options>),
+    Apply(apply::Options),
+    Collect(collect::Options),
+}
+
+impl Options {
+    pub(crate) fn run(&self) -> Result<Verdict, Failure> {
+        match &self.command {
+            RecoverCommand::Plan(options) => options.run(),
+            RecoverCommand::Apply(options) => options.run(),
+            RecoverCommand::Collect(options) => options.run(),
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The HTML report of `verify`, which several people can read during an incident.
+
+use std::fmt::Write;
+
+use super::summary::{Headline, ServerRow, ServerStatus, server_rows};
+use super::text::MAX_ROWS;
+use crate::cli::render::html::{
+    escape, table, {self},
+};
+use crate::cli::render::text::{ResultWord, count};
+use crate::state::Node;
+use crate::verify::{Course, Report};
+
+/// How a server's log compares with the newest log of the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum LogState {
+    Unreadable,
+    OtherCluster,
+    /// The log is as `generate` or `recover` wrote it. Such logs differ by design.
+    Unused,
+    DivergesAt(u64),
+    Behind(u64),
+    Newest,
+}
+
+impl LogState {
+    fn new(node: &Node, course: &Course, newest_index: u64) -> LogState {
+        let Some((last, _)) = node.known_last() else {
+            return LogState::Unreadable;
+        };
+        match course.shared {
+            None => LogState::OtherCluster,
+            Some(_) if node.is_planned() => LogState::Unused,
+            Some(shared) => LogState::from_indexes(last.0, shared.0, newest_index),
+        }
+    }
+
+    /// Compares a log that ends at `last`, and agrees with the newest log up to `shared`.
+    fn from_indexes(last: u64, shared: u64, newest: u64) -> LogState {
+        if shared < last {
+            LogState::DivergesAt(shared + 1)
+        } else if last < newest {
+            LogState::Behind(newest - last)
+        } else {
+            LogState::Newest
+        }
+    }
+
+    fn css_class(self) -> &'static str {
+        match self {
+            LogState::Unused | LogState::Newest => "passed",
+            LogState::Behind(_) => "unknown",
+            LogState::Unreadable | LogState::OtherCluster | LogState::DivergesAt(_) => "failed",
+        }
+    }
+
+    fn describe(self) -> String {
+        match self {
+            LogState::Unreadable => "cannot be read".to_owned(),
+            LogState::OtherCluster => "belongs to another cluster".to_owned(),
+            LogState::Unused => "new, not used yet".to_owned(),
+            LogState::DivergesAt(index) => format!("diverges at index {index}"),
+            LogState::Behind(entries) => format!("{} behind", count(entries, "entry", "entries")),
+            LogState::Newest => "newest log".to_owned(),
+        }
+    }
+}
+
+/// Renders the page. `next_steps` and `full_report` are plain text.
+pub(crate) fn page(headline: &Headline, report: &Report, next_steps: &str, full_report: &str) -> String {
+    let class = match headline.word {
+        ResultWord::Ok => "passed",
+        ResultWord::Warning | ResultWord::Incomplete => "unknown",
+        ResultWord::Failed | ResultWord::Refused => "failed",
+    };
+    let word = headline.word.as_str();
+    let mut body = format!("<p>{}: {}</p>\n</header>\n<main>\n", badge(class, word), escape(&headline.summary));
+
+    let rows = server_rows(report);
+    let newest_index = newest_index(report);
+    let cells = rows.iter().take(MAX_ROWS).map(|row| row_cells(row, report, newest_index));
+    body += &table(["Server", "Status", "Log", "Entries by term", "Address"], cells);
+    if rows.len() > MAX_ROWS {
+        _ = writeln!(body, "<p>and {} more</p>", rows.len() - MAX_ROWS);
+    }
+    if !next_steps.is_empty() {
+        _ = writeln!(body, "<h2>Recommended action</h2>\n<pre>{}</pre>", escape(next_steps));
+    }
+    _ = writeln!(body, "<h2>Full report</h2>\n<pre>{}</pre>", escape(full_report));
+    html::page("verify", word, &body)
+}
+
+fn badge(class: &str, text: &str) -> String {
+    format!("<span class=\"badge {class}\">{text}</span>")
+}
+
+/// Returns the last index of the newest log in the cluster.
+fn newest_index(report: &Report) -> u64 {
+    let of_cluster = report.nodes.iter().zip(&report.courses).filter(|(_, course)| course.shared.is_some());
+    let newest = of_cluster.filter_map(|(node, _)| node.known_last()).max_by_key(|(index, term)| (*term, *index));
+    newest.map_or(0, |(index, _)| index.0)
+}
+
+fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String; 5] {
+    let class = match row.status {
+        ServerStatus::Ok => "passed",
+        ServerStatus::NotChecked => "skipped",
+        status if status.is_error() => "failed",
+        _ => "unknown",
+    };
+    let mut log = "-".to_owned();
+    let mut terms = Vec::new();
+    if let Some((node, course)) = report.nodes.iter().zip(&report.courses).find(|(node, _)| node.id == row.id) {
+        let state = LogState::new(node, course, newest_index);
+        log = badge(state.css_class(), &state.describe());
+        for span in &course.terms {
+            terms.push(format!("term {}: index {} to {}", span.term, span.first, span.last));
+        }
+    }
+    let mut address = row.member.as_ref().map_or_else(|| "not a member".to_owned(), |member| member.address.clone());
+    if let Some(member) = report.outlook.reach.iter().find(|member| member.ids().any(|id| id == row.id)) {
+        address += if member.twin.is_some() { " (shared with another member)" } else { " (unreachable)" };
+    }
+    [escape(&row.id), badge(class, row.status.as_str()), log, terms.join("<br>"), escape(&address)]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn divergence_takes_precedence_over_lag() {
+        assert_eq!(LogState::from_indexes(20, 20, 20), LogState::Newest);
+        assert_eq!(LogState::from_indexes(19, 19, 20), LogState::Behind(1));
+        assert_eq!(LogState::from_indexes(15, 12, 20), LogState::DivergesAt(13));
+    }
+}

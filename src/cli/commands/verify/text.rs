@@ -1,0 +1,295 @@
+//! The text report of `verify`: the result, the servers, the findings and the quorum.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+
+use super::outlook;
+use super::steps::Detail;
+use super::summary::{Headline, ServerRow, quorum_text, server_rows};
+use crate::cli::render::findings::{findings_text, most_severe};
+use crate::cli::render::output::set_quiet_summary;
+use crate::cli::render::text::{bytes, count, filled, listed, narrow_table, or_dash, paragraph, result_line};
+use crate::durable::parent;
+use crate::host::Writer;
+use crate::payload::Release;
+use crate::raft::{Configuration, StableState};
+use crate::report::{Category, Finding, FindingId, Severity, one_line};
+use crate::state::{Growth, Node, is_damage};
+use crate::verify::{Advice, Report, VolumeForecast};
+
+/// Maximum number of findings with one id that are shown without `--verbose`.
+const MAX_FINDINGS_PER_ID: usize = 3;
+/// Findings that explain every other finding in the same file, because the file is empty, unreadable or truncated.
+const ROOT_CAUSES: [FindingId; 4] =
+    [FindingId::EmptyFile, FindingId::NoValidMeta, FindingId::FileTruncated, FindingId::DatabaseCopiedAsText];
+/// Maximum number of servers that are listed. A corrupt configuration can have thousands.
+pub(crate) const MAX_ROWS: usize = 100;
+
+/// Everything that the text report shows above the next steps.
+pub(crate) struct TextReport<'a> {
+    pub headline: &'a Headline,
+    /// The directories or the backup that were checked.
+    pub path: &'a Path,
+    /// The process that has the databases open.
+    pub holder: Option<&'a Writer>,
+    pub report: &'a Report,
+    pub advice: &'a Advice,
+    pub volumes: &'a [VolumeForecast],
+    /// Number of findings that `--ignore` removed.
+    pub ignored_count: usize,
+}
+
+impl TextReport<'_> {
+    pub(crate) fn render(&self, detail: Detail) -> String {
+        let report = self.report;
+        let rows = server_rows(report);
+        let mut sections = vec![self.header(), servers_table(&rows), self.findings(detail)];
+        if detail == Detail::Verbose && !report.nodes.is_empty() {
+            let members = report.members().map(|at| at.configuration).unwrap_or_default();
+            sections.extend(rows.iter().take(MAX_ROWS).map(|row| server_details(row, &members)));
+            sections.push(configuration_source(report));
+            sections.push(outlook::text(&report.outlook));
+        }
+        let mut environment = report.release.map(|release| release_check(report, release)).unwrap_or_default();
+        environment.extend(self.volumes.iter().map(volume_text));
+        sections.push(environment);
+        if !report.nodes.is_empty() {
+            sections.push(quorum_text(report, self.advice));
+        }
+        join_sections(sections)
+    }
+
+    fn header(&self) -> String {
+        let mut text = result_line(self.headline.word, &self.headline.summary);
+        text += &format!("Path: {}\n", self.path.display());
+        if let Some(holder) = self.holder {
+            text += &format!("{} is in use by {holder}.\n", parent(&holder.store.path).display());
+        }
+        text
+    }
+
+    fn findings(&self, detail: Detail) -> String {
+        let findings = &self.report.findings;
+        let mut text = match detail {
+            Detail::Normal => abridged_findings(findings, &advised_servers(self.report)),
+            Detail::Verbose => findings_text(findings),
+        };
+        if let Some(worst) = main_findings(findings).into_iter().find(|finding| finding.severity > Severity::Note) {
+            text += &format!("For more information, run `op-conductor-init explain {}`.\n", worst.id);
+        }
+        if self.ignored_count > 0 {
+            text +=
+                &format!("{} hidden by --ignore.\n", count(self.ignored_count as u64, "finding is", "findings are"));
+        }
+        text
+    }
+}
+
+/// Joins the sections that are not empty, with one empty line between them.
+pub(crate) fn join_sections(sections: impl IntoIterator<Item = String>) -> String {
+    let sections: Vec<String> = sections
+        .into_iter()
+        .filter(|section| !section.is_empty())
+        .map(|section| format!("{}\n", section.trim_end_matches('\n')))
+        .collect();
+    sections.join("\n")
+}
+
+/// Chooses what `--quiet` prints if the check fails: the result line and the most severe findings.
+pub(crate) fn summarize_for_quiet(report: &Report, headline: &Headline) {
+    let worst = most_severe(&report.findings);
+    if !worst.is_empty() {
+        let findings = abridged_findings(&worst, &BTreeSet::new());
+        set_quiet_summary(join_sections([result_line(headline.word, &headline.summary), findings]));
+    }
+}
+
+/// Renders whether the release of `--for` can read the state.
+fn release_check(report: &Report, release: Release) -> String {
+    let versions: Vec<String> = release.reads.iter().map(ToString::to_string).collect();
+    let databases = match report.stores_are_read() {
+        Some(true) => "This release can read the databases",
+        Some(false) => "This release cannot read every entry in the databases",
+        None => "Some databases are unreadable, so they were not checked for this release",
+    };
+    paragraph(&format!(
+        "Release: op-conductor {} reads payload formats {} ({}). {databases} ({}).",
+        release.name,
+        versions.join(" and "),
+        release.tried.words(),
+        release.store
+    ))
+}
+
+fn volume_text(forecast: &VolumeForecast) -> String {
+    let file_system = forecast.volume.file_system.as_deref().unwrap_or("unknown file system");
+    let mut text = format!("Volume: {file_system}, {} free.", bytes(forecast.volume.free));
+    if let Some(growth) = forecast.growth {
+        text += &format!(" {}.", growth_text(growth, forecast.volume.free));
+    }
+    paragraph(&text)
+}
+
+/// Describes how fast the log grows, and when that fills a volume with `free` bytes. The text has no final full stop.
+fn growth_text(growth: Growth, free: u64) -> String {
+    let mut text = format!("The log grows by {} per hour", bytes(growth.bytes_per_hour));
+    if let Some(hours) = growth.hours_to_fill(free) {
+        text += &format!(". Without snapshots, it fills the volume in {}", count(hours, "hour", "hours"));
+    }
+    text
+}
+
+fn servers_table(rows: &[ServerRow<'_>]) -> String {
+    if rows.is_empty() {
+        return String::new();
+    }
+    let header = ["SERVER", "STATUS", "SUFFRAGE", "TERM", "LAST INDEX", "UNSAFE HEAD"];
+    let has_members = rows.iter().any(|row| row.member.is_some());
+    let mut text = narrow_table(&header, rows.iter().take(MAX_ROWS).map(|row| table_cells(row, has_members)));
+    if rows.len() > MAX_ROWS {
+        text += &format!("and {} more\n", rows.len() - MAX_ROWS);
+    }
+    text
+}
+
+fn table_cells(row: &ServerRow<'_>, has_members: bool) -> Vec<String> {
+    let suffrage = match &row.member {
+        Some(member) => member.suffrage.to_string().to_lowercase(),
+        None if has_members => "not a member".to_owned(),
+        None => "-".to_owned(),
+    };
+    let head = match row.node {
+        Some(node) if node.known_log().is_some() => {
+            node.head.map_or_else(|| "none".to_owned(), |stored| stored.head.number.to_string())
+        }
+        _ => "-".to_owned(),
+    };
+    vec![
+        row.id.clone(),
+        row.status.as_str().to_owned(),
+        suffrage,
+        or_dash(row.node.and_then(Node::known_stable).map(StableState::term)),
+        or_dash(row.node.and_then(Node::known_last).map(|(index, _)| index)),
+        head,
+    ]
+}
+
+/// Renders the facts about one server that only `--verbose` shows.
+fn server_details(row: &ServerRow<'_>, members: &Configuration) -> String {
+    let mut details = vec![("Server", one_line(&row.id))];
+    if let Some(member) = &row.member {
+        details.push(("Address", one_line(&member.address)));
+    }
+    if let Some(node) = row.node {
+        let snapshot = match node.snapshots.listed.first() {
+            Some(meta) => format!("up to index {}", meta.index),
+            None => "none".to_owned(),
+        };
+        details.extend([("Last vote", vote_text(node, members)), ("Log", log_text(node)), ("Snapshot", snapshot)]);
+    }
+    // A long address does not fit beside its label, and moves to the next line.
+    details.iter().map(|(label, value)| filled("", 2, &format!("{:<12}{value}", format!("{label}:")))).collect()
+}
+
+fn log_text(node: &Node) -> String {
+    let Some(log) = node.known_log() else {
+        return "unknown".to_owned();
+    };
+    match log.first.zip(log.last) {
+        Some(((first, _), (last, term))) => format!("index {first} to {last}, last entry in term {term}"),
+        None => "empty".to_owned(),
+    }
+}
+
+/// Renders the recorded vote. The candidate is named by its id if a member has its address.
+fn vote_text(node: &Node, members: &Configuration) -> String {
+    let Some(stable) = node.known_stable() else {
+        return "unknown".to_owned();
+    };
+    let Some((term, address)) = stable.vote() else {
+        return "none".to_owned();
+    };
+    let member = members.servers.iter().find(|server| server.address == address);
+    format!("{}, in term {term}", one_line(member.map_or(&address, |server| &server.id)))
+}
+
+/// Renders the log entry that the list of members comes from.
+fn configuration_source(report: &Report) -> String {
+    let Some(at) = report.members() else {
+        return String::new();
+    };
+    let mut logged =
+        report.nodes.iter().flat_map(|node| [&node.log.first_configuration, &node.log.latest_configuration]).flatten();
+    if logged.any(|configuration| *configuration == at) {
+        format!("The list of members comes from log entry {} (term {}).\n", at.index, at.term)
+    } else {
+        // A snapshot does not record the term in which its configuration was appended.
+        format!("The list of members comes from log entry {}, as recorded in a snapshot.\n", at.index)
+    }
+}
+
+/// Returns the ids of the checked servers. The next steps cover the repair of each.
+fn advised_servers(report: &Report) -> BTreeSet<&str> {
+    report.nodes.iter().map(|node| node.id.as_str()).collect()
+}
+
+/// Renders the first few findings of each id, and names the ones that are left out.
+fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> String {
+    let main = main_findings(findings);
+    let mut shown = Vec::new();
+    for group in main.chunk_by(|left, right| (left.id, left.severity) == (right.id, right.severity)) {
+        for finding in group.iter().take(MAX_FINDINGS_PER_ID) {
+            shown.push(*finding);
+        }
+    }
+    let omitted: Vec<&Finding> = findings
+        .iter()
+        .filter(|finding| !is_shown_by_table(finding) && !shown.iter().any(|other| std::ptr::eq(*other, *finding)))
+        .collect();
+
+    let mut diagnostics: Vec<Finding> = shown.into_iter().cloned().collect();
+    for finding in &mut diagnostics {
+        let is_advised = finding.place.node.as_deref().is_some_and(|id| advised_servers.contains(id));
+        if is_advised && has_generic_fix(finding) {
+            finding.hint = None;
+        }
+    }
+    let mut text = findings_text(&diagnostics);
+    if !omitted.is_empty() {
+        let ids: BTreeSet<&str> = omitted.iter().map(|finding| finding.id).collect();
+        let more = count(omitted.len() as u64, "related finding", "related findings");
+        text += &filled("", 2, &format!("Add --verbose to see {more} ({}).", listed(&Vec::from_iter(ids))));
+    }
+    text
+}
+
+/// Returns whether the finding's fix is the general one for an unusable directory, which the next steps replace.
+fn has_generic_fix(finding: &Finding) -> bool {
+    let is_unusable = finding.is_in(Category::Snapshot) || finding.is(FindingId::DatabaseMissing);
+    is_damage(finding) || (finding.severity == Severity::Error && is_unusable)
+}
+
+/// Returns whether the finding only says that some members were not checked, as the table does.
+fn is_shown_by_table(finding: &Finding) -> bool {
+    finding.severity == Severity::Note && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
+}
+
+/// Returns the findings that are neither shown by the table nor a consequence of corruption in the same file.
+fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
+    let corrupt: BTreeSet<_> = findings.iter().filter(|finding| is_damage(finding)).map(file_of).collect();
+    let explained: BTreeSet<_> = findings.iter().filter(|finding| finding.is_any(&ROOT_CAUSES)).map(file_of).collect();
+    let mut main = Vec::new();
+    for finding in findings {
+        let follows_from_pages = finding.is_in(Category::RaftStore) && corrupt.contains(&file_of(finding));
+        let follows_from_root_cause = !finding.is_any(&ROOT_CAUSES) && explained.contains(&file_of(finding));
+        if !follows_from_pages && !follows_from_root_cause && !is_shown_by_table(finding) {
+            main.push(finding);
+        }
+    }
+    main
+}
+
+/// Returns the server and the file that a finding is about.
+fn file_of(finding: &Finding) -> (Option<&str>, Option<&str>) {
+    (finding.place.node.as_deref(), finding.place.file.as_deref())
+}

@@ -1,0 +1,17 @@
+//! Turns results into text, JSON, HTML, JUnit XML, GitHub annotations and shell commands.
+
+pub(crate) mod color;
+pub(crate) mod findings;
+pub(crate) mod github;
+pub(crate) mod html;
+pub(crate) mod json;
+pub(crate) mod junit;
+pub(crate) mod next_steps;
+pub(crate) mod output;
+pub(crate) mod output_file;
+pub(crate) mod progress;
+pub(crate) mod prompt;
+pub(crate) mod replacement_notices;
+pub(crate) mod shell;
+pub(crate) mod stray_files;
+pub(crate) mod text;
