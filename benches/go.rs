@@ -2,7 +2,11 @@
 //!
 //! Go is the oracle's `bench` verb (raft 1.7.3, raft-boltdb 2.3.1, bbolt 1.3.6). Both sides time themselves, so that
 //! starting the process doesn't count. That it is the same work is checked: equal files, equal numbers of bytes.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a bench fails by panicking and answers on stdout")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "a bench fails by panicking and answers on stdout"
+)]
 
 mod common;
 
@@ -70,7 +74,14 @@ enum Limit {
 }
 
 const PARTS: [Part; 12] = [
-    Part { name: "store, 64 a transaction", go: "storelogs", batch: 64, sync: true, limit: Limit::Write, rust: store },
+    Part {
+        name: "store, 64 a transaction",
+        go: "storelogs",
+        batch: 64,
+        sync: true,
+        limit: Limit::Write,
+        rust: store,
+    },
     Part {
         name: "store, 64 a transaction, no fsync",
         go: "storelogs",
@@ -79,7 +90,14 @@ const PARTS: [Part; 12] = [
         limit: Limit::Write,
         rust: store,
     },
-    Part { name: "store, one transaction", go: "storelogs", batch: 0, sync: true, limit: Limit::Write, rust: store },
+    Part {
+        name: "store, one transaction",
+        go: "storelogs",
+        batch: 0,
+        sync: true,
+        limit: Limit::Write,
+        rust: store,
+    },
     Part {
         name: "read, one walk (Go: GetLog of each)",
         go: "getlog",
@@ -88,10 +106,38 @@ const PARTS: [Part; 12] = [
         limit: Limit::Read,
         rust: walk,
     },
-    Part { name: "read, each by its index", go: "getlog", batch: 0, sync: true, limit: Limit::Read, rust: get },
-    Part { name: "check", go: "check", batch: 0, sync: true, limit: Limit::Read, rust: checked },
-    Part { name: "encode entries", go: "encode", batch: 0, sync: true, limit: Limit::None, rust: encode },
-    Part { name: "decode entries", go: "decode", batch: 0, sync: true, limit: Limit::None, rust: decode },
+    Part {
+        name: "read, each by its index",
+        go: "getlog",
+        batch: 0,
+        sync: true,
+        limit: Limit::Read,
+        rust: get,
+    },
+    Part {
+        name: "check",
+        go: "check",
+        batch: 0,
+        sync: true,
+        limit: Limit::Read,
+        rust: checked,
+    },
+    Part {
+        name: "encode entries",
+        go: "encode",
+        batch: 0,
+        sync: true,
+        limit: Limit::None,
+        rust: encode,
+    },
+    Part {
+        name: "decode entries",
+        go: "decode",
+        batch: 0,
+        sync: true,
+        limit: Limit::None,
+        rust: decode,
+    },
     Part {
         name: "encode configurations of 3",
         go: "configuration",
@@ -108,7 +154,14 @@ const PARTS: [Part; 12] = [
         limit: Limit::Write,
         rust: bulk,
     },
-    Part { name: "the same, no fsync", go: "storelogs", batch: 10_000, sync: false, limit: Limit::Write, rust: bulk },
+    Part {
+        name: "the same, no fsync",
+        go: "storelogs",
+        batch: 10_000,
+        sync: false,
+        limit: Limit::Write,
+        rust: bulk,
+    },
     Part {
         name: "scan of it (Go: GetLog of each)",
         go: "getlog",
@@ -138,12 +191,24 @@ struct Pair {
 fn main() {
     let options = Options::parse();
     let program = options.oracle.display();
-    assert!(options.oracle.is_file(), "{program} is missing: run oracle/build.sh 1.7.3 (needs Go)");
+    assert!(
+        options.oracle.is_file(),
+        "{program} is missing: run oracle/build.sh 1.7.3 (needs Go)"
+    );
     let dir = tempfile::tempdir_in(&options.run.dir).unwrap();
     let (rust, go) = (dir.path().join("rust"), dir.path().join("go"));
-    [&rust, &go].into_iter().for_each(|dir| fs::create_dir(dir).unwrap());
-    let logs = (1..=options.entries).map(|index| entry(index, options.run.size)).collect();
-    let work = Work { options, logs, rust, go };
+    [&rust, &go]
+        .into_iter()
+        .for_each(|dir| fs::create_dir(dir).unwrap());
+    let logs = (1..=options.entries)
+        .map(|index| entry(index, options.run.size))
+        .collect();
+    let work = Work {
+        options,
+        logs,
+        rust,
+        go,
+    };
 
     work.options.run.begin();
     let mut pairs = vec![Vec::new(); PARTS.len()];
@@ -170,13 +235,24 @@ impl Work {
             (self.time_rust(part), go)
         };
         let ((rust, rust_bytes), (go, go_bytes)) = pair;
-        assert_eq!(rust_bytes, go_bytes, "{}: both sides handle the same bytes", part.name);
+        assert_eq!(
+            rust_bytes, go_bytes,
+            "{}: both sides handle the same bytes",
+            part.name
+        );
         // The bulk writer's files say the same in other bytes.
         if part.go == "storelogs" && part.batch != 10_000 {
-            let (rust, go) = (fs::read(self.rust.join(LOG_FILE)).unwrap(), fs::read(self.go.join(LOG_FILE)).unwrap());
+            let (rust, go) = (
+                fs::read(self.rust.join(LOG_FILE)).unwrap(),
+                fs::read(self.go.join(LOG_FILE)).unwrap(),
+            );
             assert!(rust == go, "{}: both sides write the same file", part.name);
         }
-        Pair { rust, go, limit: self.time_limit(part.limit) }
+        Pair {
+            rust,
+            go,
+            limit: self.time_limit(part.limit),
+        }
     }
 
     fn time_rust(&self, part: &Part) -> (f64, u64) {
@@ -187,13 +263,29 @@ impl Work {
 
     fn time_go(&self, part: &Part) -> (f64, u64) {
         let mut command = Command::new(&self.options.oracle);
-        command.arg("bench").arg("--dir").arg(&self.go).args(["--only", part.go]);
-        command.arg(format!("--entries={}", self.options.entries)).arg(format!("--size={}", self.options.run.size));
-        command.arg(format!("--batch={}", self.batch(part))).arg(format!("--no-sync={}", !part.sync));
+        command
+            .arg("bench")
+            .arg("--dir")
+            .arg(&self.go)
+            .args(["--only", part.go]);
+        command
+            .arg(format!("--entries={}", self.options.entries))
+            .arg(format!("--size={}", self.options.run.size));
+        command
+            .arg(format!("--batch={}", self.batch(part)))
+            .arg(format!("--no-sync={}", !part.sync));
         let output = command.output().unwrap();
-        assert!(output.status.success(), "{}: {}", part.name, String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{}: {}",
+            part.name,
+            String::from_utf8_lossy(&output.stderr)
+        );
         let answer: Answer = serde_json::from_slice(&output.stdout).unwrap();
-        (std::time::Duration::from_nanos(answer.ns).as_secs_f64(), answer.bytes)
+        (
+            std::time::Duration::from_nanos(answer.ns).as_secs_f64(),
+            answer.bytes,
+        )
     }
 
     fn time_limit(&self, limit: Limit) -> Option<f64> {
@@ -206,7 +298,11 @@ impl Work {
         match limit {
             Limit::Write => {
                 let named = |name: &str, path: &PathBuf| format!("{name}={}", path.display());
-                command.args([named("if", &from), named("of", &to)]).args(["bs=1M", "conv=fsync", "status=none"])
+                command.args([named("if", &from), named("of", &to)]).args([
+                    "bs=1M",
+                    "conv=fsync",
+                    "status=none",
+                ])
             }
             _ => command.arg(&from).arg(&to),
         };
@@ -218,7 +314,11 @@ impl Work {
     }
 
     fn batch(&self, part: &Part) -> usize {
-        if part.batch == 0 { self.logs.len() } else { part.batch }
+        if part.batch == 0 {
+            self.logs.len()
+        } else {
+            part.batch
+        }
     }
 
     fn file(&self) -> File {
@@ -236,8 +336,20 @@ fn store(work: &Work, part: &Part) -> u64 {
     if path.exists() {
         fs::remove_file(&path).unwrap();
     }
-    let file = OpenOptions::new().read(true).write(true).create_new(true).open(path).unwrap();
-    let mut db = Db::create(MaybeSync { file, sync: part.sync }, 4096).unwrap();
+    let file = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(path)
+        .unwrap();
+    let mut db = Db::create(
+        MaybeSync {
+            file,
+            sync: part.sync,
+        },
+        4096,
+    )
+    .unwrap();
     let mut tx = db.begin().unwrap();
     for bucket in [LOGS_BUCKET, CONF_BUCKET] {
         tx.create_bucket_if_not_exists(bucket).unwrap();
@@ -262,8 +374,20 @@ fn bulk(work: &Work, part: &Part) -> u64 {
     if path.exists() {
         fs::remove_file(&path).unwrap();
     }
-    let file = OpenOptions::new().read(true).write(true).create_new(true).open(path).unwrap();
-    let mut writer = BulkWriter::new(MaybeSync { file, sync: part.sync }, 4096).unwrap();
+    let file = OpenOptions::new()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(path)
+        .unwrap();
+    let mut writer = BulkWriter::new(
+        MaybeSync {
+            file,
+            sync: part.sync,
+        },
+        4096,
+    )
+    .unwrap();
     let mut logs = writer.bucket(LOGS_BUCKET, 0).unwrap();
     let mut value = Vec::new();
     for log in &work.logs {
@@ -318,7 +442,10 @@ impl Storage for MaybeSync {
 
     fn second_writer(&self) -> Option<Box<dyn Storage + Send>> {
         let file = self.file.try_clone().ok()?;
-        Some(Box::new(MaybeSync { file, sync: self.sync }))
+        Some(Box::new(MaybeSync {
+            file,
+            sync: self.sync,
+        }))
     }
 }
 
@@ -337,7 +464,10 @@ fn get(work: &Work, _: &Part) -> u64 {
     let reader = Reader::open(work.file()).unwrap();
     let bucket = reader.bucket(LOGS_BUCKET).unwrap().unwrap();
     let get = |log: &Log<'_>| bucket.get(&log.index.to_key()).unwrap().unwrap();
-    work.logs.iter().map(|log| data_len(&decode_log(&get(log)).unwrap())).sum()
+    work.logs
+        .iter()
+        .map(|log| data_len(&decode_log(&get(log)).unwrap()))
+        .sum()
 }
 
 fn checked(work: &Work, _: &Part) -> u64 {
@@ -403,9 +533,16 @@ fn table(options: &Options, pairs: &[Vec<Pair>]) -> String {
         let (low, high) = (ratios[0], ratios[ratios.len() - 1]);
         let (rust, go) = (1e3 * median(&rust), 1e3 * median(&go));
         let ratio = median(&ratios);
-        text += &format!("| {} | {rust:.2} | {go:.2} | {ratio:.3} | {low:.3} to {high:.3} | {limit} |\n", part.name);
+        text += &format!(
+            "| {} | {rust:.2} | {go:.2} | {ratio:.3} | {low:.3} to {high:.3} | {limit} |\n",
+            part.name
+        );
     }
-    let Options { run: Run { rounds, size, .. }, entries, .. } = options;
+    let Options {
+        run: Run { rounds, size, .. },
+        entries,
+        ..
+    } = options;
     text + &format!("\n{entries} entries of {size} bytes, medians of {rounds} paired rounds.\n")
 }
 

@@ -84,7 +84,12 @@ fn logs(count: u64, len: usize) -> Vec<Log<'static>> {
 }
 
 fn new_file(path: &Path) -> File {
-    File::options().read(true).write(true).create_new(true).open(path).unwrap()
+    File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(path)
+        .unwrap()
 }
 
 /// Writes both stores of a server to a new directory `a`.
@@ -111,7 +116,10 @@ fn bulk_write(path: &Path, logs: &[Log<'_>]) {
 }
 
 fn jammdb_write(path: &Path, logs: &[Log<'_>]) {
-    let db = jammdb::OpenOptions::new().pagesize(PAGE_SIZE as u64).open(path).unwrap();
+    let db = jammdb::OpenOptions::new()
+        .pagesize(PAGE_SIZE as u64)
+        .open(path)
+        .unwrap();
     let tx = db.tx(true).unwrap();
     let bucket = tx.create_bucket("logs").unwrap();
     for log in logs {
@@ -131,9 +139,16 @@ fn write(criterion: &mut Criterion) {
     for (count, len) in LOGS {
         let logs = logs(count, len);
         group.throughput(Throughput::Bytes(count * len as u64));
-        for (writer, write) in [("bulk", bulk_write as fn(&Path, &[Log<'_>])), ("jammdb", jammdb_write)] {
+        for (writer, write) in [
+            ("bulk", bulk_write as fn(&Path, &[Log<'_>])),
+            ("jammdb", jammdb_write),
+        ] {
             group.bench_function(BenchmarkId::new(writer, name(count, len)), |bencher| {
-                bencher.iter_batched(temporary, |dir| write(&dir.path().join("db"), &logs), BatchSize::PerIteration);
+                bencher.iter_batched(
+                    temporary,
+                    |dir| write(&dir.path().join("db"), &logs),
+                    BatchSize::PerIteration,
+                );
             });
         }
     }
@@ -176,8 +191,12 @@ fn scan(directory: &Path) -> usize {
 fn jammdb_scan(db: &jammdb::DB) -> usize {
     let tx = db.tx(false).unwrap();
     let bucket = tx.get_bucket("logs").unwrap();
-    let decoded =
-        |value: &[u8]| op_conductor_init::raft::codec::decode_log(value).unwrap().data.map_or(0, |it| it.len());
+    let decoded = |value: &[u8]| {
+        op_conductor_init::raft::codec::decode_log(value)
+            .unwrap()
+            .data
+            .map_or(0, |it| it.len())
+    };
     bucket.kv_pairs().map(|pair| decoded(pair.value())).sum()
 }
 
@@ -188,18 +207,33 @@ fn read(criterion: &mut Criterion) {
         let logs = logs(count, len);
         let directory = server(dir.path(), &logs);
         jammdb_write(&dir.path().join("jammdb"), &logs);
-        let db = jammdb::OpenOptions::new().pagesize(PAGE_SIZE as u64).open(dir.path().join("jammdb")).unwrap();
+        let db = jammdb::OpenOptions::new()
+            .pagesize(PAGE_SIZE as u64)
+            .open(dir.path().join("jammdb"))
+            .unwrap();
         group.throughput(Throughput::Bytes(count * len as u64));
         let id = |what| BenchmarkId::new(what, name(count, len));
         group.bench_function(id("scan"), |bencher| bencher.iter(|| scan(&directory)));
-        group.bench_function(id("scan by jammdb"), |bencher| bencher.iter(|| jammdb_scan(&db)));
+        group.bench_function(id("scan by jammdb"), |bencher| {
+            bencher.iter(|| jammdb_scan(&db))
+        });
         group.bench_function(id("check"), |bencher| {
-            bencher.iter(|| assert_eq!(check(File::open(directory.join(LOG_FILE)).unwrap()).unwrap().problems, []));
+            bencher.iter(|| {
+                assert_eq!(
+                    check(File::open(directory.join(LOG_FILE)).unwrap())
+                        .unwrap()
+                        .problems,
+                    []
+                )
+            });
         });
         group.bench_function(id("info"), |bencher| {
             bencher.iter(|| {
                 assert_eq!(
-                    Node::read(StateDir::new(&directory), Depth::Content, &mut |_| ()).unwrap().log.count,
+                    Node::read(StateDir::new(&directory), Depth::Content, &mut |_| ())
+                        .unwrap()
+                        .log
+                        .count,
                     count
                 );
             });
@@ -218,22 +252,45 @@ fn rewrite(criterion: &mut Criterion) {
         let directory = server(dir.path(), &logs);
         group.throughput(Throughput::Bytes(count * len as u64));
         group.bench_function(BenchmarkId::new("compact", name(count, len)), |bencher| {
-            let compacted =
-                |out: TempDir| compact(&directory, Destination::Directory(out.path()), Duration::ZERO, &()).unwrap();
+            let compacted = |out: TempDir| {
+                compact(
+                    &directory,
+                    Destination::Directory(out.path()),
+                    Duration::ZERO,
+                    &(),
+                )
+                .unwrap()
+            };
             bencher.iter_batched(temporary, compacted, BatchSize::PerIteration);
         });
         // A step that is prime to the count takes each line once, far from its neighbours.
-        let line = |log: &Log<'_>| serde_json::to_string(&Line::new(log, None).unwrap()).unwrap() + "\n";
-        let shuffled: String = (0..count).map(|at| line(&logs[usize::try_from(at * 7919 % count).unwrap()])).collect();
-        for (order, lines) in [("in order", logs.iter().map(line).collect::<String>()), ("shuffled", shuffled)] {
+        let line =
+            |log: &Log<'_>| serde_json::to_string(&Line::new(log, None).unwrap()).unwrap() + "\n";
+        let shuffled: String = (0..count)
+            .map(|at| line(&logs[usize::try_from(at * 7919 % count).unwrap()]))
+            .collect();
+        for (order, lines) in [
+            ("in order", logs.iter().map(line).collect::<String>()),
+            ("shuffled", shuffled),
+        ] {
             let lines: Arc<[u8]> = lines.into_bytes().into();
-            group.bench_function(BenchmarkId::new(format!("import, {order}"), name(count, len)), |bencher| {
-                let imported = |dir: TempDir| {
-                    let lines = Cursor::new(Arc::clone(&lines));
-                    import(lines, None, new_file(&dir.path().join("db")), PAGE_SIZE, &()).unwrap()
-                };
-                bencher.iter_batched(temporary, imported, BatchSize::PerIteration);
-            });
+            group.bench_function(
+                BenchmarkId::new(format!("import, {order}"), name(count, len)),
+                |bencher| {
+                    let imported = |dir: TempDir| {
+                        let lines = Cursor::new(Arc::clone(&lines));
+                        import(
+                            lines,
+                            None,
+                            new_file(&dir.path().join("db")),
+                            PAGE_SIZE,
+                            &(),
+                        )
+                        .unwrap()
+                    };
+                    bencher.iter_batched(temporary, imported, BatchSize::PerIteration);
+                },
+            );
         }
     }
 }

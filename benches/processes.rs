@@ -1,6 +1,10 @@
 //! Whole commands beside what the machine allows for the same bytes, and beside another build of the program: in turns, round
 //! by round, so that what else happens on the machine meets both.
-#![allow(clippy::unwrap_used, clippy::print_stdout, reason = "a bench fails by panicking and answers on stdout")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::print_stdout,
+    reason = "a bench fails by panicking and answers on stdout"
+)]
 
 mod common;
 #[path = "../examples/make-log.rs"]
@@ -56,8 +60,16 @@ const CHECK: &str = "exec $blocks check blocks/a";
 const CHECK_LARGE: &str = "exec $blocks check large/a";
 
 const JOBS: [Job; 18] = [
-    Job { name: "`verify`, long log", command: "verify --state-dir log", limit: "exec cat log/raft-log.db" },
-    Job { name: "`backup`, long log", command: "backup --state-dir log --backup-dir out", limit: COPY },
+    Job {
+        name: "`verify`, long log",
+        command: "verify --state-dir log",
+        limit: "exec cat log/raft-log.db",
+    },
+    Job {
+        name: "`backup`, long log",
+        command: "backup --state-dir log --backup-dir out",
+        limit: COPY,
+    },
     Job {
         name: "`backups verify`, long log",
         command: "backups verify \"$backup\"",
@@ -68,14 +80,46 @@ const JOBS: [Job; 18] = [
         command: "restore --backup-dir \"$backup\" --state-dir out/log --force",
         limit: COPY,
     },
-    Job { name: "`compact`, long log", command: "compact --state-dir log --output-dir out", limit: WRITE },
-    Job { name: "`log import`, long log", command: "log import --state-dir out/log lines", limit: WRITE },
-    Job { name: "`verify`, 50,000 blocks of 900 B", command: "verify --state-dir small/a", limit: CHECK_SMALL },
-    Job { name: "`verify`, 3,000 blocks of 30 KiB", command: "verify --state-dir blocks/a", limit: CHECK },
-    Job { name: "`verify`, 300 blocks of 300 KiB", command: "verify --state-dir large/a", limit: CHECK_LARGE },
-    Job { name: "`backups verify`, 3,000 blocks", command: "backups verify \"$backup_of_blocks\"", limit: CHECK },
-    Job { name: "`salvage`, 3,000 blocks", command: "salvage --state-dir blocks/a --output-dir out", limit: CHECK },
-    Job { name: "`info`, 1 server", command: "info --state-dir few/a", limit: "exec true" },
+    Job {
+        name: "`compact`, long log",
+        command: "compact --state-dir log --output-dir out",
+        limit: WRITE,
+    },
+    Job {
+        name: "`log import`, long log",
+        command: "log import --state-dir out/log lines",
+        limit: WRITE,
+    },
+    Job {
+        name: "`verify`, 50,000 blocks of 900 B",
+        command: "verify --state-dir small/a",
+        limit: CHECK_SMALL,
+    },
+    Job {
+        name: "`verify`, 3,000 blocks of 30 KiB",
+        command: "verify --state-dir blocks/a",
+        limit: CHECK,
+    },
+    Job {
+        name: "`verify`, 300 blocks of 300 KiB",
+        command: "verify --state-dir large/a",
+        limit: CHECK_LARGE,
+    },
+    Job {
+        name: "`backups verify`, 3,000 blocks",
+        command: "backups verify \"$backup_of_blocks\"",
+        limit: CHECK,
+    },
+    Job {
+        name: "`salvage`, 3,000 blocks",
+        command: "salvage --state-dir blocks/a --output-dir out",
+        limit: CHECK,
+    },
+    Job {
+        name: "`info`, 1 server",
+        command: "info --state-dir few/a",
+        limit: "exec true",
+    },
     Job {
         name: "`generate`, 3 servers",
         command: "generate $few --output-dir out",
@@ -91,9 +135,21 @@ const JOBS: [Job; 18] = [
         command: "generate $many_flags --output-dir out",
         limit: "cp -r many out && sync -f out",
     },
-    Job { name: "`verify`, 1,001 servers", command: "verify --state-dir many", limit: "cat many/*/*" },
-    Job { name: "`info`, 1,001 servers", command: "info --state-dir many", limit: "cat many/*/*" },
-    Job { name: "`backup`, 1,001 servers", command: "backup --state-dir many --backup-dir out", limit: COPY_MANY },
+    Job {
+        name: "`verify`, 1,001 servers",
+        command: "verify --state-dir many",
+        limit: "cat many/*/*",
+    },
+    Job {
+        name: "`info`, 1,001 servers",
+        command: "info --state-dir many",
+        limit: "cat many/*/*",
+    },
+    Job {
+        name: "`backup`, 1,001 servers",
+        command: "backup --state-dir many --backup-dir out",
+        limit: COPY_MANY,
+    },
 ];
 
 /// Seconds of one round.
@@ -115,12 +171,22 @@ impl Shell {
         let out = self.dir.path().join("out");
         let _ = fs::remove_dir_all(&out).or_else(|_| fs::remove_file(&out));
         let mut shell = Command::new("sh");
-        shell.args(["-c", command]).current_dir(&self.dir).envs(self.variables.iter().cloned());
-        shell.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+        shell
+            .args(["-c", command])
+            .current_dir(&self.dir)
+            .envs(self.variables.iter().cloned());
+        shell
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped());
         let start = Instant::now();
         let ended = shell.output().unwrap();
         let took = start.elapsed().as_secs_f64();
-        assert!(ended.status.success(), "{command}: {}", String::from_utf8_lossy(&ended.stderr));
+        assert!(
+            ended.status.success(),
+            "{command}: {}",
+            String::from_utf8_lossy(&ended.stderr)
+        );
         took
     }
 }
@@ -128,19 +194,42 @@ impl Shell {
 /// Flags of `generate` for so many servers.
 fn flags(servers: u32) -> String {
     let list = |name: &dyn Fn(u32) -> String| (0..servers).map(name).collect::<Vec<_>>().join(",");
-    let (nodes, ids) = (list(&|server| format!("s{server}.test:50050")), list(&|server| format!("s{server}")));
+    let (nodes, ids) = (
+        list(&|server| format!("s{server}.test:50050")),
+        list(&|server| format!("s{server}")),
+    );
     format!("--nodes {nodes} --server-ids {ids} --initial-leader s0")
 }
 
 /// Makes the state that the commands work on.
 fn prepare(options: &Options, program: &str) -> Shell {
     let dir = tempfile::tempdir_in(&options.run.dir).unwrap();
-    let (entries, size, log) = (options.entries.to_string(), options.run.size.to_string(), dir.path().join("log"));
-    make_log::make(&make_log::Options::parse_from(["make-log", &entries, &size, log.to_str().unwrap()])).unwrap();
+    let (entries, size, log) = (
+        options.entries.to_string(),
+        options.run.size.to_string(),
+        dir.path().join("log"),
+    );
+    make_log::make(&make_log::Options::parse_from([
+        "make-log",
+        &entries,
+        &size,
+        log.to_str().unwrap(),
+    ]))
+    .unwrap();
     let blocks = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/bin/blocks");
-    assert!(fs::exists(blocks).unwrap(), "{blocks} is missing: run oracle/build.sh blocks (needs Go)");
-    let lists = [("few", FEW.to_owned()), ("some_flags", flags(101)), ("many_flags", flags(1001))];
-    let variables = lists.into_iter().chain([("blocks", blocks.to_owned())]).collect();
+    assert!(
+        fs::exists(blocks).unwrap(),
+        "{blocks} is missing: run oracle/build.sh blocks (needs Go)"
+    );
+    let lists = [
+        ("few", FEW.to_owned()),
+        ("some_flags", flags(101)),
+        ("many_flags", flags(1001)),
+    ];
+    let variables = lists
+        .into_iter()
+        .chain([("blocks", blocks.to_owned())])
+        .collect();
     let mut shell = Shell { dir, variables };
     for command in [
         "generate $few --output-dir few",
@@ -151,26 +240,53 @@ fn prepare(options: &Options, program: &str) -> Shell {
     ] {
         shell.time(&format!("{program} {command}"));
     }
-    for command in ["-n 50000 -txs 1 small/a", "-n 3000 blocks/a", "-n 300 -txs 1500 large/a"] {
+    for command in [
+        "-n 50000 -txs 1 small/a",
+        "-n 3000 blocks/a",
+        "-n 300 -txs 1500 large/a",
+    ] {
         shell.time(&format!("$blocks write {command}"));
     }
-    shell.time(&format!("{program} backup --state-dir blocks --backup-dir backups-of-blocks"));
-    for (variable, directory) in [("backup", "backups"), ("backup_of_blocks", "backups-of-blocks")] {
-        let made = fs::read_dir(shell.dir.path().join(directory)).unwrap().next().unwrap().unwrap().path();
-        shell.variables.push((variable, made.to_str().unwrap().to_owned()));
+    shell.time(&format!(
+        "{program} backup --state-dir blocks --backup-dir backups-of-blocks"
+    ));
+    for (variable, directory) in [
+        ("backup", "backups"),
+        ("backup_of_blocks", "backups-of-blocks"),
+    ] {
+        let made = fs::read_dir(shell.dir.path().join(directory))
+            .unwrap()
+            .next()
+            .unwrap()
+            .unwrap()
+            .path();
+        shell
+            .variables
+            .push((variable, made.to_str().unwrap().to_owned()));
     }
     shell
 }
 
 fn main() {
     let options = Options::parse();
-    let built = || std::env::current_exe().unwrap().parent().unwrap().parent().unwrap().join("op-conductor-init");
+    let built = || {
+        std::env::current_exe()
+            .unwrap()
+            .parent()
+            .unwrap()
+            .parent()
+            .unwrap()
+            .join("op-conductor-init")
+    };
     let path = |path: PathBuf| format!("'{}'", path.canonicalize().unwrap().display());
     let program = path(options.program.clone().unwrap_or_else(built));
     let beside = options.beside.clone().map(path);
     let shell = prepare(&options, &program);
     options.run.begin();
-    let jobs: Vec<&Job> = JOBS.iter().filter(|job| job.name.contains(&options.filter)).collect();
+    let jobs: Vec<&Job> = JOBS
+        .iter()
+        .filter(|job| job.name.contains(&options.filter))
+        .collect();
     let mut rounds: Vec<Vec<Round>> = jobs.iter().map(|_| Vec::new()).collect();
     for number in 0..options.run.rounds {
         for (job, rounds) in jobs.iter().zip(&mut rounds) {
@@ -179,7 +295,11 @@ fn main() {
             let others = beside.as_ref().filter(|_| number % 2 == 0).map(time);
             let own = time(&program);
             let beside = others.or_else(|| beside.as_ref().map(time));
-            rounds.push(Round { program: own, beside, limit: limit_first.unwrap_or_else(|| shell.time(job.limit)) });
+            rounds.push(Round {
+                program: own,
+                beside,
+                limit: limit_first.unwrap_or_else(|| shell.time(job.limit)),
+            });
         }
     }
     let table = table(&options, &jobs, &rounds);
@@ -190,9 +310,15 @@ fn main() {
 }
 
 fn table(options: &Options, jobs: &[&Job], rounds: &[Vec<Round>]) -> String {
-    let (mut head, mut line) = ("| | ms | of the limit | the limit |".to_owned(), "|---|---|---|---|".to_owned());
+    let (mut head, mut line) = (
+        "| | ms | of the limit | the limit |".to_owned(),
+        "|---|---|---|---|".to_owned(),
+    );
     if options.beside.is_some() {
-        (head, line) = (head + " of the other build | lowest to highest |", line + "---|---|");
+        (head, line) = (
+            head + " of the other build | lowest to highest |",
+            line + "---|---|",
+        );
     }
     let mut text = format!("{head}\n{line}\n");
     for (job, rounds) in jobs.iter().zip(rounds) {
@@ -201,17 +327,31 @@ fn table(options: &Options, jobs: &[&Job], rounds: &[Vec<Round>]) -> String {
             values.sort_by(f64::total_cmp);
             values
         };
-        let (own, limits) = (of(&|round| Some(1e3 * round.program)), of(&|round| Some(round.program / round.limit)));
+        let (own, limits) = (
+            of(&|round| Some(1e3 * round.program)),
+            of(&|round| Some(round.program / round.limit)),
+        );
         let limit = job.limit.trim_start_matches("exec ");
-        text += &format!("| {} | {:.1} | {:.2} | `{limit}` |", job.name, median(&own), median(&limits));
+        text += &format!(
+            "| {} | {:.1} | {:.2} | `{limit}` |",
+            job.name,
+            median(&own),
+            median(&limits)
+        );
         let ratios = of(&|round| Some(round.program / round.beside?));
         if let [lowest, .., highest] | [lowest @ highest] = ratios.as_slice() {
             text += &format!(" {:.3} | {lowest:.3} to {highest:.3} |", median(&ratios));
         }
         text += "\n";
     }
-    let Options { run: Run { rounds, size, .. }, entries, .. } = options;
-    text + &format!("\nThe long log has {entries} entries of {size} bytes; medians of {rounds} rounds.\n")
+    let Options {
+        run: Run { rounds, size, .. },
+        entries,
+        ..
+    } = options;
+    text + &format!(
+        "\nThe long log has {entries} entries of {size} bytes; medians of {rounds} rounds.\n"
+    )
 }
 
 /// The table with its words, as it stands in the repository.

@@ -11,7 +11,8 @@ use clap::Parser;
 use op_conductor_init::bolt::BulkWriter;
 use op_conductor_init::raft::codec::{encode_configuration, encode_log};
 use op_conductor_init::raft::{
-    CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOGS_BUCKET, Log, LogType, Server, Suffrage, Term,
+    CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOGS_BUCKET, Log, LogType, Server, Suffrage,
+    Term,
 };
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
@@ -44,8 +45,15 @@ fn fill(bytes: &mut [u8], seed: u64) {
 
 fn create(options: &Options, file: &str) -> anyhow::Result<BulkWriter<File>> {
     let path = options.out.join(file);
-    let file = File::options().read(true).write(true).create_new(true).open(&path);
-    Ok(BulkWriter::new(file.with_context(|| path.display().to_string())?, options.page_size)?)
+    let file = File::options()
+        .read(true)
+        .write(true)
+        .create_new(true)
+        .open(&path);
+    Ok(BulkWriter::new(
+        file.with_context(|| path.display().to_string())?,
+        options.page_size,
+    )?)
 }
 
 fn main() -> anyhow::Result<()> {
@@ -54,8 +62,17 @@ fn main() -> anyhow::Result<()> {
 
 pub(crate) fn make(options: &Options) -> anyhow::Result<()> {
     fs::create_dir(&options.out).with_context(|| options.out.display().to_string())?;
-    let id = options.out.file_name().context("OUT has no name")?.to_string_lossy().into_owned();
-    let server = Server { suffrage: Suffrage::Voter, id, address: options.address.clone() };
+    let id = options
+        .out
+        .file_name()
+        .context("OUT has no name")?
+        .to_string_lossy()
+        .into_owned();
+    let server = Server {
+        suffrage: Suffrage::Voter,
+        id,
+        address: options.address.clone(),
+    };
     let mut data = Vec::new();
     encode_configuration(&Configuration::from_iter([server]), &mut data);
 
@@ -63,7 +80,11 @@ pub(crate) fn make(options: &Options) -> anyhow::Result<()> {
     let mut logs = writer.bucket(LOGS_BUCKET, 0)?;
     let mut encoded = Vec::new();
     for index in 1..=options.count + 1 {
-        let kind = if index == 1 { LogType::Configuration } else { LogType::Command };
+        let kind = if index == 1 {
+            LogType::Configuration
+        } else {
+            LogType::Command
+        };
         if index > 1 {
             data.resize(options.size, 0);
             fill(&mut data, index);

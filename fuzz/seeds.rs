@@ -12,13 +12,19 @@ fn main() {
         if path.is_dir() {
             directory(number, &path)
         } else {
-            seed("payload", &format!("seed-{number}"), &fs::read(path).unwrap())
+            seed(
+                "payload",
+                &format!("seed-{number}"),
+                &fs::read(path).unwrap(),
+            )
         }
     }
 }
 
 fn seed(target: &str, name: &str, bytes: &[u8]) {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../corpus").join(target);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../corpus")
+        .join(target);
     fs::create_dir_all(&directory).unwrap();
     fs::write(directory.join(name), bytes).unwrap();
 }
@@ -56,7 +62,11 @@ fn directory(number: usize, path: &Path) {
     let mut entries = Entries::open(path, Index(0)).unwrap();
     while let Some(log) = entries.next_log().unwrap() {
         if log.kind == LogType::Configuration {
-            seed("configuration", &format!("seed-{number}-{}", log.index), log.data.as_deref().unwrap_or_default());
+            seed(
+                "configuration",
+                &format!("seed-{number}-{}", log.index),
+                log.data.as_deref().unwrap_or_default(),
+            );
         }
     }
     for snapshot in fs::read_dir(path.join("snapshots")).into_iter().flatten() {

@@ -42,16 +42,34 @@ async fn initial_leader_wins_the_first_election() {
     // elect one of themselves.
     let mut followers = Vec::new();
     for id in ["sequencer-1", "sequencer-3"] {
-        followers.push(start_server(id, state_dir.path(), WaitFor::message_on_stderr(DECLINED_TO_CAMPAIGN)).await);
+        followers.push(
+            start_server(
+                id,
+                state_dir.path(),
+                WaitFor::message_on_stderr(DECLINED_TO_CAMPAIGN),
+            )
+            .await,
+        );
     }
-    let leader = start_server(INITIAL_LEADER, state_dir.path(), WaitFor::message_on_stdout(r#""leads":true"#)).await;
+    let leader = start_server(
+        INITIAL_LEADER,
+        state_dir.path(),
+        WaitFor::message_on_stdout(r#""leads":true"#),
+    )
+    .await;
 
     let leader_states = raft_states(&leader).await;
-    assert!(leader_states.iter().any(|state| state == "leader"), "{INITIAL_LEADER} never won: {leader_states:?}");
+    assert!(
+        leader_states.iter().any(|state| state == "leader"),
+        "{INITIAL_LEADER} never won: {leader_states:?}"
+    );
     for follower in &followers {
         let states = raft_states(follower).await;
         assert!(!states.is_empty(), "a follower reported no state");
-        assert!(states.iter().all(|state| state == "follower"), "a follower started an election: {states:?}");
+        assert!(
+            states.iter().all(|state| state == "follower"),
+            "a follower started an election: {states:?}"
+        );
     }
 }
 
@@ -78,7 +96,15 @@ async fn start_server(id: &str, state_dir: &Path, ready: WaitFor) -> ContainerAs
         .with_network(network_name())
         .with_container_name(host_name(id))
         .with_copy_to(format!("/state/{id}"), state_dir.join(id))
-        .with_cmd(["node", "--id", id, "--dir", "/state", "--advertise", &raft_address(id)])
+        .with_cmd([
+            "node",
+            "--id",
+            id,
+            "--dir",
+            "/state",
+            "--advertise",
+            &raft_address(id),
+        ])
         .start()
         .await
         .unwrap()
@@ -106,5 +132,9 @@ fn raft_address(id: &str) -> String {
 
 fn run(command: &mut Command) {
     let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?} failed: {}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{command:?} failed: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
 }

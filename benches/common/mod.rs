@@ -10,14 +10,23 @@ use op_conductor_init::raft::{Configuration, Index, Log, LogType, Server, Suffra
 
 /// Entry `index` of term 1 with a command of `len` bytes. (oracle/bench.go benchLogs)
 pub(crate) fn entry(index: u64, len: usize) -> Log<'static> {
-    Log::new(Index(index), Term(1), LogType::Command, Some(Cow::Owned(stream_bytes(index, len))))
+    Log::new(
+        Index(index),
+        Term(1),
+        LogType::Command,
+        Some(Cow::Owned(stream_bytes(index, len))),
+    )
 }
 
 /// `count` Voters, of about 60 encoded bytes each.
 pub(crate) fn configuration(count: usize) -> Configuration {
     let server = |number| {
         let id = format!("sequencer-{number}");
-        Server { suffrage: Suffrage::Voter, address: format!("{id}:50050"), id }
+        Server {
+            suffrage: Suffrage::Voter,
+            address: format!("{id}:50050"),
+            id,
+        }
     };
     Configuration::from_iter((1..=count).map(server))
 }
@@ -43,10 +52,17 @@ pub(crate) fn median(values: &[f64]) -> f64 {
 /// What is known of the machine and the disk, for readers of results.
 pub(crate) fn machine(dir: &Path) -> String {
     let info = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let model = info.lines().find_map(|line| line.strip_prefix("model name")).unwrap_or(": unknown");
+    let model = info
+        .lines()
+        .find_map(|line| line.strip_prefix("model name"))
+        .unwrap_or(": unknown");
     let model = model.trim_start_matches([' ', '\t', ':']);
     let cores = std::thread::available_parallelism().map_or(0, usize::from);
-    let dir = if dir == std::env::temp_dir() { "the temporary directory" } else { "the directory of --dir" };
+    let dir = if dir == std::env::temp_dir() {
+        "the temporary directory"
+    } else {
+        "the directory of --dir"
+    };
     format!("{cores} cores of {model}, files in {dir}")
 }
 
@@ -92,7 +108,13 @@ fn wait_for_quiet() -> bool {
 fn busy_share(during: Duration) -> Option<f64> {
     let read = || -> Option<(f64, f64)> {
         let stat = fs::read_to_string("/proc/stat").ok()?;
-        let times: Vec<f64> = stat.lines().next()?.split_whitespace().skip(1).map_while(|it| it.parse().ok()).collect();
+        let times: Vec<f64> = stat
+            .lines()
+            .next()?
+            .split_whitespace()
+            .skip(1)
+            .map_while(|it| it.parse().ok())
+            .collect();
         Some((times.iter().sum(), times.get(3)? + times.get(4)?))
     };
     let (all, idle) = read()?;

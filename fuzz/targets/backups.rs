@@ -31,7 +31,10 @@ pub(crate) static STATE: LazyLock<Files> = LazyLock::new(|| {
     let spec = ClusterSpec::parse(&SpecText::new("a:1,b:1", "a,b", "a")).unwrap();
     let plan = Plan::new(&spec).with_payload(entries::BLOCKS[0]);
     let root = Root::open(directory.path(), None, LOCK_TIMEOUT).unwrap();
-    let options = WriteOptions { page_size: 1024, ..WriteOptions::default() };
+    let options = WriteOptions {
+        page_size: 1024,
+        ..WriteOptions::default()
+    };
     generate::write(&plan, root, &options).unwrap();
     let mut files = servers::read(directory.path());
     files.retain(|path, _| !path.starts_with('.') && !path.ends_with('/'));
@@ -46,7 +49,10 @@ pub(crate) static STATE: LazyLock<Files> = LazyLock::new(|| {
 /// A backup of it, and its manifest.
 static BACKUP: LazyLock<(Files, Value)> = LazyLock::new(|| {
     let directory = tempfile::tempdir().unwrap();
-    let (state, backups) = (directory.path().join("state"), directory.path().join("backups"));
+    let (state, backups) = (
+        directory.path().join("state"),
+        directory.path().join("backups"),
+    );
     servers::write(&state, &STATE);
     let made = backup::backup(&state, &backups, Form::Directory, LOCK_TIMEOUT, &()).unwrap();
     let mut files = servers::read(&made.path);
@@ -60,7 +66,11 @@ static BACKUP: LazyLock<(Files, Value)> = LazyLock::new(|| {
 });
 
 fn sha256(bytes: &[u8]) -> String {
-    digest(&SHA256, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+    digest(&SHA256, bytes)
+        .as_ref()
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
 }
 
 /// Decodes a manifest; what was decoded is the same after it was encoded, and no path leads out of the backup.
@@ -71,9 +81,16 @@ pub fn manifest(input: &[u8]) {
         Err(error) => return assert!(!error.to_string().is_empty()),
     };
     let _ = manifest.total_size();
-    let paths = manifest.files.iter().map(|it| &it.path).chain(manifest.directories.iter().map(|it| &it.path));
+    let paths = manifest
+        .files
+        .iter()
+        .map(|it| &it.path)
+        .chain(manifest.directories.iter().map(|it| &it.path));
     for path in paths {
-        assert!(!path.starts_with('/') && !path.split('/').any(|name| matches!(name, "" | "." | "..")), "{path:?}");
+        assert!(
+            !path.starts_with('/') && !path.split('/').any(|name| matches!(name, "" | "." | "..")),
+            "{path:?}"
+        );
     }
     let again = Manifest::decode(&manifest.encode()).unwrap();
     // Version 1 is written as it is, with the members of version 2.
@@ -109,7 +126,10 @@ fn bent_backup(recipe: &mut Recipe<'_>) -> Files {
     }
     let text = json::bent(&manifest, recipe);
     let sum = |(path, bytes): (&str, &[u8])| format!("{}  {path}\n", sha256(bytes));
-    let mut sums: String = files.iter().map(|(path, bytes)| sum((path, bytes))).collect();
+    let mut sums: String = files
+        .iter()
+        .map(|(path, bytes)| sum((path, bytes)))
+        .collect();
     sums += &sum((MANIFEST, &text));
     if !recipe.one_in(8) {
         files.insert(SUMS.to_owned(), sums.into_bytes());
@@ -122,9 +142,14 @@ fn bent_backup(recipe: &mut Recipe<'_>) -> Files {
 fn archive(files: &Files, recipe: &mut Recipe<'_>) -> Vec<u8> {
     let mut tar = tar::Builder::new(Vec::new());
     let first = [MANIFEST, SUMS];
-    let rest = files.keys().map(String::as_str).filter(|path| !first.contains(path));
+    let rest = files
+        .keys()
+        .map(String::as_str)
+        .filter(|path| !first.contains(path));
     for path in first.into_iter().chain(rest) {
-        let Some(bytes) = files.get(path) else { continue };
+        let Some(bytes) = files.get(path) else {
+            continue;
+        };
         let mut header = tar::Header::new_gnu();
         header.set_size(bytes.len() as u64);
         header.set_mode(0o600);
@@ -133,9 +158,14 @@ fn archive(files: &Files, recipe: &mut Recipe<'_>) -> Vec<u8> {
             header.set_entry_type(tar::EntryType::new(recipe.one_of(b"0125LKxgSV7")));
             header.set_size(recipe.instead_of(bytes.len() as u64) & 0xff_ffff_ffff);
         }
-        let top = if is_odd && recipe.one_in(2) { "../other" } else { "backup" };
+        let top = if is_odd && recipe.one_in(2) {
+            "../other"
+        } else {
+            "backup"
+        };
         let name = format!("{top}/{path}");
-        header.as_old_mut().name[..name.len().min(100)].copy_from_slice(&name.as_bytes()[..name.len().min(100)]);
+        header.as_old_mut().name[..name.len().min(100)]
+            .copy_from_slice(&name.as_bytes()[..name.len().min(100)]);
         header.set_cksum();
         tar.append(&header, &bytes[..]).unwrap();
     }
@@ -172,14 +202,23 @@ pub fn backups(input: &[u8]) {
             None => {
                 let name = "raft-backup-20260131-235959.tar.zst";
                 let packed = zstd::encode_all(input, 1).unwrap();
-                fs::File::create(directory.join(name)).unwrap().write_all(&packed).unwrap();
+                fs::File::create(directory.join(name))
+                    .unwrap()
+                    .write_all(&packed)
+                    .unwrap();
                 name
             }
         };
         assert_eq!(backup::list(directory).unwrap().len(), 1);
         match backup::verify(&directory.join(name), None, &()) {
             Ok(verified) => {
-                assert!(verified.report.findings.iter().all(|finding| explain::find(finding.id).is_some()));
+                assert!(
+                    verified
+                        .report
+                        .findings
+                        .iter()
+                        .all(|finding| explain::find(finding.id).is_some())
+                );
             }
             Err(error) => assert!(!error.to_string().is_empty()),
         }
@@ -188,7 +227,9 @@ pub fn backups(input: &[u8]) {
 
 /// Prepares a restore, which changes nothing; then perhaps does it.
 pub fn restore(input: &[u8]) {
-    let Some(mut recipe) = Recipe::of(input) else { return };
+    let Some(mut recipe) = Recipe::of(input) else {
+        return;
+    };
     let recipe = &mut recipe;
     in_directory(|directory| {
         let backup = directory.join(write_backup(directory, recipe));
@@ -202,8 +243,14 @@ pub fn restore(input: &[u8]) {
         let all = GUARDS.map(str::to_owned);
         let renamed = |old: &str, new: &str| vec![(old.to_owned(), new.to_owned())];
         let rename = match recipe.below(8) {
-            6 => Rename { servers: renamed("a", "new"), addresses: Vec::new() },
-            7 => Rename { servers: Vec::new(), addresses: renamed("a:1", "new:1") },
+            6 => Rename {
+                servers: renamed("a", "new"),
+                addresses: Vec::new(),
+            },
+            7 => Rename {
+                servers: Vec::new(),
+                addresses: renamed("a:1", "new:1"),
+            },
             _ => Rename::default(),
         };
         let mut options = RestoreOptions::new(&backup, &state);
@@ -222,13 +269,25 @@ pub fn restore(input: &[u8]) {
                 }
             }
             Ok(prepared) => {
-                assert!(prepared.plan.findings.iter().all(|finding| explain::find(finding.id).is_some()));
+                assert!(
+                    prepared
+                        .plan
+                        .findings
+                        .iter()
+                        .all(|finding| explain::find(finding.id).is_some())
+                );
                 drop(prepared);
-                assert!(servers::read(directory) == before, "a restore that isn't done changes nothing");
+                assert!(
+                    servers::read(directory) == before,
+                    "a restore that isn't done changes nothing"
+                );
             }
             Err(error) => {
                 assert!(!error.to_string().is_empty());
-                assert!(servers::read(directory) == before, "a restore that fails changes nothing");
+                assert!(
+                    servers::read(directory) == before,
+                    "a restore that fails changes nothing"
+                );
             }
         }
     });

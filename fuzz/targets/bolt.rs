@@ -5,8 +5,8 @@ use std::io;
 use std::time::Duration;
 
 use op_conductor_init::bolt::{
-    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, Limits, MAX_PAGE_SIZE, PageId, PageKind, ReadAt,
-    Reader, guess_page_size, read_committed,
+    self, Bucket, BulkWriter, Db, Error, FoundLeaf, LeafReader, Limits, MAX_PAGE_SIZE, PageId,
+    PageKind, ReadAt, Reader, guess_page_size, read_committed,
 };
 use op_conductor_init::raft::{CONF_BUCKET, LOGS_BUCKET};
 
@@ -15,7 +15,10 @@ use super::recipe::Recipe;
 
 /// The database that an input is, or that it has the recipe of.
 fn file(input: &[u8]) -> Vec<u8> {
-    Recipe::of(input).map_or_else(|| input.to_vec(), |mut recipe| Database::new(&mut recipe).file)
+    Recipe::of(input).map_or_else(
+        || input.to_vec(),
+        |mut recipe| Database::new(&mut recipe).file,
+    )
 }
 
 /// Reads a file in all ways that there are: buckets, pages, trees, and leaves that no tree leads to.
@@ -23,7 +26,9 @@ pub fn bolt_read(input: &[u8]) {
     let file = file(input);
     read_leaves(&file);
     for slot in 0..2 {
-        let Ok(Some(reader)) = Reader::open_at(&file[..], slot) else { continue };
+        let Ok(Some(reader)) = Reader::open_at(&file[..], slot) else {
+            continue;
+        };
         walk(&reader.root(), 2);
         let _ = reader.walk_tree(&mut |item| !format!("{item:?}").is_empty());
         let survey = reader.survey().unwrap();
@@ -31,7 +36,13 @@ pub fn bolt_read(input: &[u8]) {
             let _ = reader.page(page);
         }
         let other = Reader::open(&file[..]).unwrap().tree_leaves(None).unwrap();
-        assert!(reader.tree_leaves(Some(&other)).unwrap().iter().all(|page| page < reader.meta().high_water));
+        assert!(
+            reader
+                .tree_leaves(Some(&other))
+                .unwrap()
+                .iter()
+                .all(|page| page < reader.meta().high_water)
+        );
     }
 }
 
@@ -67,11 +78,21 @@ fn read_leaves(file: &[u8]) {
     assert!(page_size <= MAX_PAGE_SIZE);
     let mut leaves = LeafReader::new(file, page_size).unwrap();
     for page in (0..leaves.page_count()).map(PageId) {
-        let Some(FoundLeaf { elements, .. }) = leaves.leaf(page).unwrap() else { continue };
+        let Some(FoundLeaf { elements, .. }) = leaves.leaf(page).unwrap() else {
+            continue;
+        };
         for element in elements {
             assert!(element.value.end <= leaves.run().len());
-            let inner = element.is_bucket.then(|| FoundLeaf::inline(leaves.run(), &element.value)).flatten();
-            assert!(inner.is_none_or(|inner| inner.elements.iter().all(|it| it.value.end <= element.value.end)));
+            let inner = element
+                .is_bucket
+                .then(|| FoundLeaf::inline(leaves.run(), &element.value))
+                .flatten();
+            assert!(inner.is_none_or(|inner| {
+                inner
+                    .elements
+                    .iter()
+                    .all(|it| it.value.end <= element.value.end)
+            }));
         }
     }
 }
@@ -88,7 +109,11 @@ fn pairs(bucket: &Bucket<'_, &[u8]>, prefix: &[u8], found: &mut Pairs) {
         }
     }
     for name in nested {
-        pairs(&bucket.bucket(&name).unwrap().unwrap(), &[prefix, &name, b"/"].concat(), found);
+        pairs(
+            &bucket.bucket(&name).unwrap().unwrap(),
+            &[prefix, &name, b"/"].concat(),
+            found,
+        );
     }
 }
 
@@ -99,7 +124,11 @@ pub fn bolt_check(input: &[u8]) {
     for problem in &check.problems {
         assert!(!problem.to_string().is_empty());
     }
-    if !check.problems.iter().all(|problem| problem.kind.is_harmless()) {
+    if !check
+        .problems
+        .iter()
+        .all(|problem| problem.kind.is_harmless())
+    {
         return;
     }
     let reader = Reader::open(&file[..]).unwrap();
@@ -122,7 +151,9 @@ pub fn bolt_check(input: &[u8]) {
 
 /// Puts pairs into a file. A sound one is sound afterwards, has them, and all that it had; so has its packed copy.
 pub fn bolt_write(input: &[u8]) {
-    let Some(mut recipe) = Recipe::of(input) else { return };
+    let Some(mut recipe) = Recipe::of(input) else {
+        return;
+    };
     let file = Database::new(&mut recipe).file;
     let is_sound = bolt::check(&file[..]).unwrap().problems.is_empty();
     let mut expected = Pairs::new();
@@ -145,8 +176,13 @@ pub fn bolt_write(input: &[u8]) {
     assert!(found == expected);
     let mut writer = BulkWriter::new(Vec::new(), recipe.one_of(&[1024, 4096])).unwrap();
     for name in [LOGS_BUCKET, CONF_BUCKET] {
-        let Ok(Some(from)) = reader.bucket(name) else { continue };
-        let (mut to, mut cursor) = (writer.bucket(name, from.header().sequence).unwrap(), from.cursor());
+        let Ok(Some(from)) = reader.bucket(name) else {
+            continue;
+        };
+        let (mut to, mut cursor) = (
+            writer.bucket(name, from.header().sequence).unwrap(),
+            from.cursor(),
+        );
         while let Some(entry) = cursor.next().unwrap() {
             to.push(entry.key, entry.value).unwrap();
         }
@@ -162,7 +198,10 @@ fn put(file: Vec<u8>, recipe: &mut Recipe<'_>, expected: &mut Pairs) -> Result<V
     for _ in 0..1 + recipe.below(2) {
         let mut tx = db.begin()?;
         for _ in 0..recipe.below(6) {
-            let (name, key) = (recipe.one_of(&[LOGS_BUCKET, CONF_BUCKET, b"new"]), recipe.number().to_be_bytes());
+            let (name, key) = (
+                recipe.one_of(&[LOGS_BUCKET, CONF_BUCKET, b"new"]),
+                recipe.number().to_be_bytes(),
+            );
             let value = vec![7; recipe.one_of(&[0, 10, 300, 3000])];
             tx.create_bucket_if_not_exists(name)?;
             tx.put(name, &key, &value)?;
@@ -202,11 +241,15 @@ impl ReadAt for Moving<'_> {
 
 /// Reads a database while it is written: what is returned is one of the states that it had.
 pub fn bolt_live(input: &[u8]) {
-    let Some(mut recipe) = Recipe::of(input) else { return };
+    let Some(mut recipe) = Recipe::of(input) else {
+        return;
+    };
     let mut states = vec![Database::of(&mut recipe, LOGS_BUCKET, &Pairs::new()).file];
     for _ in 0..1 + recipe.below(5) {
         let last = states.last().unwrap().clone();
-        let Ok(next) = put(last, &mut recipe, &mut Pairs::new()) else { return };
+        let Ok(next) = put(last, &mut recipe, &mut Pairs::new()) else {
+            return;
+        };
         states.push(next);
     }
     if recipe.one_in(8) {
@@ -222,11 +265,22 @@ pub fn bolt_live(input: &[u8]) {
         // After the last state nothing is committed, and to wait for that is most of the time otherwise.
         next_commit: Duration::ZERO,
     };
-    let (at, reads) = (Cell::new(0), RefCell::new(recipe.rest().iter().map(|reads| reads % 32).collect()));
-    let open = || Ok(Moving { states: &states, at: &at, reads: &reads });
+    let (at, reads) = (
+        Cell::new(0),
+        RefCell::new(recipe.rest().iter().map(|reads| reads % 32).collect()),
+    );
+    let open = || {
+        Ok(Moving {
+            states: &states,
+            at: &at,
+            reads: &reads,
+        })
+    };
     match read_committed(limits, open, |reader, _| logs(reader)) {
         Ok(found) => {
-            let is_it = |state: &Vec<u8>| Reader::open(state).is_ok_and(|reader| logs(&reader).unwrap() == found);
+            let is_it = |state: &Vec<u8>| {
+                Reader::open(state).is_ok_and(|reader| logs(&reader).unwrap() == found)
+            };
             assert!(states.iter().any(is_it));
         }
         Err(Error::Moving { attempts }) => assert!(attempts <= 4),
@@ -237,7 +291,9 @@ pub fn bolt_live(input: &[u8]) {
 /// The pairs of the bucket of entries.
 fn logs<R: ReadAt>(reader: &Reader<R>) -> Result<Pairs, Error> {
     let mut found = Pairs::new();
-    let Some(bucket) = reader.bucket(LOGS_BUCKET)? else { return Ok(found) };
+    let Some(bucket) = reader.bucket(LOGS_BUCKET)? else {
+        return Ok(found);
+    };
     let mut cursor = bucket.cursor();
     while let Some(entry) = cursor.next()? {
         found.insert(entry.key.to_vec(), entry.value.to_vec());

@@ -43,29 +43,54 @@ impl Database {
     /// A database of raft's with these pairs in `bucket`, in one or two transactions.
     pub(crate) fn of(recipe: &mut Recipe<'_>, bucket: &'static [u8], pairs: &Pairs) -> Database {
         let form = recipe.byte();
-        let at = if form & 1 == 0 { pairs.len() / 2 } else { pairs.len().saturating_sub(1) };
+        let at = if form & 1 == 0 {
+            pairs.len() / 2
+        } else {
+            pairs.len().saturating_sub(1)
+        };
         let put = |(key, value): (&Vec<u8>, &Vec<u8>)| (bucket, key.clone(), value.clone());
-        let transactions = [pairs.iter().take(at).map(put).collect(), pairs.iter().skip(at).map(put).collect()];
+        let transactions = [
+            pairs.iter().take(at).map(put).collect(),
+            pairs.iter().skip(at).map(put).collect(),
+        ];
         Database::written(recipe, form & 14 == 14, &transactions)
     }
 
     /// A file that is there.
     pub(crate) fn from_file(file: Vec<u8>, page_size: usize) -> Database {
-        Database { page_size, file, before: Vec::new() }
+        Database {
+            page_size,
+            file,
+            before: Vec::new(),
+        }
     }
 
     /// A database of raft's with these pairs in `bucket`, however many.
     pub(crate) fn long(bucket: &'static [u8], pairs: &Pairs) -> Database {
-        let transaction = pairs.iter().map(|(key, value)| (bucket, key.clone(), value.clone())).collect();
+        let transaction = pairs
+            .iter()
+            .map(|(key, value)| (bucket, key.clone(), value.clone()))
+            .collect();
         let (file, before) = put(4096, &[transaction]);
-        Database { page_size: 4096, file, before }
+        Database {
+            page_size: 4096,
+            file,
+            before,
+        }
     }
 
     fn written(recipe: &mut Recipe<'_>, is_packed: bool, transactions: &[Transaction]) -> Database {
         let page_size = recipe.one_of(&[1024, 1024, 1024, 4096, 2048]);
-        let (file, before) =
-            if is_packed { (packed(page_size, transactions), Vec::new()) } else { put(page_size, transactions) };
-        let mut database = Database { page_size, file, before };
+        let (file, before) = if is_packed {
+            (packed(page_size, transactions), Vec::new())
+        } else {
+            put(page_size, transactions)
+        };
+        let mut database = Database {
+            page_size,
+            file,
+            before,
+        };
         // Most of the rest is zeros, which only take time.
         let used = database.used_pages() * page_size;
         database.file.truncate(used.max(2 * page_size));
@@ -73,8 +98,11 @@ impl Database {
     }
 
     fn used_pages(&self) -> usize {
-        let high_water = Reader::open(&self.file[..]).map_or(2, |reader| reader.meta().high_water.0);
-        usize::try_from(high_water).unwrap().min(self.file.len() / self.page_size)
+        let high_water =
+            Reader::open(&self.file[..]).map_or(2, |reader| reader.meta().high_water.0);
+        usize::try_from(high_water)
+            .unwrap()
+            .min(self.file.len() / self.page_size)
     }
 
     /// Bends the file in some places.
@@ -102,18 +130,30 @@ impl Database {
             // Somewhere in the data of an element: a bucket has its header there, or its page.
             6 | 7 => {
                 let element = page + PAGE_HEADER_LEN + ELEMENT_LEN * recipe.below(64);
-                let pos = self
-                    .file
-                    .get(element + 4..element + 8)
-                    .map_or(0, |pos| usize::try_from(u32::from_le_bytes(pos.try_into().unwrap())).unwrap());
+                let pos = self.file.get(element + 4..element + 8).map_or(0, |pos| {
+                    usize::try_from(u32::from_le_bytes(pos.try_into().unwrap())).unwrap()
+                });
                 let at = recipe.below(80);
                 let len = recipe.one_of(&[1, 2, 4, 8]);
-                self.change(&[element.saturating_add(pos).saturating_add(at)], len, recipe);
+                self.change(
+                    &[element.saturating_add(pos).saturating_add(at)],
+                    len,
+                    recipe,
+                );
             }
             // A field of a meta, or of both.
             8 | 9 => {
-                let (at, len) =
-                    recipe.one_of(&[(32, 8), (48, 8), (56, 8), (64, 8), (24, 4), (40, 8), (16, 4), (20, 4), (28, 4)]);
+                let (at, len) = recipe.one_of(&[
+                    (32, 8),
+                    (48, 8),
+                    (56, 8),
+                    (64, 8),
+                    (24, 4),
+                    (40, 8),
+                    (16, 4),
+                    (20, 4),
+                    (28, 4),
+                ]);
                 let slots = recipe.one_of(&[&[0, 1][..], &[0], &[1]]);
                 let fields: Vec<usize> = slots.iter().map(|slot| slot * page_size + at).collect();
                 self.change(&fields, len, recipe);
@@ -132,13 +172,18 @@ impl Database {
             // A page in the place of another: with its own number, or with that of the place.
             11 => {
                 let to = recipe.below(pages);
-                let Some(bytes) = self.file.get(page..page + page_size).map(<[u8]>::to_vec) else { return };
+                let Some(bytes) = self.file.get(page..page + page_size).map(<[u8]>::to_vec) else {
+                    return;
+                };
                 self.set_page(to, &bytes, recipe.one_in(2));
             }
             // Pages that the last transactions did not write.
             12 => {
                 for at in page / page_size..(page / page_size + 1 + recipe.below(3)).min(pages) {
-                    let old = self.before.get(at * page_size..(at + 1) * page_size).map(<[u8]>::to_vec);
+                    let old = self
+                        .before
+                        .get(at * page_size..(at + 1) * page_size)
+                        .map(<[u8]>::to_vec);
                     old.iter().for_each(|old| self.set_page(at, old, false));
                 }
             }
@@ -180,7 +225,9 @@ impl Database {
     /// Puts another number of `len` bytes in the place of the first of `fields`, and in those of the others.
     fn change(&mut self, fields: &[usize], len: usize, recipe: &mut Recipe<'_>) {
         let field = |at: usize| at..at.saturating_add(len);
-        let Some(first) = self.file.get(field(fields[0])) else { return };
+        let Some(first) = self.file.get(field(fields[0])) else {
+            return;
+        };
         let mut old = [0; 8];
         old[..len].copy_from_slice(first);
         let new = recipe.instead_of(u64::from_le_bytes(old)).to_le_bytes();
@@ -258,15 +305,29 @@ fn ladder(levels: usize, ways: usize) -> Vec<u8> {
     let first = file.len() / PAGE;
     let header = |id: usize, kind: PageKind, count: usize| {
         let mut page = vec![0; PAGE];
-        let (id, flags, count) = (PageId(id as u64), kind.flags(), u16::try_from(count).unwrap());
-        PageHeader { id, flags, count, overflow: 0 }.encode(&mut page);
+        let (id, flags, count) = (
+            PageId(id as u64),
+            kind.flags(),
+            u16::try_from(count).unwrap(),
+        );
+        PageHeader {
+            id,
+            flags,
+            count,
+            overflow: 0,
+        }
+        .encode(&mut page);
         page
     };
     for level in first..first + levels {
         let mut page = header(level, PageKind::Branch, ways);
         for way in 0..ways {
-            let (element, key) = (PAGE_HEADER_LEN + ELEMENT_LEN * way, PAGE_HEADER_LEN + ELEMENT_LEN * ways + way);
-            page[element..element + 4].copy_from_slice(&u32::try_from(key - element).unwrap().to_le_bytes());
+            let (element, key) = (
+                PAGE_HEADER_LEN + ELEMENT_LEN * way,
+                PAGE_HEADER_LEN + ELEMENT_LEN * ways + way,
+            );
+            page[element..element + 4]
+                .copy_from_slice(&u32::try_from(key - element).unwrap().to_le_bytes());
             page[element + 4] = 1;
             page[element + 8..element + 16].copy_from_slice(&(level as u64 + 1).to_le_bytes());
             page[key] = u8::try_from(way).unwrap();
@@ -287,10 +348,16 @@ fn ladder(levels: usize, ways: usize) -> Vec<u8> {
 fn packed(page_size: usize, transactions: &[Transaction]) -> Vec<u8> {
     let mut writer = BulkWriter::new(Vec::new(), page_size).unwrap();
     for name in [LOGS_BUCKET, CONF_BUCKET] {
-        let of_bucket = transactions.iter().flatten().filter(|(bucket, ..)| *bucket == name);
-        let pairs: BTreeMap<&Vec<u8>, &Vec<u8>> = of_bucket.map(|(_, key, value)| (key, value)).collect();
+        let of_bucket = transactions
+            .iter()
+            .flatten()
+            .filter(|(bucket, ..)| *bucket == name);
+        let pairs: BTreeMap<&Vec<u8>, &Vec<u8>> =
+            of_bucket.map(|(_, key, value)| (key, value)).collect();
         let mut bucket = writer.bucket(name, 7).unwrap();
-        pairs.iter().for_each(|(key, value)| bucket.push(key, value).unwrap());
+        pairs
+            .iter()
+            .for_each(|(key, value)| bucket.push(key, value).unwrap());
         bucket.finish().unwrap();
     }
     writer.finish().unwrap()
@@ -300,7 +367,8 @@ fn packed(page_size: usize, transactions: &[Transaction]) -> Vec<u8> {
 pub fn mend_metas(file: &mut [u8], page_size: usize) {
     for slot in 0..2 {
         if let Some(meta) = file.get_mut(slot * page_size + 16..slot * page_size + 80) {
-            let step = |sum: u64, byte: &u8| (sum ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
+            let step =
+                |sum: u64, byte: &u8| (sum ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3);
             let sum = meta[..56].iter().fold(0xcbf2_9ce4_8422_2325, step);
             meta[56..].copy_from_slice(&sum.to_le_bytes());
         }

@@ -1,7 +1,9 @@
 //! Log entries, members and blocks by recipe, in all forms that go-msgpack reads.
 
 use op_conductor_init::raft::codec::{encode_configuration, encode_log, encode_peers};
-use op_conductor_init::raft::{AppendedAt, Configuration, Index, Log, LogType, Server, Suffrage, Term};
+use op_conductor_init::raft::{
+    AppendedAt, Configuration, Index, Log, LogType, Server, Suffrage, Term,
+};
 
 use super::recipe::Recipe;
 
@@ -22,7 +24,11 @@ pub(crate) fn members(recipe: &mut Recipe<'_>) -> Configuration {
     let count = [3, 1, 2, 4, 0, 5][usize::from(recipe.byte()) % 6];
     let server = |at: usize| {
         let choice = usize::from(recipe.byte());
-        let id = if choice < 240 { IDS[at % 4] } else { IDS[choice % IDS.len()] };
+        let id = if choice < 240 {
+            IDS[at % 4]
+        } else {
+            IDS[choice % IDS.len()]
+        };
         let port = if choice < 200 { 1 } else { choice };
         Server {
             suffrage: Suffrage::from_byte([0, 0, 0, 0, 1, 2, 9][choice % 7]),
@@ -58,7 +64,17 @@ pub(crate) fn command(index: u64, term: u64, data: &[u8]) -> Vec<u8> {
     let (index, term, kind) = (Index(index), Term(term), LogType::Command);
     let (data, extensions, appended_at) = (Some(data.into()), None, AppendedAt::ZERO);
     let mut bytes = Vec::new();
-    encode_log(&Log { index, term, kind, data, extensions, appended_at }, &mut bytes);
+    encode_log(
+        &Log {
+            index,
+            term,
+            kind,
+            data,
+            extensions,
+            appended_at,
+        },
+        &mut bytes,
+    );
     bytes
 }
 
@@ -75,7 +91,10 @@ pub(crate) fn entry(index: u64, term: u64, recipe: &mut Recipe<'_>) -> Vec<u8> {
         6 => {
             let mut data = Vec::new();
             encode_peers(&members(recipe), &mut data);
-            (recipe.one_of(&[LogType::AddPeerDeprecated, LogType::RemovePeerDeprecated]), Some(data))
+            (
+                recipe.one_of(&[LogType::AddPeerDeprecated, LogType::RemovePeerDeprecated]),
+                Some(data),
+            )
         }
         7 => (LogType::Command, Some(recipe.bytes().to_vec())),
         8 => (LogType::Configuration, Some(recipe.bytes().to_vec())),
@@ -83,7 +102,11 @@ pub(crate) fn entry(index: u64, term: u64, recipe: &mut Recipe<'_>) -> Vec<u8> {
     };
     let details = recipe.byte();
     let log = Log {
-        index: Index(if details == 0xff { recipe.number() } else { index }),
+        index: Index(if details == 0xff {
+            recipe.number()
+        } else {
+            index
+        }),
         term: Term(term),
         kind,
         data: data.map(Into::into),
@@ -136,10 +159,17 @@ fn any_form(log: &Log<'_>, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
         out.push(0x90 | count);
         return (0..count).for_each(|field| value(field.into(), recipe, out));
     }
-    let (first, count) = (recipe.below(6), if shape < 200 { 6 } else { recipe.byte() % 16 });
+    let (first, count) = (
+        recipe.below(6),
+        if shape < 200 { 6 } else { recipe.byte() % 16 },
+    );
     out.push(0x80 | count);
     for field in first..first + usize::from(count) {
-        let name = if shape & 0x60 == 0x60 { recipe.one_of(&["index", "New", ""]) } else { NAMES[field % 6] };
+        let name = if shape & 0x60 == 0x60 {
+            recipe.one_of(&["index", "New", ""])
+        } else {
+            NAMES[field % 6]
+        };
         data(Some(name.as_bytes()), recipe, out);
         value(field, recipe, out);
     }
@@ -147,7 +177,9 @@ fn any_form(log: &Log<'_>, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
 
 fn number(number: u64, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
     // From u8 to u64, from i8 to i64, and floats.
-    let marker = recipe.one_of(&[0xcf, 0xcc, 0xcd, 0xce, 0xd0, 0xd1, 0xd2, 0xd3, 0xca, 0xcb, 0xc0]);
+    let marker = recipe.one_of(&[
+        0xcf, 0xcc, 0xcd, 0xce, 0xd0, 0xd1, 0xd2, 0xd3, 0xca, 0xcb, 0xc0,
+    ]);
     let len = match marker {
         0xcc | 0xd0 => 1,
         0xcd | 0xd1 => 2,
@@ -160,7 +192,9 @@ fn number(number: u64, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
 }
 
 fn data(bytes: Option<&[u8]>, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
-    let Some(bytes) = bytes else { return out.push(0xc0) };
+    let Some(bytes) = bytes else {
+        return out.push(0xc0);
+    };
     let marker = recipe.one_of(&[0xda, 0xd9, 0xdb, 0xc4, 0xc5, 0xc6, 0xdc, 0xa0]);
     let len = match marker {
         0xd9 | 0xc4 => 1,
@@ -168,7 +202,11 @@ fn data(bytes: Option<&[u8]>, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
         0xa0 => 0,
         _ => 4,
     };
-    out.push(if len == 0 { marker | (bytes.len() % 32).to_le_bytes()[0] } else { marker });
+    out.push(if len == 0 {
+        marker | (bytes.len() % 32).to_le_bytes()[0]
+    } else {
+        marker
+    });
     out.extend(&(bytes.len() as u64).to_be_bytes()[8 - len..]);
     match marker {
         // An array of numbers.

@@ -38,8 +38,12 @@ pub(crate) fn bent(value: &Value, recipe: &mut Recipe<'_>) -> Vec<u8> {
     for _ in 0..recipe.below(5) {
         bend(&mut value, recipe);
     }
-    let mut text =
-        if recipe.one_in(2) { serde_json::to_vec(&value) } else { serde_json::to_vec_pretty(&value) }.unwrap();
+    let mut text = if recipe.one_in(2) {
+        serde_json::to_vec(&value)
+    } else {
+        serde_json::to_vec_pretty(&value)
+    }
+    .unwrap();
     if recipe.one_in(4) {
         super::entries::bend(&mut text, recipe);
     }
@@ -49,7 +53,11 @@ pub(crate) fn bent(value: &Value, recipe: &mut Recipe<'_>) -> Vec<u8> {
 /// Changes a value somewhere in this one.
 pub(crate) fn bend(value: &mut Value, recipe: &mut Recipe<'_>) {
     // Stays here in one of eight cases, and else goes into one of the values inside.
-    let inside = if recipe.one_in(8) { None } else { inner(value, recipe) };
+    let inside = if recipe.one_in(8) {
+        None
+    } else {
+        inner(value, recipe)
+    };
     match inside {
         Some(inside) => bend(inside, recipe),
         None => change(value, recipe),
@@ -88,7 +96,10 @@ fn change(value: &mut Value, recipe: &mut Recipe<'_>) {
             let name = map.keys().nth(recipe.below(map.len())).unwrap().clone();
             let removed = map.remove(&name);
             if recipe.one_in(2) {
-                map.insert(recipe.one_of(&TEXTS).to_owned(), removed.unwrap_or_default());
+                map.insert(
+                    recipe.one_of(&TEXTS).to_owned(),
+                    removed.unwrap_or_default(),
+                );
             }
         }
         _ => *value = other(recipe),

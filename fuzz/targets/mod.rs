@@ -2,7 +2,12 @@
 //!
 //! An input that begins with 0xff is a [`recipe`]: it says how to make something sound, and where to bend it. All others are taken as
 //! they are.
-#![allow(unreachable_pub, clippy::unwrap_used, clippy::panic, reason = "a target fails by panicking")]
+#![allow(
+    unreachable_pub,
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a target fails by panicking"
+)]
 
 mod backups;
 mod bolt;
@@ -23,7 +28,10 @@ use std::time::Duration;
 
 pub use backups::{backups, manifest, restore};
 pub use bolt::{bolt_check, bolt_live, bolt_read, bolt_write};
-#[allow(unused_imports, reason = "the one is for tests, the other for the fuzzer")]
+#[allow(
+    unused_imports,
+    reason = "the one is for tests, the other for the fuzzer"
+)]
 pub use database::{bent, mend_metas};
 pub use members::members;
 pub use raft::{configuration, log_entry, snapshot_meta};
@@ -40,12 +48,25 @@ pub fn payload(input: &[u8]) {
     let made = recipe::Recipe::of(input).map(|mut recipe| entries::block(&mut recipe));
     let bytes = made.as_deref().unwrap_or(input);
     let mut checker = PayloadChecker::new(true);
-    (1..).zip(entries::BLOCKS.into_iter().chain([bytes])).for_each(|(index, block)| checker.push(index, 1, block));
-    let found = checker.finish().2.iter().any(|finding| ["PAY-001", "PAY-003"].contains(&finding.id));
+    (1..)
+        .zip(entries::BLOCKS.into_iter().chain([bytes]))
+        .for_each(|(index, block)| checker.push(index, 1, block));
+    let found = checker
+        .finish()
+        .2
+        .iter()
+        .any(|finding| ["PAY-001", "PAY-003"].contains(&finding.id));
     // Several blocks are hashed at once: each has the hash that it has alone.
-    assert_eq!(found, Envelope::decode(bytes).and_then(|envelope| envelope.check_hash()).is_err());
+    assert_eq!(
+        found,
+        Envelope::decode(bytes)
+            .and_then(|envelope| envelope.check_hash())
+            .is_err()
+    );
     let head = Head::peek(bytes);
-    let Ok(envelope) = Envelope::decode(bytes) else { return };
+    let Ok(envelope) = Envelope::decode(bytes) else {
+        return;
+    };
     assert_eq!(head.unwrap(), envelope.head());
     let _ = (envelope.check_hash(), envelope.to_json());
     assert_eq!(envelope.encode(), bytes);
@@ -63,13 +84,22 @@ fn in_directory(run: impl FnOnce(&Path)) {
         let directory = kept.get_or_insert_with(|| {
             // In memory, where there is such a place.
             let shared = Path::new("/dev/shm");
-            let made = if shared.is_dir() { tempfile::tempdir_in(shared) } else { tempfile::tempdir() };
+            let made = if shared.is_dir() {
+                tempfile::tempdir_in(shared)
+            } else {
+                tempfile::tempdir()
+            };
             made.unwrap()
         });
         run(directory.path());
         for entry in fs::read_dir(directory.path()).unwrap() {
             let path = entry.unwrap().path();
-            if path.is_dir() { fs::remove_dir_all(path) } else { fs::remove_file(path) }.unwrap();
+            if path.is_dir() {
+                fs::remove_dir_all(path)
+            } else {
+                fs::remove_file(path)
+            }
+            .unwrap();
         }
     });
 }

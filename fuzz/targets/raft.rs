@@ -3,7 +3,8 @@
 use std::fs;
 
 use op_conductor_init::raft::codec::{
-    decode_configuration, decode_log, decode_peers, encode_configuration, encode_log, encode_peers, is_written_form,
+    decode_configuration, decode_log, decode_peers, encode_configuration, encode_log, encode_peers,
+    is_written_form,
 };
 use op_conductor_init::raft::{Configuration, LogChecker, Suffrage, decode_meta, encode_meta};
 use op_conductor_init::report::explain;
@@ -14,17 +15,30 @@ use super::{entries, in_directory, json};
 
 /// Decodes an entry; what was decoded is the same after it was encoded. And checks a log of it, twice.
 pub fn log_entry(input: &[u8]) {
-    let made = Recipe::of(input).map(|mut recipe| entries::entry(recipe.number(), recipe.number(), &mut recipe));
+    let made = Recipe::of(input)
+        .map(|mut recipe| entries::entry(recipe.number(), recipe.number(), &mut recipe));
     let bytes = made.as_deref().unwrap_or(input);
     let mut checker = LogChecker::default();
     let decoded = decode_log(bytes);
     let index = decoded.as_ref().map_or(1, |log| log.index.0);
     for index in [index, index.wrapping_add(1)] {
-        assert_eq!(checker.push(&index.to_be_bytes(), bytes).as_ref(), decoded.as_ref().ok());
+        assert_eq!(
+            checker.push(&index.to_be_bytes(), bytes).as_ref(),
+            decoded.as_ref().ok()
+        );
     }
     let (summary, findings) = checker.finish();
-    assert!(findings.iter().all(|finding| explain::find(finding.id).is_some()));
-    assert!(summary.forms.keys().all(|form| !form.to_string().is_empty()));
+    assert!(
+        findings
+            .iter()
+            .all(|finding| explain::find(finding.id).is_some())
+    );
+    assert!(
+        summary
+            .forms
+            .keys()
+            .all(|form| !form.to_string().is_empty())
+    );
     let Ok(log) = decoded else { return };
     assert!(!log.kind.to_string().is_empty());
     let mut again = Vec::new();
@@ -48,8 +62,11 @@ pub fn configuration(input: &[u8]) {
     });
     let bytes = made.as_deref().unwrap_or(input);
     if let Ok(peers) = decode_peers(bytes) {
-        let server =
-            |address: String| op_conductor_init::raft::Server { suffrage: Suffrage::Voter, id: String::new(), address };
+        let server = |address: String| op_conductor_init::raft::Server {
+            suffrage: Suffrage::Voter,
+            id: String::new(),
+            address,
+        };
         let members: Configuration = peers.iter().cloned().map(server).collect();
         let mut again = Vec::new();
         encode_peers(&members, &mut again);
@@ -69,10 +86,15 @@ pub fn configuration(input: &[u8]) {
 pub fn snapshot_meta(input: &[u8]) {
     let made = Recipe::of(input).map(|mut recipe| json::bent(&meta(), &mut recipe));
     let bytes = made.as_deref().unwrap_or(input);
-    let Ok(meta) = decode_meta(bytes, "1-2-3") else { return };
+    let Ok(meta) = decode_meta(bytes, "1-2-3") else {
+        return;
+    };
     let again = decode_meta(&encode_meta(&meta), "1-2-3").unwrap();
     // An unknown suffrage is any number that isn't 0, 1 or 2.
-    assert_eq!((again.id, again.peers, again.configuration), (meta.id, meta.peers, meta.configuration));
+    assert_eq!(
+        (again.id, again.peers, again.configuration),
+        (meta.id, meta.peers, meta.configuration)
+    );
     in_directory(|directory| {
         let snapshot = directory.join("1-2-3");
         fs::create_dir_all(&snapshot).unwrap();

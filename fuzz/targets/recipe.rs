@@ -41,8 +41,11 @@ impl<'a> Recipe<'a> {
 
     /// A number below `end`, which must be above 0.
     pub(crate) fn below(&mut self, end: usize) -> usize {
-        let number =
-            if end > 256 { usize::from(self.byte()) << 8 | usize::from(self.byte()) } else { self.byte().into() };
+        let number = if end > 256 {
+            usize::from(self.byte()) << 8 | usize::from(self.byte())
+        } else {
+            self.byte().into()
+        };
         number % end
     }
 

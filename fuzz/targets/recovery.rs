@@ -4,8 +4,8 @@ use std::fs;
 use std::sync::LazyLock;
 
 use op_conductor_init::recover::{
-    ApplyOptions, CollectedFile, Destination, GUARDS, HeadChoice, Members, PlanFile, PlanOptions, apply, collect, plan,
-    read_inputs,
+    ApplyOptions, CollectedFile, Destination, GUARDS, HeadChoice, Members, PlanFile, PlanOptions,
+    apply, collect, plan, read_inputs,
 };
 use op_conductor_init::report::Severity;
 use op_conductor_init::verify::verify;
@@ -23,8 +23,8 @@ static FILES: LazyLock<[Value; 2]> = LazyLock::new(|| {
     let (members, head) = (Members::Changed(Default::default()), HeadChoice::Base(None));
     let planned = plan(inputs.list, &PlanOptions::new(&members, &head)).unwrap();
     let collected = collect(directory.path()).unwrap();
-    let mut files =
-        [collected.encode(), planned.file.encode()].map(|bytes| serde_json::from_slice::<Value>(&bytes).unwrap());
+    let mut files = [collected.encode(), planned.file.encode()]
+        .map(|bytes| serde_json::from_slice::<Value>(&bytes).unwrap());
     // The same in every run.
     for input in files[1]["inputs"].as_array_mut().unwrap() {
         input["path"] = "/state".into();
@@ -55,7 +55,10 @@ fn write_plan(file: &PlanFile, to: &std::path::Path) {
             let report = verify(to, None, &()).unwrap();
             let is_error = |severity| severity == Severity::Error;
             // The block is what the plan has, whatever hash it claims.
-            let found = report.findings.iter().find(|it| is_error(it.severity) && !it.id.starts_with("PAY-"));
+            let found = report
+                .findings
+                .iter()
+                .find(|it| is_error(it.severity) && !it.id.starts_with("PAY-"));
             assert!(found.is_none(), "{found:?}");
         }
         Err(error) => assert!(!error.to_string().is_empty()),
@@ -91,12 +94,20 @@ pub fn recover(input: &[u8]) {
         };
         let allow: Vec<String> = allow.iter().map(|id| (*id).to_owned()).collect();
         let members = Members::Changed(Default::default());
-        let given = HeadChoice::Given { bytes: entries::BLOCKS[0].to_vec(), source: "a file".to_owned() };
+        let given = HeadChoice::Given {
+            bytes: entries::BLOCKS[0].to_vec(),
+            source: "a file".to_owned(),
+        };
         for head in [HeadChoice::Base(None), given] {
             let mut options = PlanOptions::new(&members, &head);
             options.allow = &allow;
-            let Ok(planned) = plan(inputs.list.clone(), &options) else { continue };
-            assert_eq!(PlanFile::decode(&planned.file.encode()).unwrap(), planned.file);
+            let Ok(planned) = plan(inputs.list.clone(), &options) else {
+                continue;
+            };
+            assert_eq!(
+                PlanFile::decode(&planned.file.encode()).unwrap(),
+                planned.file
+            );
             if planned.refused_by.is_empty() {
                 write_plan(&planned.file, &directory.join("new"));
                 return;

@@ -8,7 +8,8 @@ use op_conductor_init::cluster::CLUSTER_FILE;
 use op_conductor_init::raft::checksum;
 use op_conductor_init::raft::codec::encode_peers;
 use op_conductor_init::raft::{
-    CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, SnapshotMeta, Term, encode_meta,
+    CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, SnapshotMeta,
+    Term, encode_meta,
 };
 use op_conductor_init::state::SALVAGE_FILE;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
@@ -26,7 +27,11 @@ pub(crate) fn cluster(recipe: &mut Recipe<'_>) -> Files {
     let mut files = Files::new();
     let shared = log(recipe, &Pairs::new(), 12);
     for id in ["a", "b", "c"].iter().take(1 + recipe.below(3)) {
-        files.extend(server(recipe, &shared).into_iter().map(|(path, bytes)| (format!("{id}/{path}"), bytes)));
+        files.extend(
+            server(recipe, &shared)
+                .into_iter()
+                .map(|(path, bytes)| (format!("{id}/{path}"), bytes)),
+        );
     }
     if recipe.one_in(3) {
         files.insert(CLUSTER_FILE.to_owned(), json::bent(&cluster_file(), recipe));
@@ -38,7 +43,11 @@ pub(crate) fn cluster(recipe: &mut Recipe<'_>) -> Files {
 pub(crate) fn server(recipe: &mut Recipe<'_>, shared: &Pairs) -> Files {
     let mut files = Files::new();
     let kept = shared.len().saturating_sub(recipe.below(4));
-    let shared: Pairs = shared.iter().take(kept).map(|(key, value)| (key.clone(), value.clone())).collect();
+    let shared: Pairs = shared
+        .iter()
+        .take(kept)
+        .map(|(key, value)| (key.clone(), value.clone()))
+        .collect();
     let pairs = log(recipe, &shared, 4);
     let mut log = Database::of(recipe, LOGS_BUCKET, &pairs);
     log.bend(recipe);
@@ -69,9 +78,16 @@ fn log(recipe: &mut Recipe<'_>, before: &Pairs, most: usize) -> Pairs {
     let (mut index, mut term) = (before.len() as u64, 1);
     for _ in 0..recipe.below(most + 1) {
         let step = recipe.byte();
-        index = if step < 240 { index.wrapping_add(1) } else { index.wrapping_add(recipe.number()) };
+        index = if step < 240 {
+            index.wrapping_add(1)
+        } else {
+            index.wrapping_add(recipe.number())
+        };
         term = if step & 7 == 7 { term + 1 } else { term };
-        pairs.insert(index.to_be_bytes().to_vec(), entries::entry(index, term, recipe));
+        pairs.insert(
+            index.to_be_bytes().to_vec(),
+            entries::entry(index, term, recipe),
+        );
     }
     pairs
 }
@@ -83,14 +99,24 @@ fn votes(recipe: &mut Recipe<'_>) -> Pairs {
     let term = 1 + u64::from(shape & 7);
     put(CURRENT_TERM, term.to_be_bytes().to_vec());
     if shape & 8 != 0 {
-        let vote = if shape & 0x70 == 0x70 { recipe.number() } else { term };
+        let vote = if shape & 0x70 == 0x70 {
+            recipe.number()
+        } else {
+            term
+        };
         put(LAST_VOTE_TERM, vote.to_be_bytes().to_vec());
     }
     if shape & 24 != 0 {
-        put(LAST_VOTE_CAND, recipe.one_of(&["a:1", "b:1", "c:1", "x"]).into());
+        put(
+            LAST_VOTE_CAND,
+            recipe.one_of(&["a:1", "b:1", "c:1", "x"]).into(),
+        );
     }
     if shape >= 0xf0 {
-        put(recipe.one_of(&[CURRENT_TERM, LAST_VOTE_TERM, "new"]), recipe.bytes().to_vec());
+        put(
+            recipe.one_of(&[CURRENT_TERM, LAST_VOTE_TERM, "new"]),
+            recipe.bytes().to_vec(),
+        );
     }
     pairs
 }
@@ -119,7 +145,11 @@ fn snapshot(recipe: &mut Recipe<'_>) -> (String, Vec<u8>, Option<Vec<u8>>) {
         0..5 => (id, meta, Some(state)),
         5 => (id, meta, None),
         6 => (id + ".tmp", meta, Some(state)),
-        _ => (id, json::bent(&serde_json::from_slice(&meta).unwrap(), recipe), Some(state)),
+        _ => (
+            id,
+            json::bent(&serde_json::from_slice(&meta).unwrap(), recipe),
+            Some(state),
+        ),
     }
 }
 

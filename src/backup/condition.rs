@@ -42,10 +42,18 @@ impl Condition {
     /// Fails on an I/O error, which says nothing about the backup itself.
     pub(super) fn check(path: &Path) -> Result<Condition, Error> {
         match verify(path, None, &()) {
-            Ok(verified) => Ok(Condition::from_validity(Validity::new(&verified.report.findings))),
+            Ok(verified) => Ok(Condition::from_validity(Validity::new(
+                &verified.report.findings,
+            ))),
             Err(error) if error.is_damage() => {
-                let corruption = Corruption { finding: None, description: with_sources(&error) };
-                Ok(Condition { grade: Grade::Unusable, corruption: Some(corruption) })
+                let corruption = Corruption {
+                    finding: None,
+                    description: with_sources(&error),
+                };
+                Ok(Condition {
+                    grade: Grade::Unusable,
+                    corruption: Some(corruption),
+                })
             }
             Err(error) => Err(error),
         }

@@ -45,7 +45,10 @@ pub(crate) fn select(directory: &Path, only: Option<&str>) -> Result<Selection, 
         retain_newest_cluster(&mut candidates);
     }
 
-    let mut conditions = Conditions { directory, checked: HashMap::new() };
+    let mut conditions = Conditions {
+        directory,
+        checked: HashMap::new(),
+    };
     // The ids that no chosen backup holds yet. Without `only`, the first chosen backup names them.
     let mut wanted: Option<Vec<String>> = only.map(|id| vec![id.to_owned()]);
     let mut chosen = Vec::new();
@@ -57,7 +60,13 @@ pub(crate) fn select(directory: &Path, only: Option<&str>) -> Result<Selection, 
             }
             if let Some(problem) = &candidate.problem {
                 // Without its manifest, we cannot rule out that the backup holds a wanted server.
-                rejected.push((candidate, Corruption { finding: None, description: problem.clone() }));
+                rejected.push((
+                    candidate,
+                    Corruption {
+                        finding: None,
+                        description: problem.clone(),
+                    },
+                ));
                 continue;
             }
             if !wanted.iter().any(|id| holds(candidate, id)) {
@@ -68,27 +77,44 @@ pub(crate) fn select(directory: &Path, only: Option<&str>) -> Result<Selection, 
         let condition = conditions.get(candidate)?;
         if let Some(corruption) = condition.corruption {
             let older = &candidates[position + 1..];
-            if condition.grade == Grade::Unusable || conditions.has_intact_substitute(candidate, older, only)? {
+            if condition.grade == Grade::Unusable
+                || conditions.has_intact_substitute(candidate, older, only)?
+            {
                 rejected.push((candidate, corruption));
                 continue;
             }
         }
-        wanted.get_or_insert_with(|| voters(candidate)).retain(|id| !holds(candidate, id));
+        wanted
+            .get_or_insert_with(|| voters(candidate))
+            .retain(|id| !holds(candidate, id));
         chosen.push(candidate);
     }
 
     if chosen.is_empty() {
         return Err(nothing_chosen(directory, rejected));
     }
-    let chosen_head = chosen.iter().filter_map(|backup| unsafe_head(backup, only)).max();
-    let skipped = rejected.into_iter().map(|(backup, corruption)| SkippedBackup {
-        backup: directory.join(&backup.name),
-        finding: corruption.finding,
-        reason: corruption.description,
-        blocks_lost: unsafe_head(backup, only).zip(chosen_head).map(|(head, chosen)| head.saturating_sub(chosen)),
-    });
-    let backups = chosen.iter().map(|backup| directory.join(&backup.name)).collect();
-    Ok(Selection { backups, skipped: skipped.collect() })
+    let chosen_head = chosen
+        .iter()
+        .filter_map(|backup| unsafe_head(backup, only))
+        .max();
+    let skipped = rejected
+        .into_iter()
+        .map(|(backup, corruption)| SkippedBackup {
+            backup: directory.join(&backup.name),
+            finding: corruption.finding,
+            reason: corruption.description,
+            blocks_lost: unsafe_head(backup, only)
+                .zip(chosen_head)
+                .map(|(head, chosen)| head.saturating_sub(chosen)),
+        });
+    let backups = chosen
+        .iter()
+        .map(|backup| directory.join(&backup.name))
+        .collect();
+    Ok(Selection {
+        backups,
+        skipped: skipped.collect(),
+    })
 }
 
 /// Verifies the backups of a directory on demand, each at most once.
@@ -108,7 +134,12 @@ impl Conditions<'_> {
     }
 
     /// Returns whether one of the `older` backups is intact and can take the place of `corrupt`.
-    fn has_intact_substitute(&mut self, corrupt: &Listed, older: &[Listed], only: Option<&str>) -> Result<bool, Error> {
+    fn has_intact_substitute(
+        &mut self,
+        corrupt: &Listed,
+        older: &[Listed],
+        only: Option<&str>,
+    ) -> Result<bool, Error> {
         for backup in older {
             let is_substitute = match only {
                 Some(id) => holds(backup, id),
@@ -125,7 +156,9 @@ impl Conditions<'_> {
 /// Removes the backups that share no server with the newest one, so that a corrupt backup is never
 /// replaced by the backup of another cluster. `backups` is sorted newest first.
 fn retain_newest_cluster(backups: &mut Vec<Listed>) {
-    let Some(newest) = backups.iter().find(|backup| backup.problem.is_none()) else { return };
+    let Some(newest) = backups.iter().find(|backup| backup.problem.is_none()) else {
+        return;
+    };
     let cluster = server_ids(newest);
     backups.retain(|backup| backup.problem.is_some() || !server_ids(backup).is_disjoint(&cluster));
 }
@@ -134,7 +167,11 @@ fn retain_newest_cluster(backups: &mut Vec<Listed>) {
 fn holds_same_servers(older: &Listed, newer: &Listed) -> bool {
     let voters = voters(older);
     let shares_a_server = newer.nodes.iter().any(|node| holds(older, &node.id));
-    shares_a_server && newer.nodes.iter().all(|node| holds(older, &node.id) || !voters.contains(&node.id))
+    shares_a_server
+        && newer
+            .nodes
+            .iter()
+            .all(|node| holds(older, &node.id) || !voters.contains(&node.id))
 }
 
 fn holds(backup: &Listed, id: &str) -> bool {
@@ -143,28 +180,57 @@ fn holds(backup: &Listed, id: &str) -> bool {
 
 /// Returns the ids of the voters in the newest configuration of a backup.
 fn voters(backup: &Listed) -> Vec<String> {
-    let configurations = backup.nodes.iter().filter_map(|node| node.info.configuration.as_ref());
-    let Some(newest) = configurations.max_by_key(|configuration| configuration.index) else { return Vec::new() };
-    newest.servers.iter().filter(|server| server.suffrage == Suffrage::Voter).map(|server| server.id.clone()).collect()
+    let configurations = backup
+        .nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref());
+    let Some(newest) = configurations.max_by_key(|configuration| configuration.index) else {
+        return Vec::new();
+    };
+    newest
+        .servers
+        .iter()
+        .filter(|server| server.suffrage == Suffrage::Voter)
+        .map(|server| server.id.clone())
+        .collect()
 }
 
 /// Returns the ids of the servers that a backup holds, and of their voters.
 fn server_ids(backup: &Listed) -> BTreeSet<String> {
-    backup.nodes.iter().map(|node| node.id.clone()).chain(voters(backup)).collect()
+    backup
+        .nodes
+        .iter()
+        .map(|node| node.id.clone())
+        .chain(voters(backup))
+        .collect()
 }
 
 /// Returns the highest block number in the manifest, among all servers or for the server `only`.
 fn unsafe_head(backup: &Listed, only: Option<&str>) -> Option<u64> {
-    let only = only.and_then(|id| member_meant(id, backup.nodes.iter().map(|node| node.id.as_str())));
-    let nodes = backup.nodes.iter().filter(|node| only.is_none_or(|id| node.id == id));
-    nodes.filter_map(|node| Some(node.info.unsafe_head.as_ref()?.number)).max()
+    let only =
+        only.and_then(|id| member_meant(id, backup.nodes.iter().map(|node| node.id.as_str())));
+    let nodes = backup
+        .nodes
+        .iter()
+        .filter(|node| only.is_none_or(|id| node.id == id));
+    nodes
+        .filter_map(|node| Some(node.info.unsafe_head.as_ref()?.number))
+        .max()
 }
 
 fn nothing_chosen(directory: &Path, rejected: Vec<(&Listed, Corruption)>) -> Error {
     let path = directory.to_owned();
     if rejected.is_empty() {
-        return Error::NoBackup { path, reason: NoBackup::NoneSound };
+        return Error::NoBackup {
+            path,
+            reason: NoBackup::NoneSound,
+        };
     }
-    let backups = rejected.into_iter().map(|(backup, corruption)| (backup.name.clone(), corruption.description));
-    Error::AllCorrupt { path, backups: backups.collect() }
+    let backups = rejected
+        .into_iter()
+        .map(|(backup, corruption)| (backup.name.clone(), corruption.description));
+    Error::AllCorrupt {
+        path,
+        backups: backups.collect(),
+    }
 }

@@ -10,8 +10,13 @@ pub(super) type Sums = BTreeSet<(String, String)>;
 
 /// Parses a list in one of the formats that `sha256sum -c` reads. Returns `None` if a line is malformed.
 pub(super) fn parse(text: &str) -> Option<Sums> {
-    let lines = text.lines().map(|line| line.trim_start().trim_end_matches('\r'));
-    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(parse_line).collect()
+    let lines = text
+        .lines()
+        .map(|line| line.trim_start().trim_end_matches('\r'));
+    lines
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .map(parse_line)
+        .collect()
 }
 
 /// Parses `HASH  NAME`, `HASH *NAME` or `SHA256 (NAME) = HASH`. (coreutils digest.c split_3)

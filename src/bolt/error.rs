@@ -2,7 +2,9 @@
 
 use std::io;
 
-use super::page::{MAX_DEPTH, MAX_KEY_LEN, MAX_PAGE_SIZE, MAX_VALUE_LEN, MIN_PAGE_SIZE, PageId, PageKind};
+use super::page::{
+    MAX_DEPTH, MAX_KEY_LEN, MAX_PAGE_SIZE, MAX_VALUE_LEN, MIN_PAGE_SIZE, PageId, PageKind,
+};
 
 /// Reasons why a meta page is not valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +42,9 @@ pub enum PageError {
     SelfId { found: PageId },
     #[error("the page has the wrong type (flags {found:#06x})")]
     Kind { found: u16 },
-    #[error("the page's {overflow} overflow pages extend past the last allocated page (high-water mark {high_water})")]
+    #[error(
+        "the page's {overflow} overflow pages extend past the last allocated page (high-water mark {high_water})"
+    )]
     Overflow { overflow: u32, high_water: PageId },
     #[error("the page header counts {count} elements, which do not fit in {run_len} bytes")]
     Count { count: u16, run_len: u64 },
@@ -51,10 +55,22 @@ pub enum PageError {
     #[error("the branch page has no elements")]
     EmptyBranch,
     #[error("element {index} ends at byte {end}, but the page has only {run_len} bytes")]
-    ElementBounds { index: usize, end: u64, run_len: u64 },
-    #[error("element {index} starts at byte {start} and overlaps the preceding data, which ends at byte {floor}")]
-    ElementOverlap { index: usize, start: u64, floor: u64 },
-    #[error("the bucket value has {len} bytes (expected a 16-byte header, optionally followed by an inline page)")]
+    ElementBounds {
+        index: usize,
+        end: u64,
+        run_len: u64,
+    },
+    #[error(
+        "element {index} starts at byte {start} and overlaps the preceding data, which ends at byte {floor}"
+    )]
+    ElementOverlap {
+        index: usize,
+        start: u64,
+        floor: u64,
+    },
+    #[error(
+        "the bucket value has {len} bytes (expected a 16-byte header, optionally followed by an inline page)"
+    )]
     BucketValue { len: u64 },
 }
 
@@ -74,7 +90,11 @@ pub enum Error {
     #[error("both meta pages are invalid (page 0: {first}; page 1: {second})")]
     NoMeta { first: MetaError, second: MetaError },
     #[error("page {page}: {error} (offset {offset:#x})")]
-    Page { page: PageId, offset: u64, error: PageError },
+    Page {
+        page: PageId,
+        offset: u64,
+        error: PageError,
+    },
     #[error("page {page}: the B+ tree has a cycle that leads back to this page")]
     Cycle { page: PageId },
     #[error("page {page}: the B+ tree is more than {MAX_DEPTH} levels deep")]

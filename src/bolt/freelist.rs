@@ -30,9 +30,13 @@ impl FreelistPage {
         geometry: &Geometry,
         page: PageId,
     ) -> Result<FreelistPage, Error> {
-        geometry.check_start(page).map_err(|error| geometry.error(page, error))?;
+        geometry
+            .check_start(page)
+            .map_err(|error| geometry.error(page, error))?;
         let mut head = [0; FREELIST_HEAD_LEN];
-        source.read_full_at(&mut head, geometry.offset(page)).map_err(Error::io(READING))?;
+        source
+            .read_full_at(&mut head, geometry.offset(page))
+            .map_err(Error::io(READING))?;
         FreelistPage::decode(&head, geometry, page)
     }
 
@@ -46,17 +50,27 @@ impl FreelistPage {
         let header = PageHeader::decode(head).expect("the head is longer than a page header");
         let run_len = geometry.check_header(page, &header).map_err(fail)?;
         if header.kind() != Some(PageKind::Freelist) {
-            return Err(fail(PageError::Kind { found: header.flags }));
+            return Err(fail(PageError::Kind {
+                found: header.flags,
+            }));
         }
         let (ids_at, id_count) = match header.count {
             COUNT_ESCAPE => (FREELIST_HEAD_LEN, le_u64(head, PAGE_HEADER_LEN)),
             count => (PAGE_HEADER_LEN, u64::from(count)),
         };
         if id_count > (run_len - ids_at as u64) / ID_LEN as u64 {
-            return Err(fail(PageError::FreelistCount { count: id_count, run_len }));
+            return Err(fail(PageError::FreelistCount {
+                count: id_count,
+                run_len,
+            }));
         }
         let ids_offset = geometry.offset(page) + ids_at as u64;
-        Ok(FreelistPage { id: page, overflow: header.overflow, ids_offset, id_count })
+        Ok(FreelistPage {
+            id: page,
+            overflow: header.overflow,
+            ids_offset,
+            id_count,
+        })
     }
 
     /// Number of free pages.
@@ -75,13 +89,24 @@ impl FreelistPage {
     }
 
     /// Calls `each` for the ids of the free pages, as they are in the file. Nothing is allocated by their number.
-    pub(crate) fn each_id<R: ReadAt + ?Sized>(&self, source: &R, mut each: impl FnMut(PageId)) -> Result<(), Error> {
+    pub(crate) fn each_id<R: ReadAt + ?Sized>(
+        &self,
+        source: &R,
+        mut each: impl FnMut(PageId),
+    ) -> Result<(), Error> {
         let mut chunk = [0; 4096];
-        let (mut offset, end) = (self.ids_offset, self.ids_offset + self.id_count * ID_LEN as u64);
+        let (mut offset, end) = (
+            self.ids_offset,
+            self.ids_offset + self.id_count * ID_LEN as u64,
+        );
         while offset < end {
             let len = to_usize(end - offset).min(chunk.len());
-            source.read_full_at(&mut chunk[..len], offset).map_err(Error::io(READING))?;
-            chunk[..len].chunks_exact(ID_LEN).for_each(|id| each(PageId(le_u64(id, 0))));
+            source
+                .read_full_at(&mut chunk[..len], offset)
+                .map_err(Error::io(READING))?;
+            chunk[..len]
+                .chunks_exact(ID_LEN)
+                .for_each(|id| each(PageId(le_u64(id, 0))));
             offset += len as u64;
         }
         Ok(())
@@ -102,7 +127,10 @@ impl Freelist {
     pub(crate) fn new(mut ids: Vec<PageId>) -> Freelist {
         ids.sort_unstable();
         ids.dedup();
-        Freelist { free: ids, pending: Vec::new() }
+        Freelist {
+            free: ids,
+            pending: Vec::new(),
+        }
     }
 
     /// Makes the pages that the last transaction freed available to the next one.
@@ -115,7 +143,8 @@ impl Freelist {
 
     /// Frees a page and its overflow at the end of this transaction.
     pub(crate) fn free(&mut self, page: PageId, overflow: u32) {
-        self.pending.extend((page.0..=page.0 + u64::from(overflow)).map(PageId));
+        self.pending
+            .extend((page.0..=page.0 + u64::from(overflow)).map(PageId));
     }
 
     /// Takes the lowest run of `pages` contiguous free pages. (bbolt freelist.go arrayAllocate)
@@ -147,8 +176,15 @@ impl Freelist {
         let mut ids: Vec<PageId> = self.free.iter().chain(&self.pending).copied().collect();
         ids.sort_unstable();
         let count = u16::try_from(ids.len()).unwrap_or(COUNT_ESCAPE);
-        let overflow = u32::try_from(pages - 1).expect("a freelist of 2^32 pages would not fit in memory");
-        PageHeader { id, flags: PageKind::Freelist.flags(), count, overflow }.encode(bytes);
+        let overflow =
+            u32::try_from(pages - 1).expect("a freelist of 2^32 pages would not fit in memory");
+        PageHeader {
+            id,
+            flags: PageKind::Freelist.flags(),
+            count,
+            overflow,
+        }
+        .encode(bytes);
         let mut at = PAGE_HEADER_LEN;
         let mut put = |value: u64| {
             put_le_u64(bytes, at, value);
@@ -176,7 +212,11 @@ mod tests {
     fn decoded(bytes: &[u8], page: PageId) -> Result<Vec<PageId>, Error> {
         let high_water = PageId(page.0 + bytes.len() as u64 / 4096);
         let file_len = high_water.0 * 4096;
-        let geometry = Geometry { page_size: 4096, high_water, file_len };
+        let geometry = Geometry {
+            page_size: 4096,
+            high_water,
+            file_len,
+        };
         let (head, _) = bytes.split_first_chunk().unwrap();
         let mut freelist = FreelistPage::decode(head, &geometry, page)?;
         // The bytes are those of the page alone.
@@ -212,9 +252,17 @@ mod tests {
             let pages = free.page_count(4096);
             let mut bytes = vec![0; pages * 4096];
             free.encode(PageId(1_000_000), pages, &mut bytes);
-            assert_eq!(decoded(&bytes, PageId(1_000_000)).unwrap(), free.free, "{count} ids");
+            assert_eq!(
+                decoded(&bytes, PageId(1_000_000)).unwrap(),
+                free.free,
+                "{count} ids"
+            );
             let header = PageHeader::decode(&bytes).unwrap();
-            assert_eq!(u64::from(header.count), count.min(65535), "bbolt escapes no count that fits");
+            assert_eq!(
+                u64::from(header.count),
+                count.min(65535),
+                "bbolt escapes no count that fits"
+            );
         }
     }
 
@@ -223,7 +271,10 @@ mod tests {
     #[test]
     fn a_list_that_fills_its_pages_is_given_one_more() {
         let pages = |count: u64| list(2..2 + count).page_count(4096);
-        assert_eq!([0, 509, 510, 511, 1021, 1022].map(pages), [1, 1, 2, 2, 2, 3]);
+        assert_eq!(
+            [0, 509, 510, 511, 1021, 1022].map(pages),
+            [1, 1, 2, 2, 2, 3]
+        );
         // From 65,535 on the count takes the place of an id.
         assert_eq!([66_044, 66_045].map(pages), [129, 130]);
     }
@@ -231,13 +282,31 @@ mod tests {
     #[test]
     fn a_count_above_the_page_is_refused_before_it_is_used() {
         let mut page = vec![0; 4096];
-        PageHeader { id: PageId(2), flags: 0x10, count: COUNT_ESCAPE, overflow: 0 }.encode(&mut page);
+        PageHeader {
+            id: PageId(2),
+            flags: 0x10,
+            count: COUNT_ESCAPE,
+            overflow: 0,
+        }
+        .encode(&mut page);
         page[16..24].copy_from_slice(&u64::MAX.to_le_bytes());
         let error = decoded(&page, PageId(2)).unwrap_err();
-        let expected = PageError::FreelistCount { count: u64::MAX, run_len: 4096 };
-        assert!(matches!(error, Error::Page { error, .. } if error == expected), "{error}");
+        let expected = PageError::FreelistCount {
+            count: u64::MAX,
+            run_len: 4096,
+        };
+        assert!(
+            matches!(error, Error::Page { error, .. } if error == expected),
+            "{error}"
+        );
         for (count, is_sound) in [(509, true), (510, true), (511, false), (512, false)] {
-            PageHeader { id: PageId(2), flags: 0x10, count, overflow: 0 }.encode(&mut page);
+            PageHeader {
+                id: PageId(2),
+                flags: 0x10,
+                count,
+                overflow: 0,
+            }
+            .encode(&mut page);
             assert_eq!(decoded(&page, PageId(2)).is_ok(), is_sound, "{count} ids");
         }
     }

@@ -22,7 +22,11 @@ impl Geometry {
     }
 
     pub(crate) fn error(&self, page: PageId, error: PageError) -> Error {
-        Error::Page { page, offset: self.offset(page), error }
+        Error::Page {
+            page,
+            offset: self.offset(page),
+            error,
+        }
     }
 
     /// Whole pages in the file that were ever used.
@@ -33,7 +37,9 @@ impl Geometry {
     /// Checks that `page` may hold data and is in the file, at least its first page.
     pub(crate) fn check_start(&self, page: PageId) -> Result<(), PageError> {
         if page.0 < 2 || page >= self.high_water {
-            return Err(PageError::OutOfBounds { high_water: self.high_water });
+            return Err(PageError::OutOfBounds {
+                high_water: self.high_water,
+            });
         }
         self.check_end(page, 1)
     }
@@ -45,16 +51,24 @@ impl Geometry {
         }
         let pages = header.span();
         if page.0 + pages > self.high_water.0 {
-            return Err(PageError::Overflow { overflow: header.overflow, high_water: self.high_water });
+            return Err(PageError::Overflow {
+                overflow: header.overflow,
+                high_water: self.high_water,
+            });
         }
         self.check_end(page, pages)?;
         Ok(pages * self.page_size as u64)
     }
 
     fn check_end(&self, page: PageId, pages: u64) -> Result<(), PageError> {
-        let end = self.offset(page).saturating_add(pages.saturating_mul(self.page_size as u64));
+        let end = self
+            .offset(page)
+            .saturating_add(pages.saturating_mul(self.page_size as u64));
         if end > self.file_len {
-            return Err(PageError::Truncated { end, file_len: self.file_len });
+            return Err(PageError::Truncated {
+                end,
+                file_len: self.file_len,
+            });
         }
         Ok(())
     }
@@ -71,7 +85,10 @@ pub(crate) struct PageSet {
 impl PageSet {
     /// An empty set of pages that are in the file.
     pub(crate) fn new(geometry: &Geometry) -> PageSet {
-        PageSet { words: HashMap::default(), len: geometry.page_count() }
+        PageSet {
+            words: HashMap::default(),
+            len: geometry.page_count(),
+        }
     }
 
     /// Adds a page; false if it was in the set. Pages that are not in the file are not added, and true is returned.
@@ -79,19 +96,27 @@ impl PageSet {
         if page.0 >= self.len {
             return true;
         }
-        let (word, bit) = (self.words.entry(page.0 / 64).or_default(), 1 << (page.0 % 64));
+        let (word, bit) = (
+            self.words.entry(page.0 / 64).or_default(),
+            1 << (page.0 % 64),
+        );
         let added = *word & bit == 0;
         *word |= bit;
         added
     }
 
     pub(crate) fn contains(&self, page: PageId) -> bool {
-        self.words.get(&(page.0 / 64)).is_some_and(|word| word & (1 << (page.0 % 64)) != 0)
+        self.words
+            .get(&(page.0 / 64))
+            .is_some_and(|word| word & (1 << (page.0 % 64)) != 0)
     }
 
     /// Number of pages in the set.
     pub(crate) fn count(&self) -> u64 {
-        self.words.values().map(|word| u64::from(word.count_ones())).sum()
+        self.words
+            .values()
+            .map(|word| u64::from(word.count_ones()))
+            .sum()
     }
 
     /// Adds the pages of `other`; false if one of them was in the set.
@@ -107,9 +132,17 @@ impl PageSet {
 
     /// The pages in the set, ascending.
     pub(crate) fn iter(&self) -> impl Iterator<Item = PageId> {
-        let mut words: Vec<(u64, u64)> = self.words.iter().map(|(at, word)| (64 * at, *word)).collect();
+        let mut words: Vec<(u64, u64)> = self
+            .words
+            .iter()
+            .map(|(at, word)| (64 * at, *word))
+            .collect();
         words.sort_unstable();
-        words.into_iter().flat_map(|(at, word)| (at..at + 64).filter(move |id| word >> (id % 64) & 1 == 1).map(PageId))
+        words.into_iter().flat_map(|(at, word)| {
+            (at..at + 64)
+                .filter(move |id| word >> (id % 64) & 1 == 1)
+                .map(PageId)
+        })
     }
 }
 
@@ -119,20 +152,38 @@ mod tests {
 
     #[test]
     fn only_whole_pages_that_are_in_the_file_count() {
-        let count = |file_len| Geometry { page_size: 4096, high_water: PageId(9), file_len }.page_count();
-        assert_eq!([count(5 * 4096 + 4095), count(9 * 4096), count(20 * 4096)], [5, 9, 9]);
+        let count = |file_len| {
+            Geometry {
+                page_size: 4096,
+                high_water: PageId(9),
+                file_len,
+            }
+            .page_count()
+        };
+        assert_eq!(
+            [count(5 * 4096 + 4095), count(9 * 4096), count(20 * 4096)],
+            [5, 9, 9]
+        );
     }
 
     #[test]
     fn sets_that_share_a_page_are_told_from_others() {
         let of = |pages: &[u64]| {
-            let mut set = PageSet { words: HashMap::default(), len: 200 };
-            pages.iter().for_each(|page| assert!(set.insert(PageId(*page))));
+            let mut set = PageSet {
+                words: HashMap::default(),
+                len: 200,
+            };
+            pages
+                .iter()
+                .for_each(|page| assert!(set.insert(PageId(*page))));
             set
         };
         let mut set = of(&[1, 70]);
         assert!(set.merge(&of(&[2, 71])));
-        assert!(!set.merge(&of(&[2, 130])), "the one that is shared comes first");
+        assert!(
+            !set.merge(&of(&[2, 130])),
+            "the one that is shared comes first"
+        );
         assert_eq!(set.count(), 5);
     }
 }

@@ -3,8 +3,8 @@
 use super::element::{BUCKET_HEADER_LEN, BucketHeader};
 use super::error::{Error, MetaError};
 use super::page::{
-    MAX_PAGE_SIZE, MIN_PAGE_SIZE, PAGE_HEADER_LEN, PageHeader, PageId, PageKind, TxId, is_page_size, le_u32, le_u64,
-    put_le_u32, put_le_u64,
+    MAX_PAGE_SIZE, MIN_PAGE_SIZE, PAGE_HEADER_LEN, PageHeader, PageId, PageKind, TxId,
+    is_page_size, le_u32, le_u64, put_le_u32, put_le_u64,
 };
 use super::storage::ReadAt;
 
@@ -49,7 +49,9 @@ impl Meta {
     ///
     /// A checksum of 0 is refused: bbolt <= 1.3.6 takes it for "not checked", later versions don't (meta validate).
     pub fn decode(page: &[u8]) -> Result<Meta, MetaError> {
-        let meta = page.get(PAGE_HEADER_LEN..PAGE_HEADER_LEN + META_LEN).ok_or(MetaError::Short { len: page.len() })?;
+        let meta = page
+            .get(PAGE_HEADER_LEN..PAGE_HEADER_LEN + META_LEN)
+            .ok_or(MetaError::Short { len: page.len() })?;
         let magic = le_u32(meta, MAGIC_AT);
         if magic == MAGIC.swap_bytes() {
             return Err(MetaError::BigEndian);
@@ -72,7 +74,8 @@ impl Meta {
         let freelist = le_u64(meta, FREELIST_AT);
         Ok(Meta {
             page_size,
-            root: BucketHeader::decode(&meta[ROOT_AT..]).expect("a bucket header is inside the meta"),
+            root: BucketHeader::decode(&meta[ROOT_AT..])
+                .expect("a bucket header is inside the meta"),
             freelist: (freelist != NO_FREELIST).then_some(PageId(freelist)),
             high_water: PageId(le_u64(meta, HIGH_WATER_AT)),
             txid: TxId(le_u64(meta, TXID_AT)),
@@ -82,13 +85,23 @@ impl Meta {
     /// The whole page of `page_size` bytes for slot `id`; the rest is zero, as bbolt writes it (tx.go writeMeta).
     pub fn encode(&self, id: PageId) -> Vec<u8> {
         let mut page = vec![0; self.page_size as usize];
-        PageHeader { id, flags: PageKind::Meta.flags(), count: 0, overflow: 0 }.encode(&mut page);
+        PageHeader {
+            id,
+            flags: PageKind::Meta.flags(),
+            count: 0,
+            overflow: 0,
+        }
+        .encode(&mut page);
         let meta = &mut page[PAGE_HEADER_LEN..PAGE_HEADER_LEN + META_LEN];
         put_le_u32(meta, MAGIC_AT, MAGIC);
         put_le_u32(meta, VERSION_AT, VERSION);
         put_le_u32(meta, PAGE_SIZE_AT, self.page_size);
         meta[ROOT_AT..FREELIST_AT].copy_from_slice(&self.root.encode());
-        put_le_u64(meta, FREELIST_AT, self.freelist.map_or(NO_FREELIST, |id| id.0));
+        put_le_u64(
+            meta,
+            FREELIST_AT,
+            self.freelist.map_or(NO_FREELIST, |id| id.0),
+        );
         put_le_u64(meta, HIGH_WATER_AT, self.high_water.0);
         put_le_u64(meta, TXID_AT, self.txid.0);
         let checksum = fnv1a(&meta[..CHECKSUM_AT]);
@@ -105,7 +118,9 @@ pub(crate) fn raw_txid(page: &[u8]) -> Option<TxId> {
 
 /// FNV-1a, 64 bits.
 fn fnv1a(bytes: &[u8]) -> u64 {
-    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3))
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| {
+        (hash ^ u64::from(*byte)).wrapping_mul(0x0000_0100_0000_01b3)
+    })
 }
 
 /// Both metas of a file, valid or not as bbolt decides it.
@@ -130,7 +145,11 @@ impl Metas {
     /// # Errors
     /// [`Error::Empty`] and [`Error::NoMeta`] if it is not a bolt file.
     pub fn read<R: ReadAt + ?Sized>(source: &R) -> Result<Metas, Error> {
-        if source.byte_len().map_err(Error::io("cannot read the size of the file"))? == 0 {
+        if source
+            .byte_len()
+            .map_err(Error::io("cannot read the size of the file"))?
+            == 0
+        {
             return Err(Error::Empty);
         }
         let first = read_meta(source, 0)?;
@@ -139,10 +158,15 @@ impl Metas {
             Err(reason) => find_second(source, reason)?,
         };
         let (mut second, second_txid) = read_meta(source, page_size as u64)?;
-        if let Ok(Meta { page_size: found, .. }) = second
+        if let Ok(Meta {
+            page_size: found, ..
+        }) = second
             && found as usize != page_size
         {
-            second = Err(MetaError::OtherPageSize { expected: page_size, found });
+            second = Err(MetaError::OtherPageSize {
+                expected: page_size,
+                found,
+            });
         }
         let live = match (first.0, second) {
             (Ok(first), Ok(second)) => usize::from(second.txid > first.txid),
@@ -150,7 +174,12 @@ impl Metas {
             (Err(_), Ok(_)) => 1,
             (Err(first), Err(second)) => return Err(Error::NoMeta { first, second }),
         };
-        Ok(Metas { page_size, slots: [first.0, second], raw_txids: [first.1, second_txid], live })
+        Ok(Metas {
+            page_size,
+            slots: [first.0, second],
+            raw_txids: [first.1, second_txid],
+            live,
+        })
     }
 
     /// The meta that counts.
@@ -163,7 +192,9 @@ type CheckedMeta = (Result<Meta, MetaError>, Option<TxId>);
 
 fn read_meta<R: ReadAt + ?Sized>(source: &R, offset: u64) -> Result<CheckedMeta, Error> {
     let mut head = [0; PAGE_HEADER_LEN + META_LEN];
-    let len = source.read_full_at(&mut head, offset).map_err(Error::io("cannot read a meta page"))?;
+    let len = source
+        .read_full_at(&mut head, offset)
+        .map_err(Error::io("cannot read a meta page"))?;
     Ok((Meta::decode(&head[..len]), raw_txid(&head[..len])))
 }
 
@@ -179,7 +210,10 @@ fn find_second<R: ReadAt + ?Sized>(source: &R, first: MetaError) -> Result<usize
     }
     let second = match read_meta(source, 4096)?.0 {
         Err(reason) => reason,
-        Ok(meta) => MetaError::OtherPageSize { expected: 4096, found: meta.page_size },
+        Ok(meta) => MetaError::OtherPageSize {
+            expected: 4096,
+            found: meta.page_size,
+        },
     };
     Err(Error::NoMeta { first, second })
 }
@@ -194,7 +228,10 @@ mod tests {
                            6e331b2c7a6df9ee";
 
     fn hex(text: &str) -> Vec<u8> {
-        (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap()).collect()
+        (0..text.len())
+            .step_by(2)
+            .map(|i| u8::from_str_radix(&text[i..i + 2], 16).unwrap())
+            .collect()
     }
 
     #[test]
@@ -207,7 +244,11 @@ mod tests {
         assert_eq!(meta.txid, TxId(2));
         assert_eq!(meta.encode(PageId(0))[..80], page[..]);
         // What bbolt writes instead of a page when it doesn't sync the freelist. (db.go pgidNoFreelist)
-        let without = Meta { freelist: None, ..meta }.encode(PageId(0));
+        let without = Meta {
+            freelist: None,
+            ..meta
+        }
+        .encode(PageId(0));
         assert_eq!(without[48..56], [0xff; 8]);
         assert_eq!(Meta::decode(&without).unwrap().freelist, None);
     }
@@ -227,7 +268,11 @@ mod tests {
         let mut swapped = good.clone();
         swapped[16..20].reverse();
         assert_eq!(Meta::decode(&swapped), Err(MetaError::BigEndian));
-        let odd = Meta { page_size: 1000, ..Meta::decode(&good).unwrap() }.encode(PageId(0));
+        let odd = Meta {
+            page_size: 1000,
+            ..Meta::decode(&good).unwrap()
+        }
+        .encode(PageId(0));
         assert_eq!(Meta::decode(&odd), Err(MetaError::PageSize { found: 1000 }));
     }
 }

@@ -66,27 +66,48 @@ macro_rules! from_errors {
         }
     )*};
 }
-from_errors!(durable::Error, dir::Error, backup::Error, generate::Error, recover::Error, restore::Error);
+from_errors!(
+    durable::Error,
+    dir::Error,
+    backup::Error,
+    generate::Error,
+    recover::Error,
+    restore::Error
+);
 
 impl Failure {
     pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Failure {
-        Failure { exit_code: REFUSED, ..Failure::unable(error) }
+        Failure {
+            exit_code: REFUSED,
+            ..Failure::unable(error)
+        }
     }
 
     pub(crate) fn unable(error: impl Into<anyhow::Error>) -> Failure {
-        Failure { exit_code: UNABLE, error: error.into(), hint: None, is_answered: false }
+        Failure {
+            exit_code: UNABLE,
+            error: error.into(),
+            hint: None,
+            is_answered: false,
+        }
     }
 
     /// Refused, or impossible, as the error says of itself.
     pub(crate) fn refused_if(refused: bool, error: impl Into<anyhow::Error>) -> Failure {
-        if refused { Failure::refused(error) } else { Failure::unable(error) }
+        if refused {
+            Failure::refused(error)
+        } else {
+            Failure::unable(error)
+        }
     }
 
     /// Ended by a signal while containers ran.
     #[cfg(feature = "gate")]
     pub(crate) fn interrupted(by: &str, signal: i32) -> Failure {
-        Failure::unable(anyhow::anyhow!("interrupted by {by}. The containers that this run started were removed"))
-            .by_signal(signal)
+        Failure::unable(anyhow::anyhow!(
+            "interrupted by {by}. The containers that this run started were removed"
+        ))
+        .by_signal(signal)
     }
 
     /// The same, ended by a signal, as shells count it: 128 and its number.
@@ -97,7 +118,10 @@ impl Failure {
 
     /// The same about a flag, or a file.
     pub(crate) fn at(self, place: impl Into<String>) -> Failure {
-        Failure { error: self.error.context(place.into()), ..self }
+        Failure {
+            error: self.error.context(place.into()),
+            ..self
+        }
     }
 
     /// Adds `--lock-timeout` to the hint if another command holds the lock of the directory.
@@ -114,33 +138,52 @@ impl Failure {
     pub(crate) fn redacted(self, redact: impl Fn(&str) -> String) -> Failure {
         let hint = self.next_step().as_deref().map(&redact);
         let error = anyhow::Error::msg(redact(&format!("{:#}", self.error)));
-        Failure { error, hint, ..self }
+        Failure {
+            error,
+            hint,
+            ..self
+        }
     }
 
     /// Says what was done although the answer could not be written.
     pub(crate) fn after(self, done: &str) -> Failure {
-        self.at(format!("the operation succeeded ({done}), but its output could not be printed"))
+        self.at(format!(
+            "the operation succeeded ({done}), but its output could not be printed"
+        ))
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Failure {
-        Failure { hint: Some(hint.into()), ..self }
+        Failure {
+            hint: Some(hint.into()),
+            ..self
+        }
     }
 
     /// The same, if there is one.
     pub(crate) fn with_hint(self, hint: Option<impl Into<String>>) -> Failure {
-        Failure { hint: hint.map(Into::into), ..self }
+        Failure {
+            hint: hint.map(Into::into),
+            ..self
+        }
     }
 
     /// The answer was already written and says everything: programs get no second one.
     pub(crate) fn after_answer(self) -> Failure {
-        Failure { is_answered: true, ..self }
+        Failure {
+            is_answered: true,
+            ..self
+        }
     }
 
     /// The next step: its own, or the one that a missing permission has with any command.
     fn next_step(&self) -> Option<String> {
-        let mut causes = self.error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+        let mut causes = self
+            .error
+            .chain()
+            .filter_map(|cause| cause.downcast_ref::<io::Error>());
         let is_denied = causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied);
-        let denied = is_denied.then(|| "run this command with sudo, or as the user who owns the files".to_owned());
+        let denied = is_denied
+            .then(|| "run this command with sudo, or as the user who owns the files".to_owned());
         self.hint.clone().or(denied)
     }
 
@@ -154,7 +197,11 @@ impl Failure {
 
     /// Title of the page and the summary that report it.
     pub(crate) fn title(&self) -> &'static str {
-        if self.exit_code == REFUSED { "refused" } else { "incomplete" }
+        if self.exit_code == REFUSED {
+            "refused"
+        } else {
+            "incomplete"
+        }
     }
 
     pub(crate) fn exit_code(&self) -> u8 {
@@ -199,7 +246,9 @@ pub(crate) fn of_usage(error: &clap::Error) -> Failure {
     // Then come tips, the usage, and where to read more.
     let mut parts = text.split("\n\n").map(str::trim);
     let message = parts.next().unwrap_or_default().to_owned();
-    let hint = parts.find_map(|part| part.strip_prefix("tip: ")).map(str::to_owned);
+    let hint = parts
+        .find_map(|part| part.strip_prefix("tip: "))
+        .map(str::to_owned);
     Failure::unable(anyhow::Error::msg(message)).with_hint(hint)
 }
 

@@ -46,12 +46,24 @@ pub(crate) fn report(failure: &Failure, line: &Line<'_>) {
 /// Returns the targets that `gate` was asked to test, separated by commas, with the names that its results use.
 fn gate_targets(line: &Line<'_>) -> String {
     let mut targets = Vec::new();
-    for value in ["--target", "--image", "--upgrade"].into_iter().flat_map(|flag| line.values_of(flag)) {
+    for value in ["--target", "--image", "--upgrade"]
+        .into_iter()
+        .flat_map(|flag| line.values_of(flag))
+    {
         for item in value.to_string_lossy().split(',') {
-            targets.push(item.split("..").map(target_name).collect::<Vec<_>>().join(".."));
+            targets.push(
+                item.split("..")
+                    .map(target_name)
+                    .collect::<Vec<_>>()
+                    .join(".."),
+            );
         }
     }
-    if targets.is_empty() { target_name(Release::newest().name) } else { targets.join(",") }
+    if targets.is_empty() {
+        target_name(Release::newest().name)
+    } else {
+        targets.join(",")
+    }
 }
 
 fn target_name(text: &str) -> String {
@@ -69,7 +81,16 @@ mod tests {
 
     #[test]
     fn values_are_found_in_a_line_that_clap_rejects() {
-        let words = ["x", "gate", "--nope", "--target", "latest", "--html", "--target=v1,v0.9.4", "--targets=v3"];
+        let words = [
+            "x",
+            "gate",
+            "--nope",
+            "--target",
+            "latest",
+            "--html",
+            "--target=v1,v0.9.4",
+            "--targets=v3",
+        ];
         let command = crate::cli::command();
         let line = Line::new(&command, &words.map(OsString::from));
         assert_eq!(line.values_of("--target"), ["latest", "v1,v0.9.4"]);

@@ -1,5 +1,8 @@
 //! The command line: one file a verb, each with its options, its help and a short run.
-#![allow(rustdoc::invalid_html_tags, reason = "comments on flags are their help")]
+#![allow(
+    rustdoc::invalid_html_tags,
+    reason = "comments on flags are their help"
+)]
 
 mod args;
 mod commands;
@@ -11,10 +14,16 @@ mod reference;
 mod render;
 mod report_files;
 
-use args::{argv as line, default_directory as guess, env as variables, help, normalize as words, op_cdtr, redact};
+use args::{
+    argv as line, default_directory as guess, env as variables, help, normalize as words, op_cdtr,
+    redact,
+};
 #[cfg(feature = "gate")]
 use commands::gate;
-use commands::{backup, backups, compact, explain, extras, generate, handover, info, log, pages, recover, restore, salvage, snapshot, verify};
+use commands::{
+    backup, backups, compact, explain, extras, generate, handover, info, log, pages, recover,
+    restore, salvage, snapshot, verify,
+};
 use render::output;
 
 use std::ffi::OsString;
@@ -106,7 +115,13 @@ fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
     // Without it all but very large clusters work, and those get a clear error.
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit.maximum, ..limit });
+    let _ = setrlimit(
+        Resource::Nofile,
+        Rlimit {
+            current: limit.maximum,
+            ..limit
+        },
+    );
 }
 
 /// Makes a file that may not grow any more an error like a full disk. By default the signal ends the process, and nothing is
@@ -121,13 +136,19 @@ fn outlive_size_limit() {
 /// Runs the command and says how it ended.
 fn run(args: &[OsString]) -> ExitCode {
     let declared = command();
-    let (mut line, mut warnings) = (Line::new(&declared, args), op_cdtr::warnings(std::env::vars_os()));
+    let (mut line, mut warnings) = (
+        Line::new(&declared, args),
+        op_cdtr::warnings(std::env::vars_os()),
+    );
     if let Some(failure) = op_cdtr::answer(args) {
         return failure_report::end(failure, &line);
     }
     let guess = match line.is_help {
         // Help is there whatever variables and files say.
-        true => line.place_directories(|_| true).and_then(|()| words::clean(&mut line)).map(|()| None),
+        true => line
+            .place_directories(|_| true)
+            .and_then(|()| words::clean(&mut line))
+            .map(|()| None),
         false => complete(&mut line, &mut warnings),
     };
     let words = line.words();
@@ -135,18 +156,33 @@ fn run(args: &[OsString]) -> ExitCode {
         Ok(guess) => guess,
         Err(failure) => return failure_report::end(failure, &line),
     };
-    let parse = |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
+    let parse =
+        |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
     // The answer of a quiet call that fails is for people.
-    let as_text = |word: &OsString| if word == "--format=json" { "--format=text".into() } else { word.clone() };
+    let as_text = |word: &OsString| {
+        if word == "--format=json" {
+            "--format=text".into()
+        } else {
+            word.clone()
+        }
+    };
     let cli = match parse(&words) {
-        Ok(cli) if cli.quiet => parse(&words.iter().map(as_text).collect::<Vec<_>>()).unwrap_or(cli),
+        Ok(cli) if cli.quiet => {
+            parse(&words.iter().map(as_text).collect::<Vec<_>>()).unwrap_or(cli)
+        }
         Ok(cli) => cli,
         Err(error) => return not_understood(&error, &line, &warnings),
     };
     report_files::invalidate(&line);
     output::set_quiet(cli.quiet);
-    guess.iter().map(|guess| &guess.line).chain(&warnings).for_each(notice);
-    match answer(cli.verb).and_then(|verdict| guess.map_or(Ok(verdict), |guess| guess.limit(verdict))) {
+    guess
+        .iter()
+        .map(|guess| &guess.line)
+        .chain(&warnings)
+        .for_each(notice);
+    match answer(cli.verb)
+        .and_then(|verdict| guess.map_or(Ok(verdict), |guess| guess.limit(verdict)))
+    {
         Ok(verdict) => {
             if verdict != Verdict::Fine {
                 output::print_quiet_verdict();
@@ -155,14 +191,21 @@ fn run(args: &[OsString]) -> ExitCode {
         }
         Err(failure) => {
             output::print_quiet_summary();
-            let failure = if line.flag("--lock-timeout").is_some() { failure.suggest_lock_timeout() } else { failure };
+            let failure = if line.flag("--lock-timeout").is_some() {
+                failure.suggest_lock_timeout()
+            } else {
+                failure
+            };
             failure_report::end(failure, &line)
         }
     }
 }
 
 /// Makes a line what is meant: with the flags of its directories, the values of variables and files, and a directory that is guessed.
-fn complete(line: &mut Line<'_>, warnings: &mut Vec<String>) -> Result<Option<guess::Guess>, Failure> {
+fn complete(
+    line: &mut Line<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Option<guess::Guess>, Failure> {
     let (mut environment, verbs) = (Environment::new(std::env::vars_os()), line.verbs.clone());
     let files = environment.read_files(verbs[0]);
     let is_set = |arg: &clap::Arg| environment.has(&verbs, arg);
@@ -179,29 +222,55 @@ fn complete(line: &mut Line<'_>, warnings: &mut Vec<String>) -> Result<Option<gu
 
 /// Prints help, or why a line can't be understood.
 fn not_understood(error: &clap::Error, line: &Line<'_>, warnings: &[String]) -> ExitCode {
-    let status = ExitCode::from(if error.use_stderr() { failure::UNABLE } else { 0 });
-    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
+    let status = ExitCode::from(if error.use_stderr() {
+        failure::UNABLE
+    } else {
+        0
+    });
+    if matches!(
+        error.kind(),
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+    ) {
         help::print(command(), line, error.use_stderr());
         return status;
     }
     if error.use_stderr() {
         warnings.iter().for_each(notice);
-        failure_report::report(&failure::of_usage(error).redacted(|text| redact_arguments(text, line)), line);
+        failure_report::report(
+            &failure::of_usage(error).redacted(|text| redact_arguments(text, line)),
+            line,
+        );
     }
     output::print_clap_text(error, &redact_arguments(&error.render().to_string(), line));
     // As `--flag <VALUE>`, or `--flag[=<BOOL>]`.
-    let shown = error.get(ContextKind::InvalidArg).map(ToString::to_string).unwrap_or_default();
-    let wrong = shown.split([' ', '[', '=']).next().and_then(|flag| line.flag(flag));
-    if let Some(from) = line.parts.iter().find(|part| part.arg == wrong).and_then(|part| part.from.as_ref()) {
+    let shown = error
+        .get(ContextKind::InvalidArg)
+        .map(ToString::to_string)
+        .unwrap_or_default();
+    let wrong = shown
+        .split([' ', '[', '='])
+        .next()
+        .and_then(|flag| line.flag(flag));
+    if let Some(from) = line
+        .parts
+        .iter()
+        .find(|part| part.arg == wrong)
+        .and_then(|part| part.from.as_ref())
+    {
         notice(format_args!("\nnote: the value comes from {from}"));
     }
     status
 }
 
 fn answer(verb: Verb) -> Result<Verdict, Failure> {
-    let replaces = matches!(verb, Verb::Generate(_) | Verb::Restore(_) | Verb::Recover(_));
+    let replaces = matches!(
+        verb,
+        Verb::Generate(_) | Verb::Restore(_) | Verb::Recover(_)
+    );
     if let Some(unseen) = replaces.then(|| Processes::here().unseen()).flatten() {
-        notice(format_args!("note: {unseen}. Make sure that no op-conductor is using these state directories"));
+        notice(format_args!(
+            "note: {unseen}. Make sure that no op-conductor is using these state directories"
+        ));
     }
     match verb {
         Verb::Generate(generate) => generate.run().map(|()| Verdict::Fine),
@@ -223,8 +292,10 @@ fn answer(verb: Verb) -> Result<Verdict, Failure> {
         #[cfg(feature = "gate")]
         Verb::Gate(gate) => gate.run(),
         #[cfg(not(feature = "gate"))]
-        Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!("this build does not include the gate command"))
-            .hint("build with --features gate, or use the image that docker/build.sh builds")),
+        Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!(
+            "this build does not include the gate command"
+        ))
+        .hint("build with --features gate, or use the image that docker/build.sh builds")),
     }
 }
 
@@ -250,8 +321,15 @@ mod tests {
     fn each_command_is_in_the_help() {
         let mut command = command();
         let help = command.render_long_help().to_string();
-        for verb in command.get_subcommands().filter(|verb| verb.get_name() != "help") {
-            assert!(help.contains(&format!("\n  {} ", verb.get_name())), "{}", verb.get_name());
+        for verb in command
+            .get_subcommands()
+            .filter(|verb| verb.get_name() != "help")
+        {
+            assert!(
+                help.contains(&format!("\n  {} ", verb.get_name())),
+                "{}",
+                verb.get_name()
+            );
         }
     }
 }

@@ -9,14 +9,14 @@ use clap::{Arg, Command};
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
 /// The generated text follows this line, and extends to the end of the document.
-const MARKER: &str =
-    "<!-- The rest of this file is generated. Edit the help in src/cli, then run `just cli-reference`. -->\n";
+const MARKER: &str = "<!-- The rest of this file is generated. Edit the help in src/cli, then run `just cli-reference`. -->\n";
 /// Flags that every command has. The introduction of the document describes them.
 const COMMON_FLAGS: [&str; 3] = ["help", "version", "quiet"];
 
 /// Returns the Markdown reference of all commands that this build supports.
 fn render_reference() -> String {
-    let mut program = crate::cli::args::env::documented(super::command(), &[]).disable_help_subcommand(true);
+    let mut program =
+        crate::cli::args::env::documented(super::command(), &[]).disable_help_subcommand(true);
     program.build();
     let commands: Vec<&Command> = visible_subcommands(&program)
         .filter(|command| cfg!(feature = "gate") || command.get_name() != "gate")
@@ -25,7 +25,10 @@ fn render_reference() -> String {
     let mut text = String::from("\n| Command | Description |\n|---|---|\n");
     for command in &commands {
         let name = command.get_name();
-        text += &format!("| [`{name}`](#{name}) | {} |\n", escape(&to_plain(command.get_about())));
+        text += &format!(
+            "| [`{name}`](#{name}) | {} |\n",
+            escape(&to_plain(command.get_about()))
+        );
     }
     for command in commands {
         text += &render_command(command, command.get_name());
@@ -34,7 +37,9 @@ fn render_reference() -> String {
 }
 
 fn visible_subcommands(command: &Command) -> impl Iterator<Item = &Command> {
-    command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && subcommand.get_name() != "help")
+    command
+        .get_subcommands()
+        .filter(|subcommand| !subcommand.is_hide_set() && subcommand.get_name() != "help")
 }
 
 /// Returns the section of a command, followed by those of its subcommands. `path` is the full name, such as `log search`.
@@ -49,7 +54,10 @@ fn render_command(command: &Command, path: &str) -> String {
     let usage = command.clone().render_usage().to_string();
     text += &format!("\n```text\n{}\n```\n", usage.trim_end());
 
-    let arguments: Vec<&Arg> = command.get_arguments().filter(|argument| is_documented(argument)).collect();
+    let arguments: Vec<&Arg> = command
+        .get_arguments()
+        .filter(|argument| is_documented(argument))
+        .collect();
     if !arguments.is_empty() {
         text.push('\n');
     }
@@ -68,7 +76,10 @@ fn render_command(command: &Command, path: &str) -> String {
 }
 
 fn is_documented(argument: &Arg) -> bool {
-    !argument.is_hide_set() && !argument.get_long().is_some_and(|long| COMMON_FLAGS.contains(&long))
+    !argument.is_hide_set()
+        && !argument
+            .get_long()
+            .is_some_and(|long| COMMON_FLAGS.contains(&long))
 }
 
 /// Returns a list item with the description, the possible values, the default and the environment variables of an argument.
@@ -86,9 +97,17 @@ fn render_argument(argument: &Arg) -> String {
     let name = argument.to_string().replace("[=<BOOL>]", "");
     let mut text = format!("- `{name}`: {}\n", paragraphs.join("\n\n  "));
     if !argument.is_hide_possible_values_set() {
-        for value in argument.get_possible_values().iter().filter(|value| !value.is_hide_set()) {
+        for value in argument
+            .get_possible_values()
+            .iter()
+            .filter(|value| !value.is_hide_set())
+        {
             text += &match value.get_help() {
-                Some(help) => format!("  - Value `{}`: {}\n", value.get_name(), escape(&help.to_string())),
+                Some(help) => format!(
+                    "  - Value `{}`: {}\n",
+                    value.get_name(),
+                    escape(&help.to_string())
+                ),
                 None => format!("  - Value `{}`\n", value.get_name()),
             };
         }
@@ -105,7 +124,10 @@ fn render_argument(argument: &Arg) -> String {
 }
 
 fn to_plain(text: Option<&StyledStr>) -> String {
-    text.map(ToString::to_string).unwrap_or_default().trim_end().to_owned()
+    text.map(ToString::to_string)
+        .unwrap_or_default()
+        .trim_end()
+        .to_owned()
 }
 
 /// Escapes the characters that Markdown would interpret, except inside code spans.
@@ -125,24 +147,43 @@ fn escape(text: &str) -> String {
 
 /// Removes the section and the table row of `gate`, whose flags exist only in a build with that feature.
 fn remove_gate(reference: &str) -> String {
-    let sections: Vec<&str> = reference.split("\n### ").filter(|section| !section.starts_with("gate\n")).collect();
-    sections.join("\n### ").split_inclusive('\n').filter(|line| !line.starts_with("| [`gate`]")).collect()
+    let sections: Vec<&str> = reference
+        .split("\n### ")
+        .filter(|section| !section.starts_with("gate\n"))
+        .collect();
+    sections
+        .join("\n### ")
+        .split_inclusive('\n')
+        .filter(|line| !line.starts_with("| [`gate`]"))
+        .collect()
 }
 
 #[test]
 fn the_reference_matches_the_command_line() {
     let document = fs::read_to_string(DOCUMENT).unwrap();
-    let (introduction, stored) = document.split_once(MARKER).expect("the document contains the marker");
+    let (introduction, stored) = document
+        .split_once(MARKER)
+        .expect("the document contains the marker");
     let current = render_reference();
 
     if std::env::var_os("UPDATE_CLI_REFERENCE").is_some() {
-        assert!(current.contains("\n### gate\n"), "the complete reference requires --features gate");
+        assert!(
+            current.contains("\n### gate\n"),
+            "the complete reference requires --features gate"
+        );
         fs::write(DOCUMENT, format!("{introduction}{MARKER}{current}")).unwrap();
         return;
     }
 
-    let stored = if cfg!(feature = "gate") { stored.to_owned() } else { remove_gate(stored) };
-    let first_difference = stored.lines().zip(current.lines()).find(|(stored, current)| stored != current);
+    let stored = if cfg!(feature = "gate") {
+        stored.to_owned()
+    } else {
+        remove_gate(stored)
+    };
+    let first_difference = stored
+        .lines()
+        .zip(current.lines())
+        .find(|(stored, current)| stored != current);
     assert!(
         stored == current,
         "docs/reference/cli.md is out of date; run `just cli-reference`\nfirst difference: {first_difference:#?}"
@@ -152,8 +193,14 @@ fn the_reference_matches_the_command_line() {
 #[test]
 fn a_build_without_gate_still_compares_all_other_commands() {
     let complete = "\n| [`info`](#info) |\n| [`gate`](#gate) |\n\n### info\n\nA\n\n### gate\n\nB\n\n### man\n\nC\n";
-    assert_eq!(remove_gate(complete), "\n| [`info`](#info) |\n\n### info\n\nA\n\n### man\n\nC\n");
-    assert_eq!(remove_gate("\n### man\n\nC\n\n### gate\n\nB\n"), "\n### man\n\nC\n");
+    assert_eq!(
+        remove_gate(complete),
+        "\n| [`info`](#info) |\n\n### info\n\nA\n\n### man\n\nC\n"
+    );
+    assert_eq!(
+        remove_gate("\n### man\n\nC\n\n### gate\n\nB\n"),
+        "\n### man\n\nC\n"
+    );
 }
 
 #[test]

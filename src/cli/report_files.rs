@@ -22,9 +22,13 @@ const HEADER_LEN: u64 = 1024;
 
 /// Replaces the reports of an earlier run before this run starts, in case it is killed or cannot write its own.
 pub(crate) fn invalidate(line: &Line<'_>) {
-    let only_cleans_up = line.flag("--clean").is_some_and(|flag| line.is_enabled(flag));
+    let only_cleans_up = line
+        .flag("--clean")
+        .is_some_and(|flag| line.is_enabled(flag));
     if !only_cleans_up {
-        let failure = Failure::unable(anyhow!("the command did not finish, or could not write this report"));
+        let failure = Failure::unable(anyhow!(
+            "the command did not finish, or could not write this report"
+        ));
         write_where(line, &failure, is_earlier_report);
     }
 }
@@ -51,7 +55,11 @@ fn write_where(line: &Line<'_>, failure: &Failure, should_write: impl Fn(&Path) 
         replace("--junit", path, junit::render(junit::failed(name, failure)));
     }
     for path in report_paths(line, "--html") {
-        if should_write(&path) && !junit_paths.iter().any(|junit_path| is_one_file(junit_path, &path)) {
+        if should_write(&path)
+            && !junit_paths
+                .iter()
+                .any(|junit_path| is_one_file(junit_path, &path))
+        {
             replace("--html", &path, Ok(html::failure(name, failure)));
         }
     }
@@ -59,11 +67,18 @@ fn write_where(line: &Line<'_>, failure: &Failure, should_write: impl Fn(&Path) 
 
 /// Returns the paths that were given for the report `flag`.
 fn report_paths(line: &Line<'_>, flag: &str) -> Vec<PathBuf> {
-    let mut paths: Vec<PathBuf> = line.values_of(flag).into_iter().map(PathBuf::from).collect();
+    let mut paths: Vec<PathBuf> = line
+        .values_of(flag)
+        .into_iter()
+        .map(PathBuf::from)
+        .collect();
     // Environment variables are applied to the command line only after its subcommand has been recognized.
     if line.verbs.len() == 1 {
         for subcommand in REPORTING {
-            let name = format!("OP_CONDUCTOR_INIT_{subcommand}_{}", flag.trim_start_matches('-'));
+            let name = format!(
+                "OP_CONDUCTOR_INIT_{subcommand}_{}",
+                flag.trim_start_matches('-')
+            );
             paths.extend(std::env::var_os(name.to_uppercase()).map(PathBuf::from));
         }
     }
@@ -73,8 +88,13 @@ fn report_paths(line: &Line<'_>, flag: &str) -> Vec<PathBuf> {
 /// Writes a report. If that fails, an earlier report is removed, or else emptied: neither needs free space, and emptying needs no
 /// write access to the directory.
 fn replace(flag: &'static str, path: &Path, text: anyhow::Result<String>) {
-    let Err(error) = text.and_then(|text| try_report(flag, path, &text)) else { return };
-    if is_earlier_report(path) && fs::remove_file(path).is_err() && (path.is_symlink() || File::create(path).is_err()) {
+    let Err(error) = text.and_then(|text| try_report(flag, path, &text)) else {
+        return;
+    };
+    if is_earlier_report(path)
+        && fs::remove_file(path).is_err()
+        && (path.is_symlink() || File::create(path).is_err())
+    {
         warn(&error.context("cannot replace the report of an earlier run"));
     }
 }
@@ -85,7 +105,10 @@ fn is_earlier_report(path: &Path) -> bool {
         return false;
     }
     let mut header = Vec::new();
-    if File::open(path).and_then(|file| file.take(HEADER_LEN).read_to_end(&mut header)).is_err() {
+    if File::open(path)
+        .and_then(|file| file.take(HEADER_LEN).read_to_end(&mut header))
+        .is_err()
+    {
         return false;
     }
     let header = String::from_utf8_lossy(&header);

@@ -24,14 +24,24 @@ pub(crate) struct Described {
 /// Keys that describe the start of a cluster.
 const WANTED: [&str; 4] = ["network", "leader", "election", "initial_term"];
 /// Keys that only the tool needs, and those of the answer of conductor_clusterMembership.
-const OTHERS: [&str; 7] =
-    ["format_version", "servers", "current_term", "recovered_at", "page_size", "tool_version", "version"];
+const OTHERS: [&str; 7] = [
+    "format_version",
+    "servers",
+    "current_term",
+    "recovered_at",
+    "page_size",
+    "tool_version",
+    "version",
+];
 
 /// Refuses what a later release wrote.
 pub(super) fn check_version(fields: Fields<'_>) -> Result<(), MembersError> {
     match fields.some(&["format_version"]) {
         Some((_, version)) if number(version) != Some(u64::from(FORMAT_VERSION)) => {
-            Err(MembersError::Version { expected: FORMAT_VERSION, found: version.to_string() })
+            Err(MembersError::Version {
+                expected: FORMAT_VERSION,
+                found: version.to_string(),
+            })
         }
         _ => Ok(()),
     }
@@ -42,9 +52,16 @@ impl Described {
     pub(super) fn read(fields: Fields<'_>) -> Result<Described, MembersError> {
         let unknown = fields.unknown(&[&WANTED[..], &OTHERS].concat());
         // The first is a label without effect, and without the second --initial-leader is needed.
-        for name in WANTED.into_iter().skip(2).filter(|name| fields.get(&[name]).is_none()) {
+        for name in WANTED
+            .into_iter()
+            .skip(2)
+            .filter(|name| fields.get(&[name]).is_none())
+        {
             if let Some(key) = unknown.iter().find(|key| is_like(key, name)) {
-                return Err(MembersError::UnknownKeys { keys: (*key).to_owned(), missing: name.to_owned() });
+                return Err(MembersError::UnknownKeys {
+                    keys: (*key).to_owned(),
+                    missing: name.to_owned(),
+                });
             }
         }
         Ok(Described {
@@ -52,7 +69,9 @@ impl Described {
             leader: text(fields, "leader")?,
             election: read(fields, "election", "named or open", |value| {
                 let word = value.as_str()?.trim().to_ascii_lowercase();
-                [Election::Named, Election::Open].into_iter().find(|election| election.to_string() == word)
+                [Election::Named, Election::Open]
+                    .into_iter()
+                    .find(|election| election.to_string() == word)
             })?,
             initial_term: read(fields, "initial_term", "a number", number)?.map(Term),
         })
@@ -60,7 +79,9 @@ impl Described {
 }
 
 fn text(fields: Fields<'_>, name: &str) -> Result<Option<String>, MembersError> {
-    read(fields, name, "a string", |value| value.as_str().map(|text| plain(text).to_owned()))
+    read(fields, name, "a string", |value| {
+        value.as_str().map(|text| plain(text).to_owned())
+    })
 }
 
 fn read<T>(
@@ -69,14 +90,22 @@ fn read<T>(
     expected: &'static str,
     of: impl Fn(&Value) -> Option<T>,
 ) -> Result<Option<T>, MembersError> {
-    let Some((key, value)) = fields.some(&[name]) else { return Ok(None) };
-    let wrong = || MembersError::Field { key: key.to_owned(), expected, found: value.to_string() };
+    let Some((key, value)) = fields.some(&[name]) else {
+        return Ok(None);
+    };
+    let wrong = || MembersError::Field {
+        key: key.to_owned(),
+        expected,
+        found: value.to_string(),
+    };
     of(value).map(Some).ok_or_else(wrong)
 }
 
 /// A number, or one in quotes, as templates write it.
 fn number(value: &Value) -> Option<u64> {
-    value.as_u64().or_else(|| value.as_str()?.trim().parse().ok())
+    value
+        .as_u64()
+        .or_else(|| value.as_str()?.trim().parse().ok())
 }
 
 /// The fields of an object.
@@ -93,7 +122,10 @@ impl<'a> Fields<'a> {
         // Most write it as it is meant.
         let exact = |name: &&str| self.0.get_key_value(*name);
         let alike = |name: &&str| self.0.iter().find(|(key, _)| is_same(key, name));
-        let (key, value) = names.iter().find_map(exact).or_else(|| names.iter().find_map(alike))?;
+        let (key, value) = names
+            .iter()
+            .find_map(exact)
+            .or_else(|| names.iter().find_map(alike))?;
         Some((key, value))
     }
 
@@ -110,15 +142,24 @@ impl<'a> Fields<'a> {
     /// Keys that are none of `known`. Those that begin with a sign are comments.
     pub(super) fn unknown(self, known: &[&str]) -> Vec<&'a str> {
         let is_unknown = |key: &&String| {
-            key.starts_with(char::is_alphanumeric) && !known.iter().any(|name| *name == *key || is_same(key, name))
+            key.starts_with(char::is_alphanumeric)
+                && !known.iter().any(|name| *name == *key || is_same(key, name))
         };
-        self.0.keys().filter(is_unknown).map(String::as_str).collect()
+        self.0
+            .keys()
+            .filter(is_unknown)
+            .map(String::as_str)
+            .collect()
     }
 
     /// All keys, for a message.
     pub(super) fn listed(self) -> String {
         let keys: Vec<&str> = self.0.keys().map(String::as_str).collect();
-        if keys.is_empty() { "an empty object".to_owned() } else { format!("only {}", keys.join(", ")) }
+        if keys.is_empty() {
+            "an empty object".to_owned()
+        } else {
+            format!("only {}", keys.join(", "))
+        }
     }
 }
 
@@ -131,11 +172,15 @@ fn is_same(one: &str, other: &str) -> bool {
 pub(super) fn is_like(key: &str, name: &str) -> bool {
     let [key, name] = [key, name].map(|text| letters(text).collect::<String>());
     // `hosting` and `routing` are less like `voting`.
-    key.contains(&name) || key.len() > 3 && name.contains(&key) || strsim::jaro_winkler(&key, &name) > 0.87
+    key.contains(&name)
+        || key.len() > 3 && name.contains(&key)
+        || strsim::jaro_winkler(&key, &name) > 0.87
 }
 
 fn letters(key: &str) -> impl Iterator<Item = char> {
-    key.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase)
+    key.chars()
+        .filter(|letter| letter.is_alphanumeric())
+        .flat_map(char::to_lowercase)
 }
 
 #[cfg(test)]
@@ -149,7 +194,10 @@ mod tests {
         let object = json!({"Non-Voter": 1, "addr": null, "zone": 2, "$schema": 3});
         let fields = Fields::of(&object).unwrap();
         assert_eq!(fields.get(&["non_voter"]), Some(("Non-Voter", &json!(1))));
-        assert_eq!((fields.get(&["addr"]).is_some(), fields.some(&["addr"])), (true, None));
+        assert_eq!(
+            (fields.get(&["addr"]).is_some(), fields.some(&["addr"])),
+            (true, None)
+        );
         assert_eq!(fields.unknown(&["nonvoter", "addr"]), ["zone"]);
     }
 }

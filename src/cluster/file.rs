@@ -57,13 +57,24 @@ impl ClusterFile {
     }
 
     /// Describes a cluster whose servers all start from a snapshot at `index`.
-    pub fn recovered(spec: &ClusterSpec, current_term: Term, page_size: usize, index: Index) -> ClusterFile {
-        ClusterFile { recovered_at: Some(index), ..ClusterFile::new(spec, current_term, page_size) }
+    pub fn recovered(
+        spec: &ClusterSpec,
+        current_term: Term,
+        page_size: usize,
+        index: Index,
+    ) -> ClusterFile {
+        ClusterFile {
+            recovered_at: Some(index),
+            ..ClusterFile::new(spec, current_term, page_size)
+        }
     }
 
     /// Index of the first entry, which has all members.
     pub fn first_index(&self) -> Index {
-        Index(self.recovered_at.map_or(1, |index| index.0.saturating_add(1)))
+        Index(
+            self.recovered_at
+                .map_or(1, |index| index.0.saturating_add(1)),
+        )
     }
 
     /// Decodes a file, also as editors save it; keys that this version doesn't know are ignored.
@@ -90,6 +101,10 @@ impl ClusterFile {
     /// Whether both describe the same state, whichever version of the tool wrote them.
     pub(crate) fn is_same_state(&self, other: &ClusterFile) -> bool {
         let ClusterFile { tool_version, .. } = self;
-        *self == ClusterFile { tool_version: tool_version.clone(), ..other.clone() }
+        *self
+            == ClusterFile {
+                tool_version: tool_version.clone(),
+                ..other.clone()
+            }
     }
 }

@@ -42,34 +42,64 @@ impl MembersFile {
                 MembersFile::of_json(only)
             }
             Value::Array(list) if list.iter().all(Value::is_string) => Err(MembersError::OldPeers),
-            Value::Array(list) if list.iter().all(|it| it.get("jsonrpc").is_some()) => match list.as_slice() {
-                [only] => MembersFile::of_json(only),
-                several => Err(MembersError::Batch { count: several.len() }),
-            },
+            Value::Array(list) if list.iter().all(|it| it.get("jsonrpc").is_some()) => {
+                match list.as_slice() {
+                    [only] => MembersFile::of_json(only),
+                    several => Err(MembersError::Batch {
+                        count: several.len(),
+                    }),
+                }
+            }
             Value::Array(list) => {
                 let server = |(position, member): (usize, &Value)| {
-                    Member::new(format!("server {position}"), member).server().map(Arc::new)
+                    Member::new(format!("server {position}"), member)
+                        .server()
+                        .map(Arc::new)
                 };
-                let servers = (1..).zip(list).map(server).collect::<Result<_, MembersError>>()?;
-                Ok(MembersFile { lists: vec![MemberList { network: None, servers }], object: Map::new() })
+                let servers = (1..)
+                    .zip(list)
+                    .map(server)
+                    .collect::<Result<_, MembersError>>()?;
+                Ok(MembersFile {
+                    lists: vec![MemberList {
+                        network: None,
+                        servers,
+                    }],
+                    object: Map::new(),
+                })
             }
             Value::Object(object) => MembersFile::of_object(Fields(object)),
-            other => Err(MembersError::NoList { form: "JSON", found: shortened(&other.to_string(), 60) }),
+            other => Err(MembersError::NoList {
+                form: "JSON",
+                found: shortened(&other.to_string(), 60),
+            }),
         }
     }
 
     fn of_object(fields: Fields<'_>) -> Result<MembersFile, MembersError> {
-        match (fields.value("servers"), fields.value("result"), fields.value("error")) {
+        match (
+            fields.value("servers"),
+            fields.value("result"),
+            fields.value("error"),
+        ) {
             (Some(list @ Value::Array(_)), ..) => {
                 check_version(fields)?;
-                Ok(MembersFile { object: fields.0.clone(), ..MembersFile::of_json(list)? })
+                Ok(MembersFile {
+                    object: fields.0.clone(),
+                    ..MembersFile::of_json(list)?
+                })
             }
             (None, Some(result), _) => MembersFile::of_json(result),
             (None, None, Some(error)) => Err(MembersError::Answer {
                 code: error["code"].as_i64().unwrap_or_default(),
-                message: error["message"].as_str().map_or_else(|| error.to_string(), str::to_owned),
+                message: error["message"]
+                    .as_str()
+                    .map_or_else(|| error.to_string(), str::to_owned),
             }),
-            _ => Err(MembersError::NoList { form: "JSON", found: fields.listed() }),
+            _ => Err(MembersError::NoList {
+                form: "JSON",
+                found: fields.listed(),
+            }),
         }
     }
 
@@ -77,16 +107,27 @@ impl MembersFile {
     /// (ethereum-optimism/infra op-conductor-ops/example.config.toml)
     fn of_toml(text: &str, json: serde_json::Error) -> Result<MembersFile, MembersError> {
         let config: Value = toml::from_str(text).map_err(|toml| why_neither(text, json, toml))?;
-        let table = |name| Fields::of(&config)?.get(&[name]).and_then(|(_, value)| value.as_object());
+        let table = |name| {
+            Fields::of(&config)?
+                .get(&[name])
+                .and_then(|(_, value)| value.as_object())
+        };
         let (Some(networks), Some(sequencers)) = (table("networks"), table("sequencers")) else {
-            if Fields::of(&config).and_then(|fields| fields.value("servers")).is_some_and(Value::is_array) {
+            if Fields::of(&config)
+                .and_then(|fields| fields.value("servers"))
+                .is_some_and(Value::is_array)
+            {
                 return MembersFile::of_json(&config);
             }
             let found = Fields::of(&config).map_or_else(String::new, Fields::listed);
-            return Err(MembersError::NoList { form: "TOML", found });
+            return Err(MembersError::NoList {
+                form: "TOML",
+                found,
+            });
         };
         let list = |(network, listed): (&String, &Value)| {
-            let ids = Fields::of(listed).and_then(|fields| fields.get(&["sequencers"])?.1.as_array());
+            let ids =
+                Fields::of(listed).and_then(|fields| fields.get(&["sequencers"])?.1.as_array());
             let ids = ids.ok_or_else(|| MembersError::Field {
                 key: format!("networks.{network}"),
                 expected: "a list of sequencers",
@@ -94,18 +135,40 @@ impl MembersFile {
             })?;
             let member = |id: &Value| {
                 let id = id.as_str().map_or_else(|| id.to_string(), str::to_owned);
-                let undescribed = || MembersError::Undescribed { network: network.clone(), id: id.clone() };
-                let member = Member::new(format!("sequencers.{id}"), sequencers.get(&id).ok_or_else(undescribed)?);
+                let undescribed = || MembersError::Undescribed {
+                    network: network.clone(),
+                    id: id.clone(),
+                };
+                let member = Member::new(
+                    format!("sequencers.{id}"),
+                    sequencers.get(&id).ok_or_else(undescribed)?,
+                );
                 Ok((id, member))
             };
-            let members = ids.iter().map(member).collect::<Result<Vec<_>, MembersError>>()?;
+            let members = ids
+                .iter()
+                .map(member)
+                .collect::<Result<Vec<_>, MembersError>>()?;
             let silent = members.iter().all(|(_, member)| member.is_silent());
-            let server = |(id, member): &(String, Member<'_>)| member.sequencer(id, silent).map(Arc::new);
-            let servers = members.iter().map(server).collect::<Result<_, MembersError>>()?;
-            Ok(MemberList { network: Some(network.clone()), servers })
+            let server =
+                |(id, member): &(String, Member<'_>)| member.sequencer(id, silent).map(Arc::new);
+            let servers = members
+                .iter()
+                .map(server)
+                .collect::<Result<_, MembersError>>()?;
+            Ok(MemberList {
+                network: Some(network.clone()),
+                servers,
+            })
         };
-        let lists = networks.iter().map(list).collect::<Result<_, MembersError>>()?;
-        Ok(MembersFile { lists, object: Map::new() })
+        let lists = networks
+            .iter()
+            .map(list)
+            .collect::<Result<_, MembersError>>()?;
+        Ok(MembersFile {
+            lists,
+            object: Map::new(),
+        })
     }
 }
 
@@ -129,28 +192,49 @@ pub(crate) fn answer_in(mut text: &str) -> &str {
 
 /// The reason why a text is neither JSON nor TOML: the error of the format that it looks like, or the format that it has.
 fn why_neither(text: &str, json: serde_json::Error, toml: toml::de::Error) -> MembersError {
-    let quoted = |line: &str| line.chars().find(|letter| matches!(letter, '\u{201c}'..='\u{201f}'));
-    if let Some((line, quote)) = (1..).zip(text.lines()).find_map(|(number, line)| Some((number, quoted(line)?))) {
+    let quoted = |line: &str| {
+        line.chars()
+            .find(|letter| matches!(letter, '\u{201c}'..='\u{201f}'))
+    };
+    if let Some((line, quote)) = (1..)
+        .zip(text.lines())
+        .find_map(|(number, line)| Some((number, quoted(line)?)))
+    {
         return MembersError::Quote { line, quote };
     }
     let text = text.trim_start();
     // A table's name in TOML can begin with a quote, too, but none of these does.
     let is_json = text.starts_with('{')
-        || text.strip_prefix('[').is_some_and(|rest| rest.trim_start().starts_with(['{', '"', ']']));
+        || text
+            .strip_prefix('[')
+            .is_some_and(|rest| rest.trim_start().starts_with(['{', '"', ']']));
     let first = text.lines().next().unwrap_or_default();
-    let is_table = !first.contains('=') && [',', ';', '\t'].iter().any(|sign| first.split(*sign).count() > 1);
+    let is_table = !first.contains('=')
+        && [',', ';', '\t']
+            .iter()
+            .any(|sign| first.split(*sign).count() > 1);
     match text {
         _ if is_json => MembersError::Json(json),
-        _ if text.starts_with('<') => MembersError::Form { found: "an HTML page" },
+        _ if text.starts_with('<') => MembersError::Form {
+            found: "an HTML page",
+        },
         _ if first.starts_with("---") || first.ends_with(':') || first.contains(": ") => {
-            MembersError::Form { found: "YAML. Convert it to JSON first, for example with yq -o json" }
+            MembersError::Form {
+                found: "YAML. Convert it to JSON first, for example with yq -o json",
+            }
         }
-        _ if BASE64_STANDARD.decode(text.split_whitespace().collect::<String>()).is_ok()
+        _ if BASE64_STANDARD
+            .decode(text.split_whitespace().collect::<String>())
+            .is_ok()
             && !text.trim_end().contains(' ') =>
         {
-            MembersError::Form { found: "base64, as in a Kubernetes Secret. Decode it first with base64 -d" }
+            MembersError::Form {
+                found: "base64, as in a Kubernetes Secret. Decode it first with base64 -d",
+            }
         }
-        _ if is_table => MembersError::Form { found: "a CSV table" },
+        _ if is_table => MembersError::Form {
+            found: "a CSV table",
+        },
         _ => MembersError::Toml(toml),
     }
 }
@@ -161,7 +245,9 @@ pub(super) struct Distinct;
 impl Keys for Distinct {
     fn add<E: Error>(object: &mut Map<String, Value>, key: String, value: Value) -> Result<(), E> {
         if let Some(before) = object.get(&key).filter(|before| **before != value) {
-            return Err(E::custom(format_args!("{key:?} has two values, {before} and {value}")));
+            return Err(E::custom(format_args!(
+                "{key:?} has two values, {before} and {value}"
+            )));
         }
         object.insert(key, value);
         Ok(())
@@ -176,22 +262,34 @@ mod tests {
     fn servers(text: &str) -> Result<Vec<(String, String, Suffrage)>, String> {
         let file = MembersFile::parse(text).map_err(|error| error.to_string())?;
         let list = file.list_of(&["a"]).map_err(|error| error.to_string())?;
-        Ok(list.servers.iter().map(|it| (it.id.clone(), it.address.clone(), it.suffrage)).collect())
+        Ok(list
+            .servers
+            .iter()
+            .map(|it| (it.id.clone(), it.address.clone(), it.suffrage))
+            .collect())
     }
 
     /// Returns each of these invalid files with its error.
     fn errors(files: &[impl AsRef<str>]) -> String {
         let mut text = String::new();
         for file in files {
-            text += &format!("{}\n=> {}\n\n", file.as_ref().trim_end(), servers(file.as_ref()).unwrap_err());
+            text += &format!(
+                "{}\n=> {}\n\n",
+                file.as_ref().trim_end(),
+                servers(file.as_ref()).unwrap_err()
+            );
         }
         text
     }
 
     #[test]
     fn the_formats_say_the_same() {
-        let expected = [("a", "x:1", Suffrage::Voter), ("b", "y:2", Suffrage::Nonvoter)];
-        let expected = expected.map(|(id, address, suffrage)| (id.to_owned(), address.to_owned(), suffrage));
+        let expected = [
+            ("a", "x:1", Suffrage::Voter),
+            ("b", "y:2", Suffrage::Nonvoter),
+        ];
+        let expected =
+            expected.map(|(id, address, suffrage)| (id.to_owned(), address.to_owned(), suffrage));
         for text in [
             r#"{"servers":[{"suffrage":"voter","id":"a","address":"x:1"},{"suffrage":"nonvoter","id":"b","address":"y:2"}],"leader":"a"}"#,
             r#"[{"id":"a","address":"x:1","non_voter":false},{"id":"b","address":"y:2","non_voter":true}]"#,
@@ -208,7 +306,8 @@ mod tests {
 
     #[test]
     fn who_votes_is_read_in_the_words_and_cases_of_each_writer() {
-        let suffrage = |rest: &str| servers(&format!(r#"[{{"ID":"a","Address":"x:1"{rest}}}]"#)).unwrap()[0].2;
+        let suffrage =
+            |rest: &str| servers(&format!(r#"[{{"ID":"a","Address":"x:1"{rest}}}]"#)).unwrap()[0].2;
         let nonvoter = [
             r#","Suffrage":1"#,
             r#","non_voter":true"#,
@@ -222,7 +321,12 @@ mod tests {
             r#","suffrage":"1","zone":"eu""#,
         ];
         assert_eq!(nonvoter.map(suffrage), [Suffrage::Nonvoter; 10]);
-        let voter = ["", r#","non_voter":null"#, r#","voting":true"#, r#","zone":"eu","hosting":"x""#];
+        let voter = [
+            "",
+            r#","non_voter":null"#,
+            r#","voting":true"#,
+            r#","zone":"eu","hosting":"x""#,
+        ];
         assert_eq!(voter.map(suffrage), [Suffrage::Voter; 4]);
     }
 
@@ -237,7 +341,9 @@ mod tests {
             r#""voting":null"#,
             r#""suffrage":"learner""#,
         ];
-        insta::assert_snapshot!(errors(&fields.map(|field| format!(r#"[{{"id":"a","address":"x:1",{field}}}]"#))));
+        insta::assert_snapshot!(errors(
+            &fields.map(|field| format!(r#"[{{"id":"a","address":"x:1",{field}}}]"#))
+        ));
     }
 
     #[test]
@@ -246,11 +352,25 @@ mod tests {
             let servers = servers(&format!(
                 "[networks.n]\nsequencers = ['a', 'b']\n[sequencers.a]\nraft_addr = 'x:1'\n{a}\n[sequencers.b]\nraft_addr = 'y:1'\n{b}\n"
             ));
-            servers.map(|servers| servers.into_iter().map(|(_, _, suffrage)| suffrage).collect::<Vec<_>>())
+            servers.map(|servers| {
+                servers
+                    .into_iter()
+                    .map(|(_, _, suffrage)| suffrage)
+                    .collect::<Vec<_>>()
+            })
         };
         assert_eq!(file("", "").unwrap(), [Suffrage::Voter; 2]);
-        assert_eq!(file("hosting = 'x'", "node_rpc_url = 'y'").unwrap(), [Suffrage::Voter; 2]);
-        let lines = ["voting = true", "votng = false", "votes = false", "sufrage = false", "boting = false"];
+        assert_eq!(
+            file("hosting = 'x'", "node_rpc_url = 'y'").unwrap(),
+            [Suffrage::Voter; 2]
+        );
+        let lines = [
+            "voting = true",
+            "votng = false",
+            "votes = false",
+            "sufrage = false",
+            "boting = false",
+        ];
         insta::assert_snapshot!(lines.map(|line| file("", line).unwrap_err()).join("\n"));
     }
 
@@ -267,7 +387,12 @@ mod tests {
             &batch,
             "<html><body>Bad gateway"
         ]));
-        assert_eq!(servers("{\"id\":\"a\",\"addr\":\"x:1\"}\n{\"id\":\"b\",\"addr\":\"y:1\"}\n").unwrap().len(), 2);
+        assert_eq!(
+            servers("{\"id\":\"a\",\"addr\":\"x:1\"}\n{\"id\":\"b\",\"addr\":\"y:1\"}\n")
+                .unwrap()
+                .len(),
+            2
+        );
     }
 
     #[test]
@@ -282,8 +407,13 @@ mod tests {
             r#"{"id":"a","address":"x:1"},"#,
             r#"{"id":"b","address":"y:1","address":"z:1"}"#,
         ];
-        insta::assert_snapshot!(errors(&second.map(|member| format!("[{first},\n {member}]"))));
-        assert!(servers(r#"[{"id":"a","address":"x:1","id":"a"}]"#).is_ok(), "they agree");
+        insta::assert_snapshot!(errors(
+            &second.map(|member| format!("[{first},\n {member}]"))
+        ));
+        assert!(
+            servers(r#"[{"id":"a","address":"x:1","id":"a"}]"#).is_ok(),
+            "they agree"
+        );
     }
 
     #[test]

@@ -40,7 +40,8 @@ pub(crate) use names::{check_new_id, have_common_member, member_meant};
 pub use problem::SpecField as Flag;
 pub use problem::{SpecError, SpecErrors, SpecField, SpecWarning};
 pub(crate) use reach::{
-    Unreachable, is_own_machine, is_same_place, ports_of_others, probably_meant, several_zones, unreachable,
+    Unreachable, is_own_machine, is_same_place, ports_of_others, probably_meant, several_zones,
+    unreachable,
 };
 #[doc(hidden)]
 pub use {NameError as AddressError, NameError as IdError};
@@ -117,17 +118,27 @@ impl ClusterSpec {
         let lists = Lists {
             ids: items(text.server_ids),
             addresses: items(text.nodes),
-            nonvoters: if plain(text.nonvoters).is_empty() { Vec::new() } else { items(text.nonvoters) },
+            nonvoters: if plain(text.nonvoters).is_empty() {
+                Vec::new()
+            } else {
+                items(text.nonvoters)
+            },
             leader: plain(text.initial_leader),
         };
-        Ok(lists.check_typed(Term(text.initial_term), text.election)?.with_network(text.network))
+        Ok(lists
+            .check_typed(Term(text.initial_term), text.election)?
+            .with_network(text.network))
     }
 
     /// Makes a cluster of known members, in their order, with a named leader. Who is not a voter is a nonvoter.
     ///
     /// # Errors
     /// Everything that is wrong with them, not only the first.
-    pub fn from_members(members: &Configuration, leader: &str, initial_term: Term) -> Result<ClusterSpec, SpecErrors> {
+    pub fn from_members(
+        members: &Configuration,
+        leader: &str,
+        initial_term: Term,
+    ) -> Result<ClusterSpec, SpecErrors> {
         Lists::of(members, leader).check(check_known_id, initial_term, Election::Named)
     }
 
@@ -150,7 +161,12 @@ impl ClusterSpec {
     #[must_use]
     pub fn with_network(self, network: Option<&str>) -> ClusterSpec {
         let network = network.map(plain).filter(|network| !network.is_empty());
-        ClusterSpec { network: network.inspect(|network| remember(network)).map(str::to_owned), ..self }
+        ClusterSpec {
+            network: network
+                .inspect(|network| remember(network))
+                .map(str::to_owned),
+            ..self
+        }
     }
 
     /// Something that works, but not as people would expect.
@@ -163,7 +179,11 @@ impl ClusterSpec {
         let ids = (1..).zip(&self.configuration.servers);
         let error = |(position, server): (usize, &Arc<Server>)| {
             let error = check_new_id(&server.id).err()?;
-            Some(SpecError::Id { position, item: server.id.clone(), error })
+            Some(SpecError::Id {
+                position,
+                item: server.id.clone(),
+                error,
+            })
         };
         ids.filter_map(error).collect()
     }
@@ -172,7 +192,10 @@ impl ClusterSpec {
     pub(crate) fn unreached(&self) -> Vec<SpecError> {
         let servers = &self.configuration.servers;
         let error = |(server, why): (&Server, Unreachable<'_>)| SpecError::Unreached {
-            position: 1 + servers.iter().position(|it| it.id == server.id).unwrap_or_default(),
+            position: 1 + servers
+                .iter()
+                .position(|it| it.id == server.id)
+                .unwrap_or_default(),
             item: server.address.clone(),
             reason: why.to_string(),
         };
@@ -222,58 +245,132 @@ struct Lists<'a> {
 impl<'a> Lists<'a> {
     fn of(members: &'a Configuration, leader: &'a str) -> Lists<'a> {
         let servers = &members.servers;
-        let others = servers.iter().filter(|server| server.suffrage != Suffrage::Voter);
+        let others = servers
+            .iter()
+            .filter(|server| server.suffrage != Suffrage::Voter);
         Lists {
             ids: servers.iter().map(|server| server.id.as_str()).collect(),
-            addresses: servers.iter().map(|server| server.address.as_str()).collect(),
+            addresses: servers
+                .iter()
+                .map(|server| server.address.as_str())
+                .collect(),
             nonvoters: others.map(|server| server.id.as_str()).collect(),
             leader,
         }
     }
 
     /// Like [`Lists::check`], for what somebody typed. What only new servers can't have is told beside other errors: it may be their cause.
-    fn check_typed(&self, initial_term: Term, election: Election) -> Result<ClusterSpec, SpecErrors> {
-        self.check(check_typed_id, initial_term, election).or_else(|_| self.check(check_new_id, initial_term, election))
+    fn check_typed(
+        &self,
+        initial_term: Term,
+        election: Election,
+    ) -> Result<ClusterSpec, SpecErrors> {
+        self.check(check_typed_id, initial_term, election)
+            .or_else(|_| self.check(check_new_id, initial_term, election))
     }
 
-    fn check(&self, check_id: CheckId, initial_term: Term, election: Election) -> Result<ClusterSpec, SpecErrors> {
+    fn check(
+        &self,
+        check_id: CheckId,
+        initial_term: Term,
+        election: Election,
+    ) -> Result<ClusterSpec, SpecErrors> {
         let mut errors = Vec::new();
-        let Lists { ids, addresses, nonvoters, leader } = self;
+        let Lists {
+            ids,
+            addresses,
+            nonvoters,
+            leader,
+        } = self;
         if ids.len() > MOST_SERVERS {
-            return Err(SpecErrors(vec![SpecError::TooMany { ids: ids.len(), most: MOST_SERVERS }]));
+            return Err(SpecErrors(vec![SpecError::TooMany {
+                ids: ids.len(),
+                most: MOST_SERVERS,
+            }]));
         }
         let known: HashSet<&str> = ids.iter().copied().collect();
         let never_vote: HashSet<&str> = nonvoters.iter().copied().collect();
         if ids.len() != addresses.len() {
-            errors.push(SpecError::Lengths { ids: ids.len(), addresses: addresses.len() });
+            errors.push(SpecError::Lengths {
+                ids: ids.len(),
+                addresses: addresses.len(),
+            });
         }
         check_items(ids, SpecField::ServerIds, &mut errors, |position, item| {
             let error = check_id(item).err()?;
-            Some(SpecError::Id { position, item: item.to_owned(), error })
+            Some(SpecError::Id {
+                position,
+                item: item.to_owned(),
+                error,
+            })
         });
-        check_items(addresses, SpecField::Nodes, &mut errors, |position, item| {
-            let error = check_address(item).err()?;
-            Some(SpecError::Address { position, item: item.to_owned(), error })
-        });
-        check_items(nonvoters, SpecField::Nonvoters, &mut errors, |position, item| {
-            (!known.contains(item)).then(|| SpecError::UnknownNonvoter { position, item: item.to_owned() })
-        });
-        let leader = find_leader(leader, ids, nonvoters).map_err(|error| errors.push(error)).ok();
+        check_items(
+            addresses,
+            SpecField::Nodes,
+            &mut errors,
+            |position, item| {
+                let error = check_address(item).err()?;
+                Some(SpecError::Address {
+                    position,
+                    item: item.to_owned(),
+                    error,
+                })
+            },
+        );
+        check_items(
+            nonvoters,
+            SpecField::Nonvoters,
+            &mut errors,
+            |position, item| {
+                (!known.contains(item)).then(|| SpecError::UnknownNonvoter {
+                    position,
+                    item: item.to_owned(),
+                })
+            },
+        );
+        let leader = find_leader(leader, ids, nonvoters)
+            .map_err(|error| errors.push(error))
+            .ok();
         let voter_count = ids.iter().filter(|id| !never_vote.contains(*id)).count();
         if voter_count == 0 {
             errors.push(SpecError::NoVoter);
         }
         // The plan's last term and the terms of later elections must fit too, with room for a cluster's whole life.
-        let max = LAST_NUMBER - if election == Election::Named { voter_count as u64 } else { 0 } - 1;
+        let max = LAST_NUMBER
+            - if election == Election::Named {
+                voter_count as u64
+            } else {
+                0
+            }
+            - 1;
         errors.extend((initial_term.0 == 0).then_some(SpecError::ZeroTerm));
-        errors.extend((initial_term.0 > max).then_some(SpecError::TermTooHigh { term: initial_term.0, max }));
-        let Some(leader) = leader.filter(|_| errors.is_empty()) else { return Err(SpecErrors(errors)) };
+        errors.extend((initial_term.0 > max).then_some(SpecError::TermTooHigh {
+            term: initial_term.0,
+            max,
+        }));
+        let Some(leader) = leader.filter(|_| errors.is_empty()) else {
+            return Err(SpecErrors(errors));
+        };
         let server = |(id, address): (&&str, &&str)| {
-            let suffrage = if never_vote.contains(id) { Suffrage::Nonvoter } else { Suffrage::Voter };
-            Server { suffrage, id: (*id).to_owned(), address: (*address).to_owned() }
+            let suffrage = if never_vote.contains(id) {
+                Suffrage::Nonvoter
+            } else {
+                Suffrage::Voter
+            };
+            Server {
+                suffrage,
+                id: (*id).to_owned(),
+                address: (*address).to_owned(),
+            }
         };
         let configuration = ids.iter().zip(addresses).map(server).collect();
-        Ok(ClusterSpec { network: None, configuration, leader, initial_term, election })
+        Ok(ClusterSpec {
+            network: None,
+            configuration,
+            leader,
+            initial_term,
+            election,
+        })
     }
 }
 
@@ -291,10 +388,20 @@ fn check_items<'a>(
             continue;
         }
         // Case doesn't count in host names, nor in the names of directories on some file systems.
-        let folded = if field == SpecField::Nodes { canonical_address(item) } else { item.to_lowercase() };
+        let folded = if field == SpecField::Nodes {
+            canonical_address(item)
+        } else {
+            item.to_lowercase()
+        };
         if let Some(&(first, other)) = seen.get(&folded) {
             let (item, other) = (item.to_owned(), other.to_owned());
-            errors.push(SpecError::Duplicate { field, position, item, first, other });
+            errors.push(SpecError::Duplicate {
+                field,
+                position,
+                item,
+                first,
+                other,
+            });
         } else {
             seen.insert(folded, (position, item));
         }
@@ -303,8 +410,12 @@ fn check_items<'a>(
 
 fn find_leader(leader: &str, ids: &[&str], nonvoters: &[&str]) -> Result<usize, SpecError> {
     match ids.iter().position(|id| *id == leader) {
-        None => Err(SpecError::UnknownLeader { leader: leader.to_owned() }),
-        Some(_) if nonvoters.contains(&leader) => Err(SpecError::NonvotingLeader { leader: leader.to_owned() }),
+        None => Err(SpecError::UnknownLeader {
+            leader: leader.to_owned(),
+        }),
+        Some(_) if nonvoters.contains(&leader) => Err(SpecError::NonvotingLeader {
+            leader: leader.to_owned(),
+        }),
         Some(position) => Ok(position),
     }
 }

@@ -42,7 +42,9 @@ pub enum NameError {
     Ipv6,
     #[error("has the invalid character {found:?} in its host name")]
     HostCharacter { found: char },
-    #[error("has the invalid IPv4 address {found:?} (expected four numbers from 0 to 255, without leading zeros)")]
+    #[error(
+        "has the invalid IPv4 address {found:?} (expected four numbers from 0 to 255, without leading zeros)"
+    )]
     Ipv4 { found: String },
     #[error("has a host name with a leading dot or two consecutive dots")]
     EmptyLabel,
@@ -56,7 +58,10 @@ pub enum NameError {
 
 fn instead(like: Option<char>) -> String {
     like.map_or_else(
-        || "an invisible or special character. Type the value again instead of pasting it".to_owned(),
+        || {
+            "an invisible or special character. Type the value again instead of pasting it"
+                .to_owned()
+        },
         |like| format!("which only looks like the ASCII character {like:?}"),
     )
 }

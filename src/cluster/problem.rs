@@ -45,13 +45,31 @@ pub enum SpecError {
     #[error("expected at most {most} servers, found {ids}")]
     TooMany { ids: usize, most: usize },
     #[error("item {position} {item:?} {error}")]
-    Id { position: usize, item: String, error: NameError },
+    Id {
+        position: usize,
+        item: String,
+        error: NameError,
+    },
     #[error("item {position} {item:?} {error}")]
-    Address { position: usize, item: String, error: NameError },
+    Address {
+        position: usize,
+        item: String,
+        error: NameError,
+    },
     #[error("item {position} {item:?} cannot be used: {reason}")]
-    Unreached { position: usize, item: String, reason: String },
+    Unreached {
+        position: usize,
+        item: String,
+        reason: String,
+    },
     #[error("item {position} {item:?} is the same as item {first} {other:?}{}", except_for_case(.item, .other))]
-    Duplicate { field: SpecField, position: usize, item: String, first: usize, other: String },
+    Duplicate {
+        field: SpecField,
+        position: usize,
+        item: String,
+        first: usize,
+        other: String,
+    },
     #[error("item {position} {item:?} is not one of the server ids")]
     UnknownNonvoter { position: usize, item: String },
     #[error("{leader:?} is not one of the server ids{}", unlike_ids(.leader))]
@@ -62,7 +80,9 @@ pub enum SpecError {
     NoVoter,
     #[error("the term must be at least 1")]
     ZeroTerm,
-    #[error("the term {term} is too high. The maximum is {max}, because the first election needs higher terms")]
+    #[error(
+        "the term {term} is too high. The maximum is {max}, because the first election needs higher terms"
+    )]
     TermTooHigh { term: u64, max: u64 },
 }
 
@@ -70,11 +90,15 @@ impl SpecError {
     /// The part of the operator's words that is wrong.
     pub fn field(&self) -> SpecField {
         match self {
-            SpecError::Lengths { .. } | SpecError::Address { .. } | SpecError::Unreached { .. } => SpecField::Nodes,
+            SpecError::Lengths { .. } | SpecError::Address { .. } | SpecError::Unreached { .. } => {
+                SpecField::Nodes
+            }
             SpecError::Id { .. } | SpecError::TooMany { .. } => SpecField::ServerIds,
             SpecError::Duplicate { field, .. } => *field,
             SpecError::UnknownNonvoter { .. } | SpecError::NoVoter => SpecField::Nonvoters,
-            SpecError::UnknownLeader { .. } | SpecError::NonvotingLeader { .. } => SpecField::InitialLeader,
+            SpecError::UnknownLeader { .. } | SpecError::NonvotingLeader { .. } => {
+                SpecField::InitialLeader
+            }
             SpecError::ZeroTerm | SpecError::TermTooHigh { .. } => SpecField::InitialTerm,
         }
     }
@@ -82,7 +106,9 @@ impl SpecError {
 
 /// The reason why no server can have this id, as the end of a message; empty if one can.
 fn unlike_ids(id: &str) -> String {
-    check_new_id(id).err().map_or_else(String::new, |error| format!(", and it {error}"))
+    check_new_id(id)
+        .err()
+        .map_or_else(String::new, |error| format!(", and it {error}"))
 }
 
 fn except_for_case(item: &str, other: &str) -> &'static str {
@@ -102,8 +128,15 @@ pub struct SpecErrors(pub Vec<SpecError>);
 
 impl fmt::Display for SpecErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let more = (self.0.len() > MOST_TOLD).then(|| format!("and {} more", self.0.len() - MOST_TOLD));
-        let lines: Vec<String> = self.0.iter().take(MOST_TOLD).map(ToString::to_string).chain(more).collect();
+        let more =
+            (self.0.len() > MOST_TOLD).then(|| format!("and {} more", self.0.len() - MOST_TOLD));
+        let lines: Vec<String> = self
+            .0
+            .iter()
+            .take(MOST_TOLD)
+            .map(ToString::to_string)
+            .chain(more)
+            .collect();
         f.write_str(&lines.join("\n"))
     }
 }
@@ -117,31 +150,53 @@ impl std::error::Error for SpecErrors {}
 pub enum SpecWarning {
     #[error("{voters} voters give a fault tolerance of {}, which is no more than with {}. Use an odd number of voters", .voters.saturating_sub(1) / 2, .voters.saturating_sub(1))]
     EvenVoters { voters: usize },
-    #[error("the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect to it")]
+    #[error(
+        "the address {address:?} of {id:?} is a wildcard address, so other servers cannot connect to it"
+    )]
     Unspecified { id: String, address: String },
-    #[error("the address {address:?} of {id:?} is a loopback address, so servers on other hosts cannot connect to it")]
+    #[error(
+        "the address {address:?} of {id:?} is a loopback address, so servers on other hosts cannot connect to it"
+    )]
     Loopback { id: String, address: String },
     #[error("the address {address:?} of {id:?} cannot be used: {reason}")]
-    Unreached { id: String, address: String, reason: String },
-    #[error("{usual}. A Raft address must use op-conductor's --consensus.port, which is 50050 by default")]
+    Unreached {
+        id: String,
+        address: String,
+        reason: String,
+    },
+    #[error(
+        "{usual}. A Raft address must use op-conductor's --consensus.port, which is 50050 by default"
+    )]
     Ports { usual: String },
 }
 
 pub(super) fn warnings(configuration: &Configuration) -> Vec<SpecWarning> {
-    let mut warnings: Vec<SpecWarning> =
-        ports_of_others(configuration).map(|usual| SpecWarning::Ports { usual }).into_iter().collect();
+    let mut warnings: Vec<SpecWarning> = ports_of_others(configuration)
+        .map(|usual| SpecWarning::Ports { usual })
+        .into_iter()
+        .collect();
     let voters = configuration.voters().count();
     if voters.is_multiple_of(2) {
         warnings.push(SpecWarning::EvenVoters { voters });
     }
-    let unspecified = configuration.servers.iter().filter(|server| is_unspecified(&server.address));
-    warnings.extend(unspecified.map(|it| SpecWarning::Unspecified { id: it.id.clone(), address: it.address.clone() }));
+    let unspecified = configuration
+        .servers
+        .iter()
+        .filter(|server| is_unspecified(&server.address));
+    warnings.extend(unspecified.map(|it| SpecWarning::Unspecified {
+        id: it.id.clone(),
+        address: it.address.clone(),
+    }));
     let others = unreachable(configuration).filter(|(server, _)| !is_unspecified(&server.address));
     warnings.extend(others.map(|(server, why)| {
         let (id, address) = (server.id.clone(), server.address.clone());
         match why {
             Unreachable::Own => SpecWarning::Loopback { id, address },
-            _ => SpecWarning::Unreached { id, address, reason: why.to_string() },
+            _ => SpecWarning::Unreached {
+                id,
+                address,
+                reason: why.to_string(),
+            },
         }
     }));
     warnings
@@ -153,7 +208,8 @@ mod tests {
 
     #[test]
     fn what_is_almost_the_same_is_told_apart() {
-        let differ = [("a", "a"), ("a", "A"), ("a.x", "a.x.")].map(|(item, other)| except_for_case(item, other));
+        let differ = [("a", "a"), ("a", "A"), ("a.x", "a.x.")]
+            .map(|(item, other)| except_for_case(item, other));
         assert_eq!(differ, ["", " except for case", " in another spelling"]);
     }
 }

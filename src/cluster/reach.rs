@@ -44,11 +44,19 @@ struct Dialled {
 /// The reason, when it refuses the text, or can't connect to what that says whatever runs there.
 fn dial(address: &str) -> Result<Dialled, String> {
     let other = "has a host that is neither a host name nor a unicast IP address";
-    let refused = || check_address(address).err().map_or_else(|| other.to_owned(), |error| error.to_string());
+    let refused = || {
+        check_address(address)
+            .err()
+            .map_or_else(|| other.to_owned(), |error| error.to_string())
+    };
     let (host, port) = split(address).map_err(|_| refused())?;
     // Go takes a plus and leading zeros, too. Names of services depend on the machine's /etc/services, and port 0 is nobody's.
     // (Go net/port.go parsePort)
-    let port = port.parse().ok().filter(|port| *port != 0).ok_or_else(refused)?;
+    let port = port
+        .parse()
+        .ok()
+        .filter(|port| *port != 0)
+        .ok_or_else(refused)?;
     let (host, is_own) = resolve(host).ok_or_else(refused)?;
     Ok(Dialled { host, is_own, port })
 }
@@ -90,8 +98,14 @@ impl fmt::Display for Unreachable<'_> {
 }
 
 /// The members that the others can't reach, by their addresses alone. A cluster of one server dials nobody.
-pub(crate) fn unreachable(members: &Configuration) -> impl Iterator<Item = (&Server, Unreachable<'_>)> {
-    let servers = if members.servers.len() < 2 { &[][..] } else { &members.servers[..] };
+pub(crate) fn unreachable(
+    members: &Configuration,
+) -> impl Iterator<Item = (&Server, Unreachable<'_>)> {
+    let servers = if members.servers.len() < 2 {
+        &[][..]
+    } else {
+        &members.servers[..]
+    };
     let all_own = servers.iter().all(|server| is_own_machine(&server.address));
     let mut known: HashMap<Dialled, &Arc<Server>> = HashMap::new();
     servers.iter().filter_map(move |server| {
@@ -124,13 +138,22 @@ pub(crate) fn several_zones(members: &Configuration) -> Option<String> {
     let mut known: Vec<(&str, &str)> = Vec::new();
     for server in &members.servers {
         let ip = split(&server.address).ok().and_then(|(host, _)| ipv6(host));
-        let Some((_, zone)) = ip.filter(|(ip, zone)| ip.is_unicast_link_local() && !zone.is_empty()) else { continue };
+        let Some((_, zone)) =
+            ip.filter(|(ip, zone)| ip.is_unicast_link_local() && !zone.is_empty())
+        else {
+            continue;
+        };
         if known.iter().all(|(_, it)| *it != zone) {
             known.push((&server.id, zone));
         }
     }
-    let (first, others) = known.split_first().filter(|(_, others)| !others.is_empty())?;
-    let others: String = others.iter().map(|(id, zone)| format!(", {id}'s %{zone}")).collect();
+    let (first, others) = known
+        .split_first()
+        .filter(|(_, others)| !others.is_empty())?;
+    let others: String = others
+        .iter()
+        .map(|(id, zone)| format!(", {id}'s %{zone}"))
+        .collect();
     Some(format!("{}'s address has %{}{others}", first.0, first.1))
 }
 
@@ -144,8 +167,13 @@ pub(crate) fn probably_meant(address: &str) -> Option<String> {
     let text = address.trim();
     let text = text.split_once("://").map_or(text, |(_, rest)| rest);
     let text = text.split(['/', '?']).next().unwrap_or_default();
-    let bracketed = text.rsplit_once(':').filter(|(host, _)| host.parse::<Ipv6Addr>().is_ok());
-    let text = bracketed.map_or_else(|| text.to_owned(), |(host, port)| format!("[{host}]:{port}"));
+    let bracketed = text
+        .rsplit_once(':')
+        .filter(|(host, _)| host.parse::<Ipv6Addr>().is_ok());
+    let text = bracketed.map_or_else(
+        || text.to_owned(),
+        |(host, port)| format!("[{host}]:{port}"),
+    );
     (text != address && dial(&text).is_ok()).then_some(text)
 }
 
@@ -153,7 +181,9 @@ pub(crate) fn probably_meant(address: &str) -> Option<String> {
 /// Go dials that machine. (Go net/dial.go Dial)
 fn resolve(host: &str) -> Option<(String, bool)> {
     let own = || Some((Ipv4Addr::LOCALHOST.to_string(), true));
-    let (bare, zone) = host.split_once('%').map_or((host, None), |(bare, zone)| (bare, Some(zone)));
+    let (bare, zone) = host
+        .split_once('%')
+        .map_or((host, None), |(bare, zone)| (bare, Some(zone)));
     let ip = match (bare.parse::<IpAddr>(), zone) {
         (Ok(ip), None) => Some(ip.to_canonical()),
         (Ok(ip @ IpAddr::V6(_)), Some(zone)) if !zone.is_empty() => Some(ip),
@@ -161,7 +191,8 @@ fn resolve(host: &str) -> Option<(String, bool)> {
     };
     let Some(ip) = ip else {
         let name = host.strip_suffix('.').unwrap_or(host).to_lowercase();
-        let is_own = host.is_empty() || OWN_NAMES.contains(&name.as_str()) || name.ends_with(".localhost");
+        let is_own =
+            host.is_empty() || OWN_NAMES.contains(&name.as_str()) || name.ends_with(".localhost");
         return if is_own { own() } else { Some((name, false)) }
             .filter(|_| host.is_empty() || check_host(host).is_ok());
     };
@@ -175,7 +206,12 @@ fn resolve(host: &str) -> Option<(String, bool)> {
     // The system refuses to connect to these.
     let needs_zone = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local()) && zone.is_none();
     let is_many = ip.is_multicast() || ip == IpAddr::V4(Ipv4Addr::BROADCAST);
-    (!needs_zone && !is_many).then(|| (zone.map_or_else(|| ip.to_string(), |zone| format!("{ip}%{zone}")), false))
+    (!needs_zone && !is_many).then(|| {
+        (
+            zone.map_or_else(|| ip.to_string(), |zone| format!("{ip}%{zone}")),
+            false,
+        )
+    })
 }
 
 #[cfg(test)]
@@ -194,13 +230,33 @@ mod tests {
             ("seq-3.example", NameError::NoPort),
             ("[2001:db8::1]", NameError::NoPort),
             ("", NameError::Empty),
-            ("n1:0", NameError::Port { found: "0".to_owned() }),
-            ("n1:70000", NameError::Port { found: "70000".to_owned() }),
-            ("n1:", NameError::Port { found: String::new() }),
+            (
+                "n1:0",
+                NameError::Port {
+                    found: "0".to_owned(),
+                },
+            ),
+            (
+                "n1:70000",
+                NameError::Port {
+                    found: "70000".to_owned(),
+                },
+            ),
+            (
+                "n1:",
+                NameError::Port {
+                    found: String::new(),
+                },
+            ),
         ] {
             assert_eq!(dial(address), Err(error.to_string()), "{address}");
         }
-        for address in ["10.9.0.300:50050", "n1..example:50050", "224.0.0.1:50050", "[fe80::1]:50050"] {
+        for address in [
+            "10.9.0.300:50050",
+            "n1..example:50050",
+            "224.0.0.1:50050",
+            "[fe80::1]:50050",
+        ] {
             assert!(dial(address).is_err(), "{address}");
         }
     }
@@ -234,7 +290,11 @@ mod tests {
             "[::ffff:127.0.0.1]",
             "a.localhost",
         ] {
-            assert_eq!(dial(&format!("{address}:50050")).as_ref(), Ok(&own), "{address}");
+            assert_eq!(
+                dial(&format!("{address}:50050")).as_ref(),
+                Ok(&own),
+                "{address}"
+            );
         }
         assert_ne!(dial("localhost:50051").unwrap(), own);
         let other = dial("127.9.9.9:50050").unwrap();
@@ -267,18 +327,29 @@ mod tests {
     fn who_cannot_be_reached_depends_on_the_other_members() {
         for (addresses, expected) in [
             (&["10.0.0.1:1", "n2:1"][..], vec![]),
-            (&["localhost:1", "n2:1", "0.0.0.0:1"], vec![("a", Unreachable::Own), ("c", Unreachable::Own)]),
+            (
+                &["localhost:1", "n2:1", "0.0.0.0:1"],
+                vec![("a", Unreachable::Own), ("c", Unreachable::Own)],
+            ),
             (&["localhost:1", "[::1]:2"], vec![]),
-            (&["localhost:1", "[::1]:1"], vec![("b", Unreachable::Shared("a"))]),
+            (
+                &["localhost:1", "[::1]:1"],
+                vec![("b", Unreachable::Shared("a"))],
+            ),
             (
                 &["n1:1", "N1.:1", "n1"],
-                vec![("b", Unreachable::Shared("a")), ("c", Unreachable::Refused(NameError::NoPort.to_string()))],
+                vec![
+                    ("b", Unreachable::Shared("a")),
+                    ("c", Unreachable::Refused(NameError::NoPort.to_string())),
+                ],
             ),
             (&["n1"], vec![]),
             (&[], vec![]),
         ] {
             let members = members(addresses);
-            let found: Vec<_> = unreachable(&members).map(|(server, why)| (server.id.as_str(), why)).collect();
+            let found: Vec<_> = unreachable(&members)
+                .map(|(server, why)| (server.id.as_str(), why))
+                .collect();
             assert_eq!(found, expected, "{addresses:?}");
         }
     }

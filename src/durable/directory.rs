@@ -14,7 +14,9 @@ use super::error::IoError;
 use super::open::regular;
 use super::volume::full_sync;
 
-const READ: OFlags = OFlags::RDONLY.union(OFlags::CLOEXEC).union(OFlags::NONBLOCK);
+const READ: OFlags = OFlags::RDONLY
+    .union(OFlags::CLOEXEC)
+    .union(OFlags::NONBLOCK);
 /// Enough to open what is in a directory, even one that may not be read.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 const PASS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
@@ -32,7 +34,10 @@ impl Directory {
     /// Opens a directory. This follows symbolic links: call it once, with what the user named.
     pub(crate) fn open(path: &Path) -> io::Result<Directory> {
         let fd = rustix::fs::open(path, READ | OFlags::DIRECTORY, Mode::empty())?;
-        Ok(Directory { fd, path: path.to_owned() })
+        Ok(Directory {
+            fd,
+            path: path.to_owned(),
+        })
     }
 
     /// Opens the directory `name` in this one, not through a symbolic link.
@@ -48,7 +53,10 @@ impl Directory {
     /// As [`Directory::open`], of a directory that only leads to others and need not be readable.
     pub(crate) fn open_to_pass(path: &Path) -> io::Result<Directory> {
         let fd = rustix::fs::open(path, PASS | OFlags::DIRECTORY, Mode::empty())?;
-        Ok(Directory { fd, path: path.to_owned() })
+        Ok(Directory {
+            fd,
+            path: path.to_owned(),
+        })
     }
 
     /// As [`Directory::step`], to a directory that only leads to others.
@@ -58,19 +66,32 @@ impl Directory {
 
     fn enter(&self, name: &OsStr, flags: OFlags) -> Result<Directory, IoError> {
         let fd = openat(&self.fd, name, flags | OFlags::DIRECTORY, Mode::empty());
-        Ok(Directory { fd: fd.map_err(self.when("opening", name))?, path: self.path.join(name) })
+        Ok(Directory {
+            fd: fd.map_err(self.when("opening", name))?,
+            path: self.path.join(name),
+        })
     }
 
     /// For `map_err`: what was being done to the entry `name`, or with an empty one to this directory.
     fn when<E: Into<io::Error>>(&self, doing: &'static str, name: &OsStr) -> impl Fn(E) -> IoError {
-        move |error| IoError { doing, path: self.path.iter().chain(Path::new(name)).collect(), source: error.into() }
+        move |error| IoError {
+            doing,
+            path: self.path.iter().chain(Path::new(name)).collect(),
+            source: error.into(),
+        }
     }
 
     /// The directory that holds the last part of `path`, which has nothing but names, and that part.
     pub(super) fn parent_of<'a>(&self, path: &'a Path) -> Result<(Directory, &'a OsStr), IoError> {
-        let name = path.file_name().ok_or(io::ErrorKind::InvalidInput).map_err(self.when("opening", path.as_ref()))?;
+        let name = path
+            .file_name()
+            .ok_or(io::ErrorKind::InvalidInput)
+            .map_err(self.when("opening", path.as_ref()))?;
         let mut parents = path.parent().into_iter().flat_map(Path::components);
-        Ok((parents.try_fold(self.try_clone()?, |parent, part| parent.child(part))?, name))
+        Ok((
+            parents.try_fold(self.try_clone()?, |parent, part| parent.child(part))?,
+            name,
+        ))
     }
 
     /// Whether it still has a name somewhere.
@@ -80,7 +101,13 @@ impl Directory {
 
     /// Another handle on the same directory.
     pub(super) fn try_clone(&self) -> Result<Directory, IoError> {
-        Ok(Directory { fd: self.fd.try_clone().map_err(self.when("opening", "".as_ref()))?, path: self.path.clone() })
+        Ok(Directory {
+            fd: self
+                .fd
+                .try_clone()
+                .map_err(self.when("opening", "".as_ref()))?,
+            path: self.path.clone(),
+        })
     }
 
     /// The path by which it was found.
@@ -101,7 +128,9 @@ impl Directory {
     pub(super) fn look_at(&self, name: impl AsRef<OsStr>) -> Result<Option<Stat>, IoError> {
         match statat(&self.fd, name.as_ref(), AtFlags::SYMLINK_NOFOLLOW) {
             Err(Errno::NOENT | Errno::NOTDIR) => Ok(None),
-            stat => stat.map(Some).map_err(self.when("inspecting", name.as_ref())),
+            stat => stat
+                .map(Some)
+                .map_err(self.when("inspecting", name.as_ref())),
         }
     }
 
@@ -112,12 +141,22 @@ impl Directory {
 
     /// Opens a regular file in here for reading, not through a symbolic link and without waiting.
     pub(super) fn open_file(&self, name: impl AsRef<OsStr>) -> io::Result<File> {
-        regular(File::from(openat(&self.fd, name.as_ref(), READ | OFlags::NOFOLLOW, Mode::empty())?))
+        regular(File::from(openat(
+            &self.fd,
+            name.as_ref(),
+            READ | OFlags::NOFOLLOW,
+            Mode::empty(),
+        )?))
     }
 
     /// Makes the file `name`, or the names in the directory `name`, durable. Not through a symbolic link.
     pub(super) fn sync(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
-        full_sync(openat(&self.fd, name.as_ref(), READ | OFlags::NOFOLLOW, Mode::empty())?)
+        full_sync(openat(
+            &self.fd,
+            name.as_ref(),
+            READ | OFlags::NOFOLLOW,
+            Mode::empty(),
+        )?)
     }
 
     /// Names and types of the entries, sorted by name.
@@ -145,12 +184,14 @@ impl Directory {
 
     /// Removes a file of a replacement that is over.
     pub(crate) fn remove_file(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
-        unlinkat(&self.fd, name.as_ref(), AtFlags::empty()).map_err(self.when("removing", name.as_ref()))
+        unlinkat(&self.fd, name.as_ref(), AtFlags::empty())
+            .map_err(self.when("removing", name.as_ref()))
     }
 
     /// Removes a directory if it is empty.
     pub(crate) fn remove_dir(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
-        unlinkat(&self.fd, name.as_ref(), AtFlags::REMOVEDIR).map_err(self.when("removing", name.as_ref()))
+        unlinkat(&self.fd, name.as_ref(), AtFlags::REMOVEDIR)
+            .map_err(self.when("removing", name.as_ref()))
     }
 
     pub(crate) fn is_empty(&self) -> Result<bool, IoError> {
@@ -160,7 +201,9 @@ impl Directory {
     /// Whether `name` is where another file system, or another part of this one, is mounted.
     pub(crate) fn is_mount_point(&self, name: impl AsRef<OsStr>) -> io::Result<bool> {
         let name = name.as_ref();
-        let Some(stat) = self.look_at(name)? else { return Ok(false) };
+        let Some(stat) = self.look_at(name)? else {
+            return Ok(false);
+        };
         // The device alone is misleading both ways: a bind mount has the same, a file from a lower layer of overlayfs another.
         // (Linux Documentation/filesystems/overlayfs.rst, Inode properties)
         Ok(is_mount_root(self.fd.as_fd(), name).unwrap_or(stat.st_dev != self.metadata()?.st_dev))
@@ -185,7 +228,10 @@ impl Directory {
     }
 
     /// Device and inode: the same for the same directory, by whatever path or mount.
-    #[allow(clippy::unnecessary_cast, reason = "their types differ between systems")]
+    #[allow(
+        clippy::unnecessary_cast,
+        reason = "their types differ between systems"
+    )]
     pub(crate) fn id(&self) -> io::Result<(u64, u64)> {
         let stat = self.metadata()?;
         Ok((stat.st_dev as u64, stat.st_ino as u64))
@@ -202,8 +248,16 @@ impl AsFd for Directory {
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn is_mount_root(directory: BorrowedFd<'_>, name: &OsStr) -> Option<bool> {
     use rustix::fs::{StatxAttributes, StatxFlags, statx};
-    let statx = statx(directory, name, AtFlags::SYMLINK_NOFOLLOW, StatxFlags::BASIC_STATS).ok()?;
-    let is_known = statx.stx_attributes_mask.contains(StatxAttributes::MOUNT_ROOT);
+    let statx = statx(
+        directory,
+        name,
+        AtFlags::SYMLINK_NOFOLLOW,
+        StatxFlags::BASIC_STATS,
+    )
+    .ok()?;
+    let is_known = statx
+        .stx_attributes_mask
+        .contains(StatxAttributes::MOUNT_ROOT);
     is_known.then(|| statx.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 

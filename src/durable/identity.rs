@@ -47,10 +47,23 @@ enum Recorded {
 impl From<Recorded> for Identity {
     fn from(recorded: Recorded) -> Identity {
         match recorded {
-            Recorded::Inode(inode) => Identity { inode, file_count: 0, total_len: 0, written_ns: None },
-            Recorded::Whole { inode, file_count, total_len, written_ns } => {
-                Identity { inode, file_count, total_len, written_ns }
-            }
+            Recorded::Inode(inode) => Identity {
+                inode,
+                file_count: 0,
+                total_len: 0,
+                written_ns: None,
+            },
+            Recorded::Whole {
+                inode,
+                file_count,
+                total_len,
+                written_ns,
+            } => Identity {
+                inode,
+                file_count,
+                total_len,
+                written_ns,
+            },
         }
     }
 }
@@ -58,8 +71,15 @@ impl From<Recorded> for Identity {
 impl Identity {
     /// Identity of the present entry, if there is one. A symbolic link is itself.
     pub(super) fn of(at: At<'_>) -> Result<Option<Identity>, Error> {
-        let Some(stat) = at.directory.look_at(at.name)? else { return Ok(None) };
-        let mut identity = Identity { inode: stat.st_ino, file_count: 0, total_len: 0, written_ns: None };
+        let Some(stat) = at.directory.look_at(at.name)? else {
+            return Ok(None);
+        };
+        let mut identity = Identity {
+            inode: stat.st_ino,
+            file_count: 0,
+            total_len: 0,
+            written_ns: None,
+        };
         identity.add(at.directory, at.name, &stat, MOST_DEPTH)?;
         Ok(Some(identity))
     }
@@ -70,12 +90,20 @@ impl Identity {
             return self.inode == recorded.inode;
         }
         // Some copies keep full seconds only, tar's among them.
-        let in_seconds = recorded.written_ns.map(|written| written - written % SECOND);
+        let in_seconds = recorded
+            .written_ns
+            .map(|written| written - written % SECOND);
         (self.file_count, self.total_len) == (recorded.file_count, recorded.total_len)
             && [recorded.written_ns, in_seconds].contains(&self.written_ns)
     }
 
-    fn add(&mut self, directory: &Directory, name: &OsStr, stat: &Stat, depth: u32) -> Result<(), IoError> {
+    fn add(
+        &mut self,
+        directory: &Directory,
+        name: &OsStr,
+        stat: &Stat,
+        depth: u32,
+    ) -> Result<(), IoError> {
         self.file_count += 1;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => {
@@ -101,5 +129,7 @@ impl Identity {
 }
 
 fn written_ns(stat: &Stat) -> i64 {
-    stat.st_mtime.saturating_mul(SECOND).saturating_add(i64::try_from(stat.st_mtime_nsec).unwrap_or_default())
+    stat.st_mtime
+        .saturating_mul(SECOND)
+        .saturating_add(i64::try_from(stat.st_mtime_nsec).unwrap_or_default())
 }

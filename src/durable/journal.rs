@@ -32,14 +32,18 @@ const MAX_LEN: u64 = 16 << 20;
 
 /// Whether an entry of this name was left by this tool: something unfinished, or replaced state.
 pub(crate) fn is_left_over(name: &OsStr) -> bool {
-    [UNFINISHED_PREFIX, REPLACED_PREFIX].iter().any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
+    [UNFINISHED_PREFIX, REPLACED_PREFIX]
+        .iter()
+        .any(|prefix| name.as_encoded_bytes().starts_with(prefix.as_bytes()))
 }
 
 /// Names of the directories in `path` that have what was replaced there.
 pub(crate) fn replaced_in(path: &Path) -> Vec<String> {
     let entries = std::fs::read_dir(path).into_iter().flatten();
     let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    names.filter(|name| name.starts_with(REPLACED_PREFIX)).collect()
+    names
+        .filter(|name| name.starts_with(REPLACED_PREFIX))
+        .collect()
 }
 
 /// A replacement that was decided.
@@ -78,13 +82,19 @@ impl Entry {
 
     /// Its name in its directory.
     pub(super) fn last_name(&self) -> &str {
-        self.name.split_once('/').map_or(&self.name, |(_, name)| name)
+        self.name
+            .split_once('/')
+            .map_or(&self.name, |(_, name)| name)
     }
 }
 
 impl Journal {
     pub(super) fn new(replaced: String, entries: Vec<Entry>) -> Journal {
-        Journal { version: VERSION, replaced, entries }
+        Journal {
+            version: VERSION,
+            replaced,
+            entries,
+        }
     }
 
     pub(super) fn encode(&self) -> Vec<u8> {
@@ -95,7 +105,11 @@ impl Journal {
     pub(super) fn decode(bytes: &[u8]) -> Result<Journal, JournalError> {
         check_version(bytes, VERSION)?;
         let journal: Journal = serde_json::from_slice(bytes).map_err(JournalError::Json)?;
-        let bad = journal.entries.iter().map(|entry| &entry.name).find(|name| !is_entry_name(name));
+        let bad = journal
+            .entries
+            .iter()
+            .map(|entry| &entry.name)
+            .find(|name| !is_entry_name(name));
         match bad.or(Some(&journal.replaced).filter(|name| !is_one_name(name))) {
             Some(name) => Err(JournalError::Name { name: name.clone() }),
             None => Ok(journal),
@@ -105,7 +119,9 @@ impl Journal {
 
 /// Whether `name` is that of an entry, or of one in a directory.
 pub(crate) fn is_entry_name(name: &str) -> bool {
-    let (first, second) = name.split_once('/').map_or((name, None), |(first, second)| (first, Some(second)));
+    let (first, second) = name
+        .split_once('/')
+        .map_or((name, None), |(first, second)| (first, Some(second)));
     is_one_name(first) && second.is_none_or(is_one_name)
 }
 
@@ -162,7 +178,10 @@ impl Pending {
         match self.is_trusted {
             true => altered(&stage, vec![stage.join(JOURNAL)]),
             false if self.uid == geteuid().as_raw() => Error::Untrusted { stage },
-            false => Error::Foreign { stage, uid: self.uid },
+            false => Error::Foreign {
+                stage,
+                uid: self.uid,
+            },
         }
     }
 
@@ -175,8 +194,15 @@ impl Pending {
 /// The error of a stage that can't be settled because of what is `missing`.
 pub(super) fn altered(stage: &Path, missing: Vec<PathBuf>) -> Error {
     let name = stage.file_name().unwrap_or_default().to_string_lossy();
-    let aside = stage.with_file_name(format!("{REPLACED_PREFIX}{}", name.trim_start_matches(STAGE_PREFIX)));
-    Error::Altered { stage: stage.to_owned(), missing, aside }
+    let aside = stage.with_file_name(format!(
+        "{REPLACED_PREFIX}{}",
+        name.trim_start_matches(STAGE_PREFIX)
+    ));
+    Error::Altered {
+        stage: stage.to_owned(),
+        missing,
+        aside,
+    }
 }
 
 /// Replacements in `root` that were interrupted, or are under way right now. Reads only.
@@ -190,13 +216,19 @@ pub(crate) fn pending(root: &Path) -> Result<Vec<Pending>, Error> {
 pub(super) fn pending_in(root: &Directory) -> Result<Vec<Pending>, Error> {
     let entries = root.entries()?;
     let is_stage = |name: &OsStr| name.as_encoded_bytes().starts_with(STAGE_PREFIX.as_bytes());
-    let stages = entries.iter().filter(|(name, kind)| *kind == FileType::Directory && is_stage(name));
-    stages.filter_map(|(name, _)| look(root, name).transpose()).collect()
+    let stages = entries
+        .iter()
+        .filter(|(name, kind)| *kind == FileType::Directory && is_stage(name));
+    stages
+        .filter_map(|(name, _)| look(root, name).transpose())
+        .collect()
 }
 
 /// The stage `name` and its decision; none when it is gone by now.
 fn look(root: &Directory, name: &OsStr) -> Result<Option<Pending>, Error> {
-    let Some(stat) = root.look_at(name)? else { return Ok(None) };
+    let Some(stat) = root.look_at(name)? else {
+        return Ok(None);
+    };
     let (is_trusted, decided) = match root.child(name) {
         Ok(stage) => match (is_trusted(root, &stage)?, read_journal(&stage)) {
             // What others wrote need not make sense.
@@ -207,7 +239,12 @@ fn look(root: &Directory, name: &OsStr) -> Result<Option<Pending>, Error> {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => (false, Decided::Unknown),
         Err(error) => return Err(error.into()),
     };
-    Ok(Some(Pending { stage: root.path().join(name), uid: stat.st_uid, is_trusted, decided }))
+    Ok(Some(Pending {
+        stage: root.path().join(name),
+        uid: stat.st_uid,
+        is_trusted,
+        decided,
+    }))
 }
 
 /// Whether a stage in `root` was made by this user or by root, and changed by nobody who couldn't do the same without it: a
@@ -218,11 +255,19 @@ fn is_trusted(root: &Directory, stage: &Directory) -> Result<bool, IoError> {
     if !is_own(&stat) || !is_closed(&stat, &root.metadata()?) {
         return Ok(false);
     }
-    let parts = [("new", FileType::Directory), ("old", FileType::Directory), ("aside", FileType::Directory)];
-    for (name, kind) in
-        parts.into_iter().chain([(JOURNAL, FileType::RegularFile), (RECORD_FILE, FileType::RegularFile)])
-    {
-        if stage.look_at(name)?.is_some_and(|stat| !is_own(&stat) || FileType::from_raw_mode(stat.st_mode) != kind) {
+    let parts = [
+        ("new", FileType::Directory),
+        ("old", FileType::Directory),
+        ("aside", FileType::Directory),
+    ];
+    for (name, kind) in parts.into_iter().chain([
+        (JOURNAL, FileType::RegularFile),
+        (RECORD_FILE, FileType::RegularFile),
+    ]) {
+        if stage
+            .look_at(name)?
+            .is_some_and(|stat| !is_own(&stat) || FileType::from_raw_mode(stat.st_mode) != kind)
+        {
             return Ok(false);
         }
     }
@@ -243,7 +288,11 @@ fn is_closed(stage: &Stat, root: &Stat) -> bool {
 /// Whether it was interrupted before it was decided, by 0.1.0: that made `old` with the stage, whose name ended in 6 letters.
 /// Since then `old` is made when it is decided, and there are 12.
 fn is_undecided_of_0_1_0(stage: &Directory) -> bool {
-    stage.name().len() == STAGE_PREFIX.len() + 6 && stage.child("old").and_then(|old| old.is_empty()).unwrap_or(false)
+    stage.name().len() == STAGE_PREFIX.len() + 6
+        && stage
+            .child("old")
+            .and_then(|old| old.is_empty())
+            .unwrap_or(false)
 }
 
 fn read_journal(stage: &Directory) -> Result<Decided, Error> {
@@ -253,12 +302,18 @@ fn read_journal(stage: &Directory) -> Result<Decided, Error> {
         Err(source) if source.kind() == io::ErrorKind::NotFound => {
             // These are made when it is decided, and removed before the journal: somebody removed that, but not what it is about.
             let is_moved = stage.look_at("old")?.is_some() || stage.look_at("aside")?.is_some();
-            return Ok(if is_moved && !is_undecided_of_0_1_0(stage) { Decided::Unknown } else { Decided::Nothing });
+            return Ok(if is_moved && !is_undecided_of_0_1_0(stage) {
+                Decided::Unknown
+            } else {
+                Decided::Nothing
+            });
         }
         // What isn't a file, or leads elsewhere, is not what this tool wrote.
         Err(source)
-            if matches!(source.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput)
-                || Errno::from_io_error(&source) == Some(Errno::LOOP) =>
+            if matches!(
+                source.kind(),
+                io::ErrorKind::PermissionDenied | io::ErrorKind::InvalidInput
+            ) || Errno::from_io_error(&source) == Some(Errno::LOOP) =>
         {
             return Ok(Decided::Unknown);
         }
@@ -269,5 +324,7 @@ fn read_journal(stage: &Directory) -> Result<Decided, Error> {
         Err(ReadError::Io(error)) => return Err(error.into()),
         Err(ReadError::TooLarge { limit, .. }) => Err(JournalError::TooLarge { limit }),
     };
-    journal.map(Decided::Entries).map_err(|source| Error::Journal { path, source })
+    journal
+        .map(Decided::Entries)
+        .map_err(|source| Error::Journal { path, source })
 }

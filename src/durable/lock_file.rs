@@ -30,18 +30,31 @@ impl LockFile {
     /// Waits for the lock of `directory`; none where files can't be made or locked.
     pub(super) fn take(directory: &Directory, deadline: Instant) -> Result<Option<LockFile>, Busy> {
         loop {
-            let flags = OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
-            let Ok(file) = openat(directory, NAME, flags, Mode::RUSR | Mode::WUSR).map(File::from) else {
+            let flags = OFlags::RDWR
+                | OFlags::CREATE
+                | OFlags::NOFOLLOW
+                | OFlags::CLOEXEC
+                | OFlags::NONBLOCK;
+            let Ok(file) = openat(directory, NAME, flags, Mode::RUSR | Mode::WUSR).map(File::from)
+            else {
                 return Ok(None);
             };
             let locked = flock_until(&file, LockKind::Exclusive, deadline);
             // Who had it has removed it, so others don't know this one.
-            let is_current = matches!(locked, Ok(true)) && is_same(&file, directory).unwrap_or(false);
+            let is_current =
+                matches!(locked, Ok(true)) && is_same(&file, directory).unwrap_or(false);
             let directory = directory.try_clone();
             match (locked, directory) {
-                (Ok(true), Ok(directory)) if is_current => return Ok(Some(LockFile { directory, _file: file })),
+                (Ok(true), Ok(directory)) if is_current => {
+                    return Ok(Some(LockFile {
+                        directory,
+                        _file: file,
+                    }));
+                }
                 (Ok(false), _) => return Err(Busy),
-                (Err(error), _) if Errno::from_io_error(&error) != Some(Errno::STALE) => return Ok(None),
+                (Err(error), _) if Errno::from_io_error(&error) != Some(Errno::STALE) => {
+                    return Ok(None);
+                }
                 _ if Instant::now() > deadline => return Err(Busy),
                 _ => {}
             }
@@ -94,7 +107,13 @@ pub(super) fn unlock(file: impl AsFd) {
 /// Whether an error of a flock says that the file system has none.
 pub(crate) fn has_no_locks(error: &io::Error) -> bool {
     // The last two are one number on Linux and two on macOS.
-    let unsupported = [Errno::BADF, Errno::NOLCK, Errno::NOSYS, Errno::OPNOTSUPP, Errno::NOTSUP];
+    let unsupported = [
+        Errno::BADF,
+        Errno::NOLCK,
+        Errno::NOSYS,
+        Errno::OPNOTSUPP,
+        Errno::NOTSUP,
+    ];
     Errno::from_io_error(error).is_some_and(|errno| unsupported.contains(&errno))
 }
 
@@ -146,8 +165,14 @@ mod tests {
         });
         assert!(directory.entries().unwrap().is_empty());
         std::fs::write(dir.path().join(NAME), "").unwrap();
-        assert!(take(0).ok().flatten().is_some(), "one that a killed call left is used");
+        assert!(
+            take(0).ok().flatten().is_some(),
+            "one that a killed call left is used"
+        );
         std::fs::create_dir(dir.path().join(NAME)).unwrap();
-        assert!(take(0).is_ok_and(|lock| lock.is_none()), "no file can be made");
+        assert!(
+            take(0).is_ok_and(|lock| lock.is_none()),
+            "no file can be made"
+        );
     }
 }

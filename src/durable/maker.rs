@@ -54,9 +54,21 @@ impl Maker {
     /// This process, at work in `directory`.
     pub(super) fn here(directory: &Directory) -> io::Result<Maker> {
         let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
-        let letter = |letter: char| if letter.is_ascii_alphanumeric() { letter } else { '-' };
+        let letter = |letter: char| {
+            if letter.is_ascii_alphanumeric() {
+                letter
+            } else {
+                '-'
+            }
+        };
         Ok(Maker {
-            host: uname().nodename().to_string_lossy().chars().take(HOST_LEN).map(letter).collect(),
+            host: uname()
+                .nodename()
+                .to_string_lossy()
+                .chars()
+                .take(HOST_LEN)
+                .map(letter)
+                .collect(),
             process: std::process::id(),
             boot: boot.and_then(|id| Some(id.get(..BOOT_LEN)?.to_owned())),
             device: directory.id()?.0,
@@ -73,13 +85,22 @@ impl Maker {
             _ => return None,
         };
         let device = u64::from_str_radix(parts.next()?, 16).ok()?;
-        let boot = Some(parts.next()?).filter(|boot| !boot.is_empty()).map(str::to_owned);
-        Some(Maker { process: parts.next()?.parse().ok()?, host: parts.next()?.to_owned(), boot, device, is_disk })
+        let boot = Some(parts.next()?)
+            .filter(|boot| !boot.is_empty())
+            .map(str::to_owned);
+        Some(Maker {
+            process: parts.next()?.parse().ok()?,
+            host: parts.next()?.to_owned(),
+            boot,
+            device,
+            is_disk,
+        })
     }
 
     /// Whether a lock of this call is known to `other`: both reach the directory by the same mounted file system.
     fn shares_locks_with(&self, other: &Maker) -> bool {
-        let is_same_kernel = self.boot == other.boot && (self.boot.is_some() || (self.is_disk && other.is_disk));
+        let is_same_kernel =
+            self.boot == other.boot && (self.boot.is_some() || (self.is_disk && other.is_disk));
         is_same_kernel && self.device == other.device
     }
 
@@ -91,14 +112,28 @@ impl Maker {
 
 impl fmt::Display for Maker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Maker { host, process, boot, device, is_disk } = self;
+        let Maker {
+            host,
+            process,
+            boot,
+            device,
+            is_disk,
+        } = self;
         let kind = if *is_disk { "disk" } else { "shared" };
-        write!(f, "{host}.{process}.{}.{device:x}.{kind}", boot.as_deref().unwrap_or_default())
+        write!(
+            f,
+            "{host}.{process}.{}.{device:x}.{kind}",
+            boot.as_deref().unwrap_or_default()
+        )
     }
 }
 
 /// Whether the call that made `stage` may still be at work. `here` holds the lock that it would have, if that reaches so far.
-pub(super) fn may_be_at_work(stage: &Directory, here: &Maker, patience: Duration) -> io::Result<bool> {
+pub(super) fn may_be_at_work(
+    stage: &Directory,
+    here: &Maker,
+    patience: Duration,
+) -> io::Result<bool> {
     let is_known = match Maker::in_name(stage.name()) {
         Some(maker) => maker.shares_locks_with(here) || maker.is_before(here),
         None => here.is_disk,
@@ -118,9 +153,14 @@ fn is_quiet(stage: &Directory, patience: Duration) -> io::Result<bool> {
 fn newest_change(directory: &Directory, depth: u32) -> io::Result<i64> {
     let mut newest = directory.metadata()?.st_mtime as i64;
     for (name, _) in directory.entries()? {
-        let Some(stat) = directory.look_at(&name)? else { continue };
+        let Some(stat) = directory.look_at(&name)? else {
+            continue;
+        };
         newest = newest.max(stat.st_mtime as i64);
-        if let Some(inner) = depth.checked_sub(1).and_then(|_| directory.child(&name).ok()) {
+        if let Some(inner) = depth
+            .checked_sub(1)
+            .and_then(|_| directory.child(&name).ok())
+        {
             newest = newest.max(newest_change(&inner, depth - 1)?);
         }
     }
@@ -133,7 +173,13 @@ mod tests {
 
     fn maker(boot: &str, device: u64, is_disk: bool) -> Maker {
         let boot = Some(boot.to_owned()).filter(|boot| !boot.is_empty());
-        Maker { host: "seq-1".to_owned(), process: 42, boot, device, is_disk }
+        Maker {
+            host: "seq-1".to_owned(),
+            process: 42,
+            boot,
+            device,
+            is_disk,
+        }
     }
 
     #[test]
@@ -142,7 +188,10 @@ mod tests {
             let name = format!(".op-conductor-init-x7rq2w.{made}");
             assert_eq!(Maker::in_name(name.as_ref()), Some(made));
         }
-        for released in [".op-conductor-init-x7Rq2w", ".op-conductor-init~new-raft-backup-20260131-235959.tar.zst"] {
+        for released in [
+            ".op-conductor-init-x7Rq2w",
+            ".op-conductor-init~new-raft-backup-20260131-235959.tar.zst",
+        ] {
             assert_eq!(Maker::in_name(released.as_ref()), None);
         }
     }
@@ -153,7 +202,7 @@ mod tests {
         let (mount, other_mount) = (maker("a", 2, false), maker("a", 3, false));
         for (made, seen_by, is_known) in [
             (maker("a", 1, true), &here, true),
-            (maker("b", 7, true), &here, true),   // before a reboot
+            (maker("b", 7, true), &here, true), // before a reboot
             (maker("b", 7, false), &here, false), // a client of this machine's NFS
             (maker("b", 7, true), &mount, false), // the machine that exports the directory
             (maker("a", 2, false), &mount, true),
@@ -165,7 +214,11 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             std::fs::create_dir(dir.path().join(format!("x.{made}"))).unwrap();
             let stage = Directory::open(&dir.path().join(format!("x.{made}"))).unwrap();
-            assert_eq!(may_be_at_work(&stage, seen_by, COPYING).unwrap(), !is_known, "{made} seen by {seen_by}");
+            assert_eq!(
+                may_be_at_work(&stage, seen_by, COPYING).unwrap(),
+                !is_known,
+                "{made} seen by {seen_by}"
+            );
         }
     }
 
@@ -178,7 +231,8 @@ mod tests {
         let stage = Directory::open(&path).unwrap();
         let set_age = |path: &std::path::Path, age: Duration| {
             let file = std::fs::File::open(path).unwrap();
-            file.set_modified(std::time::SystemTime::now() - age).unwrap();
+            file.set_modified(std::time::SystemTime::now() - age)
+                .unwrap();
         };
         let may_be_at_work = || may_be_at_work(&stage, &maker("a", 1, true), COPYING).unwrap();
         set_age(&path, COPYING * 2);

@@ -39,7 +39,10 @@ fn open(path: &Path, more: OFlags) -> io::Result<File> {
 pub(super) fn regular(file: File) -> io::Result<File> {
     match file.metadata()?.is_file() {
         true => Ok(file),
-        false => Err(io::Error::new(io::ErrorKind::InvalidInput, "expected a regular file")),
+        false => Err(io::Error::new(
+            io::ErrorKind::InvalidInput,
+            "expected a regular file",
+        )),
     }
 }
 
@@ -63,15 +66,29 @@ impl ReadError {
 
 /// All bytes of a regular file that has at most `limit`.
 pub fn read_file(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
-    read_bounded(open_file(path).map_err(IoError::when("reading", path))?, path, limit)
+    read_bounded(
+        open_file(path).map_err(IoError::when("reading", path))?,
+        path,
+        limit,
+    )
 }
 
 /// All bytes of `source`, which has at most `limit`; `path` says in an error what it is.
-pub(crate) fn read_bounded(source: impl Read, path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
+pub(crate) fn read_bounded(
+    source: impl Read,
+    path: &Path,
+    limit: u64,
+) -> Result<Vec<u8>, ReadError> {
     let mut bytes = Vec::new();
-    source.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(IoError::when("reading", path))?;
+    source
+        .take(limit.saturating_add(1))
+        .read_to_end(&mut bytes)
+        .map_err(IoError::when("reading", path))?;
     if bytes.len() as u64 > limit {
-        return Err(ReadError::TooLarge { path: path.to_owned(), limit });
+        return Err(ReadError::TooLarge {
+            path: path.to_owned(),
+            limit,
+        });
     }
     Ok(bytes)
 }
@@ -89,30 +106,45 @@ pub(crate) fn open_given(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {
     let source: Box<dyn Read + Send> = match path.as_os_str() == "-" {
         true => Box::new(io::stdin()),
         false if is_named_pipe(path)? => {
-            return Err(io::Error::new(io::ErrorKind::InvalidInput, "expected a regular file"));
+            return Err(io::Error::new(
+                io::ErrorKind::InvalidInput,
+                "expected a regular file",
+            ));
         }
         false => Box::new(File::open(path)?),
     };
     let mut first = Vec::with_capacity(GZIP.len());
     let mut source = BufReader::with_capacity(BUFFER_LEN, source);
-    (&mut source).take(GZIP.len() as u64).read_to_end(&mut first)?;
+    (&mut source)
+        .take(GZIP.len() as u64)
+        .read_to_end(&mut first)?;
     let is_compressed = first == GZIP;
     let whole = io::Cursor::new(first).chain(source);
     Ok(match is_compressed {
-        true => Box::new(BufReader::with_capacity(BUFFER_LEN, MultiGzDecoder::new(whole))),
+        true => Box::new(BufReader::with_capacity(
+            BUFFER_LEN,
+            MultiGzDecoder::new(whole),
+        )),
         false => Box::new(whole),
     })
 }
 
 /// All its bytes, of which there are at most `limit`.
 pub(crate) fn read_given(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
-    read_bounded(open_given(path).map_err(IoError::when("reading", path))?, path, limit)
+    read_bounded(
+        open_given(path).map_err(IoError::when("reading", path))?,
+        path,
+        limit,
+    )
 }
 
 /// Whether it is a named pipe. What a shell opens for a command isn't one here: that is a link that leads to no path.
 fn is_named_pipe(path: &Path) -> io::Result<bool> {
     let is_pipe = path.metadata()?.file_type().is_fifo();
-    Ok(is_pipe && path.canonicalize().is_ok_and(|real| !real.starts_with("/dev/fd")))
+    Ok(is_pipe
+        && path
+            .canonicalize()
+            .is_ok_and(|real| !real.starts_with("/dev/fd")))
 }
 
 #[cfg(test)]
@@ -128,11 +160,29 @@ mod tests {
         let path = |name: &str| directory.path().join(name);
         std::fs::write(path("file"), "x").unwrap();
         std::os::unix::fs::symlink("file", path("link")).unwrap();
-        assert!(std::process::Command::new("mkfifo").arg(path("pipe")).status().unwrap().success());
-        let kind = |name: &str| open_file(&path(name)).map(drop).map_err(|error| error.kind());
+        assert!(
+            std::process::Command::new("mkfifo")
+                .arg(path("pipe"))
+                .status()
+                .unwrap()
+                .success()
+        );
+        let kind = |name: &str| {
+            open_file(&path(name))
+                .map(drop)
+                .map_err(|error| error.kind())
+        };
         assert_eq!([kind("file"), kind("link")], [Ok(()), Ok(())]);
-        assert_eq!([kind("pipe"), kind("")], [Err(io::ErrorKind::InvalidInput), Err(io::ErrorKind::InvalidInput)]);
-        assert!(open_file_itself(&path("file")).is_ok() && open_file_itself(&path("link")).is_err());
+        assert_eq!(
+            [kind("pipe"), kind("")],
+            [
+                Err(io::ErrorKind::InvalidInput),
+                Err(io::ErrorKind::InvalidInput)
+            ]
+        );
+        assert!(
+            open_file_itself(&path("file")).is_ok() && open_file_itself(&path("link")).is_err()
+        );
         assert_eq!(kind("absent"), Err(io::ErrorKind::NotFound));
     }
 
@@ -144,7 +194,11 @@ mod tests {
         assert_eq!(read_file(&path, 5).unwrap(), b"12345");
         let error = read_file(&path, 4).unwrap_err();
         assert!(matches!(error, ReadError::TooLarge { path: found, limit: 4 } if found == path));
-        assert!(read_file(&directory.path().join("absent"), 5).unwrap_err().is_not_found());
+        assert!(
+            read_file(&directory.path().join("absent"), 5)
+                .unwrap_err()
+                .is_not_found()
+        );
     }
 
     #[test]
@@ -161,12 +215,27 @@ mod tests {
         let read = |path: &Path| String::from_utf8(read_given(path, 10_000).unwrap()).unwrap();
         assert!(read(&path("plain")) == text && read(&path("gz")) == text.repeat(2));
         assert_eq!(read(&path("short")), "ab");
-        assert!(matches!(read_given(&path("gz"), 9_999), Err(ReadError::TooLarge { .. })));
+        assert!(matches!(
+            read_given(&path("gz"), 9_999),
+            Err(ReadError::TooLarge { .. })
+        ));
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(b"from a pipe").unwrap();
         drop(writer);
-        assert_eq!(read(Path::new(&format!("/dev/fd/{}", reader.as_raw_fd()))), "from a pipe");
-        assert!(std::process::Command::new("mkfifo").arg(path("pipe")).status().unwrap().success());
-        assert_eq!(open_given(&path("pipe")).err().map(|error| error.kind()), Some(io::ErrorKind::InvalidInput));
+        assert_eq!(
+            read(Path::new(&format!("/dev/fd/{}", reader.as_raw_fd()))),
+            "from a pipe"
+        );
+        assert!(
+            std::process::Command::new("mkfifo")
+                .arg(path("pipe"))
+                .status()
+                .unwrap()
+                .success()
+        );
+        assert_eq!(
+            open_given(&path("pipe")).err().map(|error| error.kind()),
+            Some(io::ErrorKind::InvalidInput)
+        );
     }
 }

@@ -46,7 +46,9 @@ mod tests {
         let text = "abcdbcdecdefdefgefghfghighijhijkijkljklmklmnlmnomnopnopq";
         let expected = "248d6a61d20638b8e5c026930c3e6039a33ce45964ff2167f6ecedd419db06c1";
         let mut parts = Sha256::default();
-        text.as_bytes().chunks(9).for_each(|part| parts.update(part));
+        text.as_bytes()
+            .chunks(9)
+            .for_each(|part| parts.update(part));
         assert_eq!([sha256(text), parts.finish()], [expected; 2]);
     }
 }

@@ -55,11 +55,26 @@ impl Staging {
     pub(super) fn begin(mut root: Root) -> Result<Staging, Error> {
         let stage = root.disk.create_temp_dir(&root.directory, STAGE_PREFIX)?;
         let made = root.disk.create_dir(At::new(&stage, "new"));
-        let made = made.and_then(|new| root.disk.set_mode(At::new(&stage, "new"), ROOT_MODE).map(|()| new));
+        let made = made.and_then(|new| {
+            root.disk
+                .set_mode(At::new(&stage, "new"), ROOT_MODE)
+                .map(|()| new)
+        });
         // The error that led here matters more; what is left is removed by the next command.
-        let new = made.inspect_err(|_| _ = root.disk.remove_tree(At::new(&root.directory, stage.name())))?;
+        let new = made.inspect_err(|_| {
+            _ = root
+                .disk
+                .remove_tree(At::new(&root.directory, stage.name()))
+        })?;
         let new = NewTree::new(new, root.owner);
-        Ok(Staging { root, stage, new, staying: Vec::new(), entries: Vec::new(), decided: false })
+        Ok(Staging {
+            root,
+            stage,
+            new,
+            staying: Vec::new(),
+            entries: Vec::new(),
+            decided: false,
+        })
     }
 
     /// The output directory.
@@ -86,13 +101,21 @@ impl Staging {
     /// `path` is relative to the output directory; its first part is the entry that will be replaced.
     pub fn create_dir(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<(), Error> {
         self.enter(path.as_ref())?;
-        self.new.create_dir(&mut self.root.disk, path.as_ref(), mode)
+        self.new
+            .create_dir(&mut self.root.disk, path.as_ref(), mode)
     }
 
     /// Writes a file, of exactly this mode. As for `path`, see [`Staging::create_dir`].
-    pub fn write_file(&mut self, path: impl AsRef<Path>, bytes: &[u8], mode: u32) -> Result<(), Error> {
+    pub fn write_file(
+        &mut self,
+        path: impl AsRef<Path>,
+        bytes: &[u8],
+        mode: u32,
+    ) -> Result<(), Error> {
         self.enter(path.as_ref())?;
-        self.new.write_file(&mut self.root.disk, path.as_ref(), bytes, mode).map(drop)
+        self.new
+            .write_file(&mut self.root.disk, path.as_ref(), bytes, mode)
+            .map(drop)
     }
 
     /// Makes a file that the caller writes, and whose mode and owner it sets at the end. As for `path`, see
@@ -104,11 +127,20 @@ impl Staging {
     }
 
     /// Creates a symbolic link. It belongs to the owner of the whole stage if there is one, and otherwise to `owner`.
-    pub(crate) fn create_symlink(&mut self, path: &Path, target: &Path, owner: Option<Owner>) -> Result<(), Error> {
+    pub(crate) fn create_symlink(
+        &mut self,
+        path: &Path,
+        target: &Path,
+        owner: Option<Owner>,
+    ) -> Result<(), Error> {
         self.enter(path)?;
         let (directory, name) = self.new.top().parent_of(path)?;
-        self.root.disk.create_symlink(At::new(&directory, name), target)?;
-        self.root.disk.set_owner(At::new(&directory, name), self.root.owner.or(owner))
+        self.root
+            .disk
+            .create_symlink(At::new(&directory, name), target)?;
+        self.root
+            .disk
+            .set_owner(At::new(&directory, name), self.root.owner.or(owner))
     }
 
     /// Makes the commit remove the entry `name`, which is then kept like a replaced entry. The entry need not exist.
@@ -116,7 +148,11 @@ impl Staging {
         let name = self.entry_name(Path::new(name))?;
         let old_inode = self.root.inode_after(&name)?;
         if old_inode.is_some() {
-            self.entries.push(StagedEntry { name, old_inode, is_removal: true });
+            self.entries.push(StagedEntry {
+                name,
+                old_inode,
+                is_removal: true,
+            });
         }
         Ok(())
     }
@@ -127,7 +163,9 @@ impl Staging {
         let current = self.root.path_after(name);
         let target = std::path::absolute(&current).map_err(IoError::when("resolving", &current))?;
         let (directory, last) = self.new.top().parent_of(Path::new(name))?;
-        self.root.disk.create_symlink(At::new(&directory, last), &target)
+        self.root
+            .disk
+            .create_symlink(At::new(&directory, last), &target)
     }
 
     /// Returns the names of the entries that the commit will replace, create or remove.
@@ -144,11 +182,21 @@ impl Staging {
     /// stage, even if somebody renames the directory.
     pub fn held(&self, path: impl AsRef<Path>) -> PathBuf {
         // proc(5) /proc/pid/fd: the link leads to the directory itself.
-        let by_handle = PathBuf::from(format!("/proc/self/fd/{}", self.new.top().as_fd().as_raw_fd()));
-        let is_there = by_handle
-            .metadata()
-            .is_ok_and(|metadata| self.new.top().id().is_ok_and(|id| id == (metadata.dev(), metadata.ino())));
-        if is_there { by_handle.join(path) } else { self.staged(path) }
+        let by_handle = PathBuf::from(format!(
+            "/proc/self/fd/{}",
+            self.new.top().as_fd().as_raw_fd()
+        ));
+        let is_there = by_handle.metadata().is_ok_and(|metadata| {
+            self.new
+                .top()
+                .id()
+                .is_ok_and(|id| id == (metadata.dev(), metadata.ino()))
+        });
+        if is_there {
+            by_handle.join(path)
+        } else {
+            self.staged(path)
+        }
     }
 
     /// Sets exactly this mode, and the owner of all that is staged.
@@ -167,17 +215,39 @@ impl Staging {
     }
 
     /// Sets the mode and the owner of what is replaced.
-    pub(crate) fn copy_attributes(&mut self, path: impl AsRef<Path>, like: &Metadata) -> Result<(), Error> {
-        self.change_attributes(path.as_ref(), like.mode(), Some(Owner { uid: like.uid(), gid: like.gid() }))
+    pub(crate) fn copy_attributes(
+        &mut self,
+        path: impl AsRef<Path>,
+        like: &Metadata,
+    ) -> Result<(), Error> {
+        self.change_attributes(
+            path.as_ref(),
+            like.mode(),
+            Some(Owner {
+                uid: like.uid(),
+                gid: like.gid(),
+            }),
+        )
     }
 
     /// Sets the owner where it is another, and the mode: not everybody may set what is so already.
-    fn change_attributes(&mut self, path: &Path, mode: u32, owner: Option<Owner>) -> Result<(), Error> {
+    fn change_attributes(
+        &mut self,
+        path: &Path,
+        mode: u32,
+        owner: Option<Owner>,
+    ) -> Result<(), Error> {
         self.enter(path)?;
         let (directory, name) = self.new.top().parent_of(path)?;
-        let now = directory.look_at(name)?.map(|it| Owner { uid: it.st_uid, gid: it.st_gid });
+        let now = directory.look_at(name)?.map(|it| Owner {
+            uid: it.st_uid,
+            gid: it.st_gid,
+        });
         // The owner first: changing it may clear bits of the mode.
-        self.root.disk.set_owner(At::new(&directory, name), owner.filter(|owner| now != Some(*owner)))?;
+        self.root.disk.set_owner(
+            At::new(&directory, name),
+            owner.filter(|owner| now != Some(*owner)),
+        )?;
         self.root.disk.set_mode(At::new(&directory, name), mode)
     }
 
@@ -185,7 +255,10 @@ impl Staging {
     ///
     /// Before anything is moved `hold` is called: it locks the stores in what will move, or returns an error, and then
     /// nothing is decided. What it locks must stay locked until this returns.
-    pub fn commit<E: From<Error>>(self, hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>) -> Result<Committed, E> {
+    pub fn commit<E: From<Error>>(
+        self,
+        hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>,
+    ) -> Result<Committed, E> {
         self.commit_with_record(hold, |_| Ok(None))
     }
 
@@ -207,11 +280,21 @@ impl Staging {
         let journal = self.decide()?;
         let swap = Swap::new(&self.root.directory, &self.stage, &journal);
         let settled = swap.settle(&mut self.root.disk);
-        if let Ok(Settled { undone: Some(cause), .. }) = settled {
-            return Err(Error::Undone { cause: Box::new(cause) }.into());
+        if let Ok(Settled {
+            undone: Some(cause),
+            ..
+        }) = settled
+        {
+            return Err(Error::Undone {
+                cause: Box::new(cause),
+            }
+            .into());
         }
         self.root.created.clear();
-        Ok(Committed { replaced: settled?.replaced, recovered })
+        Ok(Committed {
+            replaced: settled?.replaced,
+            recovered,
+        })
     }
 
     /// Registers the entry that `path` belongs to.
@@ -219,7 +302,11 @@ impl Staging {
         let name = self.entry_name(path)?;
         if !self.entries.iter().rev().any(|entry| entry.name == name) {
             let old_inode = self.root.inode_after(&name)?;
-            self.entries.push(StagedEntry { name, old_inode, is_removal: false });
+            self.entries.push(StagedEntry {
+                name,
+                old_inode,
+                is_removal: false,
+            });
         }
         Ok(())
     }
@@ -227,11 +314,18 @@ impl Staging {
     /// Returns the name of the entry that `path` belongs to: its first component, or its first two in a directory that stays.
     fn entry_name(&self, path: &Path) -> Result<String, Error> {
         let is_in_staying = self.staying.iter().any(|name| path.starts_with(name));
-        let entry: PathBuf = path.components().take(if is_in_staying { 2 } else { 1 }).collect();
-        let is_below_root = path.components().all(|part| matches!(part, Component::Normal(_)));
+        let entry: PathBuf = path
+            .components()
+            .take(if is_in_staying { 2 } else { 1 })
+            .collect();
+        let is_below_root = path
+            .components()
+            .all(|part| matches!(part, Component::Normal(_)));
         match entry.to_str() {
             Some(name) if is_below_root && !name.is_empty() => Ok(name.to_owned()),
-            _ => Err(IoError::when("staging", path)(std::io::ErrorKind::InvalidInput.into()).into()),
+            _ => {
+                Err(IoError::when("staging", path)(std::io::ErrorKind::InvalidInput.into()).into())
+            }
         }
     }
 
@@ -272,16 +366,29 @@ impl Staging {
     /// Identifies the old and the new version of each entry, and fails if one has changed since it was staged.
     fn journal_entries(&self) -> Result<Vec<Entry>, Error> {
         let mut entries = Vec::new();
-        for StagedEntry { name, old_inode, is_removal } in &self.entries {
+        for StagedEntry {
+            name,
+            old_inode,
+            is_removal,
+        } in &self.entries
+        {
             let new = identity_below(self.new.top(), name)?;
             if new.is_none() != *is_removal {
-                return Err(Error::Changed { path: self.staged(name) });
+                return Err(Error::Changed {
+                    path: self.staged(name),
+                });
             }
             let old = identity_below(&self.root.directory, name)?;
             if old.as_ref().map(|old| old.inode) != *old_inode {
-                return Err(Error::Changed { path: self.root.path().join(name) });
+                return Err(Error::Changed {
+                    path: self.root.path().join(name),
+                });
             }
-            entries.push(Entry { name: name.clone(), new, old });
+            entries.push(Entry {
+                name: name.clone(),
+                new,
+                old,
+            });
         }
         Ok(entries)
     }
@@ -290,7 +397,9 @@ impl Staging {
 /// Returns the identity of the entry `name` below `top`, if the entry exists.
 fn identity_below(top: &Directory, name: &str) -> Result<Option<Identity>, Error> {
     let Ok((directory, last)) = top.parent_of(Path::new(name)) else {
-        return Err(Error::Changed { path: top.path().join(name) });
+        return Err(Error::Changed {
+            path: top.path().join(name),
+        });
     };
     Identity::of(At::new(&directory, last))
 }
@@ -299,7 +408,10 @@ impl Drop for Staging {
     fn drop(&mut self) {
         if !self.decided {
             // The error that led here matters more; what is left is removed by the next command.
-            let _ = self.root.disk.remove_tree(At::new(&self.root.directory, self.stage.name()));
+            let _ = self
+                .root
+                .disk
+                .remove_tree(At::new(&self.root.directory, self.stage.name()));
         }
     }
 }

@@ -59,7 +59,11 @@ impl Side {
 
 impl<'a> Swap<'a> {
     pub(super) fn new(root: &'a Directory, stage: &'a Directory, journal: &'a Journal) -> Swap<'a> {
-        Swap { root, stage, journal }
+        Swap {
+            root,
+            stage,
+            journal,
+        }
     }
 
     /// Finishes the replacement from wherever it is, or undoes it.
@@ -71,7 +75,10 @@ impl<'a> Swap<'a> {
             Direction::Finish => self.finish(disk),
             Direction::Undo => Err(self.obstacle()?),
         };
-        let unfinished = |cause| Error::Unfinished { stage: self.stage.path().to_owned(), cause: Box::new(cause) };
+        let unfinished = |cause| Error::Unfinished {
+            stage: self.stage.path().to_owned(),
+            cause: Box::new(cause),
+        };
         let undone = match finished {
             Ok(()) => None,
             Err(cause) => match self.undo(disk) {
@@ -79,8 +86,15 @@ impl<'a> Swap<'a> {
                 Err(_) => return Err(unfinished(cause)),
             },
         };
-        let direction = if undone.is_some() { Direction::Undo } else { Direction::Finish };
-        match self.retire(disk, direction).and_then(|replaced| self.clear(disk).map(|()| replaced)) {
+        let direction = if undone.is_some() {
+            Direction::Undo
+        } else {
+            Direction::Finish
+        };
+        match self
+            .retire(disk, direction)
+            .and_then(|replaced| self.clear(disk).map(|()| replaced))
+        {
             Ok(replaced) => Ok(Settled { replaced, undone }),
             Err(error) => Err(unfinished(undone.unwrap_or(error))),
         }
@@ -112,11 +126,17 @@ impl<'a> Swap<'a> {
 
     /// Present path of the entry that will be called `name` after this, before anything is moved.
     pub(super) fn path_after(&self, name: &str, direction: Direction) -> Option<PathBuf> {
-        let entry = self.journal.entries.iter().find(|entry| entry.name == name)?;
+        let entry = self
+            .journal
+            .entries
+            .iter()
+            .find(|entry| entry.name == name)?;
         let found = self.whereabouts(entry).ok()?;
         let staged = |side| self.staged(side, name);
         Some(match (direction, found.holder()) {
-            (Direction::Finish, _) if entry.new.is_none() && found.kept.is_some() => self.root.path().join(name),
+            (Direction::Finish, _) if entry.new.is_none() && found.kept.is_some() => {
+                self.root.path().join(name)
+            }
             (Direction::Finish, Holder::New) => self.root.path().join(name),
             (Direction::Finish, _) => staged(Side::New),
             (Direction::Undo, _) if found.is_exchanged() => staged(Side::New),
@@ -132,14 +152,19 @@ impl<'a> Swap<'a> {
     }
 
     fn finish(&self, disk: &mut Disk) -> Result<(), Error> {
-        self.journal.entries.iter().try_for_each(|entry| self.finish_entry(disk, entry))?;
+        self.journal
+            .entries
+            .iter()
+            .try_for_each(|entry| self.finish_entry(disk, entry))?;
         self.sync(disk)
     }
 
     fn finish_entry(&self, disk: &mut Disk, entry: &Entry) -> Result<(), Error> {
         let found = self.whereabouts(entry)?;
         if !found.can_finish() {
-            return Err(Error::Changed { path: self.root.path().join(&entry.name) });
+            return Err(Error::Changed {
+                path: self.root.path().join(&entry.name),
+            });
         }
         if entry.new.is_none() {
             return self.finish_removal(disk, entry, &found);
@@ -149,9 +174,12 @@ impl<'a> Swap<'a> {
         }
         let [new, old] = [Side::New, Side::Old].map(|side| self.room(disk, side, entry));
         let (new, place, old) = (new?, self.place(entry)?, old?);
-        let [staged, place, kept] = [&new, &place, &old].map(|directory| At::new(directory, entry.last_name()));
+        let [staged, place, kept] =
+            [&new, &place, &old].map(|directory| At::new(directory, entry.last_name()));
         match found.holder() {
-            Holder::Old if disk.exchange(staged, place).map_err(immovable)? => disk.rename_new(staged, kept),
+            Holder::Old if disk.exchange(staged, place).map_err(immovable)? => {
+                disk.rename_new(staged, kept)
+            }
             Holder::Old => {
                 disk.rename_new(place, kept).map_err(immovable)?;
                 disk.rename_new(staged, place)
@@ -162,21 +190,36 @@ impl<'a> Swap<'a> {
     }
 
     /// Moves an entry that has no new version to `old/`, unless that has happened already.
-    fn finish_removal(&self, disk: &mut Disk, entry: &Entry, found: &Whereabouts) -> Result<(), Error> {
+    fn finish_removal(
+        &self,
+        disk: &mut Disk,
+        entry: &Entry,
+        found: &Whereabouts,
+    ) -> Result<(), Error> {
         if found.kept.is_some() || found.place.is_none() {
             return Ok(());
         }
         let place = self.place(entry)?;
         let old = self.room(disk, Side::Old, entry)?;
-        disk.rename_new(At::new(&place, entry.last_name()), At::new(&old, entry.last_name())).map_err(immovable)
+        disk.rename_new(
+            At::new(&place, entry.last_name()),
+            At::new(&old, entry.last_name()),
+        )
+        .map_err(immovable)
     }
 
     fn undo(&self, disk: &mut Disk) -> Result<(), Error> {
         // All or nothing here, too.
         if let Some(entry) = self.first(|found| !found.can_undo())? {
-            return Err(Error::Changed { path: self.root.path().join(&entry.name) });
+            return Err(Error::Changed {
+                path: self.root.path().join(&entry.name),
+            });
         }
-        self.journal.entries.iter().rev().try_for_each(|entry| self.undo_entry(disk, entry))?;
+        self.journal
+            .entries
+            .iter()
+            .rev()
+            .try_for_each(|entry| self.undo_entry(disk, entry))?;
         self.sync(disk)
     }
 
@@ -195,11 +238,20 @@ impl<'a> Swap<'a> {
             disk.rename_new(At::new(&new, name), At::new(&old, name))?;
         }
         if let Some(seen) = found.place {
-            let is_as_staged = is_new && seen.is_unchanged && (found.staged.is_none() || found.is_exchanged());
-            let room = if is_as_staged { new } else { self.room(disk, Side::Aside, entry)? };
+            let is_as_staged =
+                is_new && seen.is_unchanged && (found.staged.is_none() || found.is_exchanged());
+            let room = if is_as_staged {
+                new
+            } else {
+                self.room(disk, Side::Aside, entry)?
+            };
             disk.rename_new(place, At::new(&room, name))?;
         }
-        if returns { disk.rename_new(At::new(&old, name), place) } else { Ok(()) }
+        if returns {
+            disk.rename_new(At::new(&old, name), place)
+        } else {
+            Ok(())
+        }
     }
 
     /// The error that names the obstacle to finishing it.
@@ -233,14 +285,25 @@ impl<'a> Swap<'a> {
     }
 
     /// Renames one side of the stage to a `.replaced-*` directory, or removes it if it holds only empty directories.
-    fn retire_side(&self, disk: &mut Disk, side: Side, direction: Direction) -> Result<Option<PathBuf>, Error> {
-        let Some(directory) = find(self.stage, side.name())? else { return Ok(None) };
+    fn retire_side(
+        &self,
+        disk: &mut Disk,
+        side: Side,
+        direction: Direction,
+    ) -> Result<Option<PathBuf>, Error> {
+        let Some(directory) = find(self.stage, side.name())? else {
+            return Ok(None);
+        };
         let mut has_record = false;
         let mut has_entries = false;
         for (name, _) in directory.entries()? {
             if name == RECORD_FILE {
                 has_record = true;
-            } else if directory.child(&name).and_then(|entry| entry.is_empty()).unwrap_or(false) {
+            } else if directory
+                .child(&name)
+                .and_then(|entry| entry.is_empty())
+                .unwrap_or(false)
+            {
                 disk.remove_dir(At::new(&directory, &name))?;
             } else {
                 has_entries = true;
@@ -286,20 +349,31 @@ impl<'a> Swap<'a> {
     fn clear(&self, disk: &mut Disk) -> Result<(), Error> {
         disk.remove_file(At::new(self.stage, JOURNAL))?;
         // Should the journal come back, or the stage stay, then the next command deals with it and nothing is half.
-        let _ = disk.sync_directory(self.stage).and_then(|()| disk.remove_tree(At::new(self.root, self.stage.name())));
+        let _ = disk
+            .sync_directory(self.stage)
+            .and_then(|()| disk.remove_tree(At::new(self.root, self.stage.name())));
         Ok(())
     }
 
     fn sync(&self, disk: &mut Disk) -> Result<(), Error> {
-        let mut within: Vec<PathBuf> =
-            self.journal.entries.iter().filter_map(|entry| Some(entry.directory()?.into())).collect();
+        let mut within: Vec<PathBuf> = self
+            .journal
+            .entries
+            .iter()
+            .filter_map(|entry| Some(entry.directory()?.into()))
+            .collect();
         within.dedup();
         disk.sync_all(self.root, &within)?;
         let mut staged = Vec::new();
         for side in [Side::New, Side::Old, Side::Aside] {
             if let Some(directory) = find(self.stage, side.name())? {
                 let is_there = |name: &&PathBuf| directory.child(name.as_path()).is_ok();
-                staged.extend(within.iter().filter(is_there).map(|name| Path::new(side.name()).join(name)));
+                staged.extend(
+                    within
+                        .iter()
+                        .filter(is_there)
+                        .map(|name| Path::new(side.name()).join(name)),
+                );
                 staged.push(side.name().into());
             }
         }
@@ -314,19 +388,34 @@ impl<'a> Swap<'a> {
             Some(side) => holding(side, entry)?.map_or(Ok(None), identity),
             None => Ok(None),
         };
-        Ok(Whereabouts::new(entry, [staged(Side::New)?, identity(self.place(entry)?)?, staged(Side::Old)?]))
+        Ok(Whereabouts::new(
+            entry,
+            [
+                staged(Side::New)?,
+                identity(self.place(entry)?)?,
+                staged(Side::Old)?,
+            ],
+        ))
     }
 
     /// The directory in which the entry has its place.
     fn place(&self, entry: &Entry) -> Result<Directory, Error> {
-        let missing = || altered(self.stage.path(), vec![self.root.path().join(entry.directory().unwrap_or_default())]);
+        let missing = || {
+            altered(
+                self.stage.path(),
+                vec![self.root.path().join(entry.directory().unwrap_or_default())],
+            )
+        };
         holding(self.root.try_clone()?, entry)?.ok_or_else(missing)
     }
 
     /// The directory for the entry on a side of the stage, which is made where it is missing.
     fn room(&self, disk: &mut Disk, side: Side, entry: &Entry) -> Result<Directory, Error> {
         let side = make(disk, self.stage, side.name())?;
-        entry.directory().into_iter().try_fold(side, |side, name| make(disk, &side, name))
+        entry
+            .directory()
+            .into_iter()
+            .try_fold(side, |side, name| make(disk, &side, name))
     }
 }
 
@@ -351,7 +440,10 @@ fn make(disk: &mut Disk, parent: &Directory, name: &str) -> Result<Directory, Er
 fn find(parent: &Directory, name: &str) -> Result<Option<Directory>, Error> {
     match parent.child(name) {
         Err(error)
-            if matches!(Errno::from_io_error(&error.source), Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)) =>
+            if matches!(
+                Errno::from_io_error(&error.source),
+                Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)
+            ) =>
         {
             Ok(None)
         }
@@ -361,7 +453,9 @@ fn find(parent: &Directory, name: &str) -> Result<Option<Directory>, Error> {
 
 /// The error of a rename, made specific where the entry can't be moved.
 fn immovable(error: Error) -> Error {
-    let Error::Io(IoError { path, source, .. }) = &error else { return error };
+    let Error::Io(IoError { path, source, .. }) = &error else {
+        return error;
+    };
     match Errno::from_io_error(source) {
         Some(Errno::BUSY) => Error::MountPoint { path: path.clone() },
         Some(Errno::XDEV) => Error::Immovable { path: path.clone() },

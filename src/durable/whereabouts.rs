@@ -59,16 +59,41 @@ pub(super) enum Holder {
 
 impl Seen {
     pub(super) fn new(entry: &Entry, found: &Identity) -> Seen {
-        let has_new = entry.new.as_ref().is_some_and(|new| found.has_contents_of(new));
-        let has_old = entry.old.as_ref().is_some_and(|old| found.has_contents_of(old));
+        let has_new = entry
+            .new
+            .as_ref()
+            .is_some_and(|new| found.has_contents_of(new));
+        let has_old = entry
+            .old
+            .as_ref()
+            .is_some_and(|old| found.has_contents_of(old));
         let (is_new, is_old) = match (has_new, has_old) {
             (true, false) | (false, true) => (has_new, has_old),
             // Both or neither: the inode decides, unless this is a copy.
-            _ if entry.new.as_ref().is_some_and(|new| new.inode == found.inode) => (true, false),
-            _ if entry.old.as_ref().is_some_and(|old| old.inode == found.inode) => (false, true),
-            _ => (has_new && found.written_ns.is_none(), has_old && found.written_ns.is_none()),
+            _ if entry
+                .new
+                .as_ref()
+                .is_some_and(|new| new.inode == found.inode) =>
+            {
+                (true, false)
+            }
+            _ if entry
+                .old
+                .as_ref()
+                .is_some_and(|old| old.inode == found.inode) =>
+            {
+                (false, true)
+            }
+            _ => (
+                has_new && found.written_ns.is_none(),
+                has_old && found.written_ns.is_none(),
+            ),
         };
-        Seen { is_new, is_old, is_unchanged: has_new || has_old }
+        Seen {
+            is_new,
+            is_old,
+            is_unchanged: has_new || has_old,
+        }
     }
 }
 
@@ -89,7 +114,9 @@ impl Whereabouts {
         match self.place {
             None => Holder::Nobody,
             Some(place) if place.is_new && !self.is_staged() => Holder::New,
-            Some(place) if place.is_old && !self.is_exchanged() && self.kept.is_none() => Holder::Old,
+            Some(place) if place.is_old && !self.is_exchanged() && self.kept.is_none() => {
+                Holder::Old
+            }
             Some(_) => Holder::Other,
         }
     }
@@ -101,7 +128,8 @@ impl Whereabouts {
 
     /// Whether the old one is in `new/`, by an exchange.
     pub(super) fn is_exchanged(&self) -> bool {
-        self.staged.is_some_and(|staged| staged.is_old && !staged.is_new)
+        self.staged
+            .is_some_and(|staged| staged.is_old && !staged.is_new)
     }
 
     /// Whether the new one is in its place, or can be moved there.
@@ -158,7 +186,12 @@ mod tests {
 
     /// `n` is the new one and `o` the old one, as capitals when they were changed since; `f` is something else.
     fn identity(letter: char) -> Option<Identity> {
-        let written = |inode, written_ns| Identity { inode, file_count: 2, total_len: 3, written_ns: Some(written_ns) };
+        let written = |inode, written_ns| Identity {
+            inode,
+            file_count: 2,
+            total_len: 3,
+            written_ns: Some(written_ns),
+        };
         match letter {
             'n' => Some(written(1, 10)),
             'N' => Some(written(1, 11)),
@@ -171,8 +204,13 @@ mod tests {
 
     #[test]
     fn where_things_are_says_which_ways_are_open() {
-        let (finish, undo, either, neither) = ((true, false), (false, true), (true, true), (false, false));
-        let entry = Entry { name: "a".to_owned(), new: identity('n'), old: identity('o') };
+        let (finish, undo, either, neither) =
+            ((true, false), (false, true), (true, true), (false, false));
+        let entry = Entry {
+            name: "a".to_owned(),
+            new: identity('n'),
+            old: identity('o'),
+        };
         // In `new/`, in its place, in `old/`.
         for (places, expected) in [
             // Without interference.
@@ -206,7 +244,11 @@ mod tests {
 
     #[test]
     fn a_removal_neither_moves_nor_overwrites_an_entry_that_was_used_since() {
-        let entry = Entry { name: "a".to_owned(), new: None, old: identity('o') };
+        let entry = Entry {
+            name: "a".to_owned(),
+            new: None,
+            old: identity('o'),
+        };
         // In its place, in `old/`, whether it can be finished, whether it can be undone.
         for (place, kept, can_finish, can_undo) in [
             ('o', '-', true, true),
@@ -218,7 +260,11 @@ mod tests {
             ('-', '-', true, false),
         ] {
             let found = Whereabouts::new(&entry, [None, identity(place), identity(kept)]);
-            assert_eq!((found.can_finish(), found.can_undo()), (can_finish, can_undo), "{place}{kept}");
+            assert_eq!(
+                (found.can_finish(), found.can_undo()),
+                (can_finish, can_undo),
+                "{place}{kept}"
+            );
         }
     }
 }

@@ -25,16 +25,28 @@ pub(super) fn pack(
     directory: Option<(&str, &Path)>,
     files: Files<'_>,
 ) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, Error> {
-    let mut packer = Packer { tar: tar::Builder::new(tempfile::tempfile().map_err(spool)?), owner };
+    let mut packer = Packer {
+        tar: tar::Builder::new(tempfile::tempfile().map_err(spool)?),
+        owner,
+    };
     directory.map_or(Ok(()), |(path, from)| packer.add_directory(path, from))?;
     for (path, bytes) in files {
-        packer.add(path, (EntryType::Regular, 0o755), bytes.len() as u64, *bytes)?;
+        packer.add(
+            path,
+            (EntryType::Regular, 0o755),
+            bytes.len() as u64,
+            *bytes,
+        )?;
     }
     let mut file = packer.tar.into_inner().map_err(spool)?;
     file.rewind().map_err(spool)?;
     Ok(stream::iter(std::iter::from_fn(move || {
         let mut chunk = Vec::new();
-        (&file).take(CHUNK).read_to_end(&mut chunk).map(|len| (len > 0).then(|| chunk.into())).transpose()
+        (&file)
+            .take(CHUNK)
+            .read_to_end(&mut chunk)
+            .map(|len| (len > 0).then(|| chunk.into()))
+            .transpose()
     })))
 }
 
@@ -44,18 +56,31 @@ struct Packer {
 }
 
 impl Packer {
-    fn add(&mut self, path: &str, (kind, mode): (EntryType, u32), len: u64, data: impl Read) -> Result<(), Error> {
+    fn add(
+        &mut self,
+        path: &str,
+        (kind, mode): (EntryType, u32),
+        len: u64,
+        data: impl Read,
+    ) -> Result<(), Error> {
         let mut header = tar::Header::new_gnu();
         header.set_entry_type(kind);
         header.set_mode(mode);
         header.set_uid(self.owner.0);
         header.set_gid(self.owner.1);
         header.set_size(len);
-        self.tar.append_data(&mut header, path, data.take(len)).map_err(spool)
+        self.tar
+            .append_data(&mut header, path, data.take(len))
+            .map_err(spool)
     }
 
     fn add_directory(&mut self, path: &str, from: &Path) -> Result<(), Error> {
-        self.add(&format!("{path}/"), (EntryType::Directory, DIR_MODE), 0, io::empty())?;
+        self.add(
+            &format!("{path}/"),
+            (EntryType::Directory, DIR_MODE),
+            0,
+            io::empty(),
+        )?;
         let fail = IoError::when("reading", from);
         for entry in std::fs::read_dir(from).map_err(&fail)? {
             let entry = entry.map_err(&fail)?;
@@ -64,7 +89,8 @@ impl Packer {
             if metadata.is_dir() {
                 self.add_directory(&name, &entry.path())?;
             } else if metadata.is_file() {
-                let file = File::open(entry.path()).map_err(IoError::when("reading", &entry.path()))?;
+                let file =
+                    File::open(entry.path()).map_err(IoError::when("reading", &entry.path()))?;
                 self.add(&name, (EntryType::Regular, FILE_MODE), metadata.len(), file)?;
             }
         }
@@ -73,7 +99,10 @@ impl Packer {
 }
 
 /// Unpacks an archive that a daemon sends into `to`, without its outermost directory.
-pub(super) async fn unpack(chunks: impl Stream<Item = Result<Bytes, Error>>, to: &Path) -> Result<(), Error> {
+pub(super) async fn unpack(
+    chunks: impl Stream<Item = Result<Bytes, Error>>,
+    to: &Path,
+) -> Result<(), Error> {
     let mut file = tempfile::tempfile().map_err(spool)?;
     let mut chunks = std::pin::pin!(chunks);
     while let Some(chunk) = chunks.try_next().await? {
@@ -84,11 +113,15 @@ pub(super) async fn unpack(chunks: impl Stream<Item = Result<Bytes, Error>>, to:
         let mut entry = entry.map_err(spool)?;
         let inner: PathBuf = entry.path().map_err(spool)?.components().skip(1).collect();
         let written = match entry.header().entry_type() {
-            _ if !inner.components().all(|part| matches!(part, Component::Normal(_))) => continue,
-            EntryType::Directory => std::fs::create_dir_all(to.join(inner)),
-            EntryType::Regular => {
-                File::create(to.join(inner)).and_then(|mut to| io::copy(&mut entry, &mut to).map(drop))
+            _ if !inner
+                .components()
+                .all(|part| matches!(part, Component::Normal(_))) =>
+            {
+                continue;
             }
+            EntryType::Directory => std::fs::create_dir_all(to.join(inner)),
+            EntryType::Regular => File::create(to.join(inner))
+                .and_then(|mut to| io::copy(&mut entry, &mut to).map(drop)),
             _ => continue,
         };
         written.map_err(IoError::when("unpacking to", to))?;
@@ -113,10 +146,18 @@ mod tests {
         std::fs::write(from.path().join("raft-log.db"), vec![7; 200_000]).unwrap();
         std::fs::write(snapshot.join("state.bin"), "state").unwrap();
         let long = "s".repeat(200);
-        let chunks = pack((1, 2), Some((&long, from.path())), &[]).unwrap().map_err(spool);
+        let chunks = pack((1, 2), Some((&long, from.path())), &[])
+            .unwrap()
+            .map_err(spool);
         let to = tempfile::tempdir().unwrap();
         unpack(chunks, to.path()).await.unwrap();
-        assert_eq!(std::fs::read(to.path().join("raft-log.db")).unwrap(), vec![7; 200_000]);
-        assert_eq!(std::fs::read(to.path().join("snapshots/2-5-1/state.bin")).unwrap(), b"state");
+        assert_eq!(
+            std::fs::read(to.path().join("raft-log.db")).unwrap(),
+            vec![7; 200_000]
+        );
+        assert_eq!(
+            std::fs::read(to.path().join("snapshots/2-5-1/state.bin")).unwrap(),
+            b"state"
+        );
     }
 }

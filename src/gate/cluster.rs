@@ -56,7 +56,13 @@ impl Cluster {
     /// A cluster without nodes.
     pub fn new(site: Site) -> Cluster {
         let (moments, by_address) = (Mutex::default(), Mutex::default());
-        Cluster { nodes: BTreeMap::new(), past: BTreeMap::new(), moments, by_address, site }
+        Cluster {
+            nodes: BTreeMap::new(),
+            past: BTreeMap::new(),
+            moments,
+            by_address,
+            site,
+        }
     }
 
     /// The network.
@@ -70,10 +76,19 @@ impl Cluster {
     }
 
     /// Starts node `id` of raft alone at [`Cluster::address`] on a copy of the state in `directory`.
-    pub async fn start(&mut self, image: &Image, id: &str, directory: &Path, flags: &[&str]) -> Result<(), Error> {
+    pub async fn start(
+        &mut self,
+        image: &Image,
+        id: &str,
+        directory: &Path,
+        flags: &[&str],
+    ) -> Result<(), Error> {
         let place = (id, (id, RAFT_PORT), Storage::Copy(directory));
-        let command = raft_arguments(id, place.1).into_iter().chain(flags.iter().map(ToString::to_string));
-        self.launch_each(image, vec![(place, command.collect())], &[]).await
+        let command = raft_arguments(id, place.1)
+            .into_iter()
+            .chain(flags.iter().map(ToString::to_string));
+        self.launch_each(image, vec![(place, command.collect())], &[])
+            .await
     }
 
     /// Makes nodes with these arguments and files, and starts them, all at the same time.
@@ -89,9 +104,22 @@ impl Cluster {
             started.push(async move {
                 // Without the leading slash: names in archives have none.
                 let path = format!("{}/{id}", &DATA[1..]);
-                let launch = Launch { image, command, host: Some(host), files, directory: Some((&path, storage)) };
-                let container = Container::start(&cluster.site, &cluster.site.next_name("node"), launch).await?;
-                cluster.note(id, Happened::Started { image: image.name.clone() });
+                let launch = Launch {
+                    image,
+                    command,
+                    host: Some(host),
+                    files,
+                    directory: Some((&path, storage)),
+                };
+                let container =
+                    Container::start(&cluster.site, &cluster.site.next_name("node"), launch)
+                        .await?;
+                cluster.note(
+                    id,
+                    Happened::Started {
+                        image: image.name.clone(),
+                    },
+                );
                 Ok::<_, Error>((id.to_owned(), container))
             });
         }
@@ -102,7 +130,11 @@ impl Cluster {
 
     /// Remembers what was just done.
     pub(super) fn note(&self, id: &str, what: Happened) {
-        let moment = Moment { time: jiff::Timestamp::now(), server: id.to_owned(), what };
+        let moment = Moment {
+            time: jiff::Timestamp::now(),
+            server: id.to_owned(),
+            what,
+        };
         locked(&self.moments).push(moment);
     }
 
@@ -135,7 +167,11 @@ impl Cluster {
         self.copy_out(id, directory).await?;
         let printed = self.lines(id).await?;
         self.past.insert(id.to_owned(), printed);
-        self.nodes.remove(id).ok_or_else(|| no_node(id))?.remove().await
+        self.nodes
+            .remove(id)
+            .ok_or_else(|| no_node(id))?
+            .remove()
+            .await
     }
 
     /// Lines that node `id` printed, in all containers that it had.
@@ -151,17 +187,32 @@ impl Cluster {
     async fn all_lines(&self) -> Result<Vec<(&str, Line)>, Error> {
         let printed = try_join_all(self.ids().into_iter().map(|id| self.lines(id))).await?;
         let of_node = |(id, lines): (_, Vec<Line>)| lines.into_iter().map(move |line| (id, line));
-        Ok(self.ids().into_iter().zip(printed).flat_map(of_node).collect())
+        Ok(self
+            .ids()
+            .into_iter()
+            .zip(printed)
+            .flat_map(of_node)
+            .collect())
     }
 
     /// Ids of the nodes that are there or were.
     fn ids(&self) -> BTreeSet<&str> {
-        self.nodes.keys().chain(self.past.keys()).map(String::as_str).collect()
+        self.nodes
+            .keys()
+            .chain(self.past.keys())
+            .map(String::as_str)
+            .collect()
     }
 
     /// Standard output of a node, where op-conductor's own log goes.
     pub async fn stdout(&self, id: &str) -> Result<String, Error> {
-        Ok(self.lines(id).await?.into_iter().filter(|line| !line.is_stderr).map(|line| line.text + "\n").collect())
+        Ok(self
+            .lines(id)
+            .await?
+            .into_iter()
+            .filter(|line| !line.is_stderr)
+            .map(|line| line.text + "\n")
+            .collect())
     }
 
     /// Asks all nodes to end; their state stays in their containers.
@@ -172,7 +223,9 @@ impl Cluster {
         }
         ids.sort();
         *locked(&self.by_address) = ids.into_iter().map(|(_, id)| id).collect();
-        try_join_all(self.nodes.keys().map(|id| self.stop(id))).await.map(drop)
+        try_join_all(self.nodes.keys().map(|id| self.stop(id)))
+            .await
+            .map(drop)
     }
 
     /// Starts all nodes again on what they left, in the order of their addresses: Docker gives each the lowest free one, so each gets its
@@ -206,7 +259,12 @@ impl Cluster {
     pub async fn restart(&self, id: &str) -> Result<(), Error> {
         let node = self.node(id)?;
         node.start_again().await?;
-        self.note(id, Happened::Started { image: node.image.clone() });
+        self.note(
+            id,
+            Happened::Started {
+                image: node.image.clone(),
+            },
+        );
         Ok(())
     }
 
@@ -225,7 +283,9 @@ impl Cluster {
             if start_count == 0 {
                 continue;
             }
-            let Some(code) = node.exit_code().await? else { continue };
+            let Some(code) = node.exit_code().await? else {
+                continue;
+            };
             let reason = self.exit_reason(id).await?;
             // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name server or to a client.
             let is_port_taken = reason.contains("address already in use");
@@ -235,7 +295,10 @@ impl Cluster {
             }
             let is_out_of_memory = node.state().await?.oom_killed == Some(true);
             if is_port_taken || is_out_of_memory || reason.contains("no space left on device") {
-                return Err(Error::NoRoom { node: id.clone(), said: reason });
+                return Err(Error::NoRoom {
+                    node: id.clone(),
+                    said: reason,
+                });
             }
             return Ok(Some((id.clone(), code)));
         }
@@ -277,7 +340,14 @@ impl Cluster {
             .rfind(|event| event.server == id && !matches!(event.what, Happened::Committed { .. }))
             .is_some_and(|event| event.what == Happened::Leader);
         if is_leader != was_leader {
-            self.note(id, if is_leader { Happened::Leader } else { Happened::Follower });
+            self.note(
+                id,
+                if is_leader {
+                    Happened::Leader
+                } else {
+                    Happened::Follower
+                },
+            );
         }
     }
 
@@ -288,23 +358,40 @@ impl Cluster {
 
     /// The nodes that became leader or candidate, in the order of time.
     pub async fn campaigns(&self) -> Result<Vec<Campaign>, Error> {
-        Ok(self.timeline().await?.into_iter().filter_map(campaign).collect())
+        Ok(self
+            .timeline()
+            .await?
+            .into_iter()
+            .filter_map(campaign)
+            .collect())
     }
 
     /// The nodes that became leader, in the order of time.
     pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
-        Ok(self.campaigns().await?.into_iter().filter(|campaign| campaign.leads).collect())
+        Ok(self
+            .campaigns()
+            .await?
+            .into_iter()
+            .filter(|campaign| campaign.leads)
+            .collect())
     }
 
     /// Waits until some node leads.
     pub async fn wait_for_leader(&self, timeout: Duration) -> Result<String, Error> {
-        Ok(wait_for("a leader", timeout, || async { Ok(self.leaders().await?.into_iter().next()) }).await?.node)
+        Ok(wait_for("a leader", timeout, || async {
+            Ok(self.leaders().await?.into_iter().next())
+        })
+        .await?
+        .node)
     }
 
     /// All that nodes of raft alone said so far, in the order of time.
     pub async fn events(&self) -> Result<Vec<Event>, Error> {
         let lines = self.all_lines().await?;
-        let mut events: Vec<Event> = lines.iter().filter_map(|(_, line)| Event::parse(&line.text)).collect();
+        let mut events: Vec<Event> = lines
+            .iter()
+            .filter_map(|(_, line)| Event::parse(&line.text))
+            .collect();
         events.sort_by_key(|event| event.time);
         Ok(events)
     }
@@ -317,7 +404,10 @@ impl Cluster {
         found: impl FnMut(&[Event]) -> Option<T>,
     ) -> Result<T, Error> {
         let found = Mutex::new(found);
-        wait_for(what, timeout, || async { self.events().await.map(|events| locked(&found)(&events)) }).await
+        wait_for(what, timeout, || async {
+            self.events().await.map(|events| locked(&found)(&events))
+        })
+        .await
     }
 
     /// Returns the log line that best explains why a node exited or misbehaved since its last start.
@@ -328,11 +418,23 @@ impl Cluster {
 
     /// Output of all nodes, for a person who wants to know why.
     pub async fn logs(&self) -> String {
-        join_all(self.ids().into_iter().map(|id| async move { shown(id, self.lines(id).await) })).await.concat()
+        join_all(
+            self.ids()
+                .into_iter()
+                .map(|id| async move { shown(id, self.lines(id).await) }),
+        )
+        .await
+        .concat()
     }
 
     /// Calls a node's control, or its RPC.
-    pub async fn call(&self, id: &str, method: &str, path: &str, body: &str) -> Result<Value, Error> {
+    pub async fn call(
+        &self,
+        id: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<Value, Error> {
         self.node(id)?.http(id, method, path, body).await
     }
 
@@ -346,9 +448,21 @@ impl Cluster {
 pub(super) fn raft_arguments(id: &str, (host, port): (&str, u16)) -> Vec<String> {
     let (bind, control) = (format!("0.0.0.0:{port}"), format!("0.0.0.0:{RPC_PORT}"));
     let address = format!("{host}:{port}");
-    ["node", "--id", id, "--dir", DATA, "--bind", &bind, "--advertise", &address, "--http", &control]
-        .map(str::to_owned)
-        .into()
+    [
+        "node",
+        "--id",
+        id,
+        "--dir",
+        DATA,
+        "--bind",
+        &bind,
+        "--advertise",
+        &address,
+        "--http",
+        &control,
+    ]
+    .map(str::to_owned)
+    .into()
 }
 
 /// Converts an event into a campaign, if the node became a candidate or the leader.
@@ -358,9 +472,15 @@ fn campaign(event: Moment) -> Option<Campaign> {
         Happened::Candidate => false,
         _ => return None,
     };
-    Some(Campaign { time: event.time, node: event.server, leads })
+    Some(Campaign {
+        time: event.time,
+        node: event.server,
+        leads,
+    })
 }
 
 pub(super) fn no_node(id: &str) -> Error {
-    Error::NotStarted { node: id.to_owned() }
+    Error::NotStarted {
+        node: id.to_owned(),
+    }
 }

@@ -66,16 +66,37 @@ impl Companion {
         let head = format!("{head:?}").to_lowercase();
         // Some releases count the blocks, and a chain's own rollup configuration says how many they expect.
         let listen = format!("--addr=0.0.0.0:{RPC_PORT}");
-        let command = [&listen, "--block-time=1s", "--head-file=/head.ssz", "--head", &head].map(str::to_owned).into();
+        let command = [
+            &listen,
+            "--block-time=1s",
+            "--head-file=/head.ssz",
+            "--head",
+            &head,
+        ]
+        .map(str::to_owned)
+        .into();
         let node = Container::serve(site, host, image, command, &[("head.ssz", payload)]).await?;
-        let started = || async { Ok(node.lines().await?.into_iter().find(|line| line.text.contains("\"started\""))) };
+        let started = || async {
+            Ok(node
+                .lines()
+                .await?
+                .into_iter()
+                .find(|line| line.text.contains("\"started\"")))
+        };
         wait_for(&format!("{host} to start"), START_TIMEOUT, started).await?;
-        Ok(Companion { node, client: None, peers: Vec::new() })
+        Ok(Companion {
+            node,
+            client: None,
+            peers: Vec::new(),
+        })
     }
 
     /// URLs of op-node and of the execution client.
     pub(super) fn urls(&self) -> [String; 2] {
-        [self.node.url(), self.client.as_ref().unwrap_or(&self.node).url()]
+        [
+            self.node.url(),
+            self.client.as_ref().unwrap_or(&self.node).url(),
+        ]
     }
 
     /// Calls of its op-conductor, in the order of time: a stub prints them, and op-node's log tells of some.
@@ -85,22 +106,34 @@ impl Companion {
 
     /// Whether it sequences: one that was killed while it did doesn't.
     pub(super) async fn is_sequencing(&self) -> Result<bool, Error> {
-        Ok(self.node.is_running().await? && self.node.call("admin_sequencerActive", &json!([])).await? == true)
+        Ok(self.node.is_running().await?
+            && self.node.call("admin_sequencerActive", &json!([])).await? == true)
     }
 }
 
 /// The call that a line of a stub has, or the start or stop of the sequencer that a line of op-node's log reports.
 /// (op-node/rollup/sequencing/sequencer.go forceStart, Stop)
-fn call(Line { time, text: line, .. }: &Line) -> Option<Call> {
+fn call(
+    Line {
+        time, text: line, ..
+    }: &Line,
+) -> Option<Call> {
     let event = match line {
         line if line.starts_with('{') => return serde_json::from_str(line).ok(),
         line if line.contains("Starting sequencing") => "admin_startSequencer",
         line if line.contains("Sequencer has been stopped") => "admin_stopSequencer",
         _ => return None,
     };
-    let head = line.split_once("head=").map(|(_, rest)| rest.trim_start_matches('"'));
+    let head = line
+        .split_once("head=")
+        .map(|(_, rest)| rest.trim_start_matches('"'));
     let hash = head.and_then(|head| head.get(..66)).map(str::to_owned);
-    Some(Call { time: *time, event: event.to_owned(), hash, result: Some("ok".to_owned()) })
+    Some(Call {
+        time: *time,
+        event: event.to_owned(),
+        hash,
+        result: Some("ok".to_owned()),
+    })
 }
 
 #[cfg(test)]
@@ -110,14 +143,29 @@ mod tests {
     /// Lines of op-node v1.19.0.
     #[test]
     fn op_node_s_log_says_who_sequences() {
-        let seen =
-            |text: &str| call(&Line { text: text.into(), ..Line::default() }).map(|call| (call.event, call.hash));
+        let seen = |text: &str| {
+            call(&Line {
+                text: text.into(),
+                ..Line::default()
+            })
+            .map(|call| (call.event, call.hash))
+        };
         let hash = format!("0x{}", "ab".repeat(32));
         let line = format!(
             "t=2026-11-23T05:28:41+0000 lvl=info msg=\"Starting sequencing on top of known pre-state\" head={hash}:17"
         );
-        assert_eq!(seen(&line), Some(("admin_startSequencer".to_owned(), Some(hash))));
-        assert_eq!(seen("lvl=info msg=\"Sequencer has been stopped\""), Some(("admin_stopSequencer".to_owned(), None)));
-        assert_eq!(seen("lvl=info msg=\"Sequencer has been started\""), None, "the line before it says more");
+        assert_eq!(
+            seen(&line),
+            Some(("admin_startSequencer".to_owned(), Some(hash)))
+        );
+        assert_eq!(
+            seen("lvl=info msg=\"Sequencer has been stopped\""),
+            Some(("admin_stopSequencer".to_owned(), None))
+        );
+        assert_eq!(
+            seen("lvl=info msg=\"Sequencer has been started\""),
+            None,
+            "the line before it says more"
+        );
     }
 }

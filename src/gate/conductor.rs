@@ -57,12 +57,28 @@ impl DerefMut for Conductors {
 impl Conductors {
     /// A cluster without nodes.
     pub fn new(site: Site) -> Conductors {
-        Conductors { companions: BTreeMap::new(), cluster: Cluster::new(site) }
+        Conductors {
+            companions: BTreeMap::new(),
+            cluster: Cluster::new(site),
+        }
     }
 
     /// Starts the stub of node `id`; `payload` is the envelope that its chain is built around.
-    pub async fn start_stub(&mut self, image: &Image, id: &str, payload: &[u8], head: ChainHead) -> Result<(), Error> {
-        let stub = Companion::stub(self.site(), &self.site().next_name("stub"), image, payload, head).await?;
+    pub async fn start_stub(
+        &mut self,
+        image: &Image,
+        id: &str,
+        payload: &[u8],
+        head: ChainHead,
+    ) -> Result<(), Error> {
+        let stub = Companion::stub(
+            self.site(),
+            &self.site().next_name("stub"),
+            image,
+            payload,
+            head,
+        )
+        .await?;
         self.companions.insert(id.to_owned(), stub);
         Ok(())
     }
@@ -96,7 +112,12 @@ impl Conductors {
         directory: &Path,
         flags: &[&str],
     ) -> Result<(), Error> {
-        self.start_each(image, &[(id, (id, RAFT_PORT), Storage::Copy(directory))], flags).await
+        self.start_each(
+            image,
+            &[(id, (id, RAFT_PORT), Storage::Copy(directory))],
+            flags,
+        )
+        .await
     }
 
     /// Starts op-conductor like [`Conductors::start`], but on `directory` itself, which others can look at while it runs.
@@ -108,7 +129,12 @@ impl Conductors {
         directory: &Path,
         flags: &[&str],
     ) -> Result<(), Error> {
-        self.start_each(image, &[(id, (id, RAFT_PORT), Storage::Mount(directory))], flags).await
+        self.start_each(
+            image,
+            &[(id, (id, RAFT_PORT), Storage::Mount(directory))],
+            flags,
+        )
+        .await
     }
 
     /// Starts nodes at the same time. Flags that the program doesn't know are left out.
@@ -120,10 +146,16 @@ impl Conductors {
     ) -> Result<(), Error> {
         let mut nodes = Vec::new();
         for place in places {
-            let urls = if program.is_raft() { Default::default() } else { self.companion(place.0)?.urls() };
+            let urls = if program.is_raft() {
+                Default::default()
+            } else {
+                self.companion(place.0)?.urls()
+            };
             nodes.push((*place, program.arguments(place.0, place.1, &urls, flags)));
         }
-        self.cluster.launch_each(&program.image, nodes, &[(ROLLUP_PATH, &program.rollup)]).await
+        self.cluster
+            .launch_each(&program.image, nodes, &[(ROLLUP_PATH, &program.rollup)])
+            .await
     }
 
     /// Calls from the op-conductor of node `id` to its stub.
@@ -137,20 +169,31 @@ impl Conductors {
 
     /// Whether real op-nodes make the blocks.
     pub(super) fn make_blocks(&self) -> bool {
-        self.companions.values().any(|companion| companion.client.is_some())
+        self.companions
+            .values()
+            .any(|companion| companion.client.is_some())
     }
 
     /// Calls of all nodes, with the node's id.
     async fn all_calls(&self) -> Result<Vec<(&String, Call)>, Error> {
         let calls = try_join_all(self.companions.values().map(Companion::calls)).await?;
-        let of_node = |(node, calls): (_, Vec<Call>)| calls.into_iter().map(move |call| (node, call));
-        Ok(self.companions.keys().zip(calls).flat_map(of_node).collect())
+        let of_node =
+            |(node, calls): (_, Vec<Call>)| calls.into_iter().map(move |call| (node, call));
+        Ok(self
+            .companions
+            .keys()
+            .zip(calls)
+            .flat_map(of_node)
+            .collect())
     }
 
     /// The sequencers that were started, in the order of time.
     pub async fn sequencing(&self) -> Result<Vec<Started>, Error> {
-        let starts =
-            self.all_calls().await?.into_iter().filter(|(_, call)| call.effect() == Some(Happened::Sequencing));
+        let starts = self
+            .all_calls()
+            .await?
+            .into_iter()
+            .filter(|(_, call)| call.effect() == Some(Happened::Sequencing));
         let started = |(node, call): (&String, Call)| Started {
             node: node.clone(),
             time: call.time,
@@ -164,7 +207,11 @@ impl Conductors {
     /// The nodes whose sequencer was started and not stopped since.
     pub(super) async fn active(&self) -> Result<Vec<&str>, Error> {
         let active = try_join_all(self.companions.values().map(Companion::is_sequencing)).await?;
-        let active = self.companions.keys().zip(active).filter(|(_, is_active)| *is_active);
+        let active = self
+            .companions
+            .keys()
+            .zip(active)
+            .filter(|(_, is_active)| *is_active);
         Ok(active.map(|(node, _)| node.as_str()).collect())
     }
 
@@ -172,7 +219,11 @@ impl Conductors {
     pub(super) async fn timeline(&self) -> Result<Vec<Moment>, Error> {
         let mut moments = self.cluster.timeline().await?;
         for (id, call) in self.all_calls().await? {
-            moments.extend(call.effect().map(|what| Moment { time: call.time, server: id.clone(), what }));
+            moments.extend(call.effect().map(|what| Moment {
+                time: call.time,
+                server: id.clone(),
+                what,
+            }));
         }
         moments.sort();
         Ok(moments)
@@ -201,26 +252,40 @@ impl Conductors {
 
     /// Returns whether the op-conductor of node `id` reports that its sequencer is healthy.
     pub(super) async fn is_healthy(&self, id: &str) -> Result<bool, Error> {
-        Ok(self.call(id, "conductor_sequencerHealthy", &json!([])).await? == true)
+        Ok(self
+            .call(id, "conductor_sequencerHealthy", &json!([]))
+            .await?
+            == true)
     }
 
     /// The node that leads, when its sequencer is the only one that is active.
     pub async fn sequencing_leader(&self) -> Result<Option<String>, Error> {
         let active = self.active().await?;
-        Ok(self.leader().await?.filter(|leader| active == [leader.as_str()]))
+        Ok(self
+            .leader()
+            .await?
+            .filter(|leader| active == [leader.as_str()]))
     }
 
     /// Gives a block to the execution clients of all nodes, as gossip does.
     pub async fn post_to_stubs(&self, block: &Value) -> Result<(), Error> {
-        for companion in self.companions.values().filter(|companion| companion.client.is_none()) {
-            companion.node.call("admin_postUnsafePayload", &json!([block])).await?;
+        for companion in self
+            .companions
+            .values()
+            .filter(|companion| companion.client.is_none())
+        {
+            companion
+                .node
+                .call("admin_postUnsafePayload", &json!([block]))
+                .await?;
         }
         Ok(())
     }
 
     /// Waits until some sequencer was started.
     pub async fn wait_for_sequencing(&self, timeout: Duration) -> Result<Vec<Started>, Error> {
-        let some = || async { Ok(Some(self.sequencing().await?).filter(|found| !found.is_empty())) };
+        let some =
+            || async { Ok(Some(self.sequencing().await?).filter(|found| !found.is_empty())) };
         wait_for("a sequencer that is started", timeout, some).await
     }
 
@@ -230,7 +295,12 @@ impl Conductors {
     }
 
     /// Calls this method of op-conductor, or of raft alone this path of its control.
-    async fn ask(&self, id: &str, method: &str, (verb, path): (&str, &str)) -> Result<Value, Error> {
+    async fn ask(
+        &self,
+        id: &str,
+        method: &str,
+        (verb, path): (&str, &str),
+    ) -> Result<Value, Error> {
         if self.companions.is_empty() {
             return self.cluster.call(id, verb, path, "").await;
         }
@@ -239,16 +309,25 @@ impl Conductors {
 
     /// Makes node `id`, which leads, transfer leadership to another one.
     pub(super) async fn transfer_leadership(&self, id: &str) -> Result<(), Error> {
-        self.ask(id, "conductor_transferLeader", ("POST", "/transfer")).await.map(drop)
+        self.ask(id, "conductor_transferLeader", ("POST", "/transfer"))
+            .await
+            .map(drop)
     }
 
     /// The members as node `id` sees them.
     pub(super) async fn members(&self, id: &str) -> Result<BTreeSet<Member>, Error> {
-        let members = self.ask(id, "conductor_clusterMembership", ("GET", "/configuration")).await?;
+        let members = self
+            .ask(id, "conductor_clusterMembership", ("GET", "/configuration"))
+            .await?;
         // An older release returns the list itself. Go encodes an empty list as null.
         match Option::<BTreeSet<Member>>::deserialize(members.get("servers").unwrap_or(&members)) {
             Ok(list) => Ok(list.unwrap_or_default()),
-            Err(_) => Err(Error::unexpected(id, "membership", "a list of members", &members)),
+            Err(_) => Err(Error::unexpected(
+                id,
+                "membership",
+                "a list of members",
+                &members,
+            )),
         }
     }
 
@@ -256,10 +335,16 @@ impl Conductors {
     pub(super) async fn commit(&self, id: &str, block: &Envelope) -> Result<(), Error> {
         if self.companions.is_empty() {
             let body = json!({"data": const_hex::encode(block.encode())}).to_string();
-            return self.cluster.call(id, "POST", "/apply", &body).await.map(drop);
+            return self
+                .cluster
+                .call(id, "POST", "/apply", &body)
+                .await
+                .map(drop);
         }
         let method = "conductor_commitUnsafePayload";
-        let block = block.to_json().map_err(|error| Error::unexpected(id, method, "a block", &error))?;
+        let block = block
+            .to_json()
+            .map_err(|error| Error::unexpected(id, method, "a block", &error))?;
         self.call(id, method, &json!([block])).await?;
         self.post_to_stubs(&block).await
     }
@@ -268,7 +353,10 @@ impl Conductors {
     pub async fn logs(&self) -> String {
         let mut text = self.cluster.logs().await;
         for (id, companion) in &self.companions {
-            for program in [Some(&companion.node), companion.client.as_ref()].into_iter().flatten() {
+            for program in [Some(&companion.node), companion.client.as_ref()]
+                .into_iter()
+                .flatten()
+            {
                 text += &shown(&format!("{} of {id}", program.host), program.lines().await);
             }
         }
@@ -287,8 +375,10 @@ mod tests {
 
     #[test]
     fn members_are_read_in_either_form() {
-        let raft: Member = serde_json::from_value(json!({"suffrage": 0, "id": "a", "address": "a:1"})).unwrap();
-        let conductor: Member = serde_json::from_value(json!({"suffrage": 0, "id": "a", "addr": "a:1"})).unwrap();
+        let raft: Member =
+            serde_json::from_value(json!({"suffrage": 0, "id": "a", "address": "a:1"})).unwrap();
+        let conductor: Member =
+            serde_json::from_value(json!({"suffrage": 0, "id": "a", "addr": "a:1"})).unwrap();
         assert_eq!(raft, conductor);
     }
 }

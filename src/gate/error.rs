@@ -31,7 +31,12 @@ pub enum Error {
     NoMembers { path: PathBuf },
     /// Too few voters have a directory to elect a leader.
     #[error("{}: found state for {here} of {voters} voters ({quorum} required), so no leader can be elected", path.display())]
-    TooFew { path: PathBuf, here: usize, voters: usize, quorum: usize },
+    TooFew {
+        path: PathBuf,
+        here: usize,
+        voters: usize,
+        quorum: usize,
+    },
     /// Never returned: such a state is booted with `--paused`.
     #[error("the state has no unsafe head, so the leader cannot start sequencing")]
     NoHead,
@@ -43,7 +48,9 @@ pub enum Error {
     NoNode { path: PathBuf, members: String },
     /// The Docker daemon is unreachable.
     #[error("cannot connect to Docker ({cause}); start dockerd or set DOCKER_HOST")]
-    NoDocker { cause: Box<dyn std::error::Error + Send + Sync> },
+    NoDocker {
+        cause: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// Docker returned an error.
     #[error("docker: {0}")]
     Docker(#[from] testcontainers::bollard::errors::Error),
@@ -55,7 +62,11 @@ pub enum Error {
     Io(#[from] IoError),
     /// An RPC call to a node failed.
     #[error("{node}: {call}")]
-    Call { node: String, call: String, source: Cause },
+    Call {
+        node: String,
+        call: String,
+        source: Cause,
+    },
     /// A node with this id was never started.
     #[error("{node} was not started")]
     NotStarted { node: String },
@@ -67,10 +78,16 @@ pub enum Error {
     Ended { node: String },
     /// A program of the real stack does not respond.
     #[error("{program} did not start; last log line: {last}")]
-    NoStart { program: String, last: String, cause: Box<Error> },
+    NoStart {
+        program: String,
+        last: String,
+        cause: Box<Error>,
+    },
     /// The state cannot be moved to the test chain.
     #[error("cannot move the state to the test chain: {cause}")]
-    NotFit { cause: Box<dyn std::error::Error + Send + Sync> },
+    NotFit {
+        cause: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// A member has no address that can be dialled.
     #[error("{node} has no address")]
     NoAddress { node: String },
@@ -85,7 +102,10 @@ pub enum Error {
 impl Error {
     /// Returns whether the state is at fault, so that no release could run it.
     pub fn is_refusal(&self) -> bool {
-        matches!(self, Error::NoMembers { .. } | Error::TooFew { .. } | Error::NoNode { .. } | Error::NoWinner)
+        matches!(
+            self,
+            Error::NoMembers { .. } | Error::TooFew { .. } | Error::NoNode { .. } | Error::NoWinner
+        )
     }
 
     /// Returns the user's next step, if one is known.
@@ -101,9 +121,21 @@ impl Error {
     }
 
     /// Creates the error for a call that returned an unexpected response.
-    pub(super) fn unexpected(node: &str, call: &str, expected: &'static str, found: &dyn ToString) -> Error {
-        let source = Cause::Unexpected { expected, found: found.to_string() };
-        Error::Call { node: node.to_owned(), call: call.to_owned(), source }
+    pub(super) fn unexpected(
+        node: &str,
+        call: &str,
+        expected: &'static str,
+        found: &dyn ToString,
+    ) -> Error {
+        let source = Cause::Unexpected {
+            expected,
+            found: found.to_string(),
+        };
+        Error::Call {
+            node: node.to_owned(),
+            call: call.to_owned(),
+            source,
+        }
     }
 }
 
@@ -121,7 +153,11 @@ pub enum Cause {
     #[error(
         "{release} cannot be built from source; use its image {image}, or the closest buildable release, {nearest}"
     )]
-    NotServed { release: &'static str, nearest: &'static str, image: String },
+    NotServed {
+        release: &'static str,
+        nearest: &'static str,
+        image: String,
+    },
     /// Go, or the shell that calls it, could not be started.
     #[error("go build could not be started")]
     NoGo(#[from] io::Error),
@@ -145,5 +181,8 @@ pub enum Cause {
     Refused { message: String },
     /// The response has an unexpected form.
     #[error("expected {expected}, found {found}")]
-    Unexpected { expected: &'static str, found: String },
+    Unexpected {
+        expected: &'static str,
+        found: String,
+    },
 }

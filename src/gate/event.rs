@@ -56,11 +56,19 @@ pub(super) struct Member {
 impl Member {
     pub(super) fn of(server: &Server) -> Member {
         let suffrage = u8::from(server.suffrage != Suffrage::Voter);
-        Member { id: server.id.clone(), address: server.address.clone(), suffrage }
+        Member {
+            id: server.id.clone(),
+            address: server.address.clone(),
+            suffrage,
+        }
     }
 
     pub(super) fn suffrage_name(&self) -> &'static str {
-        if self.suffrage == 0 { "voter" } else { "nonvoter" }
+        if self.suffrage == 0 {
+            "voter"
+        } else {
+            "nonvoter"
+        }
     }
 }
 
@@ -79,15 +87,25 @@ impl Event {
     /// Parses a line; none when it isn't one.
     pub fn parse(line: &str) -> Option<Event> {
         let line: Line = serde_json::from_str(line).ok()?;
-        let server = |it: Member| Server { suffrage: Suffrage::from_byte(it.suffrage), id: it.id, address: it.address };
+        let server = |it: Member| Server {
+            suffrage: Suffrage::from_byte(it.suffrage),
+            id: it.id,
+            address: it.address,
+        };
         let what = match (line.event.as_str(), line.source.as_deref()) {
             ("started", _) => What::Started,
             ("state", Some("log")) => What::Entered(line.state?),
-            ("configuration", _) => What::Configuration(line.servers?.into_iter().map(server).collect()),
+            ("configuration", _) => {
+                What::Configuration(line.servers?.into_iter().map(server).collect())
+            }
             ("applied", _) => What::Applied(line.sha256?),
             _ => What::Other,
         };
-        Some(Event { time: line.time, node: line.node, what })
+        Some(Event {
+            time: line.time,
+            node: line.node,
+            what,
+        })
     }
 
     /// Whether the node led or asked to.

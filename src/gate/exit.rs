@@ -22,7 +22,9 @@ impl Shutdown {
     /// Every known release exits with 0 after SIGTERM. (op-service/cliapp/lifecycle.go LifecycleCmd)
     pub(super) fn classify(code: i64, lines: &[String]) -> Shutdown {
         // A wrapper script can hide the exit code of a panic.
-        let has_panicked = lines.iter().any(|line| line.starts_with("panic:") || line.starts_with("fatal error:"));
+        let has_panicked = lines
+            .iter()
+            .any(|line| line.starts_with("panic:") || line.starts_with("fatal error:"));
         match code {
             0 | TERMINATED if !has_panicked => Shutdown::Clean,
             KILLED if !has_panicked => Shutdown::Killed,
@@ -38,16 +40,29 @@ pub(super) fn find_reason(lines: &[String]) -> Option<String> {
     let line = lines
         .iter()
         .find(|line| contains_any(line, &CRASH_MARKERS))
-        .or_else(|| lines.iter().rfind(|line| contains_any(line, &ERROR_MARKERS)))
+        .or_else(|| {
+            lines
+                .iter()
+                .rfind(|line| contains_any(line, &ERROR_MARKERS))
+        })
         .or(lines.last())?;
     // op-conductor's errors include their stack trace, with escaped line breaks.
     let line = line.split("\\n").next().unwrap_or_default().trim();
 
     // A fatal error is logged as `msg="Application failed" message="..."`. (op-conductor/cmd/main.go)
     if let Some((_, message)) = line.split_once(" message=\"") {
-        return Some(message.strip_suffix('"').unwrap_or(message).replace("\\\"", "\""));
+        return Some(
+            message
+                .strip_suffix('"')
+                .unwrap_or(message)
+                .replace("\\\"", "\""),
+        );
     }
-    Some(line.find("msg=").map_or(line, |start| &line[start..]).to_owned())
+    Some(
+        line.find("msg=")
+            .map_or(line, |start| &line[start..])
+            .to_owned(),
+    )
 }
 
 fn contains_any(line: &str, markers: &[&str]) -> bool {
@@ -68,21 +83,45 @@ mod tests {
 
     #[test]
     fn a_crash_is_explained_by_its_first_line() {
-        let crash = ["lvl=error msg=x", "panic: invalid page type", "goroutine 1 [running]:", "main.go:71 +0x1ce"];
+        let crash = [
+            "lvl=error msg=x",
+            "panic: invalid page type",
+            "goroutine 1 [running]:",
+            "main.go:71 +0x1ce",
+        ];
         assert_eq!(reason(&crash), "panic: invalid page type");
-        assert_eq!(reason(&["lvl=info msg=a", r"lvl=crit msg=b err=c\nstack", "lvl=info msg=closing"]), "msg=b err=c");
-        assert_eq!(reason(&[r#"t=1 lvl=crit msg="Application failed" message="open \"a\": no""#]), r#"open "a": no"#);
-        assert_eq!(reason(&["lvl=error msg=a", "lvl=error msg=b", "last"]), "msg=b");
+        assert_eq!(
+            reason(&[
+                "lvl=info msg=a",
+                r"lvl=crit msg=b err=c\nstack",
+                "lvl=info msg=closing"
+            ]),
+            "msg=b err=c"
+        );
+        assert_eq!(
+            reason(&[r#"t=1 lvl=crit msg="Application failed" message="open \"a\": no""#]),
+            r#"open "a": no"#
+        );
+        assert_eq!(
+            reason(&["lvl=error msg=a", "lvl=error msg=b", "last"]),
+            "msg=b"
+        );
         assert_eq!(reason(&["first", "last"]), "last");
         assert_eq!(find_reason(&[]), None);
     }
 
     #[test]
     fn an_error_code_or_a_panic_at_shutdown_is_a_crash() {
-        assert_eq!(Shutdown::classify(0, &lines(&["lvl=error msg=x"])), Shutdown::Clean);
+        assert_eq!(
+            Shutdown::classify(0, &lines(&["lvl=error msg=x"])),
+            Shutdown::Clean
+        );
         assert_eq!(Shutdown::classify(143, &[]), Shutdown::Clean);
         assert_eq!(Shutdown::classify(137, &[]), Shutdown::Killed);
         assert_eq!(Shutdown::classify(2, &[]), Shutdown::Crashed { code: 2 });
-        assert_eq!(Shutdown::classify(0, &lines(&["panic: closed channel"])), Shutdown::Crashed { code: 0 });
+        assert_eq!(
+            Shutdown::classify(0, &lines(&["panic: closed channel"])),
+            Shutdown::Crashed { code: 0 }
+        );
     }
 }

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, TryStreamExt};
 use rustix::process::{Pid, Signal, kill_process_group};
 use testcontainers::bollard::models::BuildInfo;
-use testcontainers::bollard::query_parameters::{BuildImageOptionsBuilder, CreateImageOptionsBuilder};
+use testcontainers::bollard::query_parameters::{
+    BuildImageOptionsBuilder, CreateImageOptionsBuilder,
+};
 use testcontainers::bollard::{Docker, body_try_stream};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
@@ -65,7 +67,10 @@ impl Image {
 
     /// The images of op-geth, which plays the L1 too, and of op-node.
     pub(super) async fn stack(progress: OnProgress<'_>) -> Result<[Image; 2], Error> {
-        Ok([built(&Recipe::stack("op-geth"), progress).await?, built(&Recipe::stack("op-node"), progress).await?])
+        Ok([
+            built(&Recipe::stack("op-geth"), progress).await?,
+            built(&Recipe::stack("op-node"), progress).await?,
+        ])
     }
 
     /// The image of the stub.
@@ -76,10 +81,19 @@ impl Image {
 
 /// Sees that a target is not a release that nothing here builds: another one would answer for it.
 pub(super) fn check_known(target: &Target) -> Result<(), Error> {
-    let (Some(release), Some(image)) = (target.release(), target.image_instead()) else { return Ok(()) };
+    let (Some(release), Some(image)) = (target.release(), target.image_instead()) else {
+        return Ok(());
+    };
     let nearest = release.tried.stand_in().unwrap_or_default();
-    let reason = Cause::NotServed { release: release.name, nearest, image };
-    Err(Error::NoImage { image: target.to_string(), reason })
+    let reason = Cause::NotServed {
+        release: release.name,
+        nearest,
+        image,
+    };
+    Err(Error::NoImage {
+        image: target.to_string(),
+        reason,
+    })
 }
 
 /// The user's image, from the daemon or its registry.
@@ -89,19 +103,43 @@ async fn present(name: &str, progress: OnProgress<'_>) -> Result<Image, Error> {
         progress(&format!("pulling {name}"));
         let options = CreateImageOptionsBuilder::new().from_image(name);
         // Without a tag the daemon would pull all of them.
-        let has_tag = name.contains('@') || name.rsplit('/').next().is_some_and(|last| last.contains(':'));
-        let options = if has_tag { options.build() } else { options.tag("latest").build() };
-        let pulled = docker.create_image(Some(options), None, None).try_for_each(|_| async { Ok(()) }).await;
-        pulled.map_err(|error| Error::NoImage { image: name.to_owned(), reason: Cause::Pull(error) })?;
+        let has_tag = name.contains('@')
+            || name
+                .rsplit('/')
+                .next()
+                .is_some_and(|last| last.contains(':'));
+        let options = if has_tag {
+            options.build()
+        } else {
+            options.tag("latest").build()
+        };
+        let pulled = docker
+            .create_image(Some(options), None, None)
+            .try_for_each(|_| async { Ok(()) })
+            .await;
+        pulled.map_err(|error| Error::NoImage {
+            image: name.to_owned(),
+            reason: Cause::Pull(error),
+        })?;
     }
     inspect(&docker, name).await
 }
 
 async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
     let config = docker.inspect_image(name).await?.config.unwrap_or_default();
-    let has_entrypoint = config.entrypoint.is_some_and(|entrypoint| !entrypoint.is_empty());
-    let prefix = if has_entrypoint { Vec::new() } else { config.cmd.unwrap_or_default() };
-    Ok(Image { name: name.to_owned(), prefix, owner: owner(&config.user.unwrap_or_default()) })
+    let has_entrypoint = config
+        .entrypoint
+        .is_some_and(|entrypoint| !entrypoint.is_empty());
+    let prefix = if has_entrypoint {
+        Vec::new()
+    } else {
+        config.cmd.unwrap_or_default()
+    };
+    Ok(Image {
+        name: name.to_owned(),
+        prefix,
+        owner: owner(&config.user.unwrap_or_default()),
+    })
 }
 
 /// `uid:gid` as numbers; names mean nothing outside the image, and are taken for root.
@@ -119,8 +157,19 @@ async fn built(recipe: &Recipe, progress: OnProgress<'_>) -> Result<Image, Error
     }
     let _turn = turn(progress).await;
     if docker.inspect_image(&name).await.is_err() {
-        progress(&format!("building {}; the first build can take several minutes", recipe.wanted));
-        Build { recipe, progress, packages: 0, told: Instant::now(), said: Vec::new() }.run(&docker, &name).await?;
+        progress(&format!(
+            "building {}; the first build can take several minutes",
+            recipe.wanted
+        ));
+        Build {
+            recipe,
+            progress,
+            packages: 0,
+            told: Instant::now(),
+            said: Vec::new(),
+        }
+        .run(&docker, &name)
+        .await?;
     }
     inspect(&docker, &name).await
 }
@@ -149,28 +198,65 @@ struct Build<'a> {
 impl Build<'_> {
     async fn run(mut self, docker: &Docker, name: &str) -> Result<(), Error> {
         let (directory, Recipe { wanted, binary, .. }) = (temp_dir()?, self.recipe);
-        let (path, fail) = (directory.path(), |reason| Error::NoImage { image: name.to_owned(), reason });
-        self.recipe.write(path).map_err(IoError::when("building in", path))?;
+        let (path, fail) = (directory.path(), |reason| Error::NoImage {
+            image: name.to_owned(),
+            reason,
+        });
+        self.recipe
+            .write(path)
+            .map_err(IoError::when("building in", path))?;
         let context = if has_go().await {
-            self.compile(path, docker.version().await?.arch).await.map_err(fail)?;
-            let read = |file: &str| std::fs::read(path.join(file)).map_err(IoError::when("building in", path));
-            pack((0, 0), None, &[("Dockerfile", &read("Dockerfile")?), (binary, &read(&format!("bin/{binary}"))?)])?
+            self.compile(path, docker.version().await?.arch)
+                .await
+                .map_err(fail)?;
+            let read = |file: &str| {
+                std::fs::read(path.join(file)).map_err(IoError::when("building in", path))
+            };
+            pack(
+                (0, 0),
+                None,
+                &[
+                    ("Dockerfile", &read("Dockerfile")?),
+                    (binary, &read(&format!("bin/{binary}"))?),
+                ],
+            )?
         } else {
-            pack((0, 0), Some((".", path)), &[("Dockerfile", MULTI_STAGE.as_bytes())])?
+            pack(
+                (0, 0),
+                Some((".", path)),
+                &[("Dockerfile", MULTI_STAGE.as_bytes())],
+            )?
         };
         let arguments = [("WANTED", wanted), ("BINARY", binary)].into();
-        let options = BuildImageOptionsBuilder::new().t(name).rm(true).forcerm(true).buildargs(&arguments).build();
+        let options = BuildImageOptionsBuilder::new()
+            .t(name)
+            .rm(true)
+            .forcerm(true)
+            .buildargs(&arguments)
+            .build();
         let mut output = docker.build_image(options, None, Some(body_try_stream(context)));
         while let Some(step) = output.next().await {
             let error = match step {
-                Ok(BuildInfo { stream, error_detail: None, .. }) => {
-                    stream.unwrap_or_default().lines().for_each(|line| self.says(line));
+                Ok(BuildInfo {
+                    stream,
+                    error_detail: None,
+                    ..
+                }) => {
+                    stream
+                        .unwrap_or_default()
+                        .lines()
+                        .for_each(|line| self.says(line));
                     continue;
                 }
-                Ok(BuildInfo { error_detail: Some(detail), .. }) => detail.message.unwrap_or_default(),
+                Ok(BuildInfo {
+                    error_detail: Some(detail),
+                    ..
+                }) => detail.message.unwrap_or_default(),
                 Err(error) => error.to_string(),
             };
-            return Err(fail(Cause::Docker { output: format!("{error}: {}", self.last_lines()) }));
+            return Err(fail(Cause::Docker {
+                output: format!("{error}: {}", self.last_lines()),
+            }));
         }
         Ok(())
     }
@@ -181,31 +267,66 @@ impl Build<'_> {
         let scratch = directory.join("tmp");
         std::fs::create_dir(&scratch)?;
         let mut command = Command::new("sh");
-        command.arg("build.sh").arg(&self.recipe.wanted).current_dir(directory).process_group(0);
-        command.env("GOOS", "linux").env("GOTMPDIR", scratch).envs(arch.map(|arch| ("GOARCH", arch)));
+        command
+            .arg("build.sh")
+            .arg(&self.recipe.wanted)
+            .current_dir(directory)
+            .process_group(0);
+        command
+            .env("GOOS", "linux")
+            .env("GOTMPDIR", scratch)
+            .envs(arch.map(|arch| ("GOARCH", arch)));
         // Each package as it is compiled.
-        command.env("GOFLAGS", format!("{} -v", std::env::var("GOFLAGS").unwrap_or_default()).trim_start());
-        let mut child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
-        let mut group = Group(child.id().and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)));
-        if let Some(mut lines) = child.stderr.take().map(|stderr| BufReader::new(stderr).lines()) {
+        command.env(
+            "GOFLAGS",
+            format!("{} -v", std::env::var("GOFLAGS").unwrap_or_default()).trim_start(),
+        );
+        let mut child = command
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()?;
+        let mut group = Group(
+            child
+                .id()
+                .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)),
+        );
+        if let Some(mut lines) = child
+            .stderr
+            .take()
+            .map(|stderr| BufReader::new(stderr).lines())
+        {
             while let Some(line) = lines.next_line().await? {
                 self.says(&line);
             }
         }
         let status = child.wait().await?;
         group.0 = None;
-        if status.success() { Ok(()) } else { Err(Cause::Go { output: self.last_lines() }) }
+        if status.success() {
+            Ok(())
+        } else {
+            Err(Cause::Go {
+                output: self.last_lines(),
+            })
+        }
     }
 
     /// A line of the build: with -v, Go prints the path of each package that it compiles.
     fn says(&mut self, line: &str) {
         // Docker colours what went to standard error.
-        let line = line.replace("\u{1b}[91m", "").replace("\u{1b}[0m", "").trim().to_owned();
+        let line = line
+            .replace("\u{1b}[91m", "")
+            .replace("\u{1b}[0m", "")
+            .trim()
+            .to_owned();
         self.packages += usize::from(!line.is_empty() && !line.contains([' ', ':']));
         self.said.extend(Some(line).filter(|line| !line.is_empty()));
         if self.told.elapsed() >= BETWEEN_LINES {
             self.told = Instant::now();
-            (self.progress)(&format!("building {}: {} packages compiled", self.recipe.wanted, self.packages));
+            (self.progress)(&format!(
+                "building {}: {} packages compiled",
+                self.recipe.wanted, self.packages
+            ));
         }
     }
 
@@ -217,9 +338,13 @@ impl Build<'_> {
 
 /// Whether Go is here, and fetches by itself the newer one that the sources want. (go.dev/doc/toolchain: from 1.21 on)
 async fn has_go() -> bool {
-    let Ok(output) = Command::new("go").arg("version").output().await else { return false };
+    let Ok(output) = Command::new("go").arg("version").output().await else {
+        return false;
+    };
     let said = String::from_utf8_lossy(&output.stdout);
-    let minor = said.split_once("go1.").and_then(|(_, rest)| rest.split(['.', ' ']).next()?.parse::<u32>().ok());
+    let minor = said
+        .split_once("go1.")
+        .and_then(|(_, rest)| rest.split(['.', ' ']).next()?.parse::<u32>().ok());
     output.status.success() && minor.is_none_or(|minor| minor >= 21)
 }
 
@@ -245,7 +370,9 @@ mod tests {
         let progress = |_: &str| waited.store(true, std::sync::atomic::Ordering::Relaxed);
         let first = turn(&progress).await;
         assert!(first.is_some() && !waited.load(std::sync::atomic::Ordering::Relaxed));
-        assert!(futures_util::FutureExt::now_or_never(turn(&progress)).is_none() && waited.into_inner());
+        assert!(
+            futures_util::FutureExt::now_or_never(turn(&progress)).is_none() && waited.into_inner()
+        );
         drop(first);
         assert!(turn(&|_| ()).await.is_some());
     }

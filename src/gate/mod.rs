@@ -98,7 +98,10 @@ async fn wait_for<T, F>(what: &str, timeout: Duration, look: impl FnMut() -> F) 
 where
     F: Future<Output = Result<Option<T>, Error>>,
 {
-    let fail = || Error::Timeout { what: what.to_owned(), seconds: timeout.as_secs() };
+    let fail = || Error::Timeout {
+        what: what.to_owned(),
+        seconds: timeout.as_secs(),
+    };
     wait(timeout, look).await?.ok_or_else(fail)
 }
 

@@ -28,6 +28,11 @@ pub struct GateOptions {
 
 impl Default for GateOptions {
     fn default() -> GateOptions {
-        GateOptions { timeout: Duration::from_secs(60), keep: false, stack: Stack::Stub, soak: None }
+        GateOptions {
+            timeout: Duration::from_secs(60),
+            keep: false,
+            stack: Stack::Stub,
+            soak: None,
+        }
     }
 }

@@ -36,14 +36,27 @@ impl ConductorImage {
         let help = help(&image, site).await?;
         let flags: BTreeSet<String> = help.iter().flat_map(|line| flags_in(line)).collect();
         if !flags.contains("raft.server.id") {
-            return Err(Error::NoImage { image: image.name, reason: Cause::NotOpConductor });
+            return Err(Error::NoImage {
+                image: image.name,
+                reason: Cause::NotOpConductor,
+            });
         }
         let version = version_in(&help);
-        Ok(ConductorImage { image, version, flags, user_arguments: Vec::new(), rollup: ROLLUP.to_vec() })
+        Ok(ConductorImage {
+            image,
+            version,
+            flags,
+            user_arguments: Vec::new(),
+            rollup: ROLLUP.to_vec(),
+        })
     }
 
     /// Returns the program that a target's image contains.
-    pub(super) async fn for_target(target: &Target, image: Image, site: &Site) -> Result<ConductorImage, Error> {
+    pub(super) async fn for_target(
+        target: &Target,
+        image: Image,
+        site: &Site,
+    ) -> Result<ConductorImage, Error> {
         if target.has_conductor() {
             return ConductorImage::of(image, site).await;
         }
@@ -78,7 +91,10 @@ impl ConductorImage {
         // run, and a leader that finds itself unhealthy gives leadership away.
         let unsafe_interval = if node == client { "10" } else { "120" };
         let wanted = [
-            format!("--consensus.addr={}", if advertises { "0.0.0.0" } else { host }),
+            format!(
+                "--consensus.addr={}",
+                if advertises { "0.0.0.0" } else { host }
+            ),
             format!("--consensus.advertised={host}:{port}"),
             format!("--consensus.port={port}"),
             format!("--raft.server.id={id}"),
@@ -100,13 +116,23 @@ impl ConductorImage {
             .chain(more.iter().map(ToString::to_string))
             .filter(|argument| flags_in(argument).any(|flag| self.flags.contains(&flag)));
         // If a flag is repeated, the last value wins.
-        self.user_arguments.iter().cloned().chain(supported).collect()
+        self.user_arguments
+            .iter()
+            .cloned()
+            .chain(supported)
+            .collect()
     }
 }
 
 /// Lines that the image prints when it is asked for help.
 async fn help(image: &Image, site: &Site) -> Result<Vec<String>, Error> {
-    let launch = Launch { image, command: vec!["--help".to_owned()], host: None, files: &[], directory: None };
+    let launch = Launch {
+        image,
+        command: vec!["--help".to_owned()],
+        host: None,
+        files: &[],
+        directory: None,
+    };
     let container = Container::start(site, &site.next_name("help"), launch).await?;
     wait(START_TIMEOUT, || async { container.exit_code().await }).await?;
     let lines = container.lines().await?;
@@ -117,19 +143,27 @@ async fn help(image: &Image, site: &Site) -> Result<Vec<String>, Error> {
 /// The flags that a line of help names, without their dashes.
 fn flags_in(line: &str) -> impl Iterator<Item = String> + '_ {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    line.split([' ', '\t', ',', '[', '(']).filter_map(move |word| {
-        let name = word.strip_prefix("--")?;
-        let name = &name[..name.find(|c| !is_part(c)).unwrap_or(name.len())];
-        (!name.is_empty()).then(|| name.to_owned())
-    })
+    line.split([' ', '\t', ',', '[', '('])
+        .filter_map(move |word| {
+            let name = word.strip_prefix("--")?;
+            let name = &name[..name.find(|c| !is_part(c)).unwrap_or(name.len())];
+            (!name.is_empty()).then(|| name.to_owned())
+        })
 }
 
 /// The line after `VERSION:`, without commit and date. (urfave/cli v2 template.go AppHelpTemplate,
 /// op-service/version.go FormatVersion)
 fn version_in(help: &[String]) -> Option<String> {
-    let mut lines = help.iter().map(|line| line.trim()).skip_while(|line| *line != "VERSION:");
+    let mut lines = help
+        .iter()
+        .map(|line| line.trim())
+        .skip_while(|line| *line != "VERSION:");
     let is_stamp = |part: &&str| part.len() >= 8 && part.chars().all(|c| c.is_ascii_hexdigit());
-    let parts: Vec<&str> = lines.nth(1)?.split('-').filter(|part| !is_stamp(part)).collect();
+    let parts: Vec<&str> = lines
+        .nth(1)?
+        .split('-')
+        .filter(|part| !is_stamp(part))
+        .collect();
     Some(parts.join("-")).filter(|version| !version.is_empty())
 }
 
@@ -139,9 +173,11 @@ mod tests {
 
     #[test]
     fn flags_are_found_in_help() {
-        let line =
-            "   --consensus.addr value, --old.name=x    Address (--rpc.port) to listen ($OP_CONDUCTOR_CONSENSUS_ADDR)";
-        assert_eq!(flags_in(line).collect::<Vec<_>>(), ["consensus.addr", "old.name", "rpc.port"]);
+        let line = "   --consensus.addr value, --old.name=x    Address (--rpc.port) to listen ($OP_CONDUCTOR_CONSENSUS_ADDR)";
+        assert_eq!(
+            flags_in(line).collect::<Vec<_>>(),
+            ["consensus.addr", "old.name", "rpc.port"]
+        );
         assert_eq!(flags_in("-- no flag -x").count(), 0);
     }
 
@@ -153,7 +189,10 @@ mod tests {
             version("NAME:\n   x\nVERSION:\n   v0.9.4-1234abcd-1747561234\n\nFLAGS:").as_deref(),
             Some("v0.9.4")
         );
-        assert_eq!(version("VERSION:\n   v0.1.0-rc.1-1234abcd-1724000000\n").as_deref(), Some("v0.1.0-rc.1"));
+        assert_eq!(
+            version("VERSION:\n   v0.1.0-rc.1-1234abcd-1724000000\n").as_deref(),
+            Some("v0.1.0-rc.1")
+        );
         assert_eq!(version("VERSION:\n   v0.0.1\n").as_deref(), Some("v0.0.1"));
         assert_eq!(version("NAME:\n"), None);
     }

@@ -60,7 +60,13 @@ pub struct Check {
 
 impl Check {
     pub(super) fn new(kind: CheckKind, outcome: Status, detail: String, seconds: f64) -> Check {
-        Check { name: kind.to_string().into(), outcome, detail, seconds, kind }
+        Check {
+            name: kind.to_string().into(),
+            outcome,
+            detail,
+            seconds,
+            kind,
+        }
     }
 }
 
@@ -87,7 +93,10 @@ pub struct BootedImage {
 
 impl fmt::Display for BootedImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let version = self.version.as_ref().map(|version| format!(" (reports version {version})"));
+        let version = self
+            .version
+            .as_ref()
+            .map(|version| format!(" (reports version {version})"));
         write!(f, "{}{}", self.name, version.unwrap_or_default())
     }
 }
@@ -158,8 +167,16 @@ pub struct TargetReport {
 impl TargetReport {
     /// A report of this job in which nothing was checked.
     pub(super) fn new(job: &Job, staged: &StateCopy) -> TargetReport {
-        let upgrade = if let Job::Upgrade(upgrade) = job { Some(upgrade.clone()) } else { None };
-        let built_with: Vec<String> = job.targets().into_iter().filter_map(Target::built_with).collect();
+        let upgrade = if let Job::Upgrade(upgrade) = job {
+            Some(upgrade.clone())
+        } else {
+            None
+        };
+        let built_with: Vec<String> = job
+            .targets()
+            .into_iter()
+            .filter_map(Target::built_with)
+            .collect();
         TargetReport {
             target: job.to_string(),
             upgrade,
@@ -187,12 +204,15 @@ impl TargetReport {
 
     /// Returns whether the upgrade to the new release passed, whatever the result of the rollback.
     pub fn went_forward(&self) -> bool {
-        let rollback_start =
-            self.checks.iter().position(|check| matches!(check.kind, CheckKind::Replace(Direction::Rollback, _)));
-        let forward = &self.checks[..rollback_start.unwrap_or(self.checks.len())];
-        let has_problem = forward
+        let rollback_start = self
+            .checks
             .iter()
-            .any(|check| check.kind != CheckKind::CleanUp && matches!(check.outcome, Status::Failed | Status::Unknown));
+            .position(|check| matches!(check.kind, CheckKind::Replace(Direction::Rollback, _)));
+        let forward = &self.checks[..rollback_start.unwrap_or(self.checks.len())];
+        let has_problem = forward.iter().any(|check| {
+            check.kind != CheckKind::CleanUp
+                && matches!(check.outcome, Status::Failed | Status::Unknown)
+        });
         self.upgrade.is_some() && !has_problem
     }
 
@@ -203,18 +223,25 @@ impl TargetReport {
 
     /// Returns the check that failed or was inconclusive.
     pub(crate) fn decisive_check(&self) -> Option<&Check> {
-        self.checks.iter().find(|check| matches!(check.outcome, Status::Failed | Status::Unknown))
+        self.checks
+            .iter()
+            .find(|check| matches!(check.outcome, Status::Failed | Status::Unknown))
     }
 
     /// Returns the checks up to and including the decisive one. Any later check was skipped because of it.
     pub(crate) fn reached_checks(&self) -> &[Check] {
-        let decisive = self.checks.iter().position(|check| matches!(check.outcome, Status::Failed | Status::Unknown));
+        let decisive = self
+            .checks
+            .iter()
+            .position(|check| matches!(check.outcome, Status::Failed | Status::Unknown));
         &self.checks[..decisive.map_or(self.checks.len(), |index| index + 1)]
     }
 
     /// Returns the checks that were skipped because they do not apply to the cluster.
     pub(crate) fn untested_checks(&self) -> impl Iterator<Item = &Check> {
-        self.reached_checks().iter().filter(|check| check.outcome == Status::Skipped)
+        self.reached_checks()
+            .iter()
+            .filter(|check| check.outcome == Status::Skipped)
     }
 
     /// Returns notes that help to interpret the checks.
@@ -227,20 +254,31 @@ impl TargetReport {
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
         if !self.applied_settings.is_empty() {
-            notes.push(format!("settings applied: {}", self.applied_settings.join(" ")));
+            notes.push(format!(
+                "settings applied: {}",
+                self.applied_settings.join(" ")
+            ));
         }
         let mut ignored_by_reason: BTreeMap<_, Vec<&str>> = BTreeMap::new();
         for setting in &self.ignored_settings {
-            ignored_by_reason.entry(setting.reason).or_default().push(&setting.name);
+            ignored_by_reason
+                .entry(setting.reason)
+                .or_default()
+                .push(&setting.name);
         }
         for (reason, names) in ignored_by_reason {
             notes.push(format!("settings ignored ({reason}): {}", names.join(", ")));
         }
         if !self.ignored_lines.is_empty() {
-            notes.push(format!("lines ignored (no op-conductor setting): {}", format_ranges(&self.ignored_lines)));
+            notes.push(format!(
+                "lines ignored (no op-conductor setting): {}",
+                format_ranges(&self.ignored_lines)
+            ));
         }
         if let (Status::Passed, Some(seconds)) = (self.outcome, self.observed_seconds) {
-            notes.push(format!("observed for up to {seconds} s per start; use --soak for longer"));
+            notes.push(format!(
+                "observed for up to {seconds} s per start; use --soak for longer"
+            ));
         }
         notes
     }
@@ -260,7 +298,11 @@ impl TargetReport {
             case.set_time(Duration::from_secs_f64(check.seconds));
             suite.add_test_case(case);
         }
-        let mut output: Vec<String> = self.state_warnings.iter().map(|warning| format!("warning: {warning}")).collect();
+        let mut output: Vec<String> = self
+            .state_warnings
+            .iter()
+            .map(|warning| format!("warning: {warning}"))
+            .collect();
         output.extend(self.notes());
         if !output.is_empty() {
             suite.system_out = Some(output.join("\n").into());

@@ -17,20 +17,49 @@ impl Container {
     }
 
     /// Calls `method path`; the JSON of the answer. An error has `node` as its name.
-    pub(super) async fn http(&self, node: &str, method: &str, path: &str, body: &str) -> Result<Value, Error> {
-        let request = Request::builder().method(method).uri(format!("http://{}{path}", self.address().await?));
-        let request = request.header("Content-Type", "application/json").body(body.to_owned());
-        let answer = tokio::task::spawn_blocking(|| exchange(request)).await.unwrap_or_else(|error| Err(error.into()));
-        answer.map_err(|source| Error::Call { node: node.to_owned(), call: format!("{method} {path}"), source })
+    pub(super) async fn http(
+        &self,
+        node: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> Result<Value, Error> {
+        let request = Request::builder()
+            .method(method)
+            .uri(format!("http://{}{path}", self.address().await?));
+        let request = request
+            .header("Content-Type", "application/json")
+            .body(body.to_owned());
+        let answer = tokio::task::spawn_blocking(|| exchange(request))
+            .await
+            .unwrap_or_else(|error| Err(error.into()));
+        answer.map_err(|source| Error::Call {
+            node: node.to_owned(),
+            call: format!("{method} {path}"),
+            source,
+        })
     }
 
     /// Calls a method of JSON-RPC; its result.
-    pub(super) async fn rpc(&self, node: &str, method: &str, params: &Value) -> Result<Value, Error> {
+    pub(super) async fn rpc(
+        &self,
+        node: &str,
+        method: &str,
+        params: &Value,
+    ) -> Result<Value, Error> {
         let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
         let mut answer = self.http(node, "POST", "/", &request.to_string()).await?;
-        let Some(error) = answer.get("error") else { return Ok(answer.get_mut("result").map(Value::take).into()) };
-        let source = Cause::Refused { message: error.to_string() };
-        Err(Error::Call { node: node.to_owned(), call: method.to_owned(), source })
+        let Some(error) = answer.get("error") else {
+            return Ok(answer.get_mut("result").map(Value::take).into());
+        };
+        let source = Cause::Refused {
+            message: error.to_string(),
+        };
+        Err(Error::Call {
+            node: node.to_owned(),
+            call: method.to_owned(),
+            source,
+        })
     }
 
     /// The same for a program that is known by its host name.
@@ -46,9 +75,15 @@ impl Container {
                 answer => Ok(answer.ok()),
             }
         };
-        let Err(cause) = wait_for(method, START_TIMEOUT, look).await else { return Ok(()) };
+        let Err(cause) = wait_for(method, START_TIMEOUT, look).await else {
+            return Ok(());
+        };
         let last = self.lines().await?.pop().unwrap_or_default().text;
-        Err(Error::NoStart { program: self.host.clone(), last, cause: cause.into() })
+        Err(Error::NoStart {
+            program: self.host.clone(),
+            last,
+            cause: cause.into(),
+        })
     }
 }
 
@@ -59,11 +94,17 @@ fn exchange(request: ureq::http::Result<Request<String>>) -> Result<Value, Cause
         .proxy(None)
         .http_status_as_error(false)
         .allow_non_standard_methods(true);
-    let mut answer = crate::head::new_agent(config.build()).run(request.map_err(ureq::Error::Http)?)?;
+    let mut answer =
+        crate::head::new_agent(config.build()).run(request.map_err(ureq::Error::Http)?)?;
     let status = answer.status();
     let text = answer.body_mut().read_to_string()?;
     if !status.is_success() {
-        return Err(Cause::Refused { message: text.trim().to_owned() });
+        return Err(Cause::Refused {
+            message: text.trim().to_owned(),
+        });
     }
-    serde_json::from_str(&text).map_err(|_| Cause::Unexpected { expected: "JSON", found: text })
+    serde_json::from_str(&text).map_err(|_| Cause::Unexpected {
+        expected: "JSON",
+        found: text,
+    })
 }

@@ -5,7 +5,9 @@ use std::collections::VecDeque;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::checks::{CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan};
+use super::checks::{
+    CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan,
+};
 use super::companion::{ChainHead, Companion};
 use super::conductor::Conductors;
 use super::container::Storage;
@@ -23,10 +25,27 @@ use super::{Error, OnProgress};
 use crate::report::with_sources;
 
 /// Runs a job on a copy of the state. Containers and networks are removed unless [`GateOptions::keep`] is set.
-pub async fn run(staged: &StateCopy, job: &Job, options: GateOptions, progress: OnProgress<'_>) -> TargetReport {
-    run_with_settings(staged, job, options, &Settings::default(), progress, &|check| {
-        progress(&format!("{job}: {}: {}: {}", check.name, check.outcome.word(), check.detail));
-    })
+pub async fn run(
+    staged: &StateCopy,
+    job: &Job,
+    options: GateOptions,
+    progress: OnProgress<'_>,
+) -> TargetReport {
+    run_with_settings(
+        staged,
+        job,
+        options,
+        &Settings::default(),
+        progress,
+        &|check| {
+            progress(&format!(
+                "{job}: {}: {}: {}",
+                check.name,
+                check.outcome.word(),
+                check.detail
+            ));
+        },
+    )
     .await
 }
 
@@ -55,7 +74,10 @@ pub(crate) async fn run_with_settings(
     if let Err(error) = runner.run().await {
         runner.report.reason = Some(with_sources(&error));
     }
-    TargetReport { seconds: seconds_since(start), ..runner.finish() }
+    TargetReport {
+        seconds: seconds_since(start),
+        ..runner.finish()
+    }
 }
 
 /// Receives each check as soon as it has finished.
@@ -86,26 +108,41 @@ impl Runner<'_> {
         docker_answers().await?;
         let site = Site::create_for(self.options.keep).await?;
         let mut programs = self.prepare_programs(&site).await?;
-        self.report.images = programs.iter().map(|program| booted(&program.image, program.version.clone())).collect();
+        self.report.images = programs
+            .iter()
+            .map(|program| booted(&program.image, program.version.clone()))
+            .collect();
         if let Some(reason) = self.find_unsupported_flag(&programs) {
             return self.record(Err(CheckError::Failed(reason)));
         }
         self.apply_settings(&mut programs);
 
         let stubs = self.start_stubs(&site).await?;
-        self.run_cluster(self.staged, &programs, site, stubs).await?;
+        self.run_cluster(self.staged, &programs, site, stubs)
+            .await?;
         if self.is_finished() {
             return Ok(());
         }
 
         // The remaining checks need the real stack.
         let site = Site::create_for(self.options.keep).await?;
-        let hosts = self.staged.nodes.iter().map(|id| Ok(self.staged.address(id)?.0));
+        let hosts = self
+            .staged
+            .nodes
+            .iter()
+            .map(|id| Ok(self.staged.address(id)?.0));
         let hosts = hosts.collect::<Result<Vec<_>, Error>>()?;
-        let Chain { companions, head, images } = Chain::start(&site, &hosts, self.progress).await?;
-        self.report.images.extend(images.iter().map(|image| booted(image, None)));
+        let Chain {
+            companions,
+            head,
+            images,
+        } = Chain::start(&site, &hosts, self.progress).await?;
+        self.report
+            .images
+            .extend(images.iter().map(|image| booted(image, None)));
         self.report.chain = Some(head.head);
-        self.run_cluster(&self.staged.with_head(&head)?, &programs, site, companions).await
+        self.run_cluster(&self.staged.with_head(&head)?, &programs, site, companions)
+            .await
     }
 
     /// Builds every image that the job needs, and returns one program per target.
@@ -122,17 +159,24 @@ impl Runner<'_> {
         if self.options.stack == Stack::Real {
             Image::stack(self.progress).await?;
         }
-        try_join_all(images.into_iter().map(|(target, image)| ConductorImage::for_target(target, image, site))).await
+        try_join_all(
+            images
+                .into_iter()
+                .map(|(target, image)| ConductorImage::for_target(target, image, site)),
+        )
+        .await
     }
 
     /// Describes the first flag of the settings file that one of the releases would exit on.
     fn find_unsupported_flag(&self, programs: &[ConductorImage]) -> Option<String> {
-        programs.iter().zip(self.job.targets()).filter(|(program, _)| !program.is_raft()).find_map(
-            |(program, target)| {
+        programs
+            .iter()
+            .zip(self.job.targets())
+            .filter(|(program, _)| !program.is_raft())
+            .find_map(|(program, target)| {
                 let flag = self.settings.find_unsupported_flag(&program.flags)?;
                 Some(format!("{target} has no flag {flag} and would exit on it"))
-            },
-        )
+            })
     }
 
     fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
@@ -150,7 +194,11 @@ impl Runner<'_> {
     fn record_settings(&mut self, selection: &Selection) {
         self.report.applied_settings.clone_from(&selection.applied);
         self.report.ignored_settings.clone_from(&selection.ignored);
-        self.report.unused_settings = selection.ignored.iter().map(|setting| setting.name.clone()).collect();
+        self.report.unused_settings = selection
+            .ignored
+            .iter()
+            .map(|setting| setting.name.clone())
+            .collect();
         self.report.ignored_lines = self.settings.other_lines().to_vec();
     }
 
@@ -160,9 +208,19 @@ impl Runner<'_> {
             return Ok(Vec::new());
         }
         let image = &Image::stub(self.progress).await?;
-        let hosts: Vec<String> = self.staged.nodes.iter().map(|_| site.next_name("stub")).collect();
+        let hosts: Vec<String> = self
+            .staged
+            .nodes
+            .iter()
+            .map(|_| site.next_name("stub"))
+            .collect();
         let head = self.staged.payload();
-        try_join_all(hosts.iter().map(|host| Companion::stub(site, host, image, head, ChainHead::Seeded))).await
+        try_join_all(
+            hosts
+                .iter()
+                .map(|host| Companion::stub(site, host, image, head, ChainHead::Seeded)),
+        )
+        .await
     }
 
     /// Starts the servers and runs checks until one fails, or the next one needs a new cluster on the real stack.
@@ -178,25 +236,50 @@ impl Runner<'_> {
         let new_program = programs.last().unwrap_or(old_program);
         (self.progress)(&format!("{}: starting the servers", self.job));
         let mut nodes = Conductors::new(site);
-        nodes.companions.extend(staged.nodes.iter().cloned().zip(companions));
-        let directories: Vec<_> = staged.nodes.iter().map(|id| (id, staged.directory(id))).collect();
+        nodes
+            .companions
+            .extend(staged.nodes.iter().cloned().zip(companions));
+        let directories: Vec<_> = staged
+            .nodes
+            .iter()
+            .map(|id| (id, staged.directory(id)))
+            .collect();
         let mut places = Vec::new();
         for (id, directory) in &directories {
             places.push((id.as_str(), staged.address(id)?, Storage::Copy(directory)));
         }
-        nodes.start_each(old_program, &places, &[gate_flags(self.job), staged.flags()].concat()).await?;
+        nodes
+            .start_each(
+                old_program,
+                &places,
+                &[gate_flags(self.job), staged.flags()].concat(),
+            )
+            .await?;
 
         self.check_start = Instant::now();
-        let mut context = CheckContext::new(staged, self.job, (old_program, new_program), self.options, nodes);
+        let mut context = CheckContext::new(
+            staged,
+            self.job,
+            (old_program, new_program),
+            self.options,
+            nodes,
+        );
         let mut result = Ok(());
         while let Some(&check) = self.pending.front() {
             result = self.record(context.run(check).await);
-            if result.is_err() || self.has_failed() || self.pending.front() == Some(&CheckKind::Chain) {
+            if result.is_err()
+                || self.has_failed()
+                || self.pending.front() == Some(&CheckKind::Chain)
+            {
                 break;
             }
         }
 
-        let CheckContext { nodes, isolated_logs, .. } = context;
+        let CheckContext {
+            nodes,
+            isolated_logs,
+            ..
+        } = context;
         self.record_timeline(&nodes, new_program).await;
         if result.is_err() || self.has_failed() {
             self.report.logs = Some(nodes.logs().await + &isolated_logs);
@@ -259,12 +342,19 @@ impl Runner<'_> {
             self.report.outcome = Status::Unknown;
             // If no check is pending, the error occurred while the containers were removed.
             let kind = self.pending.pop_front().unwrap_or(CheckKind::CleanUp);
-            self.report.checks.push(Check::new(kind, Status::Unknown, reason, 0.0));
+            self.report
+                .checks
+                .push(Check::new(kind, Status::Unknown, reason, 0.0));
         } else {
             self.report.outcome = Status::Passed;
         }
         for kind in self.pending {
-            self.report.checks.push(Check::new(kind, Status::Skipped, "an earlier check did not pass".to_owned(), 0.0));
+            self.report.checks.push(Check::new(
+                kind,
+                Status::Skipped,
+                "an earlier check did not pass".to_owned(),
+                0.0,
+            ));
         }
         self.report
     }
@@ -279,7 +369,10 @@ fn gate_flags(job: &Job) -> &'static [&'static str] {
 }
 
 fn booted(image: &Image, version: Option<String>) -> BootedImage {
-    BootedImage { name: image.name.clone(), version }
+    BootedImage {
+        name: image.name.clone(),
+        version,
+    }
 }
 
 /// Returns the elapsed seconds, rounded to one decimal place.

@@ -48,15 +48,27 @@ pub struct Site {
 /// [`Error::NoDocker`], which says what to do.
 pub async fn docker_answers() -> Result<(), Error> {
     let client = client().await?;
-    client.version().await.map(drop).map_err(|error| Error::NoDocker { cause: error.into() })
+    client
+        .version()
+        .await
+        .map(drop)
+        .map_err(|error| Error::NoDocker {
+            cause: error.into(),
+        })
 }
 
 /// The client of the daemon that DOCKER_HOST names, or the local one.
 pub(super) async fn client() -> Result<Docker, Error> {
     if std::env::var_os("DOCKER_HOST").is_some_and(|host| host.is_empty()) {
-        return Err(Error::NoDocker { cause: "DOCKER_HOST is empty; unset it for the local daemon".into() });
+        return Err(Error::NoDocker {
+            cause: "DOCKER_HOST is empty; unset it for the local daemon".into(),
+        });
     }
-    docker_client_instance().await.map_err(|error| Error::NoDocker { cause: error.into() })
+    docker_client_instance()
+        .await
+        .map_err(|error| Error::NoDocker {
+            cause: error.into(),
+        })
 }
 
 impl Site {
@@ -73,8 +85,18 @@ impl Site {
         let labels = Some(labels(&name, keep));
         // Made before the request: if that is cancelled half-way, the network may exist anyway.
         let asked_for = Mutex::new(BTreeSet::from([name.clone()]));
-        let site = Site { name, docker, named: AtomicUsize::new(0), asked_for, ended: false };
-        let request = NetworkCreateRequest { name: site.name.clone(), labels, ..NetworkCreateRequest::default() };
+        let site = Site {
+            name,
+            docker,
+            named: AtomicUsize::new(0),
+            asked_for,
+            ended: false,
+        };
+        let request = NetworkCreateRequest {
+            name: site.name.clone(),
+            labels,
+            ..NetworkCreateRequest::default()
+        };
         let created = site.docker.create_network(request).await;
         locked(&site.asked_for).remove(&site.name);
         created?;
@@ -92,7 +114,11 @@ impl Site {
     }
 
     /// Asks the daemon for a container. When this is given up half way, the container is removed with the others.
-    pub(super) async fn create_container(&self, name: &str, body: ContainerCreateBody) -> Result<(), Error> {
+    pub(super) async fn create_container(
+        &self,
+        name: &str,
+        body: ContainerCreateBody,
+    ) -> Result<(), Error> {
         let options = CreateContainerOptionsBuilder::new().name(name).build();
         locked(&self.asked_for).insert(name.to_owned());
         let created = self.docker.create_container(Some(options), body).await;
@@ -122,7 +148,12 @@ impl Drop for Site {
         // A thread and a client of its own: the runtime that we are dropped in may be ending. When it fails, nobody is left
         // to report it to; `docker ps` with the label shows what remains.
         let swept = std::thread::Builder::new().spawn(move || {
-            let Ok(runtime) = tokio::runtime::Builder::new_current_thread().enable_all().build() else { return };
+            let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
+                .enable_all()
+                .build()
+            else {
+                return;
+            };
             let _ = runtime.block_on(async {
                 let docker = client().await?;
                 wait_for(&docker, &asked_for).await;
@@ -149,9 +180,19 @@ async fn wait_for(docker: &Docker, names: &BTreeSet<String>) {
 /// Removes the containers and networks of the site `name`.
 pub(super) async fn sweep(docker: &Docker, name: &str) -> Result<(), Error> {
     let label = labelled(&format!("{LABEL}={name}"));
-    let all =
-        docker.list_containers(Some(ListContainersOptionsBuilder::new().all(true).filters(&label).build())).await?;
-    try_join_all(all.iter().map(|it| remove_container(docker, it.id.as_deref().unwrap_or_default()))).await?;
+    let all = docker
+        .list_containers(Some(
+            ListContainersOptionsBuilder::new()
+                .all(true)
+                .filters(&label)
+                .build(),
+        ))
+        .await?;
+    try_join_all(
+        all.iter()
+            .map(|it| remove_container(docker, it.id.as_deref().unwrap_or_default())),
+    )
+    .await?;
     let networks = ListNetworksOptionsBuilder::new().filters(&label).build();
     // A container that somebody else is removing is attached until that is done.
     let end = Instant::now() + LONGEST_REQUEST;
@@ -159,7 +200,9 @@ pub(super) async fn sweep(docker: &Docker, name: &str) -> Result<(), Error> {
         let id = network.id.unwrap_or_default();
         while let Err(error) = docker.remove_network(&id).await {
             match error {
-                DockerResponseServerError { status_code: 404, .. } => break,
+                DockerResponseServerError {
+                    status_code: 404, ..
+                } => break,
                 _ if Instant::now() >= end => return Err(error.into()),
                 _ => sleep(POLL).await,
             }
@@ -170,8 +213,22 @@ pub(super) async fn sweep(docker: &Docker, name: &str) -> Result<(), Error> {
 
 /// Removes a container, running or not. Somebody else may be removing it: 404, or 409 until that is done.
 pub(super) async fn remove_container(docker: &Docker, name: &str) -> Result<(), Error> {
-    match docker.remove_container(name, Some(RemoveContainerOptionsBuilder::new().force(true).v(true).build())).await {
-        Err(DockerResponseServerError { status_code: 404 | 409, .. }) => Ok(()),
+    match docker
+        .remove_container(
+            name,
+            Some(
+                RemoveContainerOptionsBuilder::new()
+                    .force(true)
+                    .v(true)
+                    .build(),
+            ),
+        )
+        .await
+    {
+        Err(DockerResponseServerError {
+            status_code: 404 | 409,
+            ..
+        }) => Ok(()),
         other => Ok(other?),
     }
 }
@@ -184,8 +241,15 @@ pub(super) fn labelled(label: &str) -> HashMap<String, Vec<String>> {
 /// The labels of a site's network.
 pub(super) fn labels(name: &str, is_kept: bool) -> HashMap<String, String> {
     let since = jiff::Timestamp::now().as_second().to_string();
-    let labels = [(LABEL, name.to_owned()), (HOME, home()), (SINCE, since), (KEPT, is_kept.to_string())];
-    labels.map(|(label, value)| (label.to_owned(), value)).into()
+    let labels = [
+        (LABEL, name.to_owned()),
+        (HOME, home()),
+        (SINCE, since),
+        (KEPT, is_kept.to_string()),
+    ];
+    labels
+        .map(|(label, value)| (label.to_owned(), value))
+        .into()
 }
 
 /// Identity of this machine, to tell its processes from those of others that use the daemon too: another container
@@ -194,5 +258,10 @@ pub(super) fn home() -> String {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let processes = std::fs::read_link("/proc/self/ns/pid").unwrap_or_default();
     let host = rustix::system::uname();
-    format!("{} {} {}", host.nodename().to_string_lossy(), boot.trim(), processes.display())
+    format!(
+        "{} {} {}",
+        host.nodename().to_string_lossy(),
+        boot.trim(),
+        processes.display()
+    )
 }

@@ -83,32 +83,54 @@ pub(super) struct Recipe {
 impl Recipe {
     /// For the oracle with a version of raft.
     pub(super) fn raft(version: &str) -> Recipe {
-        let is_go = |path: &str| !path.contains('/') && (path.ends_with(".go") || path.starts_with("go."));
-        let is_source = |path: &str| is_go(path) || path.starts_with(&format!("versions/raft-{version}."));
-        Recipe::of([&format!("oracle:raft-{version}"), version, &format!("oracle-raft-{version}")], is_source)
+        let is_go =
+            |path: &str| !path.contains('/') && (path.ends_with(".go") || path.starts_with("go."));
+        let is_source =
+            |path: &str| is_go(path) || path.starts_with(&format!("versions/raft-{version}."));
+        Recipe::of(
+            [
+                &format!("oracle:raft-{version}"),
+                version,
+                &format!("oracle-raft-{version}"),
+            ],
+            is_source,
+        )
     }
 
     /// For a release of op-conductor.
     pub(super) fn conductor(release: &str) -> Recipe {
-        let is_source = |path: &str| path.starts_with(&format!("op-conductor/{release}/")) && !path.contains("/stub/");
+        let is_source = |path: &str| {
+            path.starts_with(&format!("op-conductor/{release}/")) && !path.contains("/stub/")
+        };
         let tag = format!("op-conductor:{release}");
         Recipe::of([&tag, &tag, &format!("op-conductor-{release}")], is_source)
     }
 
     /// For op-node or op-geth.
     pub(super) fn stack(program: &str) -> Recipe {
-        Recipe::of([&format!("{program}:v0.9.4"), program, program], |path| path.starts_with("stack/"))
+        Recipe::of([&format!("{program}:v0.9.4"), program, program], |path| {
+            path.starts_with("stack/")
+        })
     }
 
     /// For the stub.
     pub(super) fn stub() -> Recipe {
-        Recipe::of(["stub:v0.9.4", "stub", "stub"], |path| path.starts_with("op-conductor/v0.9.4/"))
+        Recipe::of(["stub:v0.9.4", "stub", "stub"], |path| {
+            path.starts_with("op-conductor/v0.9.4/")
+        })
     }
 
     fn of(names: [&str; 3], is_source: impl Fn(&str) -> bool) -> Recipe {
         let [tag, wanted, binary] = names.map(str::to_owned);
-        let files = SOURCES.iter().filter(|(path, _)| matches!(*path, "build.sh" | "Dockerfile") || is_source(path));
-        Recipe { tag, wanted, binary, files: files.copied().collect() }
+        let files = SOURCES
+            .iter()
+            .filter(|(path, _)| matches!(*path, "build.sh" | "Dockerfile") || is_source(path));
+        Recipe {
+            tag,
+            wanted,
+            binary,
+            files: files.copied().collect(),
+        }
     }
 
     /// Twelve hexadecimal digits that change when a source does.
@@ -141,7 +163,12 @@ mod tests {
     fn walk(directory: &Path, root: &Path, found: &mut Vec<String>) {
         for entry in std::fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
-            let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
+            let name = path
+                .strip_prefix(root)
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .to_owned();
             let is_built_or_test = [
                 "bin",
                 "broken",
@@ -168,7 +195,10 @@ mod tests {
         walk(&root, &root, &mut found);
         let is_source = |path: &String| {
             let go = path.ends_with(".go") && !path.ends_with("_test.go");
-            go || path.ends_with(".mod") || path.ends_with(".sum") || path == "build.sh" || path == "Dockerfile"
+            go || path.ends_with(".mod")
+                || path.ends_with(".sum")
+                || path == "build.sh"
+                || path == "Dockerfile"
         };
         found.retain(is_source);
         found.sort();
@@ -179,14 +209,34 @@ mod tests {
 
     #[test]
     fn a_recipe_has_what_its_binary_is_built_from_and_no_more() {
-        let paths = |recipe: Recipe| recipe.files.iter().map(|(path, _)| *path).collect::<Vec<_>>();
-        let conductor =
-            ["build.sh", "Dockerfile", "op-conductor/v0.1.0-rc.1/go.mod", "op-conductor/v0.1.0-rc.1/go.sum"];
+        let paths = |recipe: Recipe| {
+            recipe
+                .files
+                .iter()
+                .map(|(path, _)| *path)
+                .collect::<Vec<_>>()
+        };
+        let conductor = [
+            "build.sh",
+            "Dockerfile",
+            "op-conductor/v0.1.0-rc.1/go.mod",
+            "op-conductor/v0.1.0-rc.1/go.sum",
+        ];
         assert_eq!(paths(Recipe::conductor("v0.1.0-rc.1")), conductor);
         let raft = paths(Recipe::raft("1.8.0"));
-        assert!(raft.contains(&"go.sum") && raft.contains(&"versions/raft-1.8.0.mod") && raft.contains(&"node.go"));
-        assert!(!raft.contains(&"versions/raft-1.7.1.mod") && !raft.contains(&"op-conductor/v0.1.0-rc.1/go.mod"));
-        assert!(paths(Recipe::conductor("v1.19.6")).contains(&"op-conductor/v1.19.6/superchain/main.go"));
+        assert!(
+            raft.contains(&"go.sum")
+                && raft.contains(&"versions/raft-1.8.0.mod")
+                && raft.contains(&"node.go")
+        );
+        assert!(
+            !raft.contains(&"versions/raft-1.7.1.mod")
+                && !raft.contains(&"op-conductor/v0.1.0-rc.1/go.mod")
+        );
+        assert!(
+            paths(Recipe::conductor("v1.19.6"))
+                .contains(&"op-conductor/v1.19.6/superchain/main.go")
+        );
         assert_ne!(Recipe::raft("1.8.0").hash(), Recipe::raft("1.7.1").hash());
         assert_eq!(Recipe::stub().hash().len(), 12);
     }
@@ -194,9 +244,15 @@ mod tests {
     #[test]
     fn a_module_file_requires_what_the_table_of_releases_says() {
         for release in RELEASES {
-            let Tried::Built { module, .. } = release.tried else { continue };
+            let Tried::Built { module, .. } = release.tried else {
+                continue;
+            };
             let path = format!("op-conductor/{}/go.mod", release.name);
-            let text = SOURCES.iter().find(|(source, _)| *source == path).unwrap().1;
+            let text = SOURCES
+                .iter()
+                .find(|(source, _)| *source == path)
+                .unwrap()
+                .1;
             let text = std::str::from_utf8(text).unwrap();
             let bbolt = release.store.strip_prefix("bbolt ").unwrap();
             for required in [

@@ -58,34 +58,66 @@ impl StateCopy {
     pub fn copy(path: &Path) -> Result<StateCopy, Error> {
         let servers = Servers::find(path)?;
         let copy = temp_dir().map_err(Error::Copy)?;
-        let locks = servers.dirs().iter().map(lock).collect::<Result<Vec<_>, _>>()?;
+        let locks = servers
+            .dirs()
+            .iter()
+            .map(lock)
+            .collect::<Result<Vec<_>, _>>()?;
         for dir in servers.dirs() {
             copy_state(dir, &copy.path().join(dir.id())).map_err(Error::Copy)?;
         }
         // Of the original, because the copy has only what raft reads.
         let report = verify(path, None, &())?;
-        let members = report.members().ok_or_else(|| Error::NoMembers { path: path.to_owned() })?;
+        let members = report.members().ok_or_else(|| Error::NoMembers {
+            path: path.to_owned(),
+        })?;
         let members = members.configuration.as_ref();
-        let moved = moves(members, |server| report.nodes.iter().any(|node| node.id == server.id));
+        let moved = moves(members, |server| {
+            report.nodes.iter().any(|node| node.id == server.id)
+        });
         let staged = StateCopy::new(copy, &report, members, moved);
         drop(locks);
         if staged.nodes.is_empty() {
-            let members = staged.members.servers.iter().map(|server| server.id.as_str()).collect::<Vec<_>>().join(", ");
-            return Err(Error::NoNode { path: path.to_owned(), members });
+            let members = staged
+                .members
+                .servers
+                .iter()
+                .map(|server| server.id.as_str())
+                .collect::<Vec<_>>()
+                .join(", ");
+            return Err(Error::NoNode {
+                path: path.to_owned(),
+                members,
+            });
         }
         let voters = || staged.members.voters();
-        let here = voters().filter(|voter| staged.nodes.contains(&voter.id)).count();
+        let here = voters()
+            .filter(|voter| staged.nodes.contains(&voter.id))
+            .count();
         let (count, quorum) = (voters().count(), staged.members.quorum());
         if here < quorum {
-            return Err(Error::TooFew { path: path.to_owned(), here, voters: count, quorum });
+            return Err(Error::TooFew {
+                path: path.to_owned(),
+                here,
+                voters: count,
+                quorum,
+            });
         }
         for id in staged.nodes.iter().filter(|_| !staged.moved.is_empty()) {
-            rename(&StateDir::new(staged.directory(id)), staged.moved.as_slice())?;
+            rename(
+                &StateDir::new(staged.directory(id)),
+                staged.moved.as_slice(),
+            )?;
         }
         Ok(staged)
     }
 
-    fn new(copy: TempDir, report: &verify::Report, members: &Configuration, moved: Vec<MovedServer>) -> StateCopy {
+    fn new(
+        copy: TempDir,
+        report: &verify::Report,
+        members: &Configuration,
+        moved: Vec<MovedServer>,
+    ) -> StateCopy {
         let nodes = members
             .servers
             .iter()
@@ -93,7 +125,12 @@ impl StateCopy {
             .map(|server| server.id.clone())
             .collect();
         let candidates = report.winners.clone().unwrap_or_else(|| {
-            report.nodes.iter().filter(|node| node.candidacy().will).map(|node| node.id.clone()).collect()
+            report
+                .nodes
+                .iter()
+                .filter(|node| node.candidacy().will)
+                .map(|node| node.id.clone())
+                .collect()
         });
         let (head, head_error) = match read_unsafe_head(report, &candidates) {
             Ok(head) => (head, None),
@@ -116,7 +153,9 @@ impl StateCopy {
             head,
             has_run: !report.nodes.iter().all(Node::is_untouched),
             outlook: report.outlook.clone(),
-            errors: findings_with(report, Severity::Error).map(describe_finding).collect(),
+            errors: findings_with(report, Severity::Error)
+                .map(describe_finding)
+                .collect(),
             warnings: findings_with(report, Severity::Warning).cloned().collect(),
             head_error,
         }
@@ -127,12 +166,20 @@ impl StateCopy {
     /// # Errors
     /// Fails if no release could do the job with it.
     pub fn check_for(&self, _: &Job) -> Result<(), Error> {
-        if self.candidates.is_empty() { Err(Error::NoWinner) } else { Ok(()) }
+        if self.candidates.is_empty() {
+            Err(Error::NoWinner)
+        } else {
+            Ok(())
+        }
     }
 
     /// Flags of op-conductor that the state is made for: without a head it waits for `handover`.
     pub(super) fn flags(&self) -> &'static [&'static str] {
-        if self.head.is_none() { &["--paused"] } else { &[] }
+        if self.head.is_none() {
+            &["--paused"]
+        } else {
+            &[]
+        }
     }
 
     /// The envelope of the head. Without one there is nothing to sequence on, but a stub needs a chain.
@@ -147,8 +194,13 @@ impl StateCopy {
 
     /// Host and port of a member.
     pub(super) fn address(&self, id: &str) -> Result<(&str, u16), Error> {
-        let address = self.members.server(id).and_then(|server| split(&server.address));
-        address.ok_or_else(|| Error::NoAddress { node: id.to_owned() })
+        let address = self
+            .members
+            .server(id)
+            .and_then(|server| split(&server.address));
+        address.ok_or_else(|| Error::NoAddress {
+            node: id.to_owned(),
+        })
     }
 }
 
@@ -158,7 +210,11 @@ fn lock(dir: &StateDir) -> Result<StateLock, Error> {
     loop {
         match lock_shared(dir)? {
             Some(lock) => return Ok(lock),
-            None if Instant::now() > end => return Err(Error::InUse { path: dir.path().to_owned() }),
+            None if Instant::now() > end => {
+                return Err(Error::InUse {
+                    path: dir.path().to_owned(),
+                });
+            }
             None => std::thread::sleep(POLL),
         }
     }
@@ -167,50 +223,95 @@ fn lock(dir: &StateDir) -> Result<StateLock, Error> {
 /// Returns a finding as one line.
 pub(super) fn describe_finding(finding: &Finding) -> String {
     let place = finding.place.to_string();
-    let place = if place.is_empty() { place } else { format!(" ({place})") };
+    let place = if place.is_empty() {
+        place
+    } else {
+        format!(" ({place})")
+    };
     format!("{}{place}: {}", finding.id, finding.message)
 }
 
 fn with_new_addresses(configuration: &Configuration, moved: &[MovedServer]) -> Configuration {
-    configuration.servers.iter().map(|server| moved.server(server)).collect()
+    configuration
+        .servers
+        .iter()
+        .map(|server| moved.server(server))
+        .collect()
 }
 
 fn findings_with(report: &verify::Report, severity: Severity) -> impl Iterator<Item = &Finding> {
-    report.findings.iter().filter(move |finding| finding.severity == severity)
+    report
+        .findings
+        .iter()
+        .filter(move |finding| finding.severity == severity)
 }
 
 /// Returns the highest unsafe head of the servers that can win the election, or the reason why it cannot be decoded.
 ///
 /// The election discards entries that only other servers have.
-fn read_unsafe_head(report: &verify::Report, candidates: &[String]) -> Result<Option<(Head, Vec<u8>)>, String> {
-    let servers: Vec<&Node> =
-        report.nodes.iter().filter(|node| candidates.is_empty() || candidates.contains(&node.id)).collect();
-    let highest = servers.iter().filter_map(|node| Some((*node, node.head?))).max_by_key(|(_, head)| head.head.number);
+fn read_unsafe_head(
+    report: &verify::Report,
+    candidates: &[String],
+) -> Result<Option<(Head, Vec<u8>)>, String> {
+    let servers: Vec<&Node> = report
+        .nodes
+        .iter()
+        .filter(|node| candidates.is_empty() || candidates.contains(&node.id))
+        .collect();
+    let highest = servers
+        .iter()
+        .filter_map(|node| Some((*node, node.head?)))
+        .max_by_key(|(_, head)| head.head.number);
 
     // An undecodable command after the last known block may be a block of a newer fork.
     let head_index = highest.map_or(0, |(_, head)| head.index);
     let undecodable = report.findings.iter().find(|finding| {
         let place = &finding.place;
         finding.is(FindingId::CommandNotAPayload)
-            && place.last_index.or(place.first_index).is_none_or(|index| index >= head_index)
-            && place.node.as_ref().is_none_or(|id| servers.iter().any(|node| node.id == *id))
+            && place
+                .last_index
+                .or(place.first_index)
+                .is_none_or(|index| index >= head_index)
+            && place
+                .node
+                .as_ref()
+                .is_none_or(|id| servers.iter().any(|node| node.id == *id))
     });
     if let Some(finding) = undecodable {
         return Err(describe_finding(finding));
     }
 
-    let Some((node, stored)) = highest else { return Ok(None) };
+    let Some((node, stored)) = highest else {
+        return Ok(None);
+    };
     match read_envelope(node, stored) {
         Some(bytes) => Ok(Some((stored.head, bytes))),
-        None => Err(format!("entry {} of {} cannot be read", stored.index, node.id)),
+        None => Err(format!(
+            "entry {} of {} cannot be read",
+            stored.index, node.id
+        )),
     }
 }
 
 fn read_envelope(node: &Node, stored: StoredHead) -> Option<Vec<u8>> {
     if stored.in_snapshot {
-        fs::read(node.path.join(SNAPSHOTS_DIR).join(&node.snapshots.listed.first()?.id).join(STATE_FILE)).ok()
+        fs::read(
+            node.path
+                .join(SNAPSHOTS_DIR)
+                .join(&node.snapshots.listed.first()?.id)
+                .join(STATE_FILE),
+        )
+        .ok()
     } else {
-        Some(Entries::open(&node.path, Index(stored.index)).ok()?.one().next_log().ok()??.data?.into_owned())
+        Some(
+            Entries::open(&node.path, Index(stored.index))
+                .ok()?
+                .one()
+                .next_log()
+                .ok()??
+                .data?
+                .into_owned(),
+        )
     }
 }
 
@@ -227,8 +328,12 @@ mod tests {
         let spec = ClusterSpec::parse(&SpecText::new(nodes, "a,b,c", "b")).unwrap();
         let directory = tempfile::tempdir().unwrap();
         let root = crate::durable::Root::open(directory.path(), None, Duration::ZERO).unwrap();
-        generate::write(&Plan::new(&spec).with_payload(crate::gate::SAMPLE_HEAD), root, &WriteOptions::default())
-            .unwrap();
+        generate::write(
+            &Plan::new(&spec).with_payload(crate::gate::SAMPLE_HEAD),
+            root,
+            &WriteOptions::default(),
+        )
+        .unwrap();
         directory
     }
 
@@ -237,15 +342,32 @@ mod tests {
         let directory = generated("10.0.0.1:50050,10.0.0.2:50051,c.example:50052");
         let before = fs::read(directory.path().join("b").join(LOG_FILE)).unwrap();
         let staged = StateCopy::copy(directory.path()).unwrap();
-        assert_eq!(fs::read(directory.path().join("b").join(LOG_FILE)).unwrap(), before);
-        assert_eq!((staged.candidates.clone(), staged.errors.clone()), (vec!["b".to_owned()], vec![]));
+        assert_eq!(
+            fs::read(directory.path().join("b").join(LOG_FILE)).unwrap(),
+            before
+        );
+        assert_eq!(
+            (staged.candidates.clone(), staged.errors.clone()),
+            (vec!["b".to_owned()], vec![])
+        );
         assert_eq!(staged.head.as_ref().unwrap().1, crate::gate::SAMPLE_HEAD);
         assert_eq!(staged.address("b").unwrap(), ("server-2.gate.test", 50051));
         let report = verify(staged.copy.path(), None, &()).unwrap();
         for node in &report.nodes {
             let latest = node.latest_configuration().unwrap().configuration;
-            let addresses: Vec<&str> = latest.servers.iter().map(|server| server.address.as_str()).collect();
-            assert_eq!(addresses, ["server-1.gate.test:50050", "server-2.gate.test:50051", "c.example:50052"]);
+            let addresses: Vec<&str> = latest
+                .servers
+                .iter()
+                .map(|server| server.address.as_str())
+                .collect();
+            assert_eq!(
+                addresses,
+                [
+                    "server-1.gate.test:50050",
+                    "server-2.gate.test:50051",
+                    "c.example:50052"
+                ]
+            );
             assert_eq!(node.stable.vote().unwrap().1, "server-2.gate.test:50051");
         }
         assert_eq!(report.winners, Some(vec!["b".to_owned()]));
@@ -260,8 +382,12 @@ mod tests {
         fs::write(snapshot.join(META_FILE), meta).unwrap();
         fs::write(snapshot.join(STATE_FILE), "x").unwrap();
         let staged = StateCopy::copy(directory.path()).unwrap();
-        let copied = crate::state::snapshots::list(&staged.directory("a").join(SNAPSHOTS_DIR)).unwrap();
-        assert_eq!(copied.listed[0].configuration.servers[0].address, "server-1.gate.test:50050");
+        let copied =
+            crate::state::snapshots::list(&staged.directory("a").join(SNAPSHOTS_DIR)).unwrap();
+        assert_eq!(
+            copied.listed[0].configuration.servers[0].address,
+            "server-1.gate.test:50050"
+        );
         assert_eq!(fs::read_to_string(snapshot.join(META_FILE)).unwrap(), meta);
     }
 
@@ -274,7 +400,10 @@ mod tests {
         drop(read);
         let held = crate::state::lock(&[dir], Duration::ZERO).unwrap();
         let error = StateCopy::copy(directory.path()).unwrap_err();
-        assert!(matches!(error, Error::InUse { .. }) && !error.is_refusal(), "{error}");
+        assert!(
+            matches!(error, Error::InUse { .. }) && !error.is_refusal(),
+            "{error}"
+        );
         drop(held);
     }
 }

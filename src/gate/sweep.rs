@@ -66,7 +66,10 @@ fn sweep_temporary(directory: &Path) {
 /// Docker failed.
 pub(crate) async fn sweep_dead() -> Result<usize, Error> {
     sweep_temporary(&std::env::temp_dir());
-    sweep_where(&client().await?, |labels| labels.get(KEPT).is_none_or(|kept| kept != "true")).await
+    sweep_where(&client().await?, |labels| {
+        labels.get(KEPT).is_none_or(|kept| kept != "true")
+    })
+    .await
 }
 
 /// Removes the same, what was to be kept, and all images that were built.
@@ -75,15 +78,41 @@ pub(crate) async fn sweep_dead() -> Result<usize, Error> {
 /// Docker failed.
 pub(crate) async fn remove_all() -> Result<Removed, Error> {
     let docker = client().await?;
-    let mut removed = Removed { runs: sweep_where(&docker, |_| true).await?, ..Removed::default() };
-    for image in docker.list_images(Some(ListImagesOptionsBuilder::new().filters(&labelled(MANAGED)).build())).await? {
+    let mut removed = Removed {
+        runs: sweep_where(&docker, |_| true).await?,
+        ..Removed::default()
+    };
+    for image in docker
+        .list_images(Some(
+            ListImagesOptionsBuilder::new()
+                .filters(&labelled(MANAGED))
+                .build(),
+        ))
+        .await?
+    {
         // By the names that were given here: whoever gave it another one wants to keep it. Not forced: another run may use it.
-        let ours = image.repo_tags.iter().filter(|tag| tag.starts_with(PREFIX)).cloned();
+        let ours = image
+            .repo_tags
+            .iter()
+            .filter(|tag| tag.starts_with(PREFIX))
+            .cloned();
         let is_nameless = image.repo_tags.iter().all(|tag| tag.starts_with("<none>"));
-        let names: Vec<String> = if is_nameless { vec![image.id] } else { ours.collect() };
+        let names: Vec<String> = if is_nameless {
+            vec![image.id]
+        } else {
+            ours.collect()
+        };
         let options = || Some(RemoveImageOptionsBuilder::new().build());
-        let gone = join_all(names.iter().map(|name| docker.remove_image(name, options(), None))).await;
-        let failed = names.iter().zip(gone).filter_map(|(name, gone)| Some(format!("{name}: {}", gone.err()?)));
+        let gone = join_all(
+            names
+                .iter()
+                .map(|name| docker.remove_image(name, options(), None)),
+        )
+        .await;
+        let failed = names
+            .iter()
+            .zip(gone)
+            .filter_map(|(name, gone)| Some(format!("{name}: {}", gone.err()?)));
         let left: Vec<String> = failed.collect();
         if left.is_empty() && !names.is_empty() {
             removed.images += 1;
@@ -95,12 +124,23 @@ pub(crate) async fn remove_all() -> Result<Removed, Error> {
 }
 
 /// Sweeps up after those runs that have ended and that are wanted.
-async fn sweep_where(docker: &Docker, wanted: impl Fn(&HashMap<String, String>) -> bool) -> Result<usize, Error> {
+async fn sweep_where(
+    docker: &Docker,
+    wanted: impl Fn(&HashMap<String, String>) -> bool,
+) -> Result<usize, Error> {
     let (label, home) = (labelled(LABEL), home());
     let wanted = |labels: &HashMap<String, String>| has_ended(labels, &home) && wanted(labels);
-    let networks = docker.list_networks(Some(ListNetworksOptionsBuilder::new().filters(&label).build())).await?;
+    let networks = docker
+        .list_networks(Some(
+            ListNetworksOptionsBuilder::new().filters(&label).build(),
+        ))
+        .await?;
     let mut swept = 0;
-    for labels in networks.into_iter().filter_map(|network| network.labels).filter(wanted) {
+    for labels in networks
+        .into_iter()
+        .filter_map(|network| network.labels)
+        .filter(wanted)
+    {
         if let Some(name) = labels.get(LABEL) {
             sweep(docker, name).await?;
             swept += 1;
@@ -111,15 +151,21 @@ async fn sweep_where(docker: &Docker, wanted: impl Fn(&HashMap<String, String>) 
 
 /// Whether the run that made a network with these labels has ended, as seen from `home`.
 fn has_ended(labels: &HashMap<String, String>, home: &str) -> bool {
-    let since = labels.get(SINCE).and_then(|since| since.parse::<i64>().ok());
-    let is_old = since.is_some_and(|since| jiff::Timestamp::now().as_second().saturating_sub(since) > LONGEST_RUN);
+    let since = labels
+        .get(SINCE)
+        .and_then(|since| since.parse::<i64>().ok());
+    let is_old = since.is_some_and(|since| {
+        jiff::Timestamp::now().as_second().saturating_sub(since) > LONGEST_RUN
+    });
     let is_here = labels.get(HOME).is_some_and(|made| made == home);
     is_old || is_here && labels.get(LABEL).is_some_and(|name| !is_alive(name))
 }
 
 /// Whether the process that named this site runs; one that can't be read does.
 fn is_alive(name: &str) -> bool {
-    let number = name.strip_prefix("oci").and_then(|rest| rest.split('-').next());
+    let number = name
+        .strip_prefix("oci")
+        .and_then(|rest| rest.split('-').next());
     let process = number.and_then(|number| Pid::from_raw(number.parse().ok()?));
     process.is_none_or(|process| test_kill_process(process) != Err(rustix::io::Errno::SRCH))
 }
@@ -138,7 +184,10 @@ mod tests {
         let dead = format!("oci{}-0a1b2c3d", child.id());
         assert!(!is_alive(&dead));
         let (directory, mine) = (tempfile::tempdir().unwrap(), temp_dir().unwrap());
-        let names = [mine.path().file_name().unwrap().to_str().unwrap(), "op-conductor-init-gate-of-mine"];
+        let names = [
+            mine.path().file_name().unwrap().to_str().unwrap(),
+            "op-conductor-init-gate-of-mine",
+        ];
         let left = format!("op-conductor-init-{}{dead}", place());
         for name in names.into_iter().chain([left.as_str()]) {
             std::fs::create_dir(directory.path().join(name)).unwrap();
@@ -147,7 +196,10 @@ mod tests {
         let stays = |name: &str| directory.path().join(name).is_dir();
         assert!(names.into_iter().all(stays) && !stays(&left));
         assert!(has_ended(&labels(&dead, false), &home()));
-        assert!(!has_ended(&labels(&dead, false), "another machine"), "its processes can't be seen from here");
+        assert!(
+            !has_ended(&labels(&dead, false), "another machine"),
+            "its processes can't be seen from here"
+        );
         let mut old = labels("of somebody else", false);
         old.insert(SINCE.to_owned(), "1700000000".to_owned());
         assert!(has_ended(&old, "another machine"));

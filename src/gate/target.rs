@@ -42,15 +42,26 @@ impl FromStr for Target {
         if text == "latest" {
             return Ok(Target::Conductor(Release::newest()));
         }
-        let Some(wanted) = text.strip_prefix("raft:") else { return Ok(Target::Conductor(text.parse()?)) };
-        let found = RAFT_VERSIONS.into_iter().find(|version| *version == wanted.trim_start_matches('v'));
-        found.map(Target::Raft).ok_or_else(|| ParseTargetError::Raft { found: wanted.to_owned() })
+        let Some(wanted) = text.strip_prefix("raft:") else {
+            return Ok(Target::Conductor(text.parse()?));
+        };
+        let found = RAFT_VERSIONS
+            .into_iter()
+            .find(|version| *version == wanted.trim_start_matches('v'));
+        found
+            .map(Target::Raft)
+            .ok_or_else(|| ParseTargetError::Raft {
+                found: wanted.to_owned(),
+            })
     }
 }
 
 /// Whether this names one image and no release: by its digest, or by anything but `op-conductor` or `raft` before its tag.
 fn is_one_image(text: &str) -> bool {
-    text.contains('@') || text.rsplit_once(':').is_some_and(|(name, _)| !["op-conductor", "raft"].contains(&name))
+    text.contains('@')
+        || text
+            .rsplit_once(':')
+            .is_some_and(|(name, _)| !["op-conductor", "raft"].contains(&name))
 }
 
 impl Target {
@@ -69,12 +80,16 @@ impl Target {
 
     /// The image that must be tried in its place: nothing here builds this release.
     pub(crate) fn image_instead(&self) -> Option<String> {
-        self.release().filter(|release| release.tried.stand_in().is_some()).map(|release| release.image())
+        self.release()
+            .filter(|release| release.tried.stand_in().is_some())
+            .map(|release| release.image())
     }
 
     /// Difference between the release and what is built of it.
     pub(super) fn built_with(&self) -> Option<String> {
-        let Tried::Built { with, .. } = self.release()?.tried else { return None };
+        let Tried::Built { with, .. } = self.release()?.tried else {
+            return None;
+        };
         with.map(|with| format!("{self} is built with {with}"))
     }
 }
@@ -130,13 +145,22 @@ impl FromStr for Upgrade {
 
     /// `FROM..TO`: targets or images, with the way back.
     fn from_str(text: &str) -> Result<Upgrade, ParseUpgradeError> {
-        let not_two = || ParseUpgradeError::NotTwo { found: text.to_owned() };
+        let not_two = || ParseUpgradeError::NotTwo {
+            found: text.to_owned(),
+        };
         let (from, to) = text.split_once("..").ok_or_else(not_two)?;
         let (from, to) = (target_or_image(from)?, target_or_image(to)?);
         if from.has_conductor() != to.has_conductor() {
-            return Err(ParseUpgradeError::TwoKinds { from: from.to_string(), to: to.to_string() });
+            return Err(ParseUpgradeError::TwoKinds {
+                from: from.to_string(),
+                to: to.to_string(),
+            });
         }
-        Ok(Upgrade { from, to, rollback: true })
+        Ok(Upgrade {
+            from,
+            to,
+            rollback: true,
+        })
     }
 }
 
@@ -164,7 +188,9 @@ impl Job {
 
     /// Known limit of raft itself while both sides of an upgrade run, if there is one.
     pub(crate) fn known_limit(&self) -> Option<&'static str> {
-        let Job::Upgrade(Upgrade { from, to, .. }) = self else { return None };
+        let Job::Upgrade(Upgrade { from, to, .. }) = self else {
+            return None;
+        };
         let votes_first = |target: &Target| match target {
             Target::Raft(version) => Some(*version != "1.6.1"),
             Target::Conductor(_) => Some(true),
@@ -181,8 +207,15 @@ impl Job {
     /// The flag and its value that try the images of releases which nothing here builds; none when all can be built.
     pub(crate) fn instead(&self) -> Option<String> {
         self.targets().into_iter().find_map(Target::image_instead)?;
-        let names = self.targets().into_iter().map(|it| it.image_instead().unwrap_or_else(|| it.to_string()));
-        let flag = if let Job::Boot(_) = self { "--target" } else { "--upgrade" };
+        let names = self
+            .targets()
+            .into_iter()
+            .map(|it| it.image_instead().unwrap_or_else(|| it.to_string()));
+        let flag = if let Job::Boot(_) = self {
+            "--target"
+        } else {
+            "--upgrade"
+        };
         Some(format!("{flag} {}", names.collect::<Vec<_>>().join("..")))
     }
 
@@ -214,7 +247,13 @@ mod tests {
 
     #[test]
     fn all_names_of_a_release_are_one_target() {
-        for text in ["op-conductor:v0.9.4", "v0.9.4", "op-conductor:v1.19.0", "v1.19.2", "op-conductor/v0.9.4"] {
+        for text in [
+            "op-conductor:v0.9.4",
+            "v0.9.4",
+            "op-conductor:v1.19.0",
+            "v1.19.2",
+            "op-conductor/v0.9.4",
+        ] {
             assert_eq!(name(text), "op-conductor:v0.9.4");
         }
         assert_eq!(name("latest"), "op-conductor:v0.9.4");
@@ -224,24 +263,44 @@ mod tests {
 
     #[test]
     fn an_image_of_a_registry_or_with_a_digest_is_itself_whatever_its_tag() {
-        for text in ["registry.example:5000/fork/op-conductor:v0.9.4", "op-conductor:v0.9.4@sha256:00", "x@sha256:00"] {
+        for text in [
+            "registry.example:5000/fork/op-conductor:v0.9.4",
+            "op-conductor:v0.9.4@sha256:00",
+            "x@sha256:00",
+        ] {
             assert_eq!(text.parse(), Ok(Target::Image(text.to_owned())));
             let upgrade: Upgrade = format!("{text}..{text}").parse().unwrap();
-            assert_eq!((upgrade.from.to_string(), upgrade.to.release()), (text.to_owned(), None));
+            assert_eq!(
+                (upgrade.from.to_string(), upgrade.to.release()),
+                (text.to_owned(), None)
+            );
         }
     }
 
     #[test]
     fn what_is_not_known_is_answered_with_what_is() {
         let error = |text: &str| text.parse::<Target>().unwrap_err().to_string();
-        assert_eq!(error("raft:2"), "expected raft:<version> with one of 1.6.1, 1.7.1, 1.7.3, 1.8.0, found \"2\"");
-        assert!(error("op-conductor:v2").contains("v0.9.3, v0.9.4"), "{}", error("op-conductor:v2"));
+        assert_eq!(
+            error("raft:2"),
+            "expected raft:<version> with one of 1.6.1, 1.7.1, 1.7.3, 1.8.0, found \"2\""
+        );
+        assert!(
+            error("op-conductor:v2").contains("v0.9.3, v0.9.4"),
+            "{}",
+            error("op-conductor:v2")
+        );
     }
 
     #[test]
     fn an_upgrade_is_two_targets_or_images() {
-        let upgrade = |text: &str| text.parse::<Upgrade>().map(|upgrade| Job::Upgrade(upgrade).to_string());
-        assert_eq!(upgrade("v0.7.3..v1.19.0").as_deref(), Ok("op-conductor:v0.7.3..op-conductor:v0.9.4"));
+        let upgrade = |text: &str| {
+            text.parse::<Upgrade>()
+                .map(|upgrade| Job::Upgrade(upgrade).to_string())
+        };
+        assert_eq!(
+            upgrade("v0.7.3..v1.19.0").as_deref(),
+            Ok("op-conductor:v0.7.3..op-conductor:v0.9.4")
+        );
         assert_eq!(
             upgrade("example.org/op-conductor:v2..v0.9.4").as_deref(),
             Ok("example.org/op-conductor:v2..op-conductor:v0.9.4")
@@ -255,19 +314,41 @@ mod tests {
         assert!(error("v0.7.3..v2").starts_with("expected a release of op-conductor"));
         // A tag of the repository is no image.
         let tag = "op-conductor/v0.9.6..op-conductor/v0.9.4";
-        assert_eq!(upgrade(tag).as_deref(), Ok("op-conductor:v0.9.6..op-conductor:v0.9.4"));
+        assert_eq!(
+            upgrade(tag).as_deref(),
+            Ok("op-conductor:v0.9.6..op-conductor:v0.9.4")
+        );
     }
 
     #[test]
     fn a_release_that_cannot_be_built_is_tried_by_its_image() {
         let repository = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor";
         let boot = |name: &str| Job::Boot(name.parse().unwrap()).instead();
-        assert_eq!(boot("v0.9.6"), Some(format!("--target {repository}:v0.9.6")));
-        assert_eq!((boot("v0.9.5").is_some(), boot("v0.7.1").is_some(), boot("v0.9.4")), (true, true, None));
-        let asked = Job::Upgrade("v0.9.3..v0.9.6".parse().unwrap()).instead().unwrap();
-        assert_eq!(asked, format!("--upgrade op-conductor:v0.9.3..{repository}:v0.9.6"));
+        assert_eq!(
+            boot("v0.9.6"),
+            Some(format!("--target {repository}:v0.9.6"))
+        );
+        assert_eq!(
+            (
+                boot("v0.9.5").is_some(),
+                boot("v0.7.1").is_some(),
+                boot("v0.9.4")
+            ),
+            (true, true, None)
+        );
+        let asked = Job::Upgrade("v0.9.3..v0.9.6".parse().unwrap())
+            .instead()
+            .unwrap();
+        assert_eq!(
+            asked,
+            format!("--upgrade op-conductor:v0.9.3..{repository}:v0.9.6")
+        );
         let again: Upgrade = asked.rsplit(' ').next().unwrap().parse().unwrap();
-        assert_eq!(Job::Upgrade(again).instead(), None, "and that can be booted");
+        assert_eq!(
+            Job::Upgrade(again).instead(),
+            None,
+            "and that can be booted"
+        );
     }
 
     #[test]

@@ -4,13 +4,17 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{Change, Error, HasRun, WriteOptions, check_new, check_only, files, planned_cluster_file, stays};
+use super::{
+    Change, Error, HasRun, WriteOptions, check_new, check_only, files, planned_cluster_file, stays,
+};
 use crate::cluster::{CLUSTER_FILE, ClusterFile};
 use crate::durable::{self, IoError, Root};
 use crate::plan::{Plan, StateFiles};
 use crate::state::dir::{self, StateDir};
 use crate::state::{Depth, Node, Part};
-use crate::state::{has_state, is_empty, is_state, others_in, read_cluster_file, refuse_inside_server};
+use crate::state::{
+    has_state, is_empty, is_state, others_in, read_cluster_file, refuse_inside_server,
+};
 
 /// Outcome that a call would have.
 #[derive(Debug)]
@@ -23,10 +27,17 @@ pub(super) struct Judged {
 
 impl Judged {
     /// Refuses to replace other state, unless the options allow that. Changes nothing.
-    pub(super) fn of(plan: &Plan<'_>, root: &Root, options: &WriteOptions<'_>) -> Result<Judged, Error> {
+    pub(super) fn of(
+        plan: &Plan<'_>,
+        root: &Root,
+        options: &WriteOptions<'_>,
+    ) -> Result<Judged, Error> {
         check_only(plan, options.only)?;
         // All are made in the same directory.
-        if let Some(id) = options.only.or(plan.roles().next().map(|(server, _)| server.id.as_str())) {
+        if let Some(id) = options
+            .only
+            .or(plan.roles().next().map(|(server, _)| server.id.as_str()))
+        {
             refuse_inside_server(&root.path().join(id))?;
         }
         let earlier = plan.of_earlier_releases();
@@ -39,7 +50,9 @@ impl Judged {
                 continue;
             }
             let directory = root.path_after(id);
-            let find = |plan: &Plan<'_>| find_node(|| files(&plan.node(server, role), options), &directory);
+            let find = |plan: &Plan<'_>| {
+                find_node(|| files(&plan.node(server, role), options), &directory)
+            };
             let mut found = find(plan)?;
             if let Found::Other(_) = found
                 && let known @ (Found::Same | Found::Part) = find(&earlier)?
@@ -48,14 +61,20 @@ impl Judged {
             }
             if let Found::Other(files) = &found {
                 // By their lasting names, wherever they are now.
-                let names = files.iter().filter_map(|file| file.strip_prefix(&directory).ok());
+                let names = files
+                    .iter()
+                    .filter_map(|file| file.strip_prefix(&directory).ok());
                 existing.extend(names.map(|name| root.path().join(id).join(name)));
                 run.extend(has_run(id, &directory));
             }
             if !matches!(found, Found::Same) {
                 check_replaceable(root, id)?;
             }
-            nodes.push(if matches!(found, Found::Same) { Change::Unchanged } else { Change::Written });
+            nodes.push(if matches!(found, Found::Same) {
+                Change::Unchanged
+            } else {
+                Change::Written
+            });
         }
         let described = [plan, &earlier].map(|plan| planned_cluster_file(plan, options));
         let cluster_file = match find_cluster_file(&described, &root.path_after(CLUSTER_FILE))? {
@@ -69,26 +88,48 @@ impl Judged {
         if cluster_file == Change::Written {
             root.check_replaceable(CLUSTER_FILE, is_state)?;
         }
-        let members = plan.spec().configuration().servers.iter().map(|server| server.id.as_str());
+        let members = plan
+            .spec()
+            .configuration()
+            .servers
+            .iter()
+            .map(|server| server.id.as_str());
         let foreign = others_in(root.path(), members)?;
         if !existing.is_empty() && !options.force {
             if run.is_empty() {
                 // cluster.json may describe servers that are not in the plan.
                 run = run_beside(foreign.into_iter(), root);
             }
-            return Err(Error::Existing { files: existing, run });
+            return Err(Error::Existing {
+                files: existing,
+                run,
+            });
         }
-        if let Some(only) = options.only.filter(|_| !options.force && nodes.contains(&Change::Written)) {
-            let skipped = plan.roles().map(|(server, _)| server.id.clone()).filter(|id| id != only);
+        if let Some(only) = options
+            .only
+            .filter(|_| !options.force && nodes.contains(&Change::Written))
+        {
+            let skipped = plan
+                .roles()
+                .map(|(server, _)| server.id.clone())
+                .filter(|id| id != only);
             let run = run_beside(skipped, root);
             if !run.is_empty() {
-                return Err(Error::BesideRun { id: only.to_owned(), run });
+                return Err(Error::BesideRun {
+                    id: only.to_owned(),
+                    run,
+                });
             }
         }
         if nodes.contains(&Change::Written) {
             check_new(plan)?;
         }
-        Ok(Judged { nodes, cluster_file, run, foreign })
+        Ok(Judged {
+            nodes,
+            cluster_file,
+            run,
+            foreign,
+        })
     }
 }
 
@@ -115,15 +156,27 @@ fn has_run(id: &str, directory: &Path) -> Option<HasRun> {
     if has_state(directory).is_ok_and(|has_state| !has_state) {
         return None;
     }
-    let node = Node::look(&StateDir::new(directory), Depth::Content).ok().filter(Node::is_readable);
+    let node = Node::look(&StateDir::new(directory), Depth::Content)
+        .ok()
+        .filter(Node::is_readable);
     let (node, id) = (node.as_ref(), id.to_owned());
-    let (term, last_index) = node.map(|node| (node.stable.term().0, node.last().0.0)).unzip();
+    let (term, last_index) = node
+        .map(|node| (node.stable.term().0, node.last().0.0))
+        .unzip();
     let block = node.and_then(|node| Some(node.head?.head.number));
-    node.is_none_or(Node::has_run).then_some(HasRun { id, term, last_index, block })
+    node.is_none_or(Node::has_run).then_some(HasRun {
+        id,
+        term,
+        last_index,
+        block,
+    })
 }
 
 /// Present content of `directory`, the place of a node whose files `planned` makes.
-fn find_node(planned: impl FnOnce() -> Result<StateFiles, Error>, directory: &Path) -> Result<Found, Error> {
+fn find_node(
+    planned: impl FnOnce() -> Result<StateFiles, Error>,
+    directory: &Path,
+) -> Result<Found, Error> {
     let dir = StateDir::new(directory);
     match fs::symlink_metadata(dir.path()) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Nothing),
@@ -163,8 +216,12 @@ fn find_node(planned: impl FnOnce() -> Result<StateFiles, Error>, directory: &Pa
 fn find_cluster_file(planned: &[ClusterFile], path: &Path) -> Result<Found, Error> {
     match read_cluster_file(path) {
         Ok(None) => Ok(Found::Nothing),
-        Ok(Some(Ok(found))) if planned.iter().any(|planned| found.is_same_state(planned)) => Ok(Found::Same),
-        Err(error) if error.source.kind() != io::ErrorKind::InvalidInput => Err(dir::Error::Io(error).into()),
+        Ok(Some(Ok(found))) if planned.iter().any(|planned| found.is_same_state(planned)) => {
+            Ok(Found::Same)
+        }
+        Err(error) if error.source.kind() != io::ErrorKind::InvalidInput => {
+            Err(dir::Error::Io(error).into())
+        }
         _ => Ok(Found::Other(vec![path.to_owned()])),
     }
 }
@@ -173,10 +230,13 @@ fn find_cluster_file(planned: &[ClusterFile], path: &Path) -> Result<Found, Erro
 fn holds(path: &Path, bytes: &[u8]) -> Result<bool, dir::Error> {
     let fail = IoError::when("reading", path);
     let metadata = fs::symlink_metadata(path).map_err(&fail)?;
-    Ok(metadata.is_file() && metadata.len() == bytes.len() as u64 && fs::read(path).map_err(&fail)? == bytes)
+    Ok(metadata.is_file()
+        && metadata.len() == bytes.len() as u64
+        && fs::read(path).map_err(&fail)? == bytes)
 }
 
 /// The servers that have run of those in `root` whose directories the call leaves alone.
 fn run_beside(left: impl Iterator<Item = String>, root: &Root) -> Vec<HasRun> {
-    left.filter_map(|id| has_run(&id, &root.path_after(&id))).collect()
+    left.filter_map(|id| has_run(&id, &root.path_after(&id)))
+        .collect()
 }

@@ -84,7 +84,9 @@ impl Peers {
 
     /// The first answer that names a leader, and that.
     fn leader(&self) -> Option<(&Answer, String)> {
-        self.answers.iter().find_map(|answer| Some((answer, answer.leader.clone().ok()??)))
+        self.answers
+            .iter()
+            .find_map(|answer| Some((answer, answer.leader.clone().ok()??)))
     }
 
     /// How the server `id`, which has no state, joins the cluster that the flags name; none if it is to be generated, as nothing says that
@@ -92,15 +94,30 @@ impl Peers {
     ///
     /// # Errors
     /// Neither can be done yet: wait, or let the operator decide.
-    pub(crate) fn decide(&self, id: &str, flags: &Configuration, is_first_start: bool) -> Result<Option<Join>, Error> {
+    pub(crate) fn decide(
+        &self,
+        id: &str,
+        flags: &Configuration,
+        is_first_start: bool,
+    ) -> Result<Option<Join>, Error> {
         // Ids such as sequencer-1 are those of many clusters.
         let names_others = flags.servers.iter().any(|server| server.id != id);
-        let is_stranger = |answer: &&Answer| names_others && !have_common_member(&answer.members, flags);
+        let is_stranger =
+            |answer: &&Answer| names_others && !have_common_member(&answer.members, flags);
         if let Some(Answer { url, members, .. }) = self.answers.iter().find(is_stranger) {
-            let members: Vec<String> =
-                members.servers.iter().map(|it| format!("{} at {}", it.id, it.address)).collect();
+            let members: Vec<String> = members
+                .servers
+                .iter()
+                .map(|it| format!("{} at {}", it.id, it.address))
+                .collect();
             let hint = "correct --peer-rpc. If the cluster is the right one and all its addresses have changed, correct --nodes instead";
-            return unfit(format!("{url} belongs to another cluster (members: {})", members.join(", ")), hint);
+            return unfit(
+                format!(
+                    "{url} belongs to another cluster (members: {})",
+                    members.join(", ")
+                ),
+                hint,
+            );
         }
         let wait = |why: String, hint| unfit(format!("server {id} has no state, {why}"), hint);
         if let Some((Answer { url, members, .. }, leader)) = self.leader() {
@@ -110,23 +127,46 @@ impl Peers {
             }
             let (own, source) = (members.server(id), url.clone());
             let is_other = |found: &String| {
-                flags.server(id).is_some_and(|it| canonical_address(found) != canonical_address(&it.address))
+                flags
+                    .server(id)
+                    .is_some_and(|it| canonical_address(found) != canonical_address(&it.address))
             };
             let other_address = own.map(|own| own.address.clone()).filter(is_other);
-            return Ok(Some(Join { leader: Some(leader), source, is_member: own.is_some(), other_address }));
+            return Ok(Some(Join {
+                leader: Some(leader),
+                source,
+                is_member: own.is_some(),
+                other_address,
+            }));
         }
-        if let Some((url, reason)) = self.answers.iter().find_map(|it| Some((&it.url, it.leader.as_ref().err()?))) {
-            let hint = "run this command again when that server responds";
-            return wait(format!("and {url} did not report whether the cluster has a leader: {reason}"), hint);
-        }
-        if let Some(node) =
-            self.nodes.iter().find(|it| it.members().is_some_and(|at| at.configuration.server(id).is_none()))
+        if let Some((url, reason)) = self
+            .answers
+            .iter()
+            .find_map(|it| Some((&it.url, it.leader.as_ref().err()?)))
         {
+            let hint = "run this command again when that server responds";
+            return wait(
+                format!("and {url} did not report whether the cluster has a leader: {reason}"),
+                hint,
+            );
+        }
+        if let Some(node) = self.nodes.iter().find(|it| {
+            it.members()
+                .is_some_and(|at| at.configuration.server(id).is_none())
+        }) {
             let source = node.path.display().to_string();
-            return Ok(Some(Join { leader: None, source, is_member: false, other_address: None }));
+            return Ok(Some(Join {
+                leader: None,
+                source,
+                is_member: false,
+                other_address: None,
+            }));
         }
         // What can't be read may have run.
-        let ran = self.nodes.iter().find(|node| node.has_run() || node.is_recovered() || !node.is_readable());
+        let ran = self
+            .nodes
+            .iter()
+            .find(|node| node.has_run() || node.is_recovered() || !node.is_readable());
         match (self.answers.first(), ran) {
             (_, None) if is_first_start && self.unasked.is_empty() => Ok(None),
             (_, None) if is_first_start => wait(
@@ -149,9 +189,15 @@ impl Peers {
                 "start the servers that still have state. This server can start once --peer-rpc reports a leader. If no leader is ever elected, the quorum is lost (see `recover --help`)",
             ),
             (None, None) => {
-                let silent = indented(&[&self.silent[..], &self.unasked, &self.without_state].concat());
+                let silent =
+                    indented(&[&self.silent[..], &self.unasked, &self.without_state].concat());
                 let hint = "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)";
-                wait(format!("and no other server can confirm whether the cluster has already run{silent}"), hint)
+                wait(
+                    format!(
+                        "and no other server can confirm whether the cluster has already run{silent}"
+                    ),
+                    hint,
+                )
             }
         }
     }
@@ -169,18 +215,40 @@ fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
     );
     let members = members.map_err(|error| (error.to_string(), Endpoint::is_nobody(&error)))?;
     if is_without_members(&members) {
-        return Err((format!("{endpoint} is running, but has no cluster configuration"), true));
+        return Err((
+            format!("{endpoint} is running, but has no cluster configuration"),
+            true,
+        ));
     }
-    let members = MembersFile::parse(&String::from_utf8_lossy(&members)).and_then(|file| file.list_of(&[]).cloned());
+    let members = MembersFile::parse(&String::from_utf8_lossy(&members))
+        .and_then(|file| file.list_of(&[]).cloned());
     let members = members.map_err(|error| {
-        (format!("cannot read the cluster membership from {endpoint}: {}", endpoint.redact(&error.to_string())), false)
+        (
+            format!(
+                "cannot read the cluster membership from {endpoint}: {}",
+                endpoint.redact(&error.to_string())
+            ),
+            false,
+        )
     })?;
-    let members = Configuration { servers: members.servers };
-    let leader = leader.map_err(|panicked| panicked.to_string()).and_then(|it| it.map_err(|error| error.to_string()));
+    let members = Configuration {
+        servers: members.servers,
+    };
+    let leader = leader
+        .map_err(|panicked| panicked.to_string())
+        .and_then(|it| it.map_err(|error| error.to_string()));
     // The id is empty while nobody leads. While leadership is overridden, it is some words. (op-conductor conductor/service.go
     // LeaderWithID)
-    let leader = leader.map(|leader| leader.map(|leader| leader.id).filter(|id| members.server(id).is_some()));
-    Ok(Answer { url: endpoint.to_string(), members, leader })
+    let leader = leader.map(|leader| {
+        leader
+            .map(|leader| leader.id)
+            .filter(|id| members.server(id).is_some())
+    });
+    Ok(Answer {
+        url: endpoint.to_string(),
+        members,
+        leader,
+    })
 }
 
 #[derive(serde::Deserialize)]
@@ -192,7 +260,9 @@ struct Leader {
 /// consensus/raft.go ClusterMembership)
 fn is_without_members(answer: &[u8]) -> bool {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
-    answer.pointer("/result/servers").is_some_and(|servers| servers.is_null() || *servers == json!([]))
+    answer
+        .pointer("/result/servers")
+        .is_some_and(|servers| servers.is_null() || *servers == json!([]))
 }
 
 #[cfg(test)]
@@ -203,14 +273,28 @@ mod tests {
     use crate::raft::{Server, Suffrage};
 
     fn members(ids: &[&str]) -> Configuration {
-        let server =
-            |id: &&str| Server { suffrage: Suffrage::Voter, id: (*id).to_owned(), address: format!("{id}.example:1") };
+        let server = |id: &&str| Server {
+            suffrage: Suffrage::Voter,
+            id: (*id).to_owned(),
+            address: format!("{id}.example:1"),
+        };
         ids.iter().map(server).collect()
     }
 
     fn peers(leader: Option<&str>) -> Peers {
-        let (url, members, leader) = ("http://b:8547".to_owned(), members(&["a", "b", "c"]), leader.map(str::to_owned));
-        Peers { answers: vec![Answer { url, members, leader: Ok(leader) }], ..Peers::default() }
+        let (url, members, leader) = (
+            "http://b:8547".to_owned(),
+            members(&["a", "b", "c"]),
+            leader.map(str::to_owned),
+        );
+        Peers {
+            answers: vec![Answer {
+                url,
+                members,
+                leader: Ok(leader),
+            }],
+            ..Peers::default()
+        }
     }
 
     fn waits(decision: Result<Option<Join>, Error>, words: &str) -> bool {
@@ -219,13 +303,22 @@ mod tests {
 
     #[test]
     fn an_empty_server_waits_until_another_one_leads() {
-        let decide = |leader, is_first_start| peers(leader).decide("a", &members(&["a", "b", "c"]), is_first_start);
+        let decide = |leader, is_first_start| {
+            peers(leader).decide("a", &members(&["a", "b", "c"]), is_first_start)
+        };
         assert!(waits(decide(None, false), "http://b:8547"));
-        assert_eq!(decide(None, true).unwrap(), None, "the named leader may be this one");
+        assert_eq!(
+            decide(None, true).unwrap(),
+            None,
+            "the named leader may be this one"
+        );
         for is_first_start in [false, true] {
             assert!(waits(decide(Some("a"), is_first_start), "http://b:8547"));
             let join = decide(Some("c"), is_first_start).unwrap().unwrap();
-            assert_eq!((join.leader.as_deref(), join.is_member, join.other_address), (Some("c"), true, None));
+            assert_eq!(
+                (join.leader.as_deref(), join.is_member, join.other_address),
+                (Some("c"), true, None)
+            );
         }
     }
 
@@ -234,11 +327,15 @@ mod tests {
         let membership = |id, flags: &[&str], address: &str| {
             let mut flags = members(flags);
             let own = flags.servers.iter_mut().find(|server| server.id == id);
-            own.into_iter().for_each(|own| Arc::make_mut(own).address = address.to_owned());
+            own.into_iter()
+                .for_each(|own| Arc::make_mut(own).address = address.to_owned());
             let join = peers(Some("c")).decide(id, &flags, false).unwrap().unwrap();
             (join.is_member, join.other_address)
         };
-        assert_eq!(membership("a", &["a", "b"], "a.new:1"), (true, Some("a.example:1".to_owned())));
+        assert_eq!(
+            membership("a", &["a", "b"], "a.new:1"),
+            (true, Some("a.example:1".to_owned()))
+        );
         assert_eq!(membership("a", &["a", "b"], "A.example.:1"), (true, None));
         assert_eq!(membership("a", &["b"], ""), (true, None));
         assert_eq!(membership("d", &["b", "d"], "d.example:1"), (false, None));
@@ -255,7 +352,13 @@ mod tests {
     /// Nobody can tell which cluster a single server means.
     #[test]
     fn a_server_that_names_no_other_is_told_who_leads() {
-        assert!(!peers(Some("b")).decide("x", &members(&["x"]), false).unwrap().unwrap().is_member);
+        assert!(
+            !peers(Some("b"))
+                .decide("x", &members(&["x"]), false)
+                .unwrap()
+                .unwrap()
+                .is_member
+        );
     }
 
     #[test]
@@ -263,28 +366,42 @@ mod tests {
         let mut peers = peers(None);
         peers.answers[0].leader = Err("no complete answer".to_owned());
         for is_first_start in [false, true] {
-            assert!(waits(peers.decide("a", &members(&["a", "b", "c"]), is_first_start), "no complete answer"));
+            assert!(waits(
+                peers.decide("a", &members(&["a", "b", "c"]), is_first_start),
+                "no complete answer"
+            ));
         }
     }
 
     #[test]
     fn a_server_that_cannot_be_asked_is_no_reason_to_generate() {
-        let mut peers = Peers { unasked: vec!["a firewall".to_owned()], ..Peers::default() };
+        let mut peers = Peers {
+            unasked: vec!["a firewall".to_owned()],
+            ..Peers::default()
+        };
         let decide = |peers: &Peers| peers.decide("a", &members(&["a", "b", "c"]), true);
         assert!(waits(decide(&peers), "a firewall"));
         peers.answers = self::peers(None).answers;
-        assert!(waits(decide(&peers), "a firewall"), "another one may lead it");
+        assert!(
+            waits(decide(&peers), "a firewall"),
+            "another one may lead it"
+        );
         peers.unasked.clear();
         assert_eq!(decide(&peers).unwrap(), None);
     }
 
     #[test]
     fn an_op_conductor_without_state_knows_of_no_cluster() {
-        assert!(is_without_members(br#"{"jsonrpc":"2.0","id":1,"result":{"servers":null,"version":0}}"#));
+        assert!(is_without_members(
+            br#"{"jsonrpc":"2.0","id":1,"result":{"servers":null,"version":0}}"#
+        ));
         assert!(is_without_members(br#"{"result":{"servers":[]}}"#));
-        for other in
-            [&br#"{"result":{"servers":[{"id":"a"}]}}"#[..], br#"{"result":null}"#, b"<html>", br#"{"result":{}}"#]
-        {
+        for other in [
+            &br#"{"result":{"servers":[{"id":"a"}]}}"#[..],
+            br#"{"result":null}"#,
+            b"<html>",
+            br#"{"result":{}}"#,
+        ] {
             assert!(!is_without_members(other));
         }
     }

@@ -26,19 +26,35 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
     let (Some(members), Some(latest)) = (node.members(), node.latest_configuration()) else {
         return StoredRole::NotMember;
     };
-    let Some(server) = members.configuration.server(&node.id) else { return StoredRole::NotMember };
+    let Some(server) = members.configuration.server(&node.id) else {
+        return StoredRole::NotMember;
+    };
     if server.suffrage != Suffrage::Voter {
         return StoredRole::Member(server.suffrage);
     }
 
     let voted_for = voted_for(node, &members.configuration);
-    if !latest.configuration.voters().any(|voter| voter.id == node.id) {
-        return StoredRole::Follower { initial_leader: voted_for };
+    if !latest
+        .configuration
+        .voters()
+        .any(|voter| voter.id == node.id)
+    {
+        return StoredRole::Follower {
+            initial_leader: voted_for,
+        };
     }
     // The initial leader is the only voter whose log ends in a later term without demoting a server.
     let demotes_no_server = latest.configuration == members.configuration;
-    let ends_in_later_term = node.log.first.zip(node.log.last).is_some_and(|((_, first), (_, last))| last > first);
-    if node.is_planned() && demotes_no_server && ends_in_later_term && voted_for.as_ref() == Some(&node.id) {
+    let ends_in_later_term = node
+        .log
+        .first
+        .zip(node.log.last)
+        .is_some_and(|((_, first), (_, last))| last > first);
+    if node.is_planned()
+        && demotes_no_server
+        && ends_in_later_term
+        && voted_for.as_ref() == Some(&node.id)
+    {
         return StoredRole::InitialLeader;
     }
     StoredRole::Member(Suffrage::Voter)
@@ -47,6 +63,9 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
 /// Returns the id of the member that `node` last voted for. Raft stores the candidate's address.
 pub(crate) fn voted_for(node: &Node, members: &Configuration) -> Option<String> {
     let (_, address) = node.known_stable()?.vote()?;
-    let candidate = members.servers.iter().find(|server| server.address == address)?;
+    let candidate = members
+        .servers
+        .iter()
+        .find(|server| server.address == address)?;
     Some(candidate.id.clone())
 }

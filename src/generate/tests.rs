@@ -27,10 +27,18 @@ fn spec(text: &SpecText<'_>) -> ClusterSpec {
     ClusterSpec::parse(text).unwrap()
 }
 
-const OPTIONS: WriteOptions<'_> =
-    WriteOptions { only: None, force: false, page_size: 4096, lock_timeout: Duration::ZERO };
+const OPTIONS: WriteOptions<'_> = WriteOptions {
+    only: None,
+    force: false,
+    page_size: 4096,
+    lock_timeout: Duration::ZERO,
+};
 
-fn write_all(text: &SpecText<'_>, dir: &Path, options: &WriteOptions<'_>) -> Result<Generated, Error> {
+fn write_all(
+    text: &SpecText<'_>,
+    dir: &Path,
+    options: &WriteOptions<'_>,
+) -> Result<Generated, Error> {
     let root = Root::open(dir, None, Duration::ZERO)?;
     write(&Plan::new(&spec(text)), root, options)
 }
@@ -42,12 +50,20 @@ fn lines(node: &NodePlan<'_>) -> Vec<String> {
         Ok(term) => format!("{key} {}", u64::from_be_bytes(term)),
         Err(_) => format!("{key} {}", String::from_utf8_lossy(value)),
     };
-    node.entries.iter().map(entry).chain(node.stable.iter().map(stable)).collect()
+    node.entries
+        .iter()
+        .map(entry)
+        .chain(node.stable.iter().map(stable))
+        .collect()
 }
 
 fn configuration(log: &Log<'_>) -> Vec<(String, Suffrage)> {
     let configuration = codec::decode_configuration(log.data.as_deref().unwrap()).unwrap();
-    configuration.servers.into_iter().map(|server| (server.id.clone(), server.suffrage)).collect()
+    configuration
+        .servers
+        .into_iter()
+        .map(|server| (server.id.clone(), server.suffrage))
+        .collect()
 }
 
 #[test]
@@ -85,34 +101,76 @@ fn the_named_leader_has_the_best_log_and_followers_have_no_vote_of_their_own() {
     let nodes: Vec<_> = plan.nodes().collect();
     let stable = ["CurrentTerm 1060", "LastVoteTerm 1060", "LastVoteCand b:2"];
     let first = "1/57 Configuration";
-    assert_eq!(lines(&nodes[0]), [&[first, "2/58 Configuration"], &stable[..]].concat());
-    assert_eq!(lines(&nodes[1]), [&[first, "2/60 Configuration"], &stable[..]].concat());
+    assert_eq!(
+        lines(&nodes[0]),
+        [&[first, "2/58 Configuration"], &stable[..]].concat()
+    );
+    assert_eq!(
+        lines(&nodes[1]),
+        [&[first, "2/60 Configuration"], &stable[..]].concat()
+    );
     assert_eq!(lines(&nodes[2]), [&[first], &stable[..]].concat());
-    assert_eq!(lines(&nodes[3]), [&[first, "2/59 Configuration"], &stable[..]].concat());
+    assert_eq!(
+        lines(&nodes[3]),
+        [&[first, "2/59 Configuration"], &stable[..]].concat()
+    );
     let roles: Vec<Role> = nodes.iter().map(|node| node.role).collect();
-    assert_eq!(roles, [Role::Follower(1), Role::Leader, Role::Nonvoter, Role::Follower(2)]);
+    assert_eq!(
+        roles,
+        [
+            Role::Follower(1),
+            Role::Leader,
+            Role::Nonvoter,
+            Role::Follower(2)
+        ]
+    );
 
-    let all = |suffrages: [Suffrage; 4]| ["a", "b", "c", "d"].map(str::to_owned).into_iter().zip(suffrages).collect();
+    let all = |suffrages: [Suffrage; 4]| {
+        ["a", "b", "c", "d"]
+            .map(str::to_owned)
+            .into_iter()
+            .zip(suffrages)
+            .collect()
+    };
     let members: Vec<_> = all([Voter, Voter, Nonvoter, Voter]);
-    assert!(nodes.iter().all(|node| configuration(&node.entries[0]) == members));
-    assert_eq!(configuration(&nodes[1].entries[1]), members, "they reach a server that was bootstrapped anew");
+    assert!(
+        nodes
+            .iter()
+            .all(|node| configuration(&node.entries[0]) == members)
+    );
+    assert_eq!(
+        configuration(&nodes[1].entries[1]),
+        members,
+        "they reach a server that was bootstrapped anew"
+    );
     let demoted: Vec<_> = all([Nonvoter, Voter, Nonvoter, Voter]);
     assert_eq!(configuration(&nodes[0].entries[1]), demoted);
 }
 
 #[test]
 fn one_server_alone_follows_the_same_rule() {
-    let spec = spec(&SpecText { nodes: "a:1", server_ids: "a", initial_leader: "a", ..THREE });
+    let spec = spec(&SpecText {
+        nodes: "a:1",
+        server_ids: "a",
+        initial_leader: "a",
+        ..THREE
+    });
     let nodes: Vec<_> = Plan::new(&spec).nodes().map(|node| lines(&node)).collect();
     let stable = ["CurrentTerm 1002", "LastVoteTerm 1002", "LastVoteCand a:1"];
-    assert_eq!(nodes, [[&["1/1 Configuration", "2/4 Configuration"], &stable[..]].concat()]);
+    assert_eq!(
+        nodes,
+        [[&["1/1 Configuration", "2/4 Configuration"], &stable[..]].concat()]
+    );
 }
 
 /// Its life has to fit in the terms that are left.
 #[test]
 fn the_highest_initial_term_leaves_room_for_an_election() {
     let highest = LAST_NUMBER - 4;
-    let spec = spec(&SpecText { initial_term: highest, ..THREE });
+    let spec = spec(&SpecText {
+        initial_term: highest,
+        ..THREE
+    });
     let plan = Plan::new(&spec);
     assert_eq!(plan.final_term(), Term(LAST_NUMBER - 1));
     let last: Vec<Term> = plan.nodes().map(|node| node.entries[1].term).collect();
@@ -130,15 +188,28 @@ fn an_open_election_has_one_entry_and_no_votes_but_the_leaders() {
         ..THREE
     });
     let nodes: Vec<_> = Plan::new(&spec).nodes().map(|node| lines(&node)).collect();
-    let leader = ["1/5 Configuration", "CurrentTerm 5", "LastVoteTerm 5", "LastVoteCand b:2"];
-    assert_eq!(nodes, [vec!["1/5 Configuration", "CurrentTerm 5"], leader.to_vec()]);
+    let leader = [
+        "1/5 Configuration",
+        "CurrentTerm 5",
+        "LastVoteTerm 5",
+        "LastVoteCand b:2",
+    ];
+    assert_eq!(
+        nodes,
+        [vec!["1/5 Configuration", "CurrentTerm 5"], leader.to_vec()]
+    );
 }
 
 #[test]
 fn terms_of_the_plan_are_distinct_and_the_highest_is_the_leaders() {
     let ids: Vec<String> = (0..101).map(|i| format!("n{i}")).collect();
     let nodes: Vec<String> = (0..101).map(|i| format!("n{i}:1")).collect();
-    let spec = spec(&SpecText { nodes: &nodes.join(","), server_ids: &ids.join(","), initial_leader: "n70", ..THREE });
+    let spec = spec(&SpecText {
+        nodes: &nodes.join(","),
+        server_ids: &ids.join(","),
+        initial_leader: "n70",
+        ..THREE
+    });
     let plan = Plan::new(&spec);
     let mut terms: Vec<u64> = plan.nodes().map(|node| node.entries[1].term.0).collect();
     assert_eq!((terms[70], plan.final_term()), (102, Term(1102)));
@@ -154,7 +225,10 @@ fn every_page_size_makes_sound_stores() {
             let files = node.files(page_size).unwrap();
             for bytes in [&files.log, &files.stable] {
                 let check = crate::bolt::check(bytes);
-                assert!(check.is_ok_and(|check| check.problems.is_empty()), "page size {page_size}");
+                assert!(
+                    check.is_ok_and(|check| check.problems.is_empty()),
+                    "page size {page_size}"
+                );
             }
         }
     }
@@ -162,10 +236,18 @@ fn every_page_size_makes_sound_stores() {
 
 #[test]
 fn cluster_json_is_documented_by_this_example() {
-    let spec = spec(&SpecText { nodes: "a:1,b:2", server_ids: "a,b", nonvoters: "b", initial_leader: "a", ..THREE });
+    let spec = spec(&SpecText {
+        nodes: "a:1,b:2",
+        server_ids: "a,b",
+        nonvoters: "b",
+        initial_leader: "a",
+        ..THREE
+    });
     let plan = Plan::new(&spec);
     let file = ClusterFile::new(plan.spec(), plan.final_term(), 4096);
-    let text = String::from_utf8(file.encode()).unwrap().replace(env!("CARGO_PKG_VERSION"), "VERSION");
+    let text = String::from_utf8(file.encode())
+        .unwrap()
+        .replace(env!("CARGO_PKG_VERSION"), "VERSION");
     insta::assert_snapshot!(text, @r#"
     {
       "format_version": 1,
@@ -204,9 +286,15 @@ fn generated() -> TempDir {
 fn the_same_again_changes_nothing() {
     let dir = generated();
     let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
-    assert_eq!((outcome.nodes, outcome.cluster_file), (vec![Change::Unchanged; 3], Change::Unchanged));
+    assert_eq!(
+        (outcome.nodes, outcome.cluster_file),
+        (vec![Change::Unchanged; 3], Change::Unchanged)
+    );
     let names = dir::StateDir::new(dir.path()).contents().unwrap().unwrap();
-    assert_eq!(names, ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]);
+    assert_eq!(
+        names,
+        ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]
+    );
 }
 
 /// Whoever runs `--if-absent` or the same call again has state of the release from before.
@@ -215,12 +303,31 @@ fn state_that_an_earlier_release_made_by_the_same_call_is_unchanged() {
     let (dir, spec) = (tempfile::tempdir().unwrap(), spec(&THREE));
     let plan = Plan::new(&spec);
     let earlier = plan.of_earlier_releases();
-    write(&earlier, Root::open(dir.path(), None, Duration::ZERO).unwrap(), &OPTIONS).unwrap();
-    let again = || write(&plan, Root::open(dir.path(), None, Duration::ZERO).unwrap(), &OPTIONS).unwrap();
+    write(
+        &earlier,
+        Root::open(dir.path(), None, Duration::ZERO).unwrap(),
+        &OPTIONS,
+    )
+    .unwrap();
+    let again = || {
+        write(
+            &plan,
+            Root::open(dir.path(), None, Duration::ZERO).unwrap(),
+            &OPTIONS,
+        )
+        .unwrap()
+    };
     let outcome = again();
-    assert_eq!((outcome.nodes, outcome.cluster_file), (vec![Change::Unchanged; 3], Change::Unchanged));
+    assert_eq!(
+        (outcome.nodes, outcome.cluster_file),
+        (vec![Change::Unchanged; 3], Change::Unchanged)
+    );
     fs::remove_dir_all(dir.path().join("sequencer-1")).unwrap();
-    assert_eq!(again().nodes, [Change::Written, Change::Unchanged, Change::Unchanged], "a mixed first start works");
+    assert_eq!(
+        again().nodes,
+        [Change::Written, Change::Unchanged, Change::Unchanged],
+        "a mixed first start works"
+    );
     assert_eq!(again().nodes, [Change::Unchanged; 3]);
 }
 
@@ -233,7 +340,10 @@ fn the_same_description_may_lie_behind_a_link() {
     fs::remove_file(&path).unwrap();
     symlink(&behind, &path).unwrap();
     let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
-    assert_eq!((outcome.nodes, outcome.cluster_file), (vec![Change::Unchanged; 3], Change::Unchanged));
+    assert_eq!(
+        (outcome.nodes, outcome.cluster_file),
+        (vec![Change::Unchanged; 3], Change::Unchanged)
+    );
 }
 
 #[test]
@@ -242,8 +352,14 @@ fn a_missing_description_alone_is_written_again() {
     let described = fs::read(dir.path().join("cluster.json")).unwrap();
     fs::remove_file(dir.path().join("cluster.json")).unwrap();
     let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
-    assert_eq!((outcome.nodes, outcome.cluster_file), (vec![Change::Unchanged; 3], Change::Written));
-    assert_eq!(fs::read(dir.path().join("cluster.json")).unwrap(), described);
+    assert_eq!(
+        (outcome.nodes, outcome.cluster_file),
+        (vec![Change::Unchanged; 3], Change::Written)
+    );
+    assert_eq!(
+        fs::read(dir.path().join("cluster.json")).unwrap(),
+        described
+    );
 }
 
 #[test]
@@ -252,7 +368,12 @@ fn a_file_from_another_version_of_the_tool_is_the_same_state() {
     let path = dir.path().join(CLUSTER_FILE);
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replace(env!("CARGO_PKG_VERSION"), "99.0.0")).unwrap();
-    assert_eq!(write_all(&THREE, dir.path(), &OPTIONS).unwrap().cluster_file, Change::Unchanged);
+    assert_eq!(
+        write_all(&THREE, dir.path(), &OPTIONS)
+            .unwrap()
+            .cluster_file,
+        Change::Unchanged
+    );
 }
 
 #[test]
@@ -261,8 +382,14 @@ fn missing_nodes_and_files_are_added() {
     fs::remove_dir_all(dir.path().join("sequencer-2")).unwrap();
     fs::remove_file(dir.path().join("sequencer-3/raft-log.db")).unwrap();
     let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
-    assert_eq!(outcome.nodes, [Change::Unchanged, Change::Written, Change::Written]);
-    assert_eq!(write_all(&THREE, dir.path(), &OPTIONS).unwrap().nodes, [Change::Unchanged; 3]);
+    assert_eq!(
+        outcome.nodes,
+        [Change::Unchanged, Change::Written, Change::Written]
+    );
+    assert_eq!(
+        write_all(&THREE, dir.path(), &OPTIONS).unwrap().nodes,
+        [Change::Unchanged; 3]
+    );
 }
 
 #[test]
@@ -270,7 +397,10 @@ fn an_empty_directory_of_a_server_is_no_state() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("sequencer-1")).unwrap();
     let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
-    assert_eq!((outcome.nodes, outcome.replaced), (vec![Change::Written; 3], None));
+    assert_eq!(
+        (outcome.nodes, outcome.replaced),
+        (vec![Change::Written; 3], None)
+    );
 }
 
 #[test]
@@ -282,8 +412,14 @@ fn other_state_is_refused_with_its_files() {
     fs::remove_file(dir.path().join(CLUSTER_FILE)).unwrap();
     fs::create_dir(dir.path().join(CLUSTER_FILE)).unwrap();
     let error = write_all(&THREE, dir.path(), &OPTIONS).unwrap_err();
-    let Error::Existing { files, .. } = error else { panic!("{error:?}") };
-    let expected = ["sequencer-1/raft-stable.db", "sequencer-2/snapshots", CLUSTER_FILE];
+    let Error::Existing { files, .. } = error else {
+        panic!("{error:?}")
+    };
+    let expected = [
+        "sequencer-1/raft-stable.db",
+        "sequencer-2/snapshots",
+        CLUSTER_FILE,
+    ];
     assert_eq!(files, expected.map(|file| dir.path().join(file)));
 }
 
@@ -294,7 +430,9 @@ fn a_file_in_the_place_of_a_server_is_other_state() {
     fs::remove_dir_all(&place).unwrap();
     fs::write(&place, "x").unwrap();
     let error = write_all(&THREE, dir.path(), &OPTIONS).unwrap_err();
-    let Error::Existing { files, .. } = error else { panic!("{error:?}") };
+    let Error::Existing { files, .. } = error else {
+        panic!("{error:?}")
+    };
     assert_eq!(files, [place]);
 }
 
@@ -304,12 +442,32 @@ fn force_replaces_and_never_merges() {
     fs::create_dir_all(dir.path().join("sequencer-2/snapshots/1-2-3")).unwrap();
     fs::create_dir(dir.path().join("lost+found")).unwrap();
     fs::write(dir.path().join("notes"), "mine").unwrap();
-    let outcome = write_all(&THREE, dir.path(), &WriteOptions { force: true, ..OPTIONS }).unwrap();
-    assert_eq!(outcome.nodes, [Change::Unchanged, Change::Written, Change::Unchanged]);
+    let outcome = write_all(
+        &THREE,
+        dir.path(),
+        &WriteOptions {
+            force: true,
+            ..OPTIONS
+        },
+    )
+    .unwrap();
+    assert_eq!(
+        outcome.nodes,
+        [Change::Unchanged, Change::Written, Change::Unchanged]
+    );
     assert_eq!(outcome.foreign, ["notes"]);
     assert!(!dir.path().join("sequencer-2/snapshots").exists());
-    assert!(outcome.replaced.unwrap().join("sequencer-2/snapshots").exists());
-    assert_eq!(fs::read_to_string(dir.path().join("notes")).unwrap(), "mine");
+    assert!(
+        outcome
+            .replaced
+            .unwrap()
+            .join("sequencer-2/snapshots")
+            .exists()
+    );
+    assert_eq!(
+        fs::read_to_string(dir.path().join("notes")).unwrap(),
+        "mine"
+    );
 }
 
 #[test]
@@ -317,48 +475,107 @@ fn one_server_is_written_beside_others_that_ran_only_by_force() {
     let dir = generated();
     // What can't be read may have run.
     fs::write(dir.path().join("sequencer-2/raft-log.db"), "x").unwrap();
-    let only = WriteOptions { only: Some("sequencer-1"), ..OPTIONS };
-    assert!(write_all(&THREE, dir.path(), &only).is_ok(), "nothing is to be written");
+    let only = WriteOptions {
+        only: Some("sequencer-1"),
+        ..OPTIONS
+    };
+    assert!(
+        write_all(&THREE, dir.path(), &only).is_ok(),
+        "nothing is to be written"
+    );
     fs::remove_dir_all(dir.path().join("sequencer-1")).unwrap();
     let error = write_all(&THREE, dir.path(), &only).unwrap_err();
     assert!(matches!(error, Error::BesideRun { .. }), "{error}");
-    assert!(write_all(&THREE, dir.path(), &WriteOptions { force: true, ..only }).is_ok());
+    assert!(
+        write_all(
+            &THREE,
+            dir.path(),
+            &WriteOptions {
+                force: true,
+                ..only
+            }
+        )
+        .is_ok()
+    );
 }
 
 #[test]
 fn state_of_another_plan_is_refused_whole() {
     let dir = generated();
-    let text = SpecText { initial_leader: "sequencer-2", ..THREE };
+    let text = SpecText {
+        initial_leader: "sequencer-2",
+        ..THREE
+    };
     let error = write_all(&text, dir.path(), &OPTIONS).unwrap_err();
-    let Error::Existing { files, .. } = error else { panic!("{error:?}") };
+    let Error::Existing { files, .. } = error else {
+        panic!("{error:?}")
+    };
     // sequencer-3 is follower 2 in both plans, so its log is the same.
-    assert_eq!(files.len(), 6, "two of sequencer-1 and sequencer-2 each, raft-stable.db, cluster.json: {files:?}");
+    assert_eq!(
+        files.len(),
+        6,
+        "two of sequencer-1 and sequencer-2 each, raft-stable.db, cluster.json: {files:?}"
+    );
 }
 
 #[test]
 fn only_writes_one_directory_of_the_plan_for_all() {
     let (all, one) = (generated(), tempfile::tempdir().unwrap());
-    let outcome = write_all(&THREE, one.path(), &WriteOptions { only: Some("sequencer-2"), ..OPTIONS }).unwrap();
-    assert_eq!(outcome.nodes, [Change::Skipped, Change::Written, Change::Skipped]);
-    for file in ["sequencer-2/raft-log.db", "sequencer-2/raft-stable.db", "cluster.json"] {
-        assert_eq!(fs::read(one.path().join(file)).unwrap(), fs::read(all.path().join(file)).unwrap());
+    let outcome = write_all(
+        &THREE,
+        one.path(),
+        &WriteOptions {
+            only: Some("sequencer-2"),
+            ..OPTIONS
+        },
+    )
+    .unwrap();
+    assert_eq!(
+        outcome.nodes,
+        [Change::Skipped, Change::Written, Change::Skipped]
+    );
+    for file in [
+        "sequencer-2/raft-log.db",
+        "sequencer-2/raft-stable.db",
+        "cluster.json",
+    ] {
+        assert_eq!(
+            fs::read(one.path().join(file)).unwrap(),
+            fs::read(all.path().join(file)).unwrap()
+        );
     }
     assert!(!one.path().join("sequencer-1").exists());
-    let unknown = write_all(&THREE, one.path(), &WriteOptions { only: Some("x"), ..OPTIONS });
+    let unknown = write_all(
+        &THREE,
+        one.path(),
+        &WriteOptions {
+            only: Some("x"),
+            ..OPTIONS
+        },
+    );
     assert!(matches!(unknown, Err(Error::UnknownServer { id }) if id == "x"));
 }
 
 #[test]
 fn a_running_node_is_not_replaced() {
     let dir = generated();
-    let text = SpecText { initial_term: 2, ..THREE };
+    let text = SpecText {
+        initial_term: 2,
+        ..THREE
+    };
     let stable = File::open(dir.path().join("sequencer-3/raft-stable.db")).unwrap();
     rustix::fs::flock(&stable, rustix::fs::FlockOperation::LockExclusive).unwrap();
     let before = fs::read(dir.path().join("sequencer-1/raft-log.db")).unwrap();
-    let forced = WriteOptions { force: true, ..OPTIONS };
+    let forced = WriteOptions {
+        force: true,
+        ..OPTIONS
+    };
     let error = write_all(&text, dir.path(), &forced).unwrap_err();
     assert!(matches!(error, Error::State(dir::Error::Locked { .. })));
-    assert_eq!(fs::read(dir.path().join("sequencer-1/raft-log.db")).unwrap(), before);
+    assert_eq!(
+        fs::read(dir.path().join("sequencer-1/raft-log.db")).unwrap(),
+        before
+    );
     drop(stable);
     write_all(&text, dir.path(), &forced).unwrap();
 }
@@ -368,9 +585,22 @@ fn a_payload_is_index_2_of_every_node() {
     let three = spec(&THREE);
     let payload = vec![7; 600];
     let plan = Plan::new(&three).with_payload(&payload);
-    let logs: Vec<Vec<String>> = plan.nodes().map(|node| lines(&node)[..3].to_vec()).collect();
+    let logs: Vec<Vec<String>> = plan
+        .nodes()
+        .map(|node| lines(&node)[..3].to_vec())
+        .collect();
     let first = ["1/1 Configuration", "2/1 Command"];
     let with = |last: &'static str| [&first[..], &[last]].concat();
-    assert_eq!(logs, [with("3/4 Configuration"), with("3/2 Configuration"), with("3/3 Configuration")]);
-    assert!(plan.nodes().all(|node| node.entries[1].data.as_deref() == Some(&payload[..])));
+    assert_eq!(
+        logs,
+        [
+            with("3/4 Configuration"),
+            with("3/2 Configuration"),
+            with("3/3 Configuration")
+        ]
+    );
+    assert!(
+        plan.nodes()
+            .all(|node| node.entries[1].data.as_deref() == Some(&payload[..]))
+    );
 }

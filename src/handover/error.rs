@@ -192,8 +192,18 @@ impl From<RpcError> for Error {
 
 impl Error {
     /// The error of a server that answers, and is another program: none if `found` is what was expected, or unknown.
-    pub(super) fn of_program(url: String, expected: &'static str, found: Option<&'static str>) -> Option<Error> {
-        found.filter(|found| *found != expected).map(|found| Error::OtherProgram { url, expected, found })
+    pub(super) fn of_program(
+        url: String,
+        expected: &'static str,
+        found: Option<&'static str>,
+    ) -> Option<Error> {
+        found
+            .filter(|found| *found != expected)
+            .map(|found| Error::OtherProgram {
+                url,
+                expected,
+                found,
+            })
     }
 
     /// Whether the old sequencer goes on, and somebody has to decide something else.
@@ -216,7 +226,10 @@ impl Error {
 
     /// Whether a signal ended it, and the sequencer that was active goes on.
     pub fn is_interrupted(&self) -> bool {
-        let (Error::Kept { cause, .. } | Error::Returned { cause, .. } | Error::Silent { cause, .. }) = self else {
+        let (Error::Kept { cause, .. }
+        | Error::Returned { cause, .. }
+        | Error::Silent { cause, .. }) = self
+        else {
             return false;
         };
         matches!(**cause, Cause::Interrupted)
@@ -319,14 +332,18 @@ impl Error {
             Error::Conductor { .. } => "check the URL, and check that op-conductor is running",
             Error::NoMethod { hint, .. } => hint,
             Error::OtherProgram { .. } => "check the host and port of the URL",
-            Error::OneNode { .. } => "set --to to the op-node that should become the active sequencer",
+            Error::OneNode { .. } => {
+                "set --to to the op-node that should become the active sequencer"
+            }
             Error::OnePeer { .. } => {
                 "set --to to the op-node that should become the active sequencer. If these are two op-nodes that share a p2p key, stop one of them, because they are forking the chain"
             }
             Error::OneConductor { .. } => {
                 "pass the leader with --conductor, and each other op-conductor once with --follower. If the URLs belong to different op-conductors, conductor_overrideLeader is set on one of them, and you must reset it"
             }
-            Error::OtherChain { .. } => "check that both URLs belong to the chain that you want to hand over",
+            Error::OtherChain { .. } => {
+                "check that both URLs belong to the chain that you want to hand over"
+            }
             Error::BothActive { from, to } => return stop_hint(&[from, to]),
             Error::OtherSequencer => "set --from to the op-node that is the active sequencer",
             Error::BothHaveConductor => {
@@ -352,7 +369,9 @@ impl Error {
             Error::OtherLeader { .. } => {
                 "wait until this op-conductor has joined the cluster. If it does not join, check its log"
             }
-            Error::NoQuorum { .. } => "pass each of the other running op-conductors with --follower URL",
+            Error::NoQuorum { .. } => {
+                "pass each of the other running op-conductors with --follower URL"
+            }
             Error::NotAll { .. } => {
                 "pass every op-conductor of the old cluster with --follower URL, because one that is not paused could start a second sequencer"
             }
@@ -370,7 +389,9 @@ impl Error {
             Error::StoppedElsewhere { .. } => {
                 "if no other `handover` is running, run the command again to complete the handover"
             }
-            Error::Unclear { url, other, block, .. } => {
+            Error::Unclear {
+                url, other, block, ..
+            } => {
                 let start = curl(other, "admin_startSequencer", Some(block));
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. Otherwise, shut down that op-node first, because two active sequencers fork the chain. Then start the other sequencer:\n{start}"
@@ -416,7 +437,10 @@ pub(super) fn start_hint(obstacle: StartObstacleKind) -> &'static str {
 ///
 /// `candidates` has one URL if it is known which sequencer must stop, and otherwise both.
 pub(crate) fn stop_hint(candidates: &[&String]) -> String {
-    let commands: Vec<String> = candidates.iter().map(|url| curl(url, "admin_stopSequencer", None)).collect();
+    let commands: Vec<String> = candidates
+        .iter()
+        .map(|url| curl(url, "admin_stopSequencer", None))
+        .collect();
     let instruction = if candidates.len() == 1 {
         "Stop this sequencer"
     } else {
@@ -430,7 +454,6 @@ pub(crate) fn stop_hint(candidates: &[&String]) -> String {
 
 /// The call as somebody types it.
 fn curl(url: &str, method: &str, block: Option<&Hash>) -> String {
-    let question =
-        json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": block.into_iter().collect::<Vec<_>>()});
+    let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": block.into_iter().collect::<Vec<_>>()});
     format!("  curl -sS -H 'content-type: application/json' -d '{question}' {url}")
 }

@@ -91,7 +91,13 @@ pub fn look(nodes: &Nodes) -> Result<Calls, Error> {
 pub(crate) fn calls(nodes: &Nodes, survey: &Survey) -> Result<Calls, Error> {
     let task = survey.task()?;
     let is_cluster = survey.to.has_conductor;
-    let conductors = || nodes.conductors.iter().map(ToString::to_string).zip(&survey.conductors);
+    let conductors = || {
+        nodes
+            .conductors
+            .iter()
+            .map(ToString::to_string)
+            .zip(&survey.conductors)
+    };
     let mut calls = Calls::new();
     if task != Task::Finish || !is_cluster {
         let mut awake: Vec<_> = conductors().filter(|(_, it)| !it.is_paused).collect();
@@ -116,6 +122,18 @@ pub fn hand_over(nodes: &Nodes, limits: Limits, watcher: &dyn Watcher) -> Result
 }
 
 /// As [`hand_over`], when the servers have answered.
-pub(crate) fn run(nodes: &Nodes, survey: &Survey, limits: Limits, watcher: &dyn Watcher) -> Result<Done, Error> {
-    Switch { nodes, survey, limits, watcher, start: Instant::now() }.run(survey.task()?)
+pub(crate) fn run(
+    nodes: &Nodes,
+    survey: &Survey,
+    limits: Limits,
+    watcher: &dyn Watcher,
+) -> Result<Done, Error> {
+    Switch {
+        nodes,
+        survey,
+        limits,
+        watcher,
+        start: Instant::now(),
+    }
+    .run(survey.task()?)
 }

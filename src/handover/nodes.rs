@@ -110,7 +110,11 @@ impl StartObstacleKind {
 }
 
 /// Asks, and again while a gateway answers "later".
-fn ask<T: DeserializeOwned>(endpoint: &Endpoint, method: &str, params: &Value) -> Result<T, RpcError> {
+fn ask<T: DeserializeOwned>(
+    endpoint: &Endpoint,
+    method: &str,
+    params: &Value,
+) -> Result<T, RpcError> {
     let end = Instant::now() + PATIENCE;
     loop {
         match endpoint.result(method, params) {
@@ -128,7 +132,10 @@ fn has_methods(endpoint: &Endpoint, prefix: &str) -> bool {
 
 /// An error that isn't the refusal with these words.
 fn unlike(error: &RpcError, words: &str) -> Option<String> {
-    (!error.refusal().is_some_and(|refusal| refusal.contains(words))).then(|| error.to_string())
+    (!error
+        .refusal()
+        .is_some_and(|refusal| refusal.contains(words)))
+    .then(|| error.to_string())
 }
 
 /// Hash of the first block, and the seconds between two.
@@ -146,8 +153,14 @@ fn chain(endpoint: &Endpoint) -> Result<Chain, RpcError> {
     struct First {
         hash: Hash,
     }
-    let Rollup { genesis, block_time } = ask(endpoint, "optimism_rollupConfig", &json!([]))?;
-    Ok(Chain { genesis: genesis.l2.hash, block_seconds: block_time })
+    let Rollup {
+        genesis,
+        block_time,
+    } = ask(endpoint, "optimism_rollupConfig", &json!([]))?;
+    Ok(Chain {
+        genesis: genesis.l2.hash,
+        block_seconds: block_time,
+    })
 }
 
 /// Whether both URLs lead to one server, however they spell it. Behind a gateway, another path is another server.
@@ -165,14 +178,20 @@ fn program(endpoint: &Endpoint) -> Option<&'static str> {
         ("eth_chainId", "an execution client"),
     ];
     let has = |method| ask::<IgnoredAny>(endpoint, method, &json!([])).is_ok();
-    programs.into_iter().find(|(method, _)| has(method)).map(|(_, program)| program)
+    programs
+        .into_iter()
+        .find(|(method, _)| has(method))
+        .map(|(_, program)| program)
 }
 
 impl OpNode {
     /// The op-node at this URL, which has this time for each call.
     #[must_use]
     pub fn new(endpoint: Endpoint, timeout: Duration) -> OpNode {
-        OpNode { questions: endpoint.clone().with_timeout(timeout / 4), calls: endpoint.with_timeout(timeout) }
+        OpNode {
+            questions: endpoint.clone().with_timeout(timeout / 4),
+            calls: endpoint.with_timeout(timeout),
+        }
     }
 
     pub(super) fn is_same_server(&self, other: &OpNode) -> bool {
@@ -191,11 +210,22 @@ impl OpNode {
     /// Whether the URL leads to its machine, where a refused connection shows that it has ended. A gateway or a tunnel, which
     /// often ends at this machine, refuses for reasons of its own.
     pub(super) fn is_direct(&self, peer: &Peer) -> bool {
-        let addresses: Vec<&str> = peer.addresses.iter().flatten().filter_map(|it| it.split('/').nth(2)).collect();
+        let addresses: Vec<&str> = peer
+            .addresses
+            .iter()
+            .flatten()
+            .filter_map(|it| it.split('/').nth(2))
+            .collect();
         let is_own = |ip: IpAddr| {
-            ip != Ipv4Addr::LOCALHOST && ip != Ipv6Addr::LOCALHOST && addresses.contains(&ip.to_string().as_str())
+            ip != Ipv4Addr::LOCALHOST
+                && ip != Ipv6Addr::LOCALHOST
+                && addresses.contains(&ip.to_string().as_str())
         };
-        self.calls.place().0.to_socket_addrs().is_ok_and(|mut found| found.all(|found| is_own(found.ip())))
+        self.calls
+            .place()
+            .0
+            .to_socket_addrs()
+            .is_ok_and(|mut found| found.all(|found| is_own(found.ip())))
     }
 
     /// Returns why the sequencer would not start, by requesting a start on a hash that no block has.
@@ -210,7 +240,10 @@ impl OpNode {
         if refusal.contains(OTHER_HASH) {
             return None;
         }
-        Some(StartObstacle { reason: error.to_string(), kind: StartObstacleKind::from_refusal(refusal) })
+        Some(StartObstacle {
+            reason: error.to_string(),
+            kind: StartObstacleKind::from_refusal(refusal),
+        })
     }
 
     pub(super) fn is_active(&self) -> Result<bool, RpcError> {
@@ -238,10 +271,19 @@ impl OpNode {
             hash: Hash,
             timestamp: u64,
         }
-        let Status { unsafe_l2: BlockRef { number, hash, timestamp } } =
-            ask(&self.questions, "optimism_syncStatus", &json!([]))?;
+        let Status {
+            unsafe_l2:
+                BlockRef {
+                    number,
+                    hash,
+                    timestamp,
+                },
+        } = ask(&self.questions, "optimism_syncStatus", &json!([]))?;
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-        Ok((Block { number, hash }, now.saturating_sub(Duration::from_secs(timestamp))))
+        Ok((
+            Block { number, hash },
+            now.saturating_sub(Duration::from_secs(timestamp)),
+        ))
     }
 
     pub(super) fn chain(&self) -> Result<Chain, RpcError> {
@@ -262,7 +304,9 @@ impl OpNode {
     /// (op-node/rollup/driver/driver.go eventLoop, BlockRefWithStatus)
     pub(super) fn wake(&self) {
         // The answer is always an error, and there is nothing to learn from it.
-        let _: Result<IgnoredAny, _> = self.questions.result("optimism_outputAtBlock", &json!([NO_BLOCK]));
+        let _: Result<IgnoredAny, _> = self
+            .questions
+            .result("optimism_outputAtBlock", &json!([NO_BLOCK]));
     }
 }
 
@@ -305,8 +349,12 @@ impl Conductor {
     pub(super) fn members(&self) -> Result<Option<Configuration>, RpcError> {
         let answer: Value = ask(&self.0, "conductor_clusterMembership", &json!([]))?;
         let members = MembersFile::parse(&answer.to_string()).ok();
-        let list = members.as_ref().and_then(|members| members.list_of(&[]).ok());
-        Ok(list.map(|list| Configuration { servers: list.servers.clone() }))
+        let list = members
+            .as_ref()
+            .and_then(|members| members.list_of(&[]).ok());
+        Ok(list.map(|list| Configuration {
+            servers: list.servers.clone(),
+        }))
     }
 
     pub(super) fn is_paused(&self) -> Result<bool, RpcError> {
@@ -330,8 +378,11 @@ impl Conductor {
     /// Why it can't ask its execution client: it does so for this call, and looks then whether it leads.
     /// (op-conductor/rpc/execution_proxy.go)
     pub(super) fn client_error(&self) -> Option<String> {
-        let block = || ask::<IgnoredAny>(&self.0, "eth_getBlockByNumber", &json!(["latest", false])).err();
-        has_methods(&self.0, "eth").then(block)?.and_then(|error| unlike(&error, FOLLOWS))
+        let block =
+            || ask::<IgnoredAny>(&self.0, "eth_getBlockByNumber", &json!(["latest", false])).err();
+        has_methods(&self.0, "eth")
+            .then(block)?
+            .and_then(|error| unlike(&error, FOLLOWS))
     }
 
     /// Makes another server lead.

@@ -19,10 +19,22 @@ impl Now {
     /// Asks all of them, and waits for a new block.
     pub fn of(nodes: &Nodes) -> Now {
         let sides = [&nodes.from, &nodes.to];
-        let newest = || sides.iter().filter_map(|node| Some(node.head().ok()?.number)).max();
+        let newest = || {
+            sides
+                .iter()
+                .filter_map(|node| Some(node.head().ok()?.number))
+                .max()
+        };
         let block = newest();
-        let servers = sides.map(node).into_iter().chain(nodes.conductors.iter().map(conductor)).collect();
-        let seconds = sides.iter().find_map(|node| Some(node.chain().ok()?.block_seconds)).unwrap_or_default();
+        let servers = sides
+            .map(node)
+            .into_iter()
+            .chain(nodes.conductors.iter().map(conductor))
+            .collect();
+        let seconds = sides
+            .iter()
+            .find_map(|node| Some(node.chain().ok()?.block_seconds))
+            .unwrap_or_default();
         let end = Instant::now() + Duration::from_secs(seconds) * 2;
         let chain = block.map(|block| {
             while newest() <= Some(block) {
@@ -41,7 +53,9 @@ impl Now {
         match self.chain {
             Some((block, true)) => format!("The chain is producing blocks (unsafe head {block})."),
             Some((block, false)) => format!("The chain is HALTED at block {block}."),
-            None => "Both op-nodes are unreachable. If they are running, check the network.".to_owned(),
+            None => {
+                "Both op-nodes are unreachable. If they are running, check the network.".to_owned()
+            }
         }
     }
 }
@@ -56,11 +70,23 @@ fn node(node: &OpNode) -> (String, String) {
 }
 
 fn conductor(conductor: &Conductor) -> (String, String) {
-    let what = match (conductor.leads(), conductor.is_paused(), conductor.is_healthy()) {
+    let what = match (
+        conductor.leads(),
+        conductor.is_paused(),
+        conductor.is_healthy(),
+    ) {
         (Ok(leads), Ok(is_paused), Ok(is_healthy)) => {
-            let words =
-                [(true, if leads { "leader" } else { "follower" }), (is_paused, "paused"), (!is_healthy, "unhealthy")];
-            words.into_iter().filter(|(is_so, _)| *is_so).map(|(_, word)| word).collect::<Vec<_>>().join(", ")
+            let words = [
+                (true, if leads { "leader" } else { "follower" }),
+                (is_paused, "paused"),
+                (!is_healthy, "unhealthy"),
+            ];
+            words
+                .into_iter()
+                .filter(|(is_so, _)| *is_so)
+                .map(|(_, word)| word)
+                .collect::<Vec<_>>()
+                .join(", ")
         }
         _ => "unreachable".to_owned(),
     };

@@ -63,7 +63,11 @@ pub(super) enum Task {
 impl Survey {
     pub(crate) fn of(nodes: &Nodes) -> Result<Survey, Error> {
         check_urls(nodes)?;
-        let conductors = nodes.conductors.iter().map(Member::of).collect::<Result<_, _>>()?;
+        let conductors = nodes
+            .conductors
+            .iter()
+            .map(Member::of)
+            .collect::<Result<_, _>>()?;
         let (mut from, mut to) = (Side::of(&nodes.from)?, Side::of(&nodes.to)?);
         if from.is_active || !to.is_active {
             to.obstacle = nodes.to.obstacle();
@@ -71,64 +75,122 @@ impl Survey {
         if from.is_active && to.is_active {
             from.obstacle = nodes.from.obstacle();
         }
-        Ok(Survey { from, to, conductors })
+        Ok(Survey {
+            from,
+            to,
+            conductors,
+        })
     }
 
     /// Whether an op-conductor is of the old sequencer's cluster.
     pub(super) fn is_left(&self, member: &Member) -> bool {
-        let is_of_first = self.conductors.first().is_some_and(|first| first.members == member.members);
+        let is_of_first = self
+            .conductors
+            .first()
+            .is_some_and(|first| first.members == member.members);
         self.from.has_conductor && !(self.to.has_conductor && is_of_first)
     }
 
     /// Whether an op-conductor of the new sequencer starts and stops it already.
     pub(super) fn is_awake(&self) -> bool {
-        self.conductors.iter().any(|member| !self.is_left(member) && !member.is_paused)
+        self.conductors
+            .iter()
+            .any(|member| !self.is_left(member) && !member.is_paused)
     }
 
     /// The part of a handover that is left to do, or the reason why nothing can be done.
     pub(super) fn task(&self) -> Result<Task, Error> {
         let Survey { from, to, .. } = self;
         let leader = self.conductors.iter().find(|member| member.leads);
-        let chains = [Some((&to.url, &to.chain)), leader.and_then(|it| Some((&it.url, it.chain.as_ref()?)))];
-        if let Some((other, _)) = chains.into_iter().flatten().find(|(_, chain)| **chain != from.chain) {
-            return Err(Error::OtherChain { from: from.url.clone(), to: other.clone() });
+        let chains = [
+            Some((&to.url, &to.chain)),
+            leader.and_then(|it| Some((&it.url, it.chain.as_ref()?))),
+        ];
+        if let Some((other, _)) = chains
+            .into_iter()
+            .flatten()
+            .find(|(_, chain)| **chain != from.chain)
+        {
+            return Err(Error::OtherChain {
+                from: from.url.clone(),
+                to: other.clone(),
+            });
         }
         let task = match (from.is_active, to.is_active) {
             (true, false) => Task::Switch,
             (false, false) => Task::TakeUp,
             (false, true) => Task::Finish,
-            (true, true) if from.peer.as_ref().zip(to.peer.as_ref()).is_some_and(|(from, to)| from.id == to.id) => {
-                return Err(Error::OnePeer { from: from.url.clone(), to: to.url.clone() });
+            (true, true)
+                if from
+                    .peer
+                    .as_ref()
+                    .zip(to.peer.as_ref())
+                    .is_some_and(|(from, to)| from.id == to.id) =>
+            {
+                return Err(Error::OnePeer {
+                    from: from.url.clone(),
+                    to: to.url.clone(),
+                });
             }
-            (true, true) => return Err(Error::BothActive { from: from.url.clone(), to: to.url.clone() }),
+            (true, true) => {
+                return Err(Error::BothActive {
+                    from: from.url.clone(),
+                    to: to.url.clone(),
+                });
+            }
         };
-        let (left, joined): (Vec<&Member>, Vec<&Member>) = self.conductors.iter().partition(|it| self.is_left(it));
+        let (left, joined): (Vec<&Member>, Vec<&Member>) =
+            self.conductors.iter().partition(|it| self.is_left(it));
         // One cluster has one leader.
         for cluster in [&left, &joined] {
             if let Some(second) = cluster.iter().filter(|member| member.leads).nth(1) {
-                return Err(Error::OneConductor { url: second.url.clone() });
+                return Err(Error::OneConductor {
+                    url: second.url.clone(),
+                });
             }
         }
-        match (from.has_conductor, to.has_conductor, self.conductors.as_slice()) {
+        match (
+            from.has_conductor,
+            to.has_conductor,
+            self.conductors.as_slice(),
+        ) {
             (true, true, _) if !left.is_empty() => {}
-            (true, true, _) if task == Task::TakeUp => return Err(Error::BothWait { from: from.url.clone() }),
+            (true, true, _) if task == Task::TakeUp => {
+                return Err(Error::BothWait {
+                    from: from.url.clone(),
+                });
+            }
             (true, true, _) => return Err(Error::BothHaveConductor),
             (false, false, []) => {}
             (false, false, _) => return Err(Error::NoneHasConductor),
             (_, _, []) => {
                 let node = if to.has_conductor { to } else { from };
-                return Err(Error::ConductorNeeded { node: node.url.clone() });
+                return Err(Error::ConductorNeeded {
+                    node: node.url.clone(),
+                });
             }
             _ => {}
         }
-        if let Some(third) = joined.iter().find(|it| it.sequences && task == Task::Switch) {
-            return Err(Error::BothActive { from: from.url.clone(), to: third.url.clone() });
+        if let Some(third) = joined
+            .iter()
+            .find(|it| it.sequences && task == Task::Switch)
+        {
+            return Err(Error::BothActive {
+                from: from.url.clone(),
+                to: third.url.clone(),
+            });
         }
         if task != Task::Finish {
             // Each that is awake could start a second sequencer.
-            let all = left.first().and_then(|it| it.members.as_ref()).map_or(0, |members| members.servers.len());
+            let all = left
+                .first()
+                .and_then(|it| it.members.as_ref())
+                .map_or(0, |members| members.servers.len());
             if to.has_conductor && left.len() < all {
-                return Err(Error::NotAll { all, given: left.len() });
+                return Err(Error::NotAll {
+                    all,
+                    given: left.len(),
+                });
             }
             check_cluster(&left, task)?;
         }
@@ -137,16 +199,20 @@ impl Survey {
             return Err(Error::NoClient { cause });
         }
         match &to.obstacle {
-            Some(obstacle) if task != Task::Finish => {
-                Err(Error::NoStart { url: to.url.clone(), cause: obstacle.reason.clone() })
-            }
+            Some(obstacle) if task != Task::Finish => Err(Error::NoStart {
+                url: to.url.clone(),
+                cause: obstacle.reason.clone(),
+            }),
             _ => Ok(task),
         }
     }
 
     /// Returns the fix for the reason why the new op-node rejects a start, if it does.
     pub(crate) fn start_hint(&self) -> Option<&'static str> {
-        self.to.obstacle.as_ref().map(|obstacle| start_hint(obstacle.kind))
+        self.to
+            .obstacle
+            .as_ref()
+            .map(|obstacle| start_hint(obstacle.kind))
     }
 
     /// Whether the old sequencer has op-conductors.
@@ -159,8 +225,10 @@ impl Survey {
         let Survey { from, to, .. } = self;
         let is_led = self.conductors.first().is_some_and(|it| it.leads);
         let is_idle = |side: &Side, other: &Side| {
-            let is_refused =
-                side.obstacle.as_ref().is_some_and(|obstacle| obstacle.kind == StartObstacleKind::NotLeader);
+            let is_refused = side
+                .obstacle
+                .as_ref()
+                .is_some_and(|obstacle| obstacle.kind == StartObstacleKind::NotLeader);
             is_refused || is_led && other.has_conductor && !side.has_conductor
         };
         match (is_idle(from, to), is_idle(to, from)) {
@@ -173,21 +241,38 @@ impl Survey {
 
 /// Without a quorum that follows the leader, op-node can't commit its blocks.
 fn check_cluster(cluster: &[&Member], task: Task) -> Result<(), Error> {
-    let [first, followers @ ..] = cluster else { return Ok(()) };
+    let [first, followers @ ..] = cluster else {
+        return Ok(());
+    };
     if !first.leads {
         let (url, leader) = (first.url.clone(), first.leader.clone());
-        return Err(if leader.is_empty() { Error::NoLeader { url } } else { Error::NotLeader { url, leader } });
+        return Err(if leader.is_empty() {
+            Error::NoLeader { url }
+        } else {
+            Error::NotLeader { url, leader }
+        });
     }
-    if let Some(other) = followers.iter().find(|member| member.leader != first.leader) {
-        return Err(Error::OtherLeader { url: other.url.clone(), leader: first.leader.clone() });
+    if let Some(other) = followers
+        .iter()
+        .find(|member| member.leader != first.leader)
+    {
+        return Err(Error::OtherLeader {
+            url: other.url.clone(),
+            leader: first.leader.clone(),
+        });
     }
     let quorum = first.members.as_ref().map_or(1, Configuration::quorum);
     if cluster.len() < quorum {
-        return Err(Error::NoQuorum { quorum, given: cluster.len() });
+        return Err(Error::NoQuorum {
+            quorum,
+            given: cluster.len(),
+        });
     }
     // After a halt the head is too old for op-conductor, until there are blocks again.
     match cluster.iter().find(|member| !member.is_healthy) {
-        Some(member) if task == Task::Switch => Err(Error::Unhealthy { url: member.url.clone() }),
+        Some(member) if task == Task::Switch => Err(Error::Unhealthy {
+            url: member.url.clone(),
+        }),
         _ => Ok(()),
     }
 }
@@ -195,12 +280,19 @@ fn check_cluster(cluster: &[&Member], task: Task) -> Result<(), Error> {
 /// Two URLs of one server would count it twice, and leave out the one that was meant.
 fn check_urls(nodes: &Nodes) -> Result<(), Error> {
     if nodes.from.is_same_server(&nodes.to) {
-        return Err(Error::OneNode { url: nodes.to.to_string() });
+        return Err(Error::OneNode {
+            url: nodes.to.to_string(),
+        });
     }
-    let is_known =
-        |(at, it): &(usize, &Conductor)| nodes.conductors[..*at].iter().any(|other| it.is_same_server(other));
+    let is_known = |(at, it): &(usize, &Conductor)| {
+        nodes.conductors[..*at]
+            .iter()
+            .any(|other| it.is_same_server(other))
+    };
     match nodes.conductors.iter().enumerate().find(is_known) {
-        Some((_, again)) => Err(Error::OneConductor { url: again.to_string() }),
+        Some((_, again)) => Err(Error::OneConductor {
+            url: again.to_string(),
+        }),
         None => Ok(()),
     }
 }
@@ -213,7 +305,10 @@ impl Side {
                 let is_refused = cause.refusal().is_some();
                 let other = Error::of_program(node.to_string(), "an op-node", found);
                 other.unwrap_or(if is_refused {
-                    Error::NoMethod { cause: cause.to_string(), hint }
+                    Error::NoMethod {
+                        cause: cause.to_string(),
+                        hint,
+                    }
                 } else {
                     cause.into()
                 })
@@ -223,11 +318,22 @@ impl Side {
         let is_active = node.is_active().map_err(failed(
             "restart op-node with --rpc.enable-admin. If it is the active sequencer, do not add --conductor.* flags, because op-node would then start with sequencing stopped",
         ))?;
-        let has_conductor = node.has_conductor().map_err(failed("upgrade op-node to v1.9.4 or later"))?;
+        let has_conductor = node
+            .has_conductor()
+            .map_err(failed("upgrade op-node to v1.9.4 or later"))?;
         let peer = node.peer();
         let is_direct = peer.as_ref().is_some_and(|peer| node.is_direct(peer));
         let (url, head, chain, obstacle) = (node.to_string(), node.head()?, node.chain()?, None);
-        Ok(Side { url, is_active, has_conductor, head, chain, peer, is_direct, obstacle })
+        Ok(Side {
+            url,
+            is_active,
+            has_conductor,
+            head,
+            chain,
+            peer,
+            is_direct,
+            obstacle,
+        })
     }
 }
 
@@ -249,7 +355,8 @@ impl Member {
         };
         ask().map_err(|cause| {
             let found = cause.refusal().and_then(|_| conductor.program());
-            Error::of_program(conductor.to_string(), "an op-conductor", found).unwrap_or(Error::Conductor { cause })
+            Error::of_program(conductor.to_string(), "an op-conductor", found)
+                .unwrap_or(Error::Conductor { cause })
         })
     }
 }
@@ -261,9 +368,27 @@ mod tests {
     use crate::raft::{Server, Suffrage};
 
     fn side(url: &str, is_active: bool, has_conductor: bool) -> Side {
-        let chain = Chain { genesis: Hash([1; 32]), block_seconds: 1 };
-        let (url, head) = (url.to_owned(), Block { number: 7, hash: Hash([7; 32]) });
-        Side { url, is_active, has_conductor, head, chain, peer: None, is_direct: false, obstacle: None }
+        let chain = Chain {
+            genesis: Hash([1; 32]),
+            block_seconds: 1,
+        };
+        let (url, head) = (
+            url.to_owned(),
+            Block {
+                number: 7,
+                hash: Hash([7; 32]),
+            },
+        );
+        Side {
+            url,
+            is_active,
+            has_conductor,
+            head,
+            chain,
+            peer: None,
+            is_direct: false,
+            obstacle: None,
+        }
     }
 
     fn member() -> Member {
@@ -282,18 +407,33 @@ mod tests {
 
     /// The old one sequences alone, and two of three op-conductors run.
     fn survey() -> Survey {
-        let server = |id: &str| Server { suffrage: Suffrage::Voter, id: id.to_owned(), address: format!("{id}:1") };
+        let server = |id: &str| Server {
+            suffrage: Suffrage::Voter,
+            id: id.to_owned(),
+            address: format!("{id}:1"),
+        };
         let members: Configuration = ["a", "b", "c"].map(server).into_iter().collect();
-        let member =
-            |url: &str, leads| Member { url: url.to_owned(), leads, members: Some(members.clone()), ..member() };
+        let member = |url: &str, leads| Member {
+            url: url.to_owned(),
+            leads,
+            members: Some(members.clone()),
+            ..member()
+        };
         let conductors = vec![member("b", true), member("c", false)];
-        Survey { from: side("old", true, false), to: side("new", false, true), conductors }
+        Survey {
+            from: side("old", true, false),
+            to: side("new", false, true),
+            conductors,
+        }
     }
 
     #[test]
     fn the_task_follows_from_who_sequences() {
-        for (from, to, task) in [(true, false, Task::Switch), (false, false, Task::TakeUp), (false, true, Task::Finish)]
-        {
+        for (from, to, task) in [
+            (true, false, Task::Switch),
+            (false, false, Task::TakeUp),
+            (false, true, Task::Finish),
+        ] {
             let mut it = survey();
             (it.from.is_active, it.to.is_active) = (from, to);
             assert_eq!(it.task().unwrap(), task);
@@ -315,16 +455,35 @@ mod tests {
             change(&mut it);
             it.task().unwrap_err()
         };
-        assert!(matches!(refused(&|it| it.to.chain.genesis = Hash([2; 32])), Error::OtherChain { .. }));
-        assert!(matches!(refused(&|it| it.from.has_conductor = true), Error::BothHaveConductor));
-        let both_wait = |it: &mut Survey| (it.from.has_conductor, it.from.is_active) = (true, false);
+        assert!(matches!(
+            refused(&|it| it.to.chain.genesis = Hash([2; 32])),
+            Error::OtherChain { .. }
+        ));
+        assert!(matches!(
+            refused(&|it| it.from.has_conductor = true),
+            Error::BothHaveConductor
+        ));
+        let both_wait =
+            |it: &mut Survey| (it.from.has_conductor, it.from.is_active) = (true, false);
         assert!(matches!(refused(&both_wait), Error::BothWait { from } if from == "old"));
-        assert!(matches!(refused(&|it| it.to.has_conductor = false), Error::NoneHasConductor));
-        assert!(matches!(refused(&|it| it.conductors.clear()), Error::ConductorNeeded { node } if node == "new"));
-        assert!(matches!(refused(&|it| it.conductors.reverse()), Error::NotLeader { leader, .. } if leader == "b"));
-        assert!(matches!(refused(&|it| it.conductors[1].leader.clear()), Error::OtherLeader { .. }));
+        assert!(matches!(
+            refused(&|it| it.to.has_conductor = false),
+            Error::NoneHasConductor
+        ));
+        assert!(
+            matches!(refused(&|it| it.conductors.clear()), Error::ConductorNeeded { node } if node == "new")
+        );
+        assert!(
+            matches!(refused(&|it| it.conductors.reverse()), Error::NotLeader { leader, .. } if leader == "b")
+        );
+        assert!(matches!(
+            refused(&|it| it.conductors[1].leader.clear()),
+            Error::OtherLeader { .. }
+        ));
         // By another name of its machine.
-        assert!(matches!(refused(&|it| it.conductors[1].leads = true), Error::OneConductor { url } if url == "c"));
+        assert!(
+            matches!(refused(&|it| it.conductors[1].leads = true), Error::OneConductor { url } if url == "c")
+        );
         let one_peer = |it: &mut Survey| {
             let peer: Peer = serde_json::from_str(r#"{"peerID": "a", "addresses": null}"#).unwrap();
             (it.to.is_active, it.from.peer, it.to.peer) = (true, Some(peer.clone()), Some(peer));
@@ -334,8 +493,17 @@ mod tests {
         third.conductors[0].sequences = true;
         assert!(matches!(third.task(), Err(Error::BothActive { from, .. }) if from == "old"));
         assert_eq!(third.surplus().unwrap(), "old");
-        assert!(matches!(refused(&|it| drop(it.conductors.pop())), Error::NoQuorum { quorum: 2, given: 1 }));
-        assert!(matches!(refused(&|it| it.conductors[1].is_healthy = false), Error::Unhealthy { .. }));
+        assert!(matches!(
+            refused(&|it| drop(it.conductors.pop())),
+            Error::NoQuorum {
+                quorum: 2,
+                given: 1
+            }
+        ));
+        assert!(matches!(
+            refused(&|it| it.conductors[1].is_healthy = false),
+            Error::Unhealthy { .. }
+        ));
         let leaderless = |it: &mut Survey| {
             it.conductors[0].leads = false;
             it.conductors[0].leader.clear();
@@ -357,14 +525,28 @@ mod tests {
         let mut it = survey();
         it.from.has_conductor = true;
         for url in ["x", "y"] {
-            let server = |id: &str| Server { suffrage: Suffrage::Voter, id: id.to_owned(), address: format!("{id}:1") };
+            let server = |id: &str| Server {
+                suffrage: Suffrage::Voter,
+                id: id.to_owned(),
+                address: format!("{id}:1"),
+            };
             let members = Some(["x", "y"].map(server).into_iter().collect());
             let (url, leader) = (url.to_owned(), "x".to_owned());
             let leads = url == "x";
-            it.conductors.push(Member { url, leads, leader, members, ..member() });
+            it.conductors.push(Member {
+                url,
+                leads,
+                leader,
+                members,
+                ..member()
+            });
         }
         assert_eq!(it.task().unwrap(), Task::Switch);
-        let left = it.conductors.iter().filter(|member| it.is_left(member)).map(|it| it.url.as_str());
+        let left = it
+            .conductors
+            .iter()
+            .filter(|member| it.is_left(member))
+            .map(|it| it.url.as_str());
         assert_eq!(left.collect::<Vec<_>>(), ["x", "y"]);
         it.conductors.pop();
         assert!(matches!(it.task(), Err(Error::NotAll { all: 2, given: 1 })));

@@ -60,12 +60,19 @@ impl<'a> Switch<'a> {
             }
         })?;
         // One that was restarted meanwhile has forgotten it.
-        self.pause(true, &mut paused).map_err(|cause| self.unfinished(cause.into()))?;
+        self.pause(true, &mut paused)
+            .map_err(|cause| self.unfinished(cause.into()))?;
         if is_cluster {
-            self.resume_healthy().map_err(|cause| self.unfinished(cause))?;
+            self.resume_healthy()
+                .map_err(|cause| self.unfinished(cause))?;
         }
         let (block, gap) = (first.block, first.at - last.at);
-        Ok(Done { block, gap, is_cluster, is_moved: task != Task::Finish })
+        Ok(Done {
+            block,
+            gap,
+            is_cluster,
+            is_moved: task != Task::Finish,
+        })
     }
 
     fn block_time(&self) -> Duration {
@@ -82,8 +89,15 @@ impl<'a> Switch<'a> {
             }
             Task::TakeUp => self.left_at().map(|seen| (seen.block.hash, seen))?,
             Task::Finish => {
-                self.step(to, "already the active sequencer", "no switch is needed".to_owned());
-                let seen = Seen { block: self.survey.to.head, at: Instant::now() };
+                self.step(
+                    to,
+                    "already the active sequencer",
+                    "no switch is needed".to_owned(),
+                );
+                let seen = Seen {
+                    block: self.survey.to.head,
+                    at: Instant::now(),
+                };
                 return Ok((seen, self.first_block(seen)?));
             }
         };
@@ -113,8 +127,13 @@ impl<'a> Switch<'a> {
             }
             if at > end {
                 return Err(match newest == first {
-                    true => Cause::NoBlock { url: from.to_string() },
-                    false => Cause::Behind { url: to.to_string(), block: newest.hash },
+                    true => Cause::NoBlock {
+                        url: from.to_string(),
+                    },
+                    false => Cause::Behind {
+                        url: to.to_string(),
+                        block: newest.hash,
+                    },
                 });
             }
             sleep(POLL);
@@ -128,7 +147,11 @@ impl<'a> Switch<'a> {
         loop {
             let error = match from.stop() {
                 Ok(last) => {
-                    self.step(from, "admin_stopSequencer", format!("stopped at block {last}"));
+                    self.step(
+                        from,
+                        "admin_stopSequencer",
+                        format!("stopped at block {last}"),
+                    );
                     return Ok(last);
                 }
                 Err(error) => error,
@@ -138,7 +161,9 @@ impl<'a> Switch<'a> {
                 Some(true) if error.is_later() && Instant::now() < end => continue,
                 Some(true) => self.kept(error.into()),
                 // It was stopped between the last question and this call, by somebody who may be starting another one.
-                Some(false) if error.refusal().is_some() => Error::StoppedElsewhere { url: from.to_string() },
+                Some(false) if error.refusal().is_some() => Error::StoppedElsewhere {
+                    url: from.to_string(),
+                },
                 Some(false) => self.go_back(None, error.into()),
                 None => unclear(from, to, newest.hash, error.into()),
             });
@@ -150,13 +175,24 @@ impl<'a> Switch<'a> {
         let Nodes { from, to, .. } = self.nodes;
         sleep(self.block_time() * 2);
         let (one, other) = (from.aged_head()?, to.aged_head()?);
-        let (block, age) = if other.0.number > one.0.number { other } else { one };
+        let (block, age) = if other.0.number > one.0.number {
+            other
+        } else {
+            one
+        };
         if block.number > self.survey.from.head.number.max(self.survey.to.head.number) {
             return Err(Error::OtherSequencer);
         }
-        self.step(to, "no active sequencer", format!("the chain is halted at block {}", block.number));
+        self.step(
+            to,
+            "no active sequencer",
+            format!("the chain is halted at block {}", block.number),
+        );
         let now = Instant::now();
-        Ok(Seen { block, at: now.checked_sub(age).unwrap_or(now) })
+        Ok(Seen {
+            block,
+            at: now.checked_sub(age).unwrap_or(now),
+        })
     }
 
     /// Starts a sequencer as soon as its client has this block, or on its newest one.
@@ -164,9 +200,15 @@ impl<'a> Switch<'a> {
         let begin = Instant::now();
         loop {
             let cause = match (node.head(), last) {
-                (Ok(block), Some(last)) if block.hash != last => Cause::Behind { url: node.to_string(), block: last },
+                (Ok(block), Some(last)) if block.hash != last => Cause::Behind {
+                    url: node.to_string(),
+                    block: last,
+                },
                 (Ok(block), _) => {
-                    let seen = Seen { block, at: Instant::now() };
+                    let seen = Seen {
+                        block,
+                        at: Instant::now(),
+                    };
                     match self.start(node, block.hash) {
                         Ok(()) => return Ok(seen),
                         Err(NotStarted::No(cause)) => cause,
@@ -184,7 +226,13 @@ impl<'a> Switch<'a> {
                 Cause::Rpc(error) => is_new && !error.is_later(),
                 cause => is_new && matches!(cause, Cause::NotEnabled { .. }),
             };
-            if begin.elapsed() > if is_brief { self.limits.takeover / 8 } else { self.limits.takeover } {
+            if begin.elapsed()
+                > if is_brief {
+                    self.limits.takeover / 8
+                } else {
+                    self.limits.takeover
+                }
+            {
                 return Err(NotStarted::No(cause));
             }
             wait(begin);
@@ -200,7 +248,9 @@ impl<'a> Switch<'a> {
         match error.refusal().unwrap_or_default() {
             reason if reason.contains(ALREADY_RUNNING) => return Ok(()),
             reason if reason.contains(NOT_ENABLED) => {
-                return Err(NotStarted::No(Cause::NotEnabled { url: node.to_string() }));
+                return Err(NotStarted::No(Cause::NotEnabled {
+                    url: node.to_string(),
+                }));
             }
             _ if error.is_without_effect() => return Err(NotStarted::No(error.into())),
             _ => {}
@@ -222,10 +272,16 @@ impl<'a> Switch<'a> {
     fn settled(&self, node: &OpNode, failed: Option<&RpcError>, wanted: bool) -> Option<bool> {
         let begin = Instant::now();
         let is_settled = failed.is_none_or(RpcError::is_without_effect);
-        let delay = if is_settled { Duration::ZERO } else { self.limits.takeover / 4 };
+        let delay = if is_settled {
+            Duration::ZERO
+        } else {
+            self.limits.takeover / 4
+        };
         loop {
             match node.is_active() {
-                Ok(is_active) if is_active == wanted || begin.elapsed() >= delay => return Some(is_active),
+                Ok(is_active) if is_active == wanted || begin.elapsed() >= delay => {
+                    return Some(is_active);
+                }
                 Err(error) if begin.elapsed() > self.patience(&error) => return None,
                 _ => sleep(POLL),
             }
@@ -241,7 +297,12 @@ impl<'a> Switch<'a> {
         self.step(to, "first block", format!("block {}", first.block.number));
         match self.block(from, first.block.number, first.at) {
             Ok(_) => Ok(first),
-            Err(Cause::NoBlock { .. }) => Err(self.take_back(last.block, Cause::Unpublished { url: to.to_string() })),
+            Err(Cause::NoBlock { .. }) => Err(self.take_back(
+                last.block,
+                Cause::Unpublished {
+                    url: to.to_string(),
+                },
+            )),
             Err(cause) => Err(self.unfinished(cause)),
         }
     }
@@ -254,8 +315,18 @@ impl<'a> Switch<'a> {
                 return Err(Cause::Interrupted);
             }
             let (cause, limit) = match node.head() {
-                Ok(block) if block.number >= number => return Ok(Seen { block, at: Instant::now() }),
-                Ok(_) => (Cause::NoBlock { url: node.to_string() }, self.limits.takeover),
+                Ok(block) if block.number >= number => {
+                    return Ok(Seen {
+                        block,
+                        at: Instant::now(),
+                    });
+                }
+                Ok(_) => (
+                    Cause::NoBlock {
+                        url: node.to_string(),
+                    },
+                    self.limits.takeover,
+                ),
                 Err(error) => {
                     let patience = self.patience(&error);
                     (error.into(), patience)
@@ -272,14 +343,21 @@ impl<'a> Switch<'a> {
     fn take_back(&self, last: Block, cause: Cause) -> Error {
         let to = &self.nodes.to;
         if self.survey.is_awake() && self.survey.to.is_active {
-            return Error::Silent { url: to.to_string(), cause: cause.into() };
+            return Error::Silent {
+                url: to.to_string(),
+                cause: cause.into(),
+            };
         }
         let end = Instant::now() + self.limits.takeover;
         loop {
             // It waits for the block that is being made.
             let error = match to.stop() {
                 Ok(last) => {
-                    self.step(to, "admin_stopSequencer", format!("stopped at block {last}"));
+                    self.step(
+                        to,
+                        "admin_stopSequencer",
+                        format!("stopped at block {last}"),
+                    );
                     return self.go_back(Some(last), cause);
                 }
                 Err(error) => error,
@@ -297,13 +375,21 @@ impl<'a> Switch<'a> {
     fn fence(&self, last: Block, cause: Cause, is_active: Option<bool>) -> Error {
         let Nodes { from, to, .. } = self.nodes;
         if self.loses_lead() {
-            return self.go_back(None, Cause::Fenced { cause: cause.into() });
+            return self.go_back(
+                None,
+                Cause::Fenced {
+                    cause: cause.into(),
+                },
+            );
         }
         if self.is_gone() {
             return self.go_back(None, cause);
         }
         match is_active {
-            Some(_) => Error::Stuck { url: to.to_string(), cause: cause.into() },
+            Some(_) => Error::Stuck {
+                url: to.to_string(),
+                cause: cause.into(),
+            },
             None => unclear(to, from, from.head().unwrap_or(last).hash, cause),
         }
     }
@@ -311,13 +397,21 @@ impl<'a> Switch<'a> {
     /// Moves the lead away from the op-conductor of the new sequencer: op-node publishes no block that its op-conductor doesn't
     /// accept. (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
     fn loses_lead(&self) -> bool {
-        let Some(leader) = self.conductors(false).next() else { return false };
+        let Some(leader) = self.conductors(false).next() else {
+            return false;
+        };
         let moved = leader.transfer();
-        let result = moved.as_ref().map_or_else(ToString::to_string, |()| "leadership transferred".to_owned());
+        let result = moved.as_ref().map_or_else(ToString::to_string, |()| {
+            "leadership transferred".to_owned()
+        });
         self.step(leader, "conductor_transferLeader", result);
         // It answers when it has stepped down: the other one may not have won yet. (hashicorp/raft raft.go leaderLoop)
         let end = Instant::now() + self.limits.takeover;
-        while !self.conductors(false).skip(1).any(|other| other.leads().unwrap_or(false)) {
+        while !self
+            .conductors(false)
+            .skip(1)
+            .any(|other| other.leads().unwrap_or(false))
+        {
             if moved.is_err() || Instant::now() >= end {
                 return false;
             }
@@ -329,7 +423,8 @@ impl<'a> Switch<'a> {
     /// Whether the new op-node has ended. It closes its RPC before it stops sequencing, so it is asked again two blocks later.
     fn is_gone(&self) -> bool {
         let Nodes { from, to, .. } = self.nodes;
-        let is_refused = || self.survey.to.is_direct && to.is_active().is_err_and(|error| error.is_refused());
+        let is_refused =
+            || self.survey.to.is_direct && to.is_active().is_err_and(|error| error.is_refused());
         let look = || from.head().ok().filter(|_| is_refused());
         look().is_some_and(|before| {
             sleep(self.block_time() * 2);
@@ -346,15 +441,24 @@ impl<'a> Switch<'a> {
             Err(NotStarted::No(Cause::Behind { .. })) => self.begin(from, None, false),
             begun => begun,
         };
-        let block = || last.or_else(|| Some(from.head().ok()?.hash)).unwrap_or(self.survey.from.head.hash);
+        let block = || {
+            last.or_else(|| Some(from.head().ok()?.hash))
+                .unwrap_or(self.survey.from.head.hash)
+        };
         match begun {
             Ok(_) => {
                 from.wake();
-                Error::Returned { url: from.to_string(), cause: cause.into() }
+                Error::Returned {
+                    url: from.to_string(),
+                    cause: cause.into(),
+                }
             }
-            Err(NotStarted::No(last)) => {
-                Error::Halted { url: from.to_string(), block: block(), last: last.into(), cause: cause.into() }
-            }
+            Err(NotStarted::No(last)) => Error::Halted {
+                url: from.to_string(),
+                block: block(),
+                last: last.into(),
+                cause: cause.into(),
+            },
             Err(NotStarted::Unclear(cause)) => unclear(from, &self.nodes.to, block(), cause),
         }
     }
@@ -363,7 +467,9 @@ impl<'a> Switch<'a> {
     fn conductors(&self, is_left: bool) -> impl Iterator<Item = &'a Conductor> {
         let Switch { nodes, survey, .. } = *self;
         let known = nodes.conductors.iter().zip(&survey.conductors);
-        known.filter(move |(_, member)| survey.is_left(member) == is_left).map(|(conductor, _)| conductor)
+        known
+            .filter(move |(_, member)| survey.is_left(member) == is_left)
+            .map(|(conductor, _)| conductor)
     }
 
     /// Pauses op-conductors, so that they start and stop nothing meanwhile; adds those that were not paused.
@@ -382,8 +488,13 @@ impl<'a> Switch<'a> {
     /// Resumes those that were paused here, if they are the old sequencer's: others would start a second one. One that
     /// doesn't answer is mentioned.
     fn resume(&self, paused: &[&Conductor]) {
-        for conductor in self.conductors(true).filter(|it| paused.iter().any(|paused| paused.is_same_server(it))) {
-            let result = conductor.resume().map_or_else(|error| error.to_string(), |()| "resumed".to_owned());
+        for conductor in self
+            .conductors(true)
+            .filter(|it| paused.iter().any(|paused| paused.is_same_server(it)))
+        {
+            let result = conductor
+                .resume()
+                .map_or_else(|error| error.to_string(), |()| "resumed".to_owned());
             self.step(conductor, "conductor_resume", result);
         }
     }
@@ -395,7 +506,9 @@ impl<'a> Switch<'a> {
             loop {
                 let cause = match conductor.is_healthy() {
                     Ok(true) => break,
-                    Ok(false) => Cause::Unhealthy { url: conductor.to_string() },
+                    Ok(false) => Cause::Unhealthy {
+                        url: conductor.to_string(),
+                    },
                     Err(error) => error.into(),
                 };
                 if self.watcher.is_interrupted() {
@@ -420,21 +533,39 @@ impl<'a> Switch<'a> {
     fn kept(&self, cause: Cause) -> Error {
         let Nodes { from, to, .. } = self.nodes;
         match self.settled(from, None, true) {
-            Some(true) => Error::Kept { url: from.to_string(), cause: cause.into() },
-            Some(false) => Error::StoppedElsewhere { url: from.to_string() },
+            Some(true) => Error::Kept {
+                url: from.to_string(),
+                cause: cause.into(),
+            },
+            Some(false) => Error::StoppedElsewhere {
+                url: from.to_string(),
+            },
             None => unclear(from, to, self.survey.from.head.hash, cause),
         }
     }
 
     fn unfinished(&self, cause: Cause) -> Error {
-        Error::Paused { url: self.nodes.to.to_string(), cause: cause.into() }
+        Error::Paused {
+            url: self.nodes.to.to_string(),
+            cause: cause.into(),
+        }
     }
 
     fn step(&self, url: &dyn Display, what: &'static str, result: String) {
-        self.watcher.step(&Step { elapsed: self.start.elapsed(), url: url.to_string(), what, result });
+        self.watcher.step(&Step {
+            elapsed: self.start.elapsed(),
+            url: url.to_string(),
+            what,
+            result,
+        });
     }
 }
 
 fn unclear(node: &OpNode, other: &OpNode, block: Hash, cause: Cause) -> Error {
-    Error::Unclear { url: node.to_string(), other: other.to_string(), block, cause: cause.into() }
+    Error::Unclear {
+        url: node.to_string(),
+        other: other.to_string(),
+        block,
+        cause: cause.into(),
+    }
 }

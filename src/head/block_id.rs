@@ -21,7 +21,9 @@ pub enum BlockId {
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what they are")]
 pub enum BlockIdError {
-    #[error("expected latest, a block number (decimal, or hexadecimal with 0x) or a block hash (0x and 64 digits)")]
+    #[error(
+        "expected latest, a block number (decimal, or hexadecimal with 0x) or a block hash (0x and 64 digits)"
+    )]
     Unknown,
     #[error(
         "the {tag} block is older than the unsafe head, and op-conductor does not start sequencing if the execution client is ahead of the stored block. Pass latest, or the number or hash of the block at which sequencing stopped"
@@ -59,11 +61,15 @@ impl FromStr for BlockId {
         let text = &text.to_ascii_lowercase();
         match text.as_str() {
             "latest" => return Ok(BlockId::Latest),
-            "safe" | "finalized" | "earliest" => return Err(BlockIdError::Behind { tag: text.clone() }),
+            "safe" | "finalized" | "earliest" => {
+                return Err(BlockIdError::Behind { tag: text.clone() });
+            }
             "pending" => return Err(BlockIdError::Pending),
             _ => {}
         }
-        let (digits, radix) = text.strip_prefix("0x").map_or((text.as_str(), 10), |digits| (digits, 16));
+        let (digits, radix) = text
+            .strip_prefix("0x")
+            .map_or((text.as_str(), 10), |digits| (digits, 16));
         if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
             return Err(BlockIdError::Unknown);
         }
@@ -71,7 +77,9 @@ impl FromStr for BlockId {
             let hash = const_hex::decode_to_array(digits).map_err(|_| BlockIdError::Unknown)?;
             return Ok(BlockId::Hash(Hash(hash)));
         }
-        u64::from_str_radix(digits, radix).map(BlockId::Number).map_err(|_| BlockIdError::Unknown)
+        u64::from_str_radix(digits, radix)
+            .map(BlockId::Number)
+            .map_err(|_| BlockIdError::Unknown)
     }
 }
 
@@ -85,17 +93,39 @@ mod tests {
         assert_eq!("17".parse(), Ok(BlockId::Number(17)));
         assert_eq!("0x11".parse(), Ok(BlockId::Number(17)));
         assert_eq!("0xffffffffffffffff".parse(), Ok(BlockId::Number(u64::MAX)));
-        assert_eq!(format!("0x{}", "Ab".repeat(32)).parse(), Ok(BlockId::Hash(Hash([0xab; 32]))));
+        assert_eq!(
+            format!("0x{}", "Ab".repeat(32)).parse(),
+            Ok(BlockId::Hash(Hash([0xab; 32])))
+        );
     }
 
     #[test]
     fn what_is_no_block_is_refused_with_the_reason() {
         let cut_hash = format!("0x{}", "ab".repeat(31));
-        for text in ["newest", "", "+1", "-1", "0x", "0x+1", "1_000", "18446744073709551616", &cut_hash] {
-            assert_eq!(text.parse::<BlockId>(), Err(BlockIdError::Unknown), "{text}");
+        for text in [
+            "newest",
+            "",
+            "+1",
+            "-1",
+            "0x",
+            "0x+1",
+            "1_000",
+            "18446744073709551616",
+            &cut_hash,
+        ] {
+            assert_eq!(
+                text.parse::<BlockId>(),
+                Err(BlockIdError::Unknown),
+                "{text}"
+            );
         }
         for text in ["safe", "finalized", "earliest"] {
-            assert_eq!(text.parse::<BlockId>(), Err(BlockIdError::Behind { tag: text.to_owned() }));
+            assert_eq!(
+                text.parse::<BlockId>(),
+                Err(BlockIdError::Behind {
+                    tag: text.to_owned()
+                })
+            );
         }
         assert_eq!("pending".parse::<BlockId>(), Err(BlockIdError::Pending));
     }

@@ -11,7 +11,9 @@ use serde_json::value::RawValue;
 
 use super::Error;
 use super::transaction::Transactions;
-use crate::payload::{self, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root};
+use crate::payload::{
+    self, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root,
+};
 
 /// Characters of a node's own words that are repeated.
 const MAX_MESSAGE_CHARS: usize = 200;
@@ -40,7 +42,10 @@ pub enum JsonError {
     )]
     HashesOnly,
     #[error("{part}: {cause}")]
-    Part { part: &'static str, cause: serde_json::Error },
+    Part {
+        part: &'static str,
+        cause: serde_json::Error,
+    },
     /// Not returned any more: [`JsonError::Part`] names a field that is missing.
     #[error("the field {field} is missing")]
     Missing { field: &'static str },
@@ -98,7 +103,9 @@ pub(super) fn envelope(json: &[u8]) -> Result<Envelope, Error> {
     if let Some(refusal) = document.error {
         return Err(answer_of(refusal).into());
     }
-    let Some(result) = document.result else { return document.envelope(json) };
+    let Some(result) = document.result else {
+        return document.envelope(json);
+    };
     let result = result.get().as_bytes();
     match result {
         b"null" => Err(JsonError::NoBlock.into()),
@@ -111,7 +118,10 @@ pub(super) fn result<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonError> {
     let document = Document::parse(json)?;
     match document.error {
         Some(refusal) => Err(answer_of(refusal)),
-        None => part("the result", document.result.map_or("null", RawValue::get).as_bytes()),
+        None => part(
+            "the result",
+            document.result.map_or("null", RawValue::get).as_bytes(),
+        ),
     }
 }
 
@@ -122,14 +132,21 @@ pub(super) fn refusal(json: &[u8]) -> Option<JsonError> {
 
 /// Decodes a JSON-RPC error. The message is complete: the caller removes secrets from it, and then shortens it.
 fn answer_of(error: &RawValue) -> JsonError {
-    let Refusal { code, message } =
-        serde_json::from_str(error.get()).unwrap_or_else(|_| Refusal { code: 0, message: error.get().to_owned() });
+    let Refusal { code, message } = serde_json::from_str(error.get()).unwrap_or_else(|_| Refusal {
+        code: 0,
+        message: error.get().to_owned(),
+    });
     JsonError::Answer { code, message }
 }
 
 /// The first line, cut when it is long.
 pub(super) fn first_words(text: &str) -> String {
-    text.lines().next().unwrap_or_default().chars().take(MAX_MESSAGE_CHARS).collect()
+    text.lines()
+        .next()
+        .unwrap_or_default()
+        .chars()
+        .take(MAX_MESSAGE_CHARS)
+        .collect()
 }
 
 impl<'a> Document<'a> {
@@ -146,15 +163,20 @@ impl<'a> Document<'a> {
     /// `json` is the whole of it.
     fn envelope(&self, json: &[u8]) -> Result<Envelope, Error> {
         match (self.execution_payload, self.transactions, self.hash) {
-            (Some(payload), ..) => envelope_of_payload(payload.get().as_bytes(), self.parent_beacon_block_root),
+            (Some(payload), ..) => {
+                envelope_of_payload(payload.get().as_bytes(), self.parent_beacon_block_root)
+            }
             (None, Some(_), Some(_)) => self.envelope_of_block(json),
             _ => Err(JsonError::Unknown.into()),
         }
     }
 
     fn envelope_of_block(&self, json: &[u8]) -> Result<Envelope, Error> {
-        let root = self.parent_beacon_block_root.ok_or_else(|| self.before_ecotone())?;
-        let (mut header, lists): (Header, Lists) = (part("the block", json)?, part("the block", json)?);
+        let root = self
+            .parent_beacon_block_root
+            .ok_or_else(|| self.before_ecotone())?;
+        let (mut header, lists): (Header, Lists) =
+            (part("the block", json)?, part("the block", json)?);
         if lists.transactions.are_text {
             return Err(JsonError::HashesOnly.into());
         }
@@ -165,7 +187,11 @@ impl<'a> Document<'a> {
     }
 
     fn before_ecotone(&self) -> EnvelopeError {
-        EnvelopeError::BeforeEcotone(if self.withdrawals.is_some() { Version::V2 } else { Version::V1 })
+        EnvelopeError::BeforeEcotone(if self.withdrawals.is_some() {
+            Version::V2
+        } else {
+            Version::V1
+        })
     }
 }
 
@@ -174,7 +200,11 @@ fn envelope_of_payload(payload: &[u8], root: Option<&RawValue>) -> Result<Envelo
     let document = Document::parse(payload)?;
     let Some(root) = root else {
         let is_old = document.blob_gas_used.is_none();
-        return Err(if is_old { document.before_ecotone().into() } else { JsonError::NoBeaconRoot.into() });
+        return Err(if is_old {
+            document.before_ecotone().into()
+        } else {
+            JsonError::NoBeaconRoot.into()
+        });
     };
     part::<Lists>("executionPayload", payload)?.envelope(part("executionPayload", payload)?, root)
 }
@@ -182,9 +212,18 @@ fn envelope_of_payload(payload: &[u8], root: Option<&RawValue>) -> Result<Envelo
 impl Lists {
     fn envelope(self, mut header: Header, beacon_root: &RawValue) -> Result<Envelope, Error> {
         header.beacon_root = part("parentBeaconBlockRoot", beacon_root.get().as_bytes())?;
-        let transactions = self.transactions.encoded.iter().map(Vec::as_slice).collect();
+        let transactions = self
+            .transactions
+            .encoded
+            .iter()
+            .map(Vec::as_slice)
+            .collect();
         let withdrawals = self.withdrawals.unwrap_or_default();
-        Ok(Envelope::new(&payload::Block { header, transactions, withdrawals })?)
+        Ok(Envelope::new(&payload::Block {
+            header,
+            transactions,
+            withdrawals,
+        })?)
     }
 }
 

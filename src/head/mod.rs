@@ -75,7 +75,11 @@ pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
         Source::Stdin => decode(&read_given(Path::new("-"), MAX_LEN)?)?,
         Source::Rpc(endpoint, block) => endpoint.block(*block)?,
     };
-    let hash = if check_hash { Some(envelope.check_hash()?) } else { None };
+    let hash = if check_hash {
+        Some(envelope.check_hash()?)
+    } else {
+        None
+    };
     let bytes = envelope.encode();
     // Encoding can change the form.
     let head = Head::peek(&bytes).map_err(EnvelopeError::from)?;
@@ -90,26 +94,37 @@ fn decode(bytes: &[u8]) -> Result<Envelope, Error> {
         text => text?,
     };
     match plain(answer_in(&text)) {
-        text if text.starts_with(['{', '[']) => json::envelope(text.as_bytes()).map_err(|error| match error {
-            Error::Json(JsonError::Answer { code, message }) => {
-                JsonError::Answer { code, message: first_words(&message) }.into()
-            }
-            other => other,
-        }),
+        text if text.starts_with(['{', '[']) => {
+            json::envelope(text.as_bytes()).map_err(|error| match error {
+                Error::Json(JsonError::Answer { code, message }) => JsonError::Answer {
+                    code,
+                    message: first_words(&message),
+                }
+                .into(),
+                other => other,
+            })
+        }
         text if text.starts_with("0x") || text.starts_with("0X") || is_hex(text) => {
-            Ok(Envelope::decode(&const_hex::decode(joined(text).to_ascii_lowercase()).map_err(JsonError::Hex)?)?)
+            Ok(Envelope::decode(
+                &const_hex::decode(joined(text).to_ascii_lowercase()).map_err(JsonError::Hex)?,
+            )?)
         }
         "" => Ok(Envelope::decode(bytes)?),
         // As a Secret has it, and as Go writes bytes in JSON.
-        text if let Some(envelope) =
-            BASE64_STANDARD.decode(joined(text)).ok().and_then(|bytes| decode(&bytes).ok()) =>
+        text if let Some(envelope) = BASE64_STANDARD
+            .decode(joined(text))
+            .ok()
+            .and_then(|bytes| decode(&bytes).ok()) =>
         {
             Ok(envelope)
         }
         text => Envelope::decode(bytes).map_err(|error| {
             match text.contains(|letter: char| letter.is_control() && !letter.is_whitespace()) {
                 true => error.into(),
-                false => JsonError::Text { first: first_words(text) }.into(),
+                false => JsonError::Text {
+                    first: first_words(text),
+                }
+                .into(),
             }
         }),
     }
@@ -121,7 +136,10 @@ fn joined(text: &str) -> String {
 }
 
 fn is_hex(text: &str) -> bool {
-    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte.is_ascii_whitespace())
+    !text.is_empty()
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_hexdigit() || byte.is_ascii_whitespace())
 }
 
 #[cfg(test)]
@@ -130,7 +148,9 @@ mod tests {
     use crate::payload::Version;
 
     fn vector(name: &str) -> PathBuf {
-        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/payload").join(name)
+        PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/vectors/payload")
+            .join(name)
     }
 
     fn from_file(name: &str) -> Result<UnsafeHead, Error> {
@@ -140,20 +160,43 @@ mod tests {
     /// The three forms of each block were made by op-service/eth and op-geth; see tests/vectors/payload/README.md.
     #[test]
     fn every_form_of_a_block_gives_the_bytes_of_go() {
-        for block in ["v3", "v4", "v4-3-txs", "v3-no-txs", "v3-isthmus", "v4-tx-types", "v4-base-fee"] {
+        for block in [
+            "v3",
+            "v4",
+            "v4-3-txs",
+            "v3-no-txs",
+            "v3-isthmus",
+            "v4-tx-types",
+            "v4-base-fee",
+        ] {
             let ssz = std::fs::read(vector(&format!("{block}.ssz"))).unwrap();
             for form in ["ssz", "engine.json", "block.json"] {
-                let head =
-                    from_file(&format!("{block}.{form}")).unwrap_or_else(|error| panic!("{block}.{form}: {error}"));
+                let head = from_file(&format!("{block}.{form}"))
+                    .unwrap_or_else(|error| panic!("{block}.{form}: {error}"));
                 assert_eq!(head.bytes, ssz, "{block}.{form}");
             }
             let digits = const_hex::encode(&ssz);
-            let lines: Vec<&str> = digits.as_bytes().chunks(60).map(|line| str::from_utf8(line).unwrap()).collect();
-            for hex in [format!("0x{digits}\n"), format!("\"0x{digits}\""), lines.join("\n")] {
-                assert_eq!(decode(hex.as_bytes()).unwrap().encode(), ssz, "{block} as hex");
+            let lines: Vec<&str> = digits
+                .as_bytes()
+                .chunks(60)
+                .map(|line| str::from_utf8(line).unwrap())
+                .collect();
+            for hex in [
+                format!("0x{digits}\n"),
+                format!("\"0x{digits}\""),
+                lines.join("\n"),
+            ] {
+                assert_eq!(
+                    decode(hex.as_bytes()).unwrap().encode(),
+                    ssz,
+                    "{block} as hex"
+                );
             }
             let json = std::fs::read_to_string(vector(&format!("{block}.block.json"))).unwrap();
-            let utf16: Vec<u8> = format!("\u{feff}{json}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let utf16: Vec<u8> = format!("\u{feff}{json}")
+                .encode_utf16()
+                .flat_map(u16::to_le_bytes)
+                .collect();
             assert_eq!(decode(&utf16).unwrap().encode(), ssz, "{block} in UTF-16");
         }
     }
@@ -162,7 +205,10 @@ mod tests {
     fn blocks_before_ecotone_are_refused_with_the_reason() {
         for form in ["engine.json", "block.json"] {
             let error = from_file(&format!("v2.{form}")).unwrap_err();
-            assert!(matches!(error, Error::Envelope(EnvelopeError::BeforeEcotone(_))), "{form}: {error}");
+            assert!(
+                matches!(error, Error::Envelope(EnvelopeError::BeforeEcotone(_))),
+                "{form}: {error}"
+            );
         }
         let mut block: serde_json::Value =
             serde_json::from_slice(&std::fs::read(vector("v2.block.json")).unwrap()).unwrap();
@@ -171,8 +217,15 @@ mod tests {
             other => panic!("{other:?}"),
         };
         assert_eq!(version(&block), Version::V2);
-        block.as_object_mut().unwrap().retain(|name, _| !name.starts_with("withdrawals"));
-        assert_eq!(version(&block), Version::V1, "without withdrawals it is older");
+        block
+            .as_object_mut()
+            .unwrap()
+            .retain(|name, _| !name.starts_with("withdrawals"));
+        assert_eq!(
+            version(&block),
+            Version::V1,
+            "without withdrawals it is older"
+        );
     }
 
     #[test]
@@ -184,7 +237,13 @@ mod tests {
         let path = directory.path().join("block.json");
         std::fs::write(&path, changed).unwrap();
         let error = load(&Source::File(path.clone()), true).unwrap_err();
-        assert!(matches!(error, Error::Envelope(EnvelopeError::Hash { number: 100, .. })), "{error}");
+        assert!(
+            matches!(
+                error,
+                Error::Envelope(EnvelopeError::Hash { number: 100, .. })
+            ),
+            "{error}"
+        );
         assert!(load(&Source::File(path), false).is_ok());
     }
 
@@ -198,7 +257,11 @@ mod tests {
             r#"{"jsonrpc":"2.0","id":1,"result":null}"#,
             r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"boom"}}"#,
         ];
-        insta::assert_snapshot!(inputs.map(|text| decode(text.as_bytes()).unwrap_err().to_string()).join("\n"));
+        insta::assert_snapshot!(
+            inputs
+                .map(|text| decode(text.as_bytes()).unwrap_err().to_string())
+                .join("\n")
+        );
     }
 
     #[test]
@@ -207,6 +270,9 @@ mod tests {
         let mut block: serde_json::Value = serde_json::from_str(&text).unwrap();
         block["transactions"] = serde_json::json!([block["transactions"][0]["hash"]]);
         let error = decode(block.to_string().as_bytes()).unwrap_err();
-        assert!(matches!(error, Error::Json(JsonError::HashesOnly)), "{error}");
+        assert!(
+            matches!(error, Error::Json(JsonError::HashesOnly)),
+            "{error}"
+        );
     }
 }

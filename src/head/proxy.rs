@@ -37,11 +37,19 @@ impl Proxies {
 
     fn new(variable: impl Fn(&str) -> Option<String>) -> Proxies {
         // An empty one counts as not set.
-        let value = |name: &str| variable(name).map(|value| value.trim().to_owned()).filter(|value| !value.is_empty());
+        let value = |name: &str| {
+            variable(name)
+                .map(|value| value.trim().to_owned())
+                .filter(|value| !value.is_empty())
+        };
         let either = |lower: &str, upper: &str| value(lower).or_else(|| value(upper));
         let all = either("all_proxy", "ALL_PROXY");
         let is_called_by_web_server = value("REQUEST_METHOD").is_some();
-        let http = if is_called_by_web_server { value("http_proxy") } else { either("http_proxy", "HTTP_PROXY") };
+        let http = if is_called_by_web_server {
+            value("http_proxy")
+        } else {
+            either("http_proxy", "HTTP_PROXY")
+        };
         Proxies {
             http: http.or_else(|| all.clone()),
             https: either("https_proxy", "HTTPS_PROXY").or(all),
@@ -54,7 +62,9 @@ impl Proxies {
     /// # Errors
     /// Fails if the variable's value is not the URL of an HTTP proxy.
     pub(super) fn of(&self, uri: &Uri) -> Result<Option<Proxy>, ureq::Error> {
-        self.text_of(uri).map(|text| Proxy::new(text).and_then(only_http)).transpose()
+        self.text_of(uri)
+            .map(|text| Proxy::new(text).and_then(only_http))
+            .transpose()
     }
 
     fn text_of(&self, uri: &Uri) -> Option<&str> {
@@ -68,7 +78,12 @@ impl Proxies {
 
 /// The port that is asked: the scheme's, if the URL has none.
 pub(super) fn port_of(uri: &Uri) -> u16 {
-    uri.port_u16().unwrap_or(if uri.scheme_str() == Some("https") { 443 } else { 80 })
+    uri.port_u16()
+        .unwrap_or(if uri.scheme_str() == Some("https") {
+            443
+        } else {
+            80
+        })
 }
 
 /// Without SOCKS the library would ask directly, and perhaps somebody else.
@@ -80,12 +95,16 @@ fn only_http(proxy: Proxy) -> Result<Proxy, ureq::Error> {
 }
 
 fn is_this_machine(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || address(host).is_some_and(|address| address.is_loopback())
+    host.eq_ignore_ascii_case("localhost")
+        || address(host).is_some_and(|address| address.is_loopback())
 }
 
 /// A host that is an address; one of IPv6 is in brackets.
 fn address(host: &str) -> Option<IpAddr> {
-    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+    match host
+        .strip_prefix('[')
+        .and_then(|host| host.strip_suffix(']'))
+    {
         Some(host) => host.parse().map(Ipv6Addr::into).ok(),
         None => host.parse().map(Ipv4Addr::into).ok(),
     }
@@ -95,11 +114,13 @@ fn address(host: &str) -> Option<IpAddr> {
 fn is_excepted(host: &str, port: u16, list: &str) -> bool {
     let host = host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase();
     let entries = list.split(|letter: char| letter == ',' || letter.is_whitespace());
-    entries.filter(|entry| !entry.is_empty()).any(|entry| match address(&host) {
-        _ if entry == "*" => true,
-        Some(address) => has_address(entry, address, port),
-        None => has_name(&entry.to_ascii_lowercase(), &host, port),
-    })
+    entries
+        .filter(|entry| !entry.is_empty())
+        .any(|entry| match address(&host) {
+            _ if entry == "*" => true,
+            Some(address) => has_address(entry, address, port),
+            None => has_name(&entry.to_ascii_lowercase(), &host, port),
+        })
 }
 
 /// `10.0.0.0/8`, `10.1.2.3` or `10.1.2.3:8545`.
@@ -116,7 +137,9 @@ fn has_address(entry: &str, address: IpAddr, port: u16) -> bool {
 fn is_in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
     // The bits that differ, first ones first.
     let (differing, len) = match (address, network) {
-        (IpAddr::V4(address), IpAddr::V4(network)) => (u128::from(address.to_bits() ^ network.to_bits()) << 96, 32),
+        (IpAddr::V4(address), IpAddr::V4(network)) => {
+            (u128::from(address.to_bits() ^ network.to_bits()) << 96, 32)
+        }
         (IpAddr::V6(address), IpAddr::V6(network)) => (address.to_bits() ^ network.to_bits(), 128),
         _ => return false,
     };
@@ -125,9 +148,14 @@ fn is_in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
 
 /// `example.org` and `.example.org` have that and all below it, `*.example.org` only what is below. A port may follow.
 fn has_name(entry: &str, host: &str, port: u16) -> bool {
-    let (name, of_port) = entry.split_once(':').map_or((entry, None), |(name, port)| (name, Some(port)));
+    let (name, of_port) = entry
+        .split_once(':')
+        .map_or((entry, None), |(name, port)| (name, Some(port)));
     let name = name.strip_suffix('.').unwrap_or(name);
-    let is_below = |domain: &str| host.strip_suffix(domain).is_some_and(|rest| rest.ends_with('.'));
+    let is_below = |domain: &str| {
+        host.strip_suffix(domain)
+            .is_some_and(|rest| rest.ends_with('.'))
+    };
     let has_host = match name.strip_prefix("*.") {
         Some(domain) => is_below(domain),
         None => {
@@ -147,15 +175,22 @@ mod tests {
     /// Tests of the oracle ask curl itself.
     #[test]
     fn each_setting_leads_where_curl_or_go_would_go() {
-        let settings = SETTINGS.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
+        let settings = SETTINGS
+            .lines()
+            .filter(|line| !line.is_empty() && !line.starts_with('#'));
         assert!(settings.clone().count() >= 40);
         for line in settings {
             let mut parts = line.split(" | ");
             let expected = parts.next().unwrap().split(',').next().unwrap();
-            let mut variables: Vec<(&str, &str)> = parts.filter_map(|part| part.split_once('=')).collect();
+            let mut variables: Vec<(&str, &str)> =
+                parts.filter_map(|part| part.split_once('=')).collect();
             let (_, url) = variables.pop().unwrap();
-            let value =
-                |name: &str| variables.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+            let value = |name: &str| {
+                variables
+                    .iter()
+                    .find(|(known, _)| *known == name)
+                    .map(|(_, value)| (*value).to_owned())
+            };
             let proxies = Proxies::new(value);
             let found = proxies.text_of(&url.parse().unwrap()).unwrap_or("direct");
             assert_eq!(found, expected, "{line}");
@@ -176,7 +211,11 @@ mod tests {
     fn a_header_of_a_request_is_no_proxy() {
         let with = |name: &'static str| {
             let set = [("REQUEST_METHOD", "GET"), (name, "proxy:1")];
-            let value = |name: &str| set.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned());
+            let value = |name: &str| {
+                set.iter()
+                    .find(|(known, _)| *known == name)
+                    .map(|(_, value)| (*value).to_owned())
+            };
             Proxies::new(value).http.is_some()
         };
         assert!(with("http_proxy") && !with("HTTP_PROXY"));
@@ -185,8 +224,13 @@ mod tests {
     #[test]
     fn a_proxy_that_cannot_be_used_is_an_error_and_not_left_out() {
         let of = |text: &str| {
-            let proxies = Proxies { http: Some(text.to_owned()), ..Proxies::default() };
-            proxies.of(&"http://a.example".parse().unwrap()).map(|proxy| proxy.is_some())
+            let proxies = Proxies {
+                http: Some(text.to_owned()),
+                ..Proxies::default()
+            };
+            proxies
+                .of(&"http://a.example".parse().unwrap())
+                .map(|proxy| proxy.is_some())
         };
         assert!(of("http://u:p@proxy:3128").unwrap() && of("proxy:3128").unwrap());
         for bad in ["socks5://proxy:1080", "ftp://proxy", "http://", "a b"] {

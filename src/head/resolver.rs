@@ -28,7 +28,12 @@ pub(crate) fn new_agent(config: Config) -> Agent {
 pub(super) struct SystemResolver;
 
 impl Resolver for SystemResolver {
-    fn resolve(&self, uri: &Uri, _: &Config, timeout: NextTimeout) -> Result<ResolvedSocketAddrs, Error> {
+    fn resolve(
+        &self,
+        uri: &Uri,
+        _: &Config,
+        timeout: NextTimeout,
+    ) -> Result<ResolvedSocketAddrs, Error> {
         let host_and_port = format!("{}:{}", uri.host().unwrap_or_default(), port_of(uri));
         let found = match host_and_port.parse() {
             Ok(address) => vec![address],
@@ -45,7 +50,10 @@ impl Resolver for SystemResolver {
     }
 }
 
-fn look_up_with_timeout(host_and_port: &str, timeout: NextTimeout) -> Result<Vec<SocketAddr>, Error> {
+fn look_up_with_timeout(
+    host_and_port: &str,
+    timeout: NextTimeout,
+) -> Result<Vec<SocketAddr>, Error> {
     let (sender, receiver) = mpsc::channel();
     let name = host_and_port.to_owned();
     // If the thread cannot be started, the sender is dropped and the channel disconnects at once.

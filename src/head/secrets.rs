@@ -25,19 +25,29 @@ pub(super) struct Secrets {
 impl Secrets {
     /// Adds the user information, the path and the query of a URL.
     pub(super) fn add_url(&mut self, uri: &Uri) {
-        if let Some((user_info, _)) = uri.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {
+        if let Some((user_info, _)) = uri
+            .authority()
+            .and_then(|authority| authority.as_str().rsplit_once('@'))
+        {
             let (user, password) = user_info.split_once(':').unwrap_or((user_info, ""));
             self.add_long_parts(user_info);
             self.add(if password.is_empty() { user } else { password });
             // This is the form in which they are sent.
-            self.add(BASE64_STANDARD.encode(format!("{user}:{password}")).trim_end_matches('='));
+            self.add(
+                BASE64_STANDARD
+                    .encode(format!("{user}:{password}"))
+                    .trim_end_matches('='),
+            );
         }
         let query = uri.query().unwrap_or_default();
         for text in [uri.path(), query] {
             self.add_long_parts(text);
             self.add_long_parts(&String::from_utf8_lossy(&percent_decode(text)));
         }
-        for (name, value) in query.split('&').filter_map(|parameter| parameter.split_once('=')) {
+        for (name, value) in query
+            .split('&')
+            .filter_map(|parameter| parameter.split_once('='))
+        {
             if is_secret_name(name) {
                 self.add(value);
             }
@@ -55,7 +65,11 @@ impl Secrets {
     }
 
     fn add_long_parts(&mut self, text: &str) {
-        self.long.extend(text.split(SEPARATORS).filter(|part| part.len() >= MIN_KEY_LEN).map(str::to_owned));
+        self.long.extend(
+            text.split(SEPARATORS)
+                .filter(|part| part.len() >= MIN_KEY_LEN)
+                .map(str::to_owned),
+        );
     }
 
     fn add(&mut self, secret: &str) {
@@ -92,7 +106,9 @@ fn redact_word(text: &str, word: &str) -> String {
     let mut copied_len = 0;
     for (start, _) in text.match_indices(word) {
         let end = start + word.len();
-        if !text[..start].ends_with(char::is_alphanumeric) && !text[end..].starts_with(char::is_alphanumeric) {
+        if !text[..start].ends_with(char::is_alphanumeric)
+            && !text[end..].starts_with(char::is_alphanumeric)
+        {
             redacted += &text[copied_len..start];
             redacted += REDACTED;
             copied_len = end;

@@ -84,55 +84,135 @@ impl Transaction {
             _ => return Err("isSystemTx: expected true or false".to_owned()),
         };
         let data = self.input.as_ref().ok_or("missing field `input`")?;
-        let [value, mint] = [&self.value, &self.mint].map(|number| number.as_ref().unwrap_or(&zero));
+        let [value, mint] =
+            [&self.value, &self.mint].map(|number| number.as_ref().unwrap_or(&zero));
         let access_list = self.access_list.as_ref().unwrap_or(&no_list);
         let given: [&dyn Encode; 6] = [&to, data, &is_system, value, mint, access_list];
         let [to, input, is_system, value, mint, access_list] = given.map(Ok);
-        let (chain, nonce, gas) = (need(&self.chain_id, "chainId"), need(&self.nonce, "nonce"), need(&self.gas, "gas"));
-        let (price, most) = (need(&self.gas_price, "gasPrice"), need(&self.max_fee_per_gas, "maxFeePerGas"));
+        let (chain, nonce, gas) = (
+            need(&self.chain_id, "chainId"),
+            need(&self.nonce, "nonce"),
+            need(&self.gas, "gas"),
+        );
+        let (price, most) = (
+            need(&self.gas_price, "gasPrice"),
+            need(&self.max_fee_per_gas, "maxFeePerGas"),
+        );
         let tip = need(&self.max_priority_fee_per_gas, "maxPriorityFeePerGas");
         let (v, r, s) = (need(&self.v, "v"), need(&self.r, "r"), need(&self.s, "s"));
         let parity = need(&self.y_parity, "yParity").or_else(|name| v.or(Err(name)));
         let authorizations = need(&self.authorization_list, "authorizationList");
-        let (source, from) = (need(&self.source_hash, "sourceHash"), need(&self.from, "from"));
+        let (source, from) = (
+            need(&self.source_hash, "sourceHash"),
+            need(&self.from, "from"),
+        );
         let (kind, fields) = match u64::from(self.r#type.unwrap_or(U64::ZERO)) {
             0 => (None, vec![nonce, price, gas, to, value, input, v, r, s]),
-            1 => (Some(1), vec![chain, nonce, price, gas, to, value, input, access_list, parity, r, s]),
-            2 => (Some(2), vec![chain, nonce, tip, most, gas, to, value, input, access_list, parity, r, s]),
+            1 => (
+                Some(1),
+                vec![
+                    chain,
+                    nonce,
+                    price,
+                    gas,
+                    to,
+                    value,
+                    input,
+                    access_list,
+                    parity,
+                    r,
+                    s,
+                ],
+            ),
+            2 => (
+                Some(2),
+                vec![
+                    chain,
+                    nonce,
+                    tip,
+                    most,
+                    gas,
+                    to,
+                    value,
+                    input,
+                    access_list,
+                    parity,
+                    r,
+                    s,
+                ],
+            ),
             4 => (
                 Some(4),
-                vec![chain, nonce, tip, most, gas, to, value, input, access_list, authorizations, parity, r, s],
+                vec![
+                    chain,
+                    nonce,
+                    tip,
+                    most,
+                    gas,
+                    to,
+                    value,
+                    input,
+                    access_list,
+                    authorizations,
+                    parity,
+                    r,
+                    s,
+                ],
             ),
-            0x7e => (Some(0x7e), vec![source, from, to, mint, value, gas, is_system, input]),
+            0x7e => (
+                Some(0x7e),
+                vec![source, from, to, mint, value, gas, is_system, input],
+            ),
             0x7d => return Ok([&[0x7d], &data.0[..]].concat()),
             other => {
                 let way = "pass the block as an SSZ envelope or as a response of engine_getPayload, because both contain encoded transactions";
-                return Err(format!("type {other:#x} is not supported. To work around this, {way}"));
+                return Err(format!(
+                    "type {other:#x} is not supported. To work around this, {way}"
+                ));
             }
         };
         let fields: Result<Vec<_>, _> = fields.into_iter().collect();
         let mut bytes = Vec::from_iter(kind);
-        encode_list(&fields.map_err(|name| format!("missing field `{name}`"))?, &mut bytes);
+        encode_list(
+            &fields.map_err(|name| format!("missing field `{name}`"))?,
+            &mut bytes,
+        );
         Ok(bytes)
     }
 }
 
 /// A field, or the name of the one that is missing.
 #[expect(clippy::ref_option, reason = "it takes fields")]
-fn need<'a>(field: &'a Option<impl Encode>, name: &'static str) -> Result<&'a dyn Encode, &'static str> {
+fn need<'a>(
+    field: &'a Option<impl Encode>,
+    name: &'static str,
+) -> Result<&'a dyn Encode, &'static str> {
     field.as_ref().map(|field| field as _).ok_or(name)
 }
 
 impl Encode for Access {
     fn encode(&self, out: &mut Vec<u8>) {
         let no_keys = Vec::new();
-        encode_list(&[&self.address, self.storage_keys.as_ref().unwrap_or(&no_keys)], out);
+        encode_list(
+            &[
+                &self.address,
+                self.storage_keys.as_ref().unwrap_or(&no_keys),
+            ],
+            out,
+        );
     }
 }
 
 impl Encode for Authorization {
     fn encode(&self, out: &mut Vec<u8>) {
-        let Authorization { chain_id, address, nonce, y_parity, r, s } = self;
+        let Authorization {
+            chain_id,
+            address,
+            nonce,
+            y_parity,
+            r,
+            s,
+        } = self;
         encode_list(&[chain_id, address, nonce, y_parity, r, s], out);
     }
 }
@@ -155,17 +235,25 @@ impl<'de> Visitor<'de> for Transactions {
         while let Some(json) = list.next_element::<&RawValue>()?.map(RawValue::get) {
             let number = self.encoded.len();
             if number == MAX_TRANSACTIONS {
-                return Err(A::Error::custom(format_args!("expected at most {MAX_TRANSACTIONS} transactions")));
+                return Err(A::Error::custom(format_args!(
+                    "expected at most {MAX_TRANSACTIONS} transactions"
+                )));
             }
-            let encoded = match json.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
-                Some(text) => const_hex::decode(text).map_err(|error| format!("not hexadecimal: {error}")),
-                None if !json.starts_with('{') => Err("expected a transaction".to_owned()),
-                None => {
-                    serde_json::from_str::<Transaction>(json).map_err(|it| it.to_string()).and_then(|it| it.encode())
+            let encoded = match json
+                .strip_prefix('"')
+                .and_then(|text| text.strip_suffix('"'))
+            {
+                Some(text) => {
+                    const_hex::decode(text).map_err(|error| format!("not hexadecimal: {error}"))
                 }
+                None if !json.starts_with('{') => Err("expected a transaction".to_owned()),
+                None => serde_json::from_str::<Transaction>(json)
+                    .map_err(|it| it.to_string())
+                    .and_then(|it| it.encode()),
             };
-            self.encoded
-                .push(encoded.map_err(|error| A::Error::custom(format_args!("transaction {number}: {error}")))?);
+            self.encoded.push(encoded.map_err(|error| {
+                A::Error::custom(format_args!("transaction {number}: {error}"))
+            })?);
             self.are_text |= json.starts_with('"');
         }
         Ok(self)
@@ -183,11 +271,17 @@ mod tests {
     const PAYLOAD: &str = include_str!("../../tests/vectors/payload/v4-tx-types.engine.json");
 
     fn set(transaction: &mut Value, fields: &Value) {
-        transaction.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        transaction
+            .as_object_mut()
+            .unwrap()
+            .extend(fields.as_object().unwrap().clone());
     }
 
     fn remove(transaction: &mut Value, fields: &[&str]) {
-        transaction.as_object_mut().unwrap().retain(|name, _| !fields.contains(&name.as_str()));
+        transaction
+            .as_object_mut()
+            .unwrap()
+            .retain(|name, _| !fields.contains(&name.as_str()));
     }
 
     /// The transactions as `print` changes what op-geth prints, encoded.
@@ -200,27 +294,38 @@ mod tests {
         }
         let transactions: Transactions = serde_json::from_str(&list.to_string()).unwrap();
         assert!(!transactions.are_text);
-        transactions.encoded.iter().map(|bytes| json!(const_hex::encode_prefixed(bytes))).collect()
+        transactions
+            .encoded
+            .iter()
+            .map(|bytes| json!(const_hex::encode_prefixed(bytes)))
+            .collect()
     }
 
     #[test]
     fn what_each_client_prints_is_encoded_as_the_payload_has_it() {
         let payload: Value = serde_json::from_str(PAYLOAD).unwrap();
-        let go = payload["executionPayload"]["transactions"].as_array().unwrap();
+        let go = payload["executionPayload"]["transactions"]
+            .as_array()
+            .unwrap();
         let is_system = |transaction: &Value| transaction["isSystemTx"] == true;
-        let geth = encoded(|transaction, _| set(transaction, &json!({"blockTimestamp": "0x6553f100"})));
+        let geth =
+            encoded(|transaction, _| set(transaction, &json!({"blockTimestamp": "0x6553f100"})));
         assert_eq!(&geth, go);
         // alloy: op-alloy rpc-types transaction.rs, as op-reth prints it.
         let reth = encoded(|transaction, is_deposit| {
             if is_deposit {
                 let mint = transaction.get("mint").cloned().unwrap_or(json!("0x0"));
                 let flag = is_system(transaction);
-                set(transaction, &json!({"mint": mint, "isSystemTx": flag, "yParity": "0x0", "accessList": null}));
+                set(
+                    transaction,
+                    &json!({"mint": mint, "isSystemTx": flag, "yParity": "0x0", "accessList": null}),
+                );
             }
         });
         assert_eq!(&reth, go);
         // op-erigon: turbo/jsonrpc/eth_api.go newRPCTransaction.
-        let erigon = encoded(|transaction, _| remove(transaction, &["yParity", "depositReceiptVersion"]));
+        let erigon =
+            encoded(|transaction, _| remove(transaction, &["yParity", "depositReceiptVersion"]));
         assert_eq!(&erigon, go);
         // execution-apis has no v of typed transactions any more.
         let without_v = encoded(|transaction, is_deposit| {
@@ -240,9 +345,15 @@ mod tests {
         });
         assert_eq!(&nethermind, go);
         let with_nulls = encoded(|transaction, _| {
-            for field in
-                ["to", "mint", "isSystemTx", "chainId", "accessList", "authorizationList", "blobVersionedHashes"]
-            {
+            for field in [
+                "to",
+                "mint",
+                "isSystemTx",
+                "chainId",
+                "accessList",
+                "authorizationList",
+                "blobVersionedHashes",
+            ] {
                 if transaction.get(field).is_none() {
                     transaction[field] = Value::Null;
                 }
@@ -254,13 +365,19 @@ mod tests {
 
     #[test]
     fn a_transaction_that_no_block_of_an_op_stack_chain_has_is_named() {
-        let error = |json: Value| serde_json::from_str::<Transactions>(&json.to_string()).unwrap_err().to_string();
+        let error = |json: Value| {
+            serde_json::from_str::<Transactions>(&json.to_string())
+                .unwrap_err()
+                .to_string()
+        };
         let blob = error(
             json!([{"type": "0x7e", "sourceHash": "00".repeat(32), "from": "00".repeat(20), "gas": "0x0", "input": "0x"},
             {"type": "0x3", "input": "0x"}]),
         );
         assert!(blob.starts_with("transaction 1: type 0x3"), "{blob}");
-        assert!(error(json!([{"input": "0x"}])).starts_with("transaction 0: missing field `nonce`"));
+        assert!(
+            error(json!([{"input": "0x"}])).starts_with("transaction 0: missing field `nonce`")
+        );
         assert!(error(json!([{"isSystemTx": "0x2"}])).contains("expected true or false"));
         assert!(error(json!([7])).contains("expected a transaction"));
     }
@@ -268,14 +385,20 @@ mod tests {
     #[test]
     fn more_transactions_than_go_decodes_are_refused() {
         let json = format!("[{}\"0x\"]", "\"0x\",".repeat(MAX_TRANSACTIONS));
-        let error = serde_json::from_str::<Transactions>(&json).unwrap_err().to_string();
-        assert!(error.contains("expected at most 1048576 transactions"), "{error}");
+        let error = serde_json::from_str::<Transactions>(&json)
+            .unwrap_err()
+            .to_string();
+        assert!(
+            error.contains("expected at most 1048576 transactions"),
+            "{error}"
+        );
     }
 
     /// Its data is its encoding. (op-geth core/types/post_exec_tx.go)
     #[test]
     fn a_post_exec_transaction_is_its_input_behind_its_type() {
-        let transactions: Transactions = serde_json::from_str(r#"[{"type": "0x7d", "input": "0xc20101"}]"#).unwrap();
+        let transactions: Transactions =
+            serde_json::from_str(r#"[{"type": "0x7d", "input": "0xc20101"}]"#).unwrap();
         assert_eq!(transactions.encoded, [vec![0x7d, 0xc2, 1, 1]]);
     }
 }

@@ -16,13 +16,26 @@ const FILES: [&str; 4] = [
 
 /// The built-in ones, and those of the file that `SSL_CERT_FILE` names, or else of the system's.
 pub(super) fn roots() -> RootCerts {
-    let named = std::env::var_os("SSL_CERT_FILE").filter(|name| !name.is_empty()).map(PathBuf::from);
-    let file = named.or_else(|| FILES.iter().map(PathBuf::from).find(|file| Path::exists(file)));
+    let named = std::env::var_os("SSL_CERT_FILE")
+        .filter(|name| !name.is_empty())
+        .map(PathBuf::from);
+    let file = named.or_else(|| {
+        FILES
+            .iter()
+            .map(PathBuf::from)
+            .find(|file| Path::exists(file))
+    });
     // Whoever needs one of a file that can't be read hears that its issuer is unknown.
-    let text = file.and_then(|file| fs::read(file).ok()).unwrap_or_default();
+    let text = file
+        .and_then(|file| fs::read(file).ok())
+        .unwrap_or_default();
     let own = parse_pem(&text).filter_map(|item| match item {
         Ok(PemItem::Certificate(certificate)) => Some(certificate),
         _ => None,
     });
-    TLS_SERVER_ROOT_CERTS.iter().map(|certificate| Certificate::from_der(certificate)).chain(own).into()
+    TLS_SERVER_ROOT_CERTS
+        .iter()
+        .map(|certificate| Certificate::from_der(certificate))
+        .chain(own)
+        .into()
 }

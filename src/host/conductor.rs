@@ -62,20 +62,35 @@ pub(crate) enum Stage {
 impl Processes {
     /// The op-conductors that run.
     pub(crate) fn running(&self) -> Vec<Conductor> {
-        self.pids().into_iter().filter_map(|pid| self.conductor(pid)).collect()
+        self.pids()
+            .into_iter()
+            .filter_map(|pid| self.conductor(pid))
+            .collect()
     }
 
     /// The same, and those that would be started by this environment or by systemd.
     pub(crate) fn conductors(&self) -> Vec<Conductor> {
         let mut found = self.running();
         let own: Vec<(String, String)> = std::env::vars_os()
-            .map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().into_owned()))
+            .map(|(name, value)| {
+                (
+                    name.to_string_lossy().into_owned(),
+                    value.to_string_lossy().into_owned(),
+                )
+            })
             .filter(|(name, _)| name.starts_with("OP_CONDUCTOR_"))
             .collect();
-        let own = Settings::new([], own.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+        let own = Settings::new(
+            [],
+            own.iter()
+                .map(|(name, value)| (name.as_str(), value.as_str())),
+        );
         let stopped = |settings| self.of_settings(settings, None, Some(Path::new("/")));
-        let services =
-            services().into_iter().map(|(name, user, it)| Conductor { service: Some(name), user, ..stopped(it) });
+        let services = services().into_iter().map(|(name, user, it)| Conductor {
+            service: Some(name),
+            user,
+            ..stopped(it)
+        });
         for it in services.chain([stopped(own)]) {
             if it.dir.is_some() && found.iter().all(|known| known.dir != it.dir) {
                 found.push(it);
@@ -86,7 +101,9 @@ impl Processes {
 
     /// Identity of this process's network.
     pub(crate) fn network(&self) -> Option<u64> {
-        fs::metadata(self.proc.join("self/net/tcp")).ok().map(|tcp| tcp.ino())
+        fs::metadata(self.proc.join("self/net/tcp"))
+            .ok()
+            .map(|tcp| tcp.ino())
     }
 
     fn conductor(&self, pid: u32) -> Option<Conductor> {
@@ -99,24 +116,43 @@ impl Processes {
         if OTHERS.iter().any(|other| program.starts_with(other)) {
             return None;
         }
-        let settings = Settings::new(words, variables.split('\0').filter_map(|item| item.split_once('=')));
+        let settings = Settings::new(
+            words,
+            variables
+                .split('\0')
+                .filter_map(|item| item.split_once('=')),
+        );
         let cwd = fs::read_link(self.path(pid, "cwd")).ok();
         let mut it = self.of_settings(settings, Some(pid), cwd.as_deref());
         let stores = self.stores(pid);
-        it.stage = stores.as_ref().map_or(Stage::Hidden, |stores| self.stage(pid, it.rpc.1, stores));
+        it.stage = stores
+            .as_ref()
+            .map_or(Stage::Hidden, |stores| self.stage(pid, it.rpc.1, stores));
         it.stores = stores.unwrap_or_default();
         Some(it)
     }
 
     /// `cwd` is where its relative paths begin.
     fn of_settings(&self, settings: Settings, pid: Option<u32>, cwd: Option<&Path>) -> Conductor {
-        let seen = |path: &Path| pid.map_or_else(|| path.to_owned(), |pid| self.seen_from_here(pid, path));
+        let seen =
+            |path: &Path| pid.map_or_else(|| path.to_owned(), |pid| self.seen_from_here(pid, path));
         let inside = |path: &str| {
             let path = Path::new(path);
-            if path.is_absolute() { Some(seen(path)) } else { cwd.map(|cwd| seen(&cwd.join(path))) }
+            if path.is_absolute() {
+                Some(seen(path))
+            } else {
+                cwd.map(|cwd| seen(&cwd.join(path)))
+            }
         };
-        let id = settings.get("raft.server.id").unwrap_or_default().to_owned();
-        let dir = settings.get("raft.storage.dir").and_then(inside).map(|dir| dir.join(&id)).filter(|_| !id.is_empty());
+        let id = settings
+            .get("raft.server.id")
+            .unwrap_or_default()
+            .to_owned();
+        let dir = settings
+            .get("raft.storage.dir")
+            .and_then(inside)
+            .map(|dir| dir.join(&id))
+            .filter(|_| !id.is_empty());
         let first_block = |config: &str| {
             let config = tell("cat", &[inside(config)?.as_os_str()], LIMIT).ok()?;
             let config: Value = serde_json::from_str(&config).ok()?;
@@ -124,12 +160,22 @@ impl Processes {
         };
         let chain = settings.get("network").map(str::to_owned);
         let chain = chain.or_else(|| first_block(settings.get("rollup.config")?));
-        let host = settings.get("rpc.addr").filter(|host| !["0.0.0.0", "::"].contains(host)).unwrap_or("127.0.0.1");
-        let port = settings.get("rpc.port").and_then(|port| port.parse().ok()).unwrap_or_default();
-        let process = self.proc.join(pid.map_or_else(|| "self".to_owned(), |pid| pid.to_string()));
+        let host = settings
+            .get("rpc.addr")
+            .filter(|host| !["0.0.0.0", "::"].contains(host))
+            .unwrap_or("127.0.0.1");
+        let port = settings
+            .get("rpc.port")
+            .and_then(|port| port.parse().ok())
+            .unwrap_or_default();
+        let process = self
+            .proc
+            .join(pid.map_or_else(|| "self".to_owned(), |pid| pid.to_string()));
         Conductor {
             rpc: (host.to_owned(), port),
-            network: fs::metadata(process.join("net/tcp")).ok().map(|tcp| tcp.ino()),
+            network: fs::metadata(process.join("net/tcp"))
+                .ok()
+                .map(|tcp| tcp.ino()),
             process,
             root: seen(Path::new("/")),
             stage: Stage::Stopped,
@@ -146,19 +192,33 @@ impl Processes {
 
     /// It opens its databases first, then asks its op-node, and listens in the end. (op-conductor/conductor/service.go)
     fn stage(&self, pid: u32, port: u16, stores: &[OpenStore]) -> Stage {
-        let sockets = fs::read_dir(self.path(pid, "fd")).into_iter().flatten().flatten();
-        let sockets: BTreeSet<PathBuf> = sockets.filter_map(|entry| fs::read_link(entry.path()).ok()).collect();
+        let sockets = fs::read_dir(self.path(pid, "fd"))
+            .into_iter()
+            .flatten()
+            .flatten();
+        let sockets: BTreeSet<PathBuf> = sockets
+            .filter_map(|entry| fs::read_link(entry.path()).ok())
+            .collect();
         let listens = |line: &str| {
             let parts: Vec<&str> = line.split_whitespace().collect();
-            let [_, local, _, "0A", _, _, _, _, _, inode, ..] = parts.as_slice() else { return false };
-            let at = local.rsplit_once(':').and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
+            let [_, local, _, "0A", _, _, _, _, _, inode, ..] = parts.as_slice() else {
+                return false;
+            };
+            let at = local
+                .rsplit_once(':')
+                .and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
             at == Some(port) && sockets.contains(Path::new(&format!("socket:[{inode}]")))
         };
-        if ["net/tcp", "net/tcp6"].iter().any(|name| self.text(pid, name).lines().any(listens)) {
+        if ["net/tcp", "net/tcp6"]
+            .iter()
+            .any(|name| self.text(pid, name).lines().any(listens))
+        {
             return Stage::Runs;
         }
         match stores.first() {
-            Some(first) if !stores.iter().any(|it| it.is_locked) => Stage::Waits(self.waited_for(pid, first)),
+            Some(first) if !stores.iter().any(|it| it.is_locked) => {
+                Stage::Waits(self.waited_for(pid, first))
+            }
             _ => Stage::Starts,
         }
     }
@@ -166,12 +226,19 @@ impl Processes {
     /// The process that has the lock on the database. `fdinfo` has its inode since Linux 5.14.
     fn waited_for(&self, pid: u32, store: &OpenStore) -> Option<u32> {
         let info = self.text(pid, &format!("fdinfo/{}", store.fd));
-        let inode = info.lines().find_map(|line| line.strip_prefix("ino:"))?.trim();
+        let inode = info
+            .lines()
+            .find_map(|line| line.strip_prefix("ino:"))?
+            .trim();
         let locks = fs::read_to_string(self.proc.join("locks")).ok()?;
-        locks.lines().find_map(|line| match line.split_whitespace().collect::<Vec<_>>().as_slice() {
-            // One with an arrow after its number waits too.
-            [_, "FLOCK", _, _, pid, file, ..] if file.rsplit(':').next() == Some(inode) => pid.parse().ok(),
-            _ => None,
+        locks.lines().find_map(|line| {
+            match line.split_whitespace().collect::<Vec<_>>().as_slice() {
+                // One with an arrow after its number waits too.
+                [_, "FLOCK", _, _, pid, file, ..] if file.rsplit(':').next() == Some(inode) => {
+                    pid.parse().ok()
+                }
+                _ => None,
+            }
         })
     }
 }
@@ -182,14 +249,19 @@ impl Conductor {
         let own = self.dir.as_deref();
         let asked = place(path);
         asked.is_some()
-            && own.into_iter().flat_map(|dir| [Some(dir), dir.parent()]).flatten().any(|dir| place(dir) == asked)
+            && own
+                .into_iter()
+                .flat_map(|dir| [Some(dir), dir.parent()])
+                .flatten()
+                .any(|dir| place(dir) == asked)
     }
 
     /// Moves this thread, and those that it starts from now on, into the network of this op-conductor: root can.
     #[cfg(target_os = "linux")]
     pub(crate) fn enter(&self) -> bool {
         let network = nix::sched::CloneFlags::CLONE_NEWNET;
-        fs::File::open(self.process.join("ns/net")).is_ok_and(|file| nix::sched::setns(file, network).is_ok())
+        fs::File::open(self.process.join("ns/net"))
+            .is_ok_and(|file| nix::sched::setns(file, network).is_ok())
     }
 
     #[cfg(not(target_os = "linux"))]
@@ -206,28 +278,56 @@ impl Conductor {
 /// What systemd would start as op-conductor, with the name and the user of each service.
 fn services() -> Vec<(String, Option<String>, Settings)> {
     let properties = "--property=Id,LoadState,ExecStart,Environment,EnvironmentFiles,User";
-    let shown =
-        tell("systemctl", &["show", properties, "op-conductor.service", "op-conductor*"].map(OsStr::new), LIMIT);
-    shown.unwrap_or_default().split("\n\n").filter_map(service).collect()
+    let shown = tell(
+        "systemctl",
+        &["show", properties, "op-conductor.service", "op-conductor*"].map(OsStr::new),
+        LIMIT,
+    );
+    shown
+        .unwrap_or_default()
+        .split("\n\n")
+        .filter_map(service)
+        .collect()
 }
 
 fn service(shown: &str) -> Option<(String, Option<String>, Settings)> {
-    let property = |name: &str| shown.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('='));
-    let name = property("Id")?.strip_suffix(".service").filter(|_| property("LoadState") == Some("loaded"))?;
+    let property = |name: &str| {
+        shown
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+    };
+    let name = property("Id")?
+        .strip_suffix(".service")
+        .filter(|_| property("LoadState") == Some("loaded"))?;
     // As `{ path=/usr/bin/op-conductor ; argv[]=/usr/bin/op-conductor --flag value ; ... }`.
     let (_, command) = property("ExecStart")?.split_once("argv[]=")?;
     let words = command.split(" ; ").next()?.split_whitespace().skip(1);
     let file = property("EnvironmentFiles").and_then(|files| files.split(" (").next());
-    let file = file.and_then(|file| tell("cat", &[OsStr::new(file)], LIMIT).ok()).unwrap_or_default();
-    let variables = property("Environment").unwrap_or_default().split_whitespace().chain(file.lines());
+    let file = file
+        .and_then(|file| tell("cat", &[OsStr::new(file)], LIMIT).ok())
+        .unwrap_or_default();
+    let variables = property("Environment")
+        .unwrap_or_default()
+        .split_whitespace()
+        .chain(file.lines());
     let variables: Vec<(&str, &str)> = variables.filter_map(|item| item.split_once('=')).collect();
-    let variables = variables.into_iter().map(|(name, value)| (name.trim_matches('"'), value.trim_matches('"')));
+    let variables = variables
+        .into_iter()
+        .map(|(name, value)| (name.trim_matches('"'), value.trim_matches('"')));
     let settings = Settings::new(words, variables);
     // A value with a variable in it isn't known here.
     let is_known = ["raft.server.id", "raft.storage.dir"]
         .iter()
         .all(|flag| settings.get(flag).is_some_and(|it| !it.contains('$')));
-    is_known.then(|| (name.to_owned(), property("User").filter(|it| !it.is_empty()).map(str::to_owned), settings))
+    is_known.then(|| {
+        (
+            name.to_owned(),
+            property("User")
+                .filter(|it| !it.is_empty())
+                .map(str::to_owned),
+            settings,
+        )
+    })
 }
 
 #[cfg(test)]
@@ -250,20 +350,34 @@ mod tests {
             "--raft.storage.dir",
             state.to_str().unwrap(),
         ];
-        let file = (store.to_str().unwrap(), "0100002\nino:\t99\nlock:\t1: FLOCK");
+        let file = (
+            store.to_str().unwrap(),
+            "0100002\nino:\t99\nlock:\t1: FLOCK",
+        );
         let stage = |pid: u32, files: &[(&str, &str)]| {
             made.process(pid, &words, files);
             fs::create_dir_all(made.0.path().join(format!("{pid}/net"))).unwrap();
             let listens = "  0: 0100007F:2163 00000000:0000 0A 0:0 00:0 0 0 0 55 1";
-            fs::write(made.0.path().join(format!("{pid}/net/tcp")), format!("sl\n{listens}\n")).unwrap();
+            fs::write(
+                made.0.path().join(format!("{pid}/net/tcp")),
+                format!("sl\n{listens}\n"),
+            )
+            .unwrap();
             made.processes().conductor(pid).unwrap()
         };
         let runs = stage(1, &[file, ("socket:[55]", "02")]);
         assert!(runs.uses(&state) && runs.uses(&state.join("n1")) && !runs.uses(made.0.path()));
         assert_eq!((runs.stage, runs.rpc.1), (Stage::Runs, 8547));
         assert_eq!(stage(2, &[file]).stage, Stage::Starts);
-        fs::write(made.0.path().join("locks"), "1: FLOCK  ADVISORY  WRITE 77 fe:00:99 0 EOF\n").unwrap();
-        assert_eq!(stage(3, &[(file.0, "0100002\nino:\t99")]).stage, Stage::Waits(Some(77)));
+        fs::write(
+            made.0.path().join("locks"),
+            "1: FLOCK  ADVISORY  WRITE 77 fe:00:99 0 EOF\n",
+        )
+        .unwrap();
+        assert_eq!(
+            stage(3, &[(file.0, "0100002\nino:\t99")]).stage,
+            Stage::Waits(Some(77))
+        );
     }
 
     #[test]
@@ -271,7 +385,11 @@ mod tests {
         let made = Made::new();
         made.process(1, &["/bin/op-conductor-ops", "status"], &[]);
         made.process(2, &["sh", "op-conductor"], &[]);
-        assert!([1, 2].iter().all(|pid| made.processes().conductor(*pid).is_none()));
+        assert!(
+            [1, 2]
+                .iter()
+                .all(|pid| made.processes().conductor(*pid).is_none())
+        );
     }
 
     #[test]
@@ -280,7 +398,10 @@ mod tests {
             ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir /data ; ignore_errors=no }";
         let (name, user, settings) = service(shown).unwrap();
         assert_eq!(user.as_deref(), Some("op"));
-        assert_eq!((name.as_str(), settings.get("raft.storage.dir")), ("op-conductor", Some("/data")));
+        assert_eq!(
+            (name.as_str(), settings.get("raft.storage.dir")),
+            ("op-conductor", Some("/data"))
+        );
         assert!(service(&shown.replace("/data", "$DATA")).is_none());
         assert!(service(&shown.replace("=loaded", "=not-found")).is_none());
     }

@@ -78,35 +78,61 @@ impl Processes {
         self.with(dirs, |store| store.is_locked)
     }
 
-    fn with<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>, is: fn(&OpenStore) -> bool) -> Option<Writer> {
+    fn with<'a>(
+        &self,
+        dirs: impl IntoIterator<Item = &'a Path>,
+        is: fn(&OpenStore) -> bool,
+    ) -> Option<Writer> {
         let dirs: Vec<_> = dirs.into_iter().filter_map(place).collect();
         // Other calls of this program wait for the locks of databases, too.
         let program = |process: &str| fs::read_link(self.proc.join(process).join("exe")).ok();
         let own = program("self");
-        let others = self.pids().into_iter().filter(|pid| own.is_none() || program(&pid.to_string()) != own);
+        let others = self
+            .pids()
+            .into_iter()
+            .filter(|pid| own.is_none() || program(&pid.to_string()) != own);
         others.into_iter().find_map(|pid| {
             let stores = self.stores(pid)?;
-            let is_there =
-                |store: &OpenStore| store.path.parent().and_then(place).is_some_and(|open| dirs.contains(&open));
-            let store = stores.into_iter().find(|store| is(store) && is_there(store))?;
-            Some(Writer { pid, name: self.name(pid), store })
+            let is_there = |store: &OpenStore| {
+                store
+                    .path
+                    .parent()
+                    .and_then(place)
+                    .is_some_and(|open| dirs.contains(&open))
+            };
+            let store = stores
+                .into_iter()
+                .find(|store| is(store) && is_there(store))?;
+            Some(Writer {
+                pid,
+                name: self.name(pid),
+                store,
+            })
         })
     }
 
     /// What this user can't see of those who may write to databases, in words.
     pub(crate) fn unseen(&self) -> Option<String> {
-        let hidden = self.running().into_iter().find(|it| it.stage == Stage::Hidden).and_then(|it| it.pid);
+        let hidden = self
+            .running()
+            .into_iter()
+            .find(|it| it.stage == Stage::Hidden)
+            .and_then(|it| it.pid);
         // The first process is there, unless others are hidden. (Linux proc(5) hidepid)
         let hides = self.proc.join("self").exists() && !self.proc.join("1").exists();
         match hidden {
-            Some(pid) => Some(format!("cannot inspect op-conductor process {pid}, because it belongs to another user")),
+            Some(pid) => Some(format!(
+                "cannot inspect op-conductor process {pid}, because it belongs to another user"
+            )),
             None => hides.then(|| "cannot inspect the processes of other users".to_owned()),
         }
     }
 
     fn pids(&self) -> Vec<u32> {
         let entries = fs::read_dir(&self.proc).into_iter().flatten().flatten();
-        let mut pids: Vec<u32> = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect();
+        let mut pids: Vec<u32> = entries
+            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
+            .collect();
         pids.sort_unstable();
         pids
     }
@@ -130,12 +156,19 @@ impl Processes {
             entries => entries.into_iter().flatten().flatten(),
         };
         let store = |fd: u32| {
-            let target =
-                fs::read_link(self.path(pid, &format!("fd/{fd}"))).ok()?.into_os_string().into_string().ok()?;
+            let target = fs::read_link(self.path(pid, &format!("fd/{fd}")))
+                .ok()?
+                .into_os_string()
+                .into_string()
+                .ok()?;
             let path = Path::new(target.strip_suffix(DELETED).unwrap_or(&target));
-            [LOG_FILE, STABLE_FILE].iter().find(|name| path.ends_with(name))?;
+            [LOG_FILE, STABLE_FILE]
+                .iter()
+                .find(|name| path.ends_with(name))?;
             let info = self.text(pid, &format!("fdinfo/{fd}"));
-            let flags = info.lines().find_map(|line| u32::from_str_radix(line.strip_prefix("flags:")?.trim(), 8).ok());
+            let flags = info
+                .lines()
+                .find_map(|line| u32::from_str_radix(line.strip_prefix("flags:")?.trim(), 8).ok());
             Some(OpenStore {
                 fd,
                 path: self.seen_from_here(pid, path),
@@ -145,16 +178,20 @@ impl Processes {
                 is_locked: info.contains("FLOCK"),
             })
         };
-        Some(entries.filter_map(|entry| store(entry.file_name().to_str()?.parse().ok()?)).collect())
+        Some(
+            entries
+                .filter_map(|entry| store(entry.file_name().to_str()?.parse().ok()?))
+                .collect(),
+        )
     }
 
     /// A path of a process that has other mounts, as a container has, by way of that process.
     fn seen_from_here(&self, pid: u32, path: &Path) -> PathBuf {
         let mounts = |process: &str| fs::read_link(self.proc.join(process).join("ns/mnt")).ok();
         match (mounts(&pid.to_string()), mounts("self")) {
-            (Some(theirs), Some(own)) if theirs != own => {
-                self.path(pid, "root").join(path.strip_prefix("/").unwrap_or(path))
-            }
+            (Some(theirs), Some(own)) if theirs != own => self
+                .path(pid, "root")
+                .join(path.strip_prefix("/").unwrap_or(path)),
             _ => path.to_owned(),
         }
     }
@@ -165,7 +202,11 @@ fn place(path: &Path) -> Option<(u64, u64, PathBuf)> {
     let path = absolute(path).ok()?;
     path.ancestors().find_map(|above| {
         let found = above.metadata().ok()?;
-        Some((found.dev(), found.ino(), path.strip_prefix(above).ok()?.to_owned()))
+        Some((
+            found.dev(),
+            found.ino(),
+            path.strip_prefix(above).ok()?.to_owned(),
+        ))
     })
 }
 
@@ -194,13 +235,30 @@ mod tests {
         /// A process with open files: the target of each, and its flags.
         pub(super) fn process(&self, pid: u32, words: &[&str], files: &[(&str, &str)]) {
             let dir = self.0.path().join(pid.to_string());
-            ["fd", "fdinfo"].iter().for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
+            ["fd", "fdinfo"]
+                .iter()
+                .for_each(|name| fs::create_dir_all(dir.join(name)).unwrap());
             let name = Path::new(words[0]).file_name().unwrap().to_str().unwrap();
-            fs::write(dir.join("comm"), format!("{}\n", name.chars().take(15).collect::<String>())).unwrap();
-            fs::write(dir.join("cmdline"), words.iter().map(|word| format!("{word}\0")).collect::<String>()).unwrap();
+            fs::write(
+                dir.join("comm"),
+                format!("{}\n", name.chars().take(15).collect::<String>()),
+            )
+            .unwrap();
+            fs::write(
+                dir.join("cmdline"),
+                words
+                    .iter()
+                    .map(|word| format!("{word}\0"))
+                    .collect::<String>(),
+            )
+            .unwrap();
             for (fd, (target, flags)) in (3..).zip(files) {
                 symlink(target, dir.join(format!("fd/{fd}"))).unwrap();
-                fs::write(dir.join(format!("fdinfo/{fd}")), format!("pos:\t0\nflags:\t{flags}\n")).unwrap();
+                fs::write(
+                    dir.join(format!("fdinfo/{fd}")),
+                    format!("pos:\t0\nflags:\t{flags}\n"),
+                )
+                .unwrap();
             }
         }
     }
@@ -215,7 +273,13 @@ mod tests {
     }
 
     fn open_by_another(file: File) -> Running {
-        Running(Command::new("sleep").arg("1000").stdin(Stdio::from(file)).spawn().unwrap())
+        Running(
+            Command::new("sleep")
+                .arg("1000")
+                .stdin(Stdio::from(file))
+                .spawn()
+                .unwrap(),
+        )
     }
 
     #[test]
@@ -263,6 +327,12 @@ mod tests {
         }
         fs::create_dir(made.0.path().join("self")).unwrap();
         symlink("op-conductor-init", made.0.path().join("self/exe")).unwrap();
-        assert_eq!(made.processes().writer([made.0.path()]).unwrap().to_string(), "process 8 (bbolt)");
+        assert_eq!(
+            made.processes()
+                .writer([made.0.path()])
+                .unwrap()
+                .to_string(),
+            "process 8 (bbolt)"
+        );
     }
 }

@@ -21,11 +21,21 @@ pub(crate) enum Mute {
 }
 
 /// Text that a program prints.
-pub(crate) fn tell(program: impl AsRef<OsStr>, args: &[&OsStr], limit: Duration) -> Result<String, Mute> {
+pub(crate) fn tell(
+    program: impl AsRef<OsStr>,
+    args: &[&OsStr],
+    limit: Duration,
+) -> Result<String, Mute> {
     let mut command = Command::new(program);
     // Variables could change what this program prints.
-    command.env_clear().envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
-    command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    command
+        .env_clear()
+        .envs(std::env::var_os("PATH").map(|path| ("PATH", path)));
+    command
+        .args(args)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null());
     let mut child = command.spawn().map_err(|_| Mute::Failed)?;
     let (sender, told) = mpsc::channel();
     let out = child.stdout.take();
@@ -38,7 +48,11 @@ pub(crate) fn tell(program: impl AsRef<OsStr>, args: &[&OsStr], limit: Duration)
     });
     let text = told.recv_timeout(limit).map_err(|error| {
         _ = child.kill();
-        if error == mpsc::RecvTimeoutError::Timeout { Mute::Hangs } else { Mute::Failed }
+        if error == mpsc::RecvTimeoutError::Timeout {
+            Mute::Hangs
+        } else {
+            Mute::Failed
+        }
     })?;
     let is_fine = child.wait().is_ok_and(|status| status.success());
     text.filter(|text| is_fine || !text.is_empty())
@@ -56,6 +70,9 @@ mod tests {
         assert_eq!(shell("sleep 1000", Duration::ZERO), Err(Mute::Hangs));
         let long = Duration::from_secs(600);
         assert_eq!(shell("echo yes", long).unwrap(), "yes\n");
-        assert_eq!((shell("exit 1", long), tell("no such program", &[], long)), (Err(Mute::Failed), Err(Mute::Failed)));
+        assert_eq!(
+            (shell("exit 1", long), tell("no such program", &[], long)),
+            (Err(Mute::Failed), Err(Mute::Failed))
+        );
     }
 }

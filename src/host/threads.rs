@@ -17,11 +17,17 @@ pub(crate) fn map_concurrently<T: Sync, R: Send>(
 ) -> Vec<Result<R, Panicked>> {
     let work = &work;
     thread::scope(|scope| {
-        let threads: Vec<_> = items.iter().map(|item| Builder::new().spawn_scoped(scope, move || work(item))).collect();
-        let results = threads.into_iter().zip(items).map(|(thread, item)| match thread {
-            Ok(thread) => thread.join(),
-            Err(_) => catch_unwind(AssertUnwindSafe(|| work(item))),
-        });
+        let threads: Vec<_> = items
+            .iter()
+            .map(|item| Builder::new().spawn_scoped(scope, move || work(item)))
+            .collect();
+        let results = threads
+            .into_iter()
+            .zip(items)
+            .map(|(thread, item)| match thread {
+                Ok(thread) => thread.join(),
+                Err(_) => catch_unwind(AssertUnwindSafe(|| work(item))),
+            });
         results.map(|result| result.map_err(|_| Panicked)).collect()
     })
 }

@@ -74,7 +74,8 @@ impl<'a> Block<'a> {
             return Err(EnvelopeError::BeforeEcotone(version));
         }
         let part = |list, start: usize, end: usize| bytes.get(start..end).ok_or(misfit(list));
-        let [extra_data, transactions, withdrawals] = OFFSETS.map(|at| ROOT_LEN + le_u32(bytes, at) as usize);
+        let [extra_data, transactions, withdrawals] =
+            OFFSETS.map(|at| ROOT_LEN + le_u32(bytes, at) as usize);
         let extra_data = part("bytes of extra data", extra_data, transactions)?;
         let transactions = decode_list(part("transactions", transactions, withdrawals)?)?;
         let withdrawals = decode_withdrawals(part("withdrawals", withdrawals, bytes.len())?)?;
@@ -102,7 +103,11 @@ impl<'a> Block<'a> {
             excess_blob_gas: fixed.number(),
             withdrawals_root: (version == Version::V4).then(|| fixed.hash()),
         };
-        Ok(Block { header, transactions, withdrawals })
+        Ok(Block {
+            header,
+            transactions,
+            withdrawals,
+        })
     }
 
     /// The bytes of its envelope: in the form V4 if there is a withdrawals root.
@@ -110,7 +115,10 @@ impl<'a> Block<'a> {
         let header = &self.header;
         let extra_data = header.head().version.fixed_len();
         let transactions = extra_data + len(header.extra_data.0.len());
-        let listed = self.transactions.iter().fold(0, |sum: u32, item| sum.saturating_add(4 + len(item.len())));
+        let listed = self
+            .transactions
+            .iter()
+            .fold(0, |sum: u32, item| sum.saturating_add(4 + len(item.len())));
         let withdrawals = transactions.saturating_add(listed);
         let mut bytes = [
             &header.beacon_root.0[..],
@@ -131,7 +139,10 @@ impl<'a> Block<'a> {
             &withdrawals.to_le_bytes(),
             &header.blob_gas_used.to_le(),
             &header.excess_blob_gas.to_le(),
-            header.withdrawals_root.as_ref().map_or(&[][..], |root| &root.0),
+            header
+                .withdrawals_root
+                .as_ref()
+                .map_or(&[][..], |root| &root.0),
             &header.extra_data.0,
         ]
         .concat();
@@ -140,8 +151,16 @@ impl<'a> Block<'a> {
             bytes.extend_from_slice(&start.to_le_bytes());
             start = start.saturating_add(len(transaction.len()));
         }
-        self.transactions.iter().for_each(|transaction| bytes.extend_from_slice(transaction));
-        for Withdrawal { index, validator_index, address, amount } in &self.withdrawals {
+        self.transactions
+            .iter()
+            .for_each(|transaction| bytes.extend_from_slice(transaction));
+        for Withdrawal {
+            index,
+            validator_index,
+            address,
+            amount,
+        } in &self.withdrawals
+        {
             bytes.extend([index.to_le(), validator_index.to_le()].as_flattened());
             bytes.extend(address.0);
             bytes.extend(amount.to_le());
@@ -154,7 +173,11 @@ impl Header {
     /// Identity of the block.
     pub(crate) fn head(&self) -> Head {
         Head {
-            version: if self.withdrawals_root.is_some() { Version::V4 } else { Version::V3 },
+            version: if self.withdrawals_root.is_some() {
+                Version::V4
+            } else {
+                Version::V3
+            },
             number: self.number.into(),
             hash: self.hash,
             parent_hash: self.parent_hash,
@@ -191,15 +214,27 @@ impl Fixed<'_> {
 fn decode_list(bytes: &[u8]) -> Result<Vec<&[u8]>, EnvelopeError> {
     const WRONG: EnvelopeError = misfit("transactions");
     let Some((first, _)) = bytes.split_first_chunk() else {
-        return if bytes.is_empty() { Ok(Vec::new()) } else { Err(WRONG) };
+        return if bytes.is_empty() {
+            Ok(Vec::new())
+        } else {
+            Err(WRONG)
+        };
     };
-    let (offsets, rest) = bytes.get(..u32::from_le_bytes(*first) as usize).ok_or(WRONG)?.as_chunks();
+    let (offsets, rest) = bytes
+        .get(..u32::from_le_bytes(*first) as usize)
+        .ok_or(WRONG)?
+        .as_chunks();
     if offsets.is_empty() || !rest.is_empty() {
         return Err(WRONG);
     }
-    let starts = offsets.iter().map(|offset| u32::from_le_bytes(*offset) as usize);
+    let starts = offsets
+        .iter()
+        .map(|offset| u32::from_le_bytes(*offset) as usize);
     let ends = starts.clone().skip(1).chain([bytes.len()]);
-    starts.zip(ends).map(|(start, end)| bytes.get(start..end).ok_or(WRONG)).collect()
+    starts
+        .zip(ends)
+        .map(|(start, end)| bytes.get(start..end).ok_or(WRONG))
+        .collect()
 }
 
 fn decode_withdrawals(bytes: &[u8]) -> Result<Vec<Withdrawal>, EnvelopeError> {
@@ -226,7 +261,11 @@ const fn misfit(list: &'static str) -> EnvelopeError {
 fn at_most(what: &'static str, found: usize, most: usize) -> Result<(), EnvelopeError> {
     match found <= most {
         true => Ok(()),
-        false => Err(EnvelopeError::Undecodable(PayloadError::TooMany { what, most, found })),
+        false => Err(EnvelopeError::Undecodable(PayloadError::TooMany {
+            what,
+            most,
+            found,
+        })),
     }
 }
 

@@ -10,13 +10,13 @@ use super::{EnvelopeError, Hash, RightHash};
 pub(super) const EMPTY_WITHDRAWALS_ROOT: Hash = Hash(EMPTY_ROOT);
 /// keccak256(rlp([])): a block has no uncles since the merge.
 const EMPTY_UNCLES_HASH: [u8; 32] = [
-    0x1d, 0xcc, 0x4d, 0xe8, 0xde, 0xc7, 0x5d, 0x7a, 0xab, 0x85, 0xb5, 0x67, 0xb6, 0xcc, 0xd4, 0x1a, 0xd3, 0x12, 0x45,
-    0x1b, 0x94, 0x8a, 0x74, 0x13, 0xf0, 0xa1, 0x42, 0xfd, 0x40, 0xd4, 0x93, 0x47,
+    0x1d, 0xcc, 0x4d, 0xe8, 0xde, 0xc7, 0x5d, 0x7a, 0xab, 0x85, 0xb5, 0x67, 0xb6, 0xcc, 0xd4, 0x1a,
+    0xd3, 0x12, 0x45, 0x1b, 0x94, 0x8a, 0x74, 0x13, 0xf0, 0xa1, 0x42, 0xfd, 0x40, 0xd4, 0x93, 0x47,
 ];
 /// sha256(""): a block of Isthmus lists no requests. (EIP-7685)
 const EMPTY_REQUESTS_HASH: [u8; 32] = [
-    0xe3, 0xb0, 0xc4, 0x42, 0x98, 0xfc, 0x1c, 0x14, 0x9a, 0xfb, 0xf4, 0xc8, 0x99, 0x6f, 0xb9, 0x24, 0x27, 0xae, 0x41,
-    0xe4, 0x64, 0x9b, 0x93, 0x4c, 0xa4, 0x95, 0x99, 0x1b, 0x78, 0x52, 0xb8, 0x55,
+    0xe3, 0xb0, 0xc4, 0x42, 0x98, 0xfc, 0x1c, 0x14, 0x9a, 0xfb, 0xf4, 0xc8, 0x99, 0x6f, 0xb9, 0x24,
+    0x27, 0xae, 0x41, 0xe4, 0x64, 0x9b, 0x93, 0x4c, 0xa4, 0x95, 0x99, 0x1b, 0x78, 0x52, 0xb8, 0x55,
 ];
 
 /// Nodes of tries whose blocks are hashed together. Few are high in a trie, so those of several blocks are needed to fill the
@@ -43,7 +43,10 @@ struct Added<T> {
 
 impl<T> Default for BlockHashes<T> {
     fn default() -> BlockHashes<T> {
-        BlockHashes { blocks: Vec::new(), tries: Tries::default() }
+        BlockHashes {
+            blocks: Vec::new(),
+            tries: Tries::default(),
+        }
     }
 }
 
@@ -52,7 +55,12 @@ impl<T: Copy> BlockHashes<T> {
     pub(crate) fn add(&mut self, id: T, block: Block<'_>) {
         let transactions = self.tries.add(&block.transactions);
         let withdrawals = add_withdrawals(&mut self.tries, &block.withdrawals);
-        self.blocks.push(Added { id, header: block.header, transactions, withdrawals });
+        self.blocks.push(Added {
+            id,
+            header: block.header,
+            transactions,
+            withdrawals,
+        });
     }
 
     /// Whether it is time for [`BlockHashes::take`].
@@ -64,21 +72,46 @@ impl<T: Copy> BlockHashes<T> {
     pub(crate) fn take(&mut self) -> Vec<(T, Result<RightHash, EnvelopeError>)> {
         self.tries.hash();
         let blocks = &self.blocks;
-        let root_of =
-            |block: &Added<T>| block.header.withdrawals_root.unwrap_or(Hash(self.tries.root(block.withdrawals)));
-        let computed = self.hashes(blocks.iter(), |block| (root_of(block), block.header.withdrawals_root.is_some()));
+        let root_of = |block: &Added<T>| {
+            block
+                .header
+                .withdrawals_root
+                .unwrap_or(Hash(self.tries.root(block.withdrawals)))
+        };
+        let computed = self.hashes(blocks.iter(), |block| {
+            (root_of(block), block.header.withdrawals_root.is_some())
+        });
         let claims = |at: usize, hash: Hash| hash == blocks[at].header.hash;
-        let wrong: Vec<usize> = (0..blocks.len()).filter(|at| !claims(*at, computed[*at])).collect();
+        let wrong: Vec<usize> = (0..blocks.len())
+            .filter(|at| !claims(*at, computed[*at]))
+            .collect();
         let as_isthmus = self.hashes(wrong.iter().map(|at| &blocks[*at]), |block| {
-            (block.header.withdrawals_root.unwrap_or(EMPTY_WITHDRAWALS_ROOT), true)
+            (
+                block
+                    .header
+                    .withdrawals_root
+                    .unwrap_or(EMPTY_WITHDRAWALS_ROOT),
+                true,
+            )
         });
         let mut judged = vec![Ok(RightHash::ForAll); blocks.len()];
         for (at, hash) in wrong.into_iter().zip(as_isthmus) {
-            judged[at] = if claims(at, hash) { Ok(RightHash::OnlyAsIsthmus) } else { Err(computed[at]) };
+            judged[at] = if claims(at, hash) {
+                Ok(RightHash::OnlyAsIsthmus)
+            } else {
+                Err(computed[at])
+            };
         }
         let judge = |(Added { id, header, .. }, judged): (&Added<T>, Result<RightHash, Hash>)| {
             let (number, claimed) = (header.number.into(), header.hash);
-            (*id, judged.map_err(|computed| EnvelopeError::Hash { number, claimed, computed }))
+            (
+                *id,
+                judged.map_err(|computed| EnvelopeError::Hash {
+                    number,
+                    claimed,
+                    computed,
+                }),
+            )
         };
         let judged = blocks.iter().zip(judged).map(judge).collect();
         self.tries.clear();
@@ -95,15 +128,27 @@ impl<T: Copy> BlockHashes<T> {
     where
         T: 'a,
     {
-        let (mut encoded, mut ends) = (Vec::with_capacity(blocks.size_hint().0 * HEADER_LEN), vec![0]);
+        let (mut encoded, mut ends) = (
+            Vec::with_capacity(blocks.size_hint().0 * HEADER_LEN),
+            vec![0],
+        );
         for block in blocks {
             let (withdrawals_root, is_isthmus) = form(block);
             let transactions_root = self.tries.root(block.transactions);
-            encode_header(&block.header, transactions_root, withdrawals_root, is_isthmus, &mut encoded);
+            encode_header(
+                &block.header,
+                transactions_root,
+                withdrawals_root,
+                is_isthmus,
+                &mut encoded,
+            );
             ends.push(encoded.len());
         }
         let mut hashes = vec![Hash([0; 32]); ends.len() - 1];
-        keccak256_each(ends.windows(2).map(|it| &encoded[it[0]..it[1]]), |at, hash| hashes[at] = Hash(hash));
+        keccak256_each(
+            ends.windows(2).map(|it| &encoded[it[0]..it[1]]),
+            |at, hash| hashes[at] = Hash(hash),
+        );
         hashes
     }
 }
@@ -117,11 +162,18 @@ pub(crate) fn withdrawals_root(withdrawals: &[Withdrawal]) -> Hash {
 }
 
 fn add_withdrawals(tries: &mut Tries, withdrawals: &[Withdrawal]) -> Root {
-    let encoded = withdrawals.iter().map(|Withdrawal { index, validator_index, address, amount }| {
-        let mut encoded = Vec::new();
-        encode_list(&[index, validator_index, address, amount], &mut encoded);
-        encoded
-    });
+    let encoded = withdrawals.iter().map(
+        |Withdrawal {
+             index,
+             validator_index,
+             address,
+             amount,
+         }| {
+            let mut encoded = Vec::new();
+            encode_list(&[index, validator_index, address, amount], &mut encoded);
+            encoded
+        },
+    );
     let encoded: Vec<Vec<u8>> = encoded.collect();
     tries.add(&encoded.iter().map(Vec::as_slice).collect::<Vec<_>>())
 }

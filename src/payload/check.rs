@@ -34,21 +34,32 @@ pub struct PayloadChecker {
 impl PayloadChecker {
     /// A checker that recomputes hashes or only looks at the fixed parts.
     pub fn new(hashes: bool) -> PayloadChecker {
-        PayloadChecker { hashes: hashes.then(Hashing::default), ..PayloadChecker::default() }
+        PayloadChecker {
+            hashes: hashes.then(Hashing::default),
+            ..PayloadChecker::default()
+        }
     }
 
     /// Takes the data of the command at `index`.
     #[inline(always)]
     pub fn push(&mut self, index: u64, term: u64, data: &[u8]) {
         // The words are made once for a run of entries that are no payloads.
-        if version_of(data).is_ok() || !self.findings.extend(FindingId::CommandNotAPayload.code(), index) {
+        if version_of(data).is_ok()
+            || !self
+                .findings
+                .extend(FindingId::CommandNotAPayload.code(), index)
+        {
             self.take(index, term, data);
         }
     }
 
     /// The highest head, the forms that occur, and what was found.
     pub fn finish(self) -> (Option<StoredHead>, Vec<Version>, Vec<Finding>) {
-        let mut findings = [self.findings.finish(), self.hashes.map(Hashing::finish).unwrap_or_default()].concat();
+        let mut findings = [
+            self.findings.finish(),
+            self.hashes.map(Hashing::finish).unwrap_or_default(),
+        ]
+        .concat();
         findings.sort_by_key(|finding| finding.place.first_index.unwrap_or(u64::MAX));
         (self.highest, self.versions, findings)
     }
@@ -68,13 +79,23 @@ impl PayloadChecker {
             self.check_chain(last, head, index);
         }
         // op-conductor keeps the block with the highest number, not the last. (raft_fsm.go Apply)
-        if self.highest.is_none_or(|highest| head.number > highest.head.number) {
-            self.highest = Some(StoredHead { head, index, term, in_snapshot: false });
+        if self
+            .highest
+            .is_none_or(|highest| head.number > highest.head.number)
+        {
+            self.highest = Some(StoredHead {
+                head,
+                index,
+                term,
+                in_snapshot: false,
+            });
         }
         if !self.versions.contains(&head.version) {
             self.versions.push(head.version);
         }
-        self.hashes.iter_mut().for_each(|hashes| hashes.add(index, data));
+        self.hashes
+            .iter_mut()
+            .for_each(|hashes| hashes.add(index, data));
     }
 
     /// Whether a block follows the one that was stored before it.
@@ -104,7 +125,8 @@ impl PayloadChecker {
     }
 
     fn warn(&mut self, id: FindingId, index: u64, message: String) {
-        self.findings.add(Finding::warning(id, message).at_index(index));
+        self.findings
+            .add(Finding::warning(id, message).at_index(index));
     }
 }
 
@@ -149,12 +171,21 @@ mod tests {
         let wrong = [(3, 3), (count / 4, count / 2), (count, count)];
         let mut checker = PayloadChecker::new(true);
         for index in 1..=count {
-            let is_wrong = wrong.iter().any(|(first, last)| (*first..=*last).contains(&index));
+            let is_wrong = wrong
+                .iter()
+                .any(|(first, last)| (*first..=*last).contains(&index));
             checker.push(index, 1, if is_wrong { &changed } else { V3 });
         }
-        let found: Vec<_> =
-            checker.finish().2.iter().map(|it| (it.id, it.place.first_index, it.place.last_index)).collect();
-        assert_eq!(found, wrong.map(|(first, last)| ("PAY-001", Some(first), Some(last))));
+        let found: Vec<_> = checker
+            .finish()
+            .2
+            .iter()
+            .map(|it| (it.id, it.place.first_index, it.place.last_index))
+            .collect();
+        assert_eq!(
+            found,
+            wrong.map(|(first, last)| ("PAY-001", Some(first), Some(last)))
+        );
     }
 
     #[test]

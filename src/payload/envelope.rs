@@ -45,10 +45,16 @@ pub enum EnvelopeError {
     NotAPayload(#[from] NotAPayload),
     #[error("cannot decode the execution payload: {0}")]
     Undecodable(PayloadError),
-    #[error("op-conductor cannot store a pre-Ecotone block ({0}), because it has no parent beacon block root")]
+    #[error(
+        "op-conductor cannot store a pre-Ecotone block ({0}), because it has no parent beacon block root"
+    )]
     BeforeEcotone(Version),
     #[error("block {number} has the hash {claimed}, but its content hashes to {computed}")]
-    Hash { number: u64, claimed: Hash, computed: Hash },
+    Hash {
+        number: u64,
+        claimed: Hash,
+        computed: Hash,
+    },
 }
 
 /// Problems with the variable part of a payload.
@@ -59,14 +65,22 @@ pub enum PayloadError {
     #[error("the offsets of the {list} are invalid")]
     Offset { list: &'static str },
     #[error("the block has {found} {what}, but the maximum is {most}")]
-    TooMany { what: &'static str, most: usize, found: usize },
+    TooMany {
+        what: &'static str,
+        most: usize,
+        found: usize,
+    },
 }
 
 impl Envelope {
     /// Decodes an envelope of Ecotone or later: all that op-conductor decodes, and nothing else.
     pub fn decode(bytes: &[u8]) -> Result<Envelope, EnvelopeError> {
         let head = Block::decode(bytes)?.header.head();
-        Ok(Envelope { bytes: bytes.to_vec(), head, transactions: OnceLock::new() })
+        Ok(Envelope {
+            bytes: bytes.to_vec(),
+            head,
+            transactions: OnceLock::new(),
+        })
     }
 
     /// The bytes as op-conductor's state machine stores them: in the form V3 if nothing was ever withdrawn from the
@@ -105,9 +119,16 @@ impl Envelope {
     /// The JSON that op-conductor's `conductor_commitUnsafePayload` takes. (op-service/eth/types.go
     /// ExecutionPayloadEnvelope)
     pub fn to_json(&self) -> serde_json::Result<Value> {
-        let Block { header, transactions, withdrawals } = self.block();
+        let Block {
+            header,
+            transactions,
+            withdrawals,
+        } = self.block();
         let mut payload = serde_json::to_value(&header)?;
-        payload["transactions"] = transactions.into_iter().map(const_hex::encode_prefixed).collect();
+        payload["transactions"] = transactions
+            .into_iter()
+            .map(const_hex::encode_prefixed)
+            .collect();
         payload["withdrawals"] = serde_json::to_value(withdrawals)?;
         Ok(json!({"executionPayload": payload, "parentBeaconBlockRoot": header.beacon_root}))
     }
@@ -119,7 +140,13 @@ impl Envelope {
 
     /// The transactions, each encoded.
     pub fn transactions(&self) -> &[Bytes] {
-        self.transactions.get_or_init(|| self.block().transactions.into_iter().map(|it| Bytes(it.into())).collect())
+        self.transactions.get_or_init(|| {
+            self.block()
+                .transactions
+                .into_iter()
+                .map(|it| Bytes(it.into()))
+                .collect()
+        })
     }
 
     /// Recomputes the block's hash from its content and compares it with what it claims.
@@ -175,9 +202,18 @@ mod tests {
         for bytes in GO {
             let parent = Envelope::decode(bytes).unwrap();
             let child = parent.child().unwrap();
-            assert_eq!((child.head().number, child.head().parent_hash), (parent.head().number + 1, parent.head().hash));
-            assert_eq!((child.check_hash(), child.transactions().len()), (Ok(RightHash::ForAll), 0));
-            assert_eq!(child.to_json().unwrap()["executionPayload"]["blockHash"], child.head().hash.to_string());
+            assert_eq!(
+                (child.head().number, child.head().parent_hash),
+                (parent.head().number + 1, parent.head().hash)
+            );
+            assert_eq!(
+                (child.check_hash(), child.transactions().len()),
+                (Ok(RightHash::ForAll), 0)
+            );
+            assert_eq!(
+                child.to_json().unwrap()["executionPayload"]["blockHash"],
+                child.head().hash.to_string()
+            );
         }
     }
 
@@ -191,7 +227,10 @@ mod tests {
         for (bytes, go) in [GO[0], GO[2], GO[5]].into_iter().zip(go) {
             let mut go: Value = serde_json::from_str(go).unwrap();
             // What other forks have.
-            go["executionPayload"].as_object_mut().unwrap().retain(|_, value| !value.is_null());
+            go["executionPayload"]
+                .as_object_mut()
+                .unwrap()
+                .retain(|_, value| !value.is_null());
             let ours = Envelope::decode(bytes).unwrap().to_json().unwrap();
             assert_eq!(ours["executionPayload"], go["executionPayload"]);
         }
@@ -237,11 +276,29 @@ mod tests {
             address: Hex([3; 20]),
             amount: Number([4; 8]),
         };
-        let too_many = |what, most, found| Err(EnvelopeError::Undecodable(PayloadError::TooMany { what, most, found }));
-        assert_eq!(with(|block| block.header.extra_data = Hex(vec![1; 32])), Ok(()));
-        assert_eq!(with(|block| block.header.extra_data = Hex(vec![1; 33])), too_many("bytes of extra data", 32, 33));
-        assert_eq!(with(|block| block.withdrawals = vec![WITHDRAWAL; 16]), Ok(()));
-        assert_eq!(with(|block| block.withdrawals = vec![WITHDRAWAL; 17]), too_many("withdrawals", 16, 17));
+        let too_many = |what, most, found| {
+            Err(EnvelopeError::Undecodable(PayloadError::TooMany {
+                what,
+                most,
+                found,
+            }))
+        };
+        assert_eq!(
+            with(|block| block.header.extra_data = Hex(vec![1; 32])),
+            Ok(())
+        );
+        assert_eq!(
+            with(|block| block.header.extra_data = Hex(vec![1; 33])),
+            too_many("bytes of extra data", 32, 33)
+        );
+        assert_eq!(
+            with(|block| block.withdrawals = vec![WITHDRAWAL; 16]),
+            Ok(())
+        );
+        assert_eq!(
+            with(|block| block.withdrawals = vec![WITHDRAWAL; 17]),
+            too_many("withdrawals", 16, 17)
+        );
     }
 
     #[test]
@@ -249,14 +306,20 @@ mod tests {
         let mut bytes = GO[0].to_vec();
         bytes[ROOT_LEN + 404] ^= 1;
         let error = Envelope::decode(&bytes).unwrap().check_hash().unwrap_err();
-        assert!(matches!(error, EnvelopeError::Hash { number: 101, .. }), "{error}");
+        assert!(
+            matches!(error, EnvelopeError::Hash { number: 101, .. }),
+            "{error}"
+        );
     }
 
     #[test]
     fn blocks_before_ecotone_are_refused() {
         let mut bytes = GO[0].to_vec();
         bytes[468..472].copy_from_slice(&512_u32.to_le_bytes());
-        assert_eq!(Envelope::decode(&bytes), Err(EnvelopeError::BeforeEcotone(Version::V2)));
+        assert_eq!(
+            Envelope::decode(&bytes),
+            Err(EnvelopeError::BeforeEcotone(Version::V2))
+        );
     }
 
     proptest! {

@@ -10,7 +10,8 @@ use crate::report::{Finding, FindingId, Findings};
 /// Bytes of payloads that a thread gets at a time: it hashes a hundred times as long as it takes to wake.
 const BATCH_LEN: usize = 512 << 10;
 /// One is ready when another ends. More than eight would wait for the one that reads.
-static THREADS: LazyLock<usize> = LazyLock::new(|| thread::available_parallelism().map_or(1, |it| it.get().min(7) + 1));
+static THREADS: LazyLock<usize> =
+    LazyLock::new(|| thread::available_parallelism().map_or(1, |it| it.get().min(7) + 1));
 
 /// Takes payloads in the order of their entries, and finds those that aren't what they claim to be.
 #[derive(Debug, Default)]
@@ -47,7 +48,9 @@ impl Hashing {
         let full = mem::take(&mut self.batch);
         let new = (self.busy.len() < *THREADS).then(start).flatten();
         // Where no thread can be started, this one does it.
-        let Some(worker) = new.or_else(|| self.take_oldest()) else { return self.take(full.judge()) };
+        let Some(worker) = new.or_else(|| self.take_oldest()) else {
+            return self.take(full.judge());
+        };
         worker.0.send(full).expect("it waits for a batch");
         self.busy.push_back(worker);
     }
@@ -69,7 +72,10 @@ impl Hashing {
 
     /// Takes the findings of a batch, and its room for the next.
     fn take(&mut self, mut batch: Batch) {
-        let found = batch.judged.drain(..).filter_map(|(index, it)| Some(finding(it)?.at_index(index)));
+        let found = batch
+            .judged
+            .drain(..)
+            .filter_map(|(index, it)| Some(finding(it)?.at_index(index)));
         found.for_each(|finding| self.findings.add(finding));
         self.batch = batch;
     }
@@ -77,8 +83,15 @@ impl Hashing {
 
 fn start() -> Option<Worker> {
     let ((there, batches), (judged, back)) = (mpsc::channel(), mpsc::channel());
-    let work = move || batches.iter().try_for_each(|batch: Batch| judged.send(batch.judge()).ok());
-    thread::Builder::new().spawn(work).ok().map(|_| (there, Mutex::new(back)))
+    let work = move || {
+        batches
+            .iter()
+            .try_for_each(|batch: Batch| judged.send(batch.judge()).ok())
+    };
+    thread::Builder::new()
+        .spawn(work)
+        .ok()
+        .map(|_| (there, Mutex::new(back)))
 }
 
 impl Batch {
@@ -108,12 +121,15 @@ fn finding(judged: Result<RightHash, EnvelopeError>) -> Option<Finding> {
             Finding::warning(FindingId::IsthmusBlockInV3, message)
         }
         Err(error @ EnvelopeError::Hash { .. }) => {
-            let message = format!("{error}. The entry is corrupt, so execution clients will reject this block");
+            let message = format!(
+                "{error}. The entry is corrupt, so execution clients will reject this block"
+            );
             let hint = "run `log diff` to compare the entry with another server's log";
             Finding::error(FindingId::BlockHashMismatch, message).hint(hint)
         }
-        Err(error) => {
-            Finding::warning(FindingId::CommandNotAPayload, format!("{error}. op-conductor ignores this entry"))
-        }
+        Err(error) => Finding::warning(
+            FindingId::CommandNotAPayload,
+            format!("{error}. op-conductor ignores this entry"),
+        ),
     })
 }

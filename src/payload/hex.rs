@@ -18,7 +18,10 @@ pub struct Bytes(#[serde(serialize_with = "const_hex::serialize")] pub(super) Bo
 
 /// Bytes in JSON, with or without `0x`: a `Vec`, or an array when their number is known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(bound(serialize = "T: AsRef<[u8]>", deserialize = "T: FromHex<Error: fmt::Display>"))]
+#[serde(bound(
+    serialize = "T: AsRef<[u8]>",
+    deserialize = "T: FromHex<Error: fmt::Display>"
+))]
 pub(crate) struct Hex<T>(#[serde(with = "const_hex")] pub(crate) T);
 
 impl fmt::Display for Hash {

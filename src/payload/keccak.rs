@@ -7,8 +7,14 @@ use keccak::{Backend, BackendClosure, Keccak, State1600};
 const RATE: usize = 136;
 
 /// Calls `done` with the number of each message and its hash, in any order.
-pub(super) fn keccak256_each<'a>(messages: impl Iterator<Item = &'a [u8]>, done: impl FnMut(usize, [u8; 32])) {
-    Keccak::new().with_backend(Messages { messages: messages.enumerate(), done });
+pub(super) fn keccak256_each<'a>(
+    messages: impl Iterator<Item = &'a [u8]>,
+    done: impl FnMut(usize, [u8; 32]),
+) {
+    Keccak::new().with_backend(Messages {
+        messages: messages.enumerate(),
+        done,
+    });
 }
 
 /// The hash of one message.
@@ -65,14 +71,21 @@ fn add(state: &mut State1600, block: &[u8; RATE]) {
     }
 }
 
-impl<'a, M: Iterator<Item = (usize, &'a [u8])>, D: FnMut(usize, [u8; 32])> BackendClosure for Messages<M, D> {
+impl<'a, M: Iterator<Item = (usize, &'a [u8])>, D: FnMut(usize, [u8; 32])> BackendClosure
+    for Messages<M, D>
+{
     #[inline]
     fn call_once<B: Backend>(self) {
         let Messages { messages, mut done } = self;
-        let mut messages = messages.map(|(number, rest)| Lane { number, rest, ends: false });
+        let mut messages = messages.map(|(number, rest)| Lane {
+            number,
+            rest,
+            ends: false,
+        });
         let (permute_all, permute_one) = (B::get_par_f1600(), B::get_f1600());
         let OnTop(states) = &mut OnTop(Array::<State1600, B::ParSize1600>::from_fn(|_| [0; 25]));
-        let mut lanes: Array<Option<Lane<'a>>, B::ParSize1600> = Array::from_fn(|_| messages.next());
+        let mut lanes: Array<Option<Lane<'a>>, B::ParSize1600> =
+            Array::from_fn(|_| messages.next());
         loop {
             let (mut busy, mut last_busy) = (0, 0);
             for (at, (lane, state)) in lanes.iter_mut().zip(&mut *states).enumerate() {
@@ -87,7 +100,10 @@ impl<'a, M: Iterator<Item = (usize, &'a [u8])>, D: FnMut(usize, [u8; 32])> Backe
                 _ => apart(permute_all, states),
             }
             for (lane, state) in lanes.iter_mut().zip(&mut *states) {
-                if let Some(Lane { number, ends: true, .. }) = lane {
+                if let Some(Lane {
+                    number, ends: true, ..
+                }) = lane
+                {
                     let mut hash = [0; 32];
                     for (bytes, word) in hash.as_chunks_mut().0.iter_mut().zip(&*state) {
                         *bytes = word.to_le_bytes();
@@ -108,18 +124,31 @@ mod tests {
     #[test]
     fn hashes_are_those_of_ethereum() {
         let hash = |message: &str| const_hex::encode(keccak256(message.as_bytes()));
-        assert_eq!(hash(""), "c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470");
-        assert_eq!(hash("abc"), "4e03657aea45a94fc7d47ba826c8d667c0d1e6e33a64a036ec44f58fa12d6c45");
+        assert_eq!(
+            hash(""),
+            "c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470"
+        );
+        assert_eq!(
+            hash("abc"),
+            "4e03657aea45a94fc7d47ba826c8d667c0d1e6e33a64a036ec44f58fa12d6c45"
+        );
     }
 
     #[test]
     fn a_message_has_the_same_hash_whatever_is_hashed_beside_it() {
-        let bytes: Vec<u8> = (0..5_000_u32).map(|at| at.to_le_bytes()[0] ^ 0x5a).collect();
+        let bytes: Vec<u8> = (0..5_000_u32)
+            .map(|at| at.to_le_bytes()[0] ^ 0x5a)
+            .collect();
         for count in 0..40 {
             let messages = (0..count).map(|number| &bytes[number..number + number * 137 % 1_100]);
             let mut hashes = vec![None; count];
             keccak256_each(messages.clone(), |number, hash| hashes[number] = Some(hash));
-            assert!(messages.zip(hashes).all(|(message, hash)| hash == Some(keccak256(message))), "{count} messages");
+            assert!(
+                messages
+                    .zip(hashes)
+                    .all(|(message, hash)| hash == Some(keccak256(message))),
+                "{count} messages"
+            );
         }
     }
 }

@@ -104,7 +104,11 @@ pub enum NotAPayload {
     )]
     FixedLen { found: u32 },
     #[error("the execution payload is truncated ({len} bytes, but {version} needs at least {end})")]
-    Cut { len: usize, version: Version, end: usize },
+    Cut {
+        len: usize,
+        version: Version,
+        end: usize,
+    },
     #[error(
         "the execution payload starts with a version byte, a format that op-conductor used before 2024-01-20 and \
          that no current release can read"
@@ -118,7 +122,8 @@ impl Head {
     /// startSequencer)
     pub fn sequences_on(&self, latest: &Head) -> bool {
         let is_same = (latest.number, latest.hash) == (self.number, self.hash);
-        let is_parent = latest.number.checked_add(1) == Some(self.number) && latest.hash == self.parent_hash;
+        let is_parent =
+            latest.number.checked_add(1) == Some(self.number) && latest.hash == self.parent_hash;
         is_same || is_parent
     }
 
@@ -128,7 +133,11 @@ impl Head {
         let version = version_of(bytes)?;
         let end = ROOT_LEN + version.fixed_len() as usize;
         if bytes.len() < end {
-            return Err(NotAPayload::Cut { len: bytes.len(), version, end });
+            return Err(NotAPayload::Cut {
+                len: bytes.len(),
+                version,
+                end,
+            });
         }
         Ok(Head {
             version,
@@ -158,12 +167,19 @@ fn version_of(bytes: &[u8]) -> Result<Version, NotAPayload> {
         return Err(NotAPayload::Short { len: bytes.len() });
     }
     let found = le_u32(bytes, EXTRA_DATA_OFFSET);
-    if let Some(version) = Version::ALL.into_iter().find(|version| version.fixed_len() == found) {
+    if let Some(version) = Version::ALL
+        .into_iter()
+        .find(|version| version.fixed_len() == found)
+    {
         return Ok(version);
     }
     // One byte of version, no root: then the offset of the extra data is at 1 + 436.
     let old = matches!((bytes[0], le_u32(bytes, 437)), (0, 508) | (1, 512));
-    Err(if old { NotAPayload::VersionByte } else { NotAPayload::FixedLen { found } })
+    Err(if old {
+        NotAPayload::VersionByte
+    } else {
+        NotAPayload::FixedLen { found }
+    })
 }
 
 fn le_u32(bytes: &[u8], at: usize) -> u32 {
@@ -189,11 +205,20 @@ mod tests {
     #[test]
     fn the_fixed_part_tells_the_block() {
         let head = Head::peek(V3).unwrap();
-        assert_eq!((head.version, head.number, head.timestamp), (Version::V3, 100, 0x6553_f100));
-        assert_eq!(head.hash.to_string(), "0xe3ce35f52438d7c1d40f27a23745c2e694d07a2a4f2dc074b9682f41e339f96d");
+        assert_eq!(
+            (head.version, head.number, head.timestamp),
+            (Version::V3, 100, 0x6553_f100)
+        );
+        assert_eq!(
+            head.hash.to_string(),
+            "0xe3ce35f52438d7c1d40f27a23745c2e694d07a2a4f2dc074b9682f41e339f96d"
+        );
         assert_eq!(head.time().unwrap().to_string(), "2023-11-14T22:13:20Z");
         let child = Head::peek(V4).unwrap();
-        assert_eq!((child.version, child.number, child.parent_hash), (Version::V4, 101, head.hash));
+        assert_eq!(
+            (child.version, child.number, child.parent_hash),
+            (Version::V4, 101, head.hash)
+        );
     }
 
     #[test]
@@ -201,8 +226,15 @@ mod tests {
         assert_eq!(Head::peek(b"counter+1"), Err(NotAPayload::Short { len: 9 }));
         let mut other = V3.to_vec();
         other[EXTRA_DATA_OFFSET..EXTRA_DATA_OFFSET + 4].copy_from_slice(&680_u32.to_le_bytes());
-        assert_eq!(Head::peek(&other), Err(NotAPayload::FixedLen { found: 680 }));
-        let cut = NotAPayload::Cut { len: 559, version: Version::V3, end: 560 };
+        assert_eq!(
+            Head::peek(&other),
+            Err(NotAPayload::FixedLen { found: 680 })
+        );
+        let cut = NotAPayload::Cut {
+            len: 559,
+            version: Version::V3,
+            end: 560,
+        };
         assert_eq!(Head::peek(&V3[..559]), Err(cut));
         let mut old = vec![0; 600];
         old[437..441].copy_from_slice(&508_u32.to_le_bytes());

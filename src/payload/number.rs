@@ -100,15 +100,22 @@ impl<'de, const BYTES: usize> Deserialize<'de> for Number<BYTES> {
             type Value = Number<BYTES>;
 
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                write!(f, "a 0x-prefixed hexadecimal number of at most {BYTES} bytes")
+                write!(
+                    f,
+                    "a 0x-prefixed hexadecimal number of at most {BYTES} bytes"
+                )
             }
 
             fn visit_u64<E: Error>(self, number: u64) -> Result<Number<BYTES>, E> {
-                number.to_string().parse().map_err(|NotANumber| E::invalid_value(Unexpected::Unsigned(number), &self))
+                number
+                    .to_string()
+                    .parse()
+                    .map_err(|NotANumber| E::invalid_value(Unexpected::Unsigned(number), &self))
             }
 
             fn visit_str<E: Error>(self, text: &str) -> Result<Number<BYTES>, E> {
-                text.parse().map_err(|NotANumber| E::invalid_value(Unexpected::Str(text), &self))
+                text.parse()
+                    .map_err(|NotANumber| E::invalid_value(Unexpected::Str(text), &self))
             }
         }
 
@@ -140,11 +147,24 @@ mod tests {
     fn json_has_numbers_as_text_or_as_they_are() {
         let parse = |json: &str| serde_json::from_str::<Number<8>>(json).map(u64::from);
         let all = u64::MAX;
-        for (json, number) in [("7", 7), ("\"0x10\"", 16), ("\"10\"", 10), ("\"0x\"", 0), ("18446744073709551615", all)]
-        {
+        for (json, number) in [
+            ("7", 7),
+            ("\"0x10\"", 16),
+            ("\"10\"", 10),
+            ("\"0x\"", 0),
+            ("18446744073709551615", all),
+        ] {
             assert_eq!(parse(json).unwrap(), number, "{json}");
         }
-        for json in ["-1", "1.5", "\"0xg\"", "\"1f\"", "\"0x10000000000000000\"", "null", "[]"] {
+        for json in [
+            "-1",
+            "1.5",
+            "\"0xg\"",
+            "\"1f\"",
+            "\"0x10000000000000000\"",
+            "null",
+            "[]",
+        ] {
             assert!(parse(json).is_err(), "{json}");
         }
     }

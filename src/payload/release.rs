@@ -66,9 +66,13 @@ impl Tried {
     pub fn words(&self) -> String {
         match self {
             Tried::Built { .. } => "tested on generated state".to_owned(),
-            Tried::Before { release } => format!("not tested; assumed to behave like the previous release, {release}"),
+            Tried::Before { release } => {
+                format!("not tested; assumed to behave like the previous release, {release}")
+            }
             Tried::Between { release } => {
-                format!("not tested; {release} supports fewer payload versions, and later releases support these")
+                format!(
+                    "not tested; {release} supports fewer payload versions, and later releases support these"
+                )
             }
             Tried::Like { release } => {
                 format!("not tested; assumed to behave like the closest known release, {release}")
@@ -80,7 +84,9 @@ impl Tried {
     pub const fn stand_in(&self) -> Option<&'static str> {
         match self {
             Tried::Built { .. } => None,
-            Tried::Before { release } | Tried::Between { release } | Tried::Like { release } => Some(release),
+            Tried::Before { release } | Tried::Between { release } | Tried::Like { release } => {
+                Some(release)
+            }
         }
     }
 }
@@ -89,7 +95,8 @@ const V3: &[Version] = &[Version::V3];
 const V3_V4: &[Version] = &[Version::V3, Version::V4];
 /// raft takes a snapshot of a state machine that holds no payload: nil pointer. (consensus/raft_fsm.go Persist, the same
 /// in all of them)
-const EMPTY_SNAPSHOT: &str = "crashes at the first snapshot if no block has been committed (optimism #13363)";
+const EMPTY_SNAPSHOT: &str =
+    "crashes at the first snapshot if no block has been committed (optimism #13363)";
 const V3_ONLY: &str = "supports only Ecotone payloads (V3), so it does not sequence on an Isthmus unsafe head (V4) and does not log \
      the reason";
 
@@ -106,17 +113,38 @@ pub const RELEASES: [Release; 10] = [
     Release {
         also: &["v1.11.0", "v1.11.2"],
         raft: "1.7.2",
-        ..usual("v1.12.2", "2025-03", built("v1.12.2", Some("op-geth v1.101605.0-synctest.1")))
+        ..usual(
+            "v1.12.2",
+            "2025-03",
+            built("v1.12.2", Some("op-geth v1.101605.0-synctest.1")),
+        )
     },
     Release {
         also: &["v0.7.0", "v0.7.1"],
         raft: "1.7.2",
-        ..usual("v0.5.1-rc.3", "2025-05", Tried::Before { release: "v1.12.2" })
+        ..usual(
+            "v0.5.1-rc.3",
+            "2025-05",
+            Tried::Before { release: "v1.12.2" },
+        )
     },
-    Release { also: &["v1.13.7"], ..usual("v0.7.3", "2025-09", built("v1.13.7", None)) },
-    Release { also: &["v0.8.0", "v1.14.3"], ..usual("v0.9.0", "2025-10", Tried::Like { release: "v0.9.3" }) },
+    Release {
+        also: &["v1.13.7"],
+        ..usual("v0.7.3", "2025-09", built("v1.13.7", None))
+    },
+    Release {
+        also: &["v0.8.0", "v1.14.3"],
+        ..usual("v0.9.0", "2025-10", Tried::Like { release: "v0.9.3" })
+    },
     usual("v0.9.2", "by 2026-03", Tried::Like { release: "v0.9.3" }),
-    Release { also: &["v1.16.10"], ..usual("v0.9.3", "2026-03", built("v1.16.10", Some("op-geth v1.101701.0"))) },
+    Release {
+        also: &["v1.16.10"],
+        ..usual(
+            "v0.9.3",
+            "2026-03",
+            built("v1.16.10", Some("op-geth v1.101701.0")),
+        )
+    },
     Release {
         also: &["v1.19.0", "v1.19.1", "v1.19.2"],
         store: "bbolt 1.3.6",
@@ -125,15 +153,31 @@ pub const RELEASES: [Release; 10] = [
     Release {
         also: &["v1.19.5"],
         store: "bbolt 1.3.6",
-        ..usual("v1.19.6", "2026-09", built("v1.19.6", Some("an empty list of well-known chains")))
+        ..usual(
+            "v1.19.6",
+            "2026-09",
+            built("v1.19.6", Some("an empty list of well-known chains")),
+        )
     },
-    Release { store: "bbolt 1.3.6", ..usual("v0.9.6", "by 2026-11", Tried::Like { release: "v1.19.6" }) },
+    Release {
+        store: "bbolt 1.3.6",
+        ..usual("v0.9.6", "by 2026-11", Tried::Like { release: "v1.19.6" })
+    },
 ];
 
 /// A release with what most of them have.
 const fn usual(name: &'static str, date: &'static str, tried: Tried) -> Release {
     let faults = &[EMPTY_SNAPSHOT];
-    Release { name, date, also: &[], raft: "1.7.3", store: "bbolt 1.3.5", reads: V3_V4, tried, faults }
+    Release {
+        name,
+        date,
+        also: &[],
+        raft: "1.7.3",
+        store: "bbolt 1.3.5",
+        reads: V3_V4,
+        tried,
+        faults,
+    }
 }
 
 const fn built(module: &'static str, with: Option<&'static str>) -> Tried {
@@ -156,7 +200,9 @@ impl FromStr for Release {
     type Err = UnknownRelease;
 
     fn from_str(name: &str) -> Result<Release, UnknownRelease> {
-        Release::find(name).ok_or_else(|| UnknownRelease { found: name.to_owned() })
+        Release::find(name).ok_or_else(|| UnknownRelease {
+            found: name.to_owned(),
+        })
     }
 }
 
@@ -167,12 +213,18 @@ impl Release {
     /// A release that isn't in [`RELEASES`] is taken for the one before it there; [`Release::tried`] says so.
     pub fn find(name: &str) -> Option<Release> {
         let (name, _digest) = name.split_once('@').unwrap_or((name, ""));
-        let (image, tag) = name.rsplit_once([':', '/']).unwrap_or(("op-conductor", name));
-        let number = Number::parse(&tag.to_ascii_lowercase()).filter(|_| image.ends_with("op-conductor"))?;
-        let names = RELEASES.into_iter().flat_map(|release| release.names().map(move |name| (name, release)));
+        let (image, tag) = name
+            .rsplit_once([':', '/'])
+            .unwrap_or(("op-conductor", name));
+        let number =
+            Number::parse(&tag.to_ascii_lowercase()).filter(|_| image.ends_with("op-conductor"))?;
+        let names = RELEASES
+            .into_iter()
+            .flat_map(|release| release.names().map(move |name| (name, release)));
         let known = names.filter_map(|(name, release)| Some((Number::parse(name)?, release)));
-        let mut line: Vec<(Number, Release)> =
-            known.filter(|(known, _)| known.is_module() == number.is_module()).collect();
+        let mut line: Vec<(Number, Release)> = known
+            .filter(|(known, _)| known.is_module() == number.is_module())
+            .collect();
         line.sort_by_key(|(known, _)| *known);
         let place = line.iter().rposition(|(known, _)| *known <= number)?;
         let (nearest, release) = line[place];
@@ -180,19 +232,46 @@ impl Release {
         let (name, also) = (kept(number.to_string()), [].as_slice());
         if nearest == number {
             let is_same = number.is_module() || matches!(release.tried, Tried::Built { .. });
-            return Some(if is_same { release } else { Release { name, also, ..release } });
+            return Some(if is_same {
+                release
+            } else {
+                Release {
+                    name,
+                    also,
+                    ..release
+                }
+            });
         }
         let next = line.get(place + 1).map(|(_, next)| *next);
         let tried = match (release.tried, next) {
-            (_, None) => Tried::Like { release: release.tried.stand_in().unwrap_or(release.name) },
+            (_, None) => Tried::Like {
+                release: release.tried.stand_in().unwrap_or(release.name),
+            },
             (_, Some(next)) if next.reads != release.reads => {
-                let tried = Tried::Between { release: release.name };
-                return Some(Release { name, also, date: "unknown", reads: next.reads, tried, ..release });
+                let tried = Tried::Between {
+                    release: release.name,
+                };
+                return Some(Release {
+                    name,
+                    also,
+                    date: "unknown",
+                    reads: next.reads,
+                    tried,
+                    ..release
+                });
             }
-            (Tried::Built { .. }, _) => Tried::Before { release: release.name },
+            (Tried::Built { .. }, _) => Tried::Before {
+                release: release.name,
+            },
             (other, _) => other,
         };
-        Some(Release { name, also, date: "unknown", tried, ..release })
+        Some(Release {
+            name,
+            also,
+            date: "unknown",
+            tried,
+            ..release
+        })
     }
 
     /// The newest that has a name of its own and can be built.
@@ -227,14 +306,20 @@ impl Release {
 
     /// The oldest release that decodes this form; those after it do too.
     pub fn first_that_reads(version: Version) -> Option<Release> {
-        RELEASES.into_iter().find(|release| release.can_read(version))
+        RELEASES
+            .into_iter()
+            .find(|release| release.can_read(version))
     }
 
     /// The releases that decode this form, in words: `v0.5.1-rc.3 and later`.
     pub fn that_read(version: Version) -> String {
-        let mut names = RELEASES.into_iter().filter(|release| release.can_read(version)).flat_map(Release::names);
+        let mut names = RELEASES
+            .into_iter()
+            .filter(|release| release.can_read(version))
+            .flat_map(Release::names);
         // A release of op-conductor, not a tag of the module that it is part of.
-        let first = names.find(|name| Number::parse(name).is_some_and(|number| !number.is_module()));
+        let first =
+            names.find(|name| Number::parse(name).is_some_and(|number| !number.is_module()));
         first.map_or_else(|| "none".to_owned(), |name| format!("{name} and later"))
     }
 }
@@ -255,8 +340,15 @@ impl Number {
     fn parse(name: &str) -> Option<Number> {
         let name = name.strip_prefix('v').unwrap_or(name);
         let (release, candidate) = name.split_once("-rc.").unwrap_or((name, ""));
-        let candidate = if release == name { RELEASED } else { candidate.parse().ok()? };
-        let parts = release.split('.').map(|part| part.parse().ok()).collect::<Option<Vec<u32>>>()?;
+        let candidate = if release == name {
+            RELEASED
+        } else {
+            candidate.parse().ok()?
+        };
+        let parts = release
+            .split('.')
+            .map(|part| part.parse().ok())
+            .collect::<Option<Vec<u32>>>()?;
         let parts: [u32; 3] = parts.try_into().ok()?;
         (parts[0] < 2).then_some(Number { parts, candidate })
     }
@@ -271,7 +363,11 @@ impl fmt::Display for Number {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [major, minor, patch] = self.parts;
         write!(f, "v{major}.{minor}.{patch}")?;
-        if self.candidate == RELEASED { Ok(()) } else { write!(f, "-rc.{}", self.candidate) }
+        if self.candidate == RELEASED {
+            Ok(())
+        } else {
+            write!(f, "-rc.{}", self.candidate)
+        }
     }
 }
 

@@ -81,12 +81,18 @@ pub(super) fn list_head(len: usize, out: &mut Vec<u8>) {
 fn head(kind: u8, len: usize, out: &mut Vec<u8>) {
     let count = len_bytes(len);
     out.push(kind + low_byte(if count == 0 { len } else { 55 + count }));
-    (0..count).rev().for_each(|byte| out.push(low_byte(len >> (8 * byte))));
+    (0..count)
+        .rev()
+        .for_each(|byte| out.push(low_byte(len >> (8 * byte))));
 }
 
 /// Bytes of a length that has no room in the first one.
 fn len_bytes(len: usize) -> usize {
-    if len < 56 { 0 } else { len.ilog2() as usize / 8 + 1 }
+    if len < 56 {
+        0
+    } else {
+        len.ilog2() as usize / 8 + 1
+    }
 }
 
 fn low_byte(number: usize) -> u8 {
@@ -110,7 +116,10 @@ mod tests {
         assert_eq!(encoded(&vec![*b"cat", *b"dog"]), "c88363617483646f67");
         assert_eq!(encoded(b""), "80");
         assert_eq!(encoded(&Vec::<u64>::new()), "c0");
-        assert_eq!([0, 15, 1024, 0x80].map(|number: u64| encoded(&number)), ["80", "0f", "820400", "8180"]);
+        assert_eq!(
+            [0, 15, 1024, 0x80].map(|number: u64| encoded(&number)),
+            ["80", "0f", "820400", "8180"]
+        );
         assert_eq!([false, true].map(|flag| encoded(&flag)), ["80", "01"]);
         assert_eq!(encoded(&[0_u8]), "00");
         let long = b"Lorem ipsum dolor sit amet, consectetur adipisicing elit";
@@ -119,9 +128,18 @@ mod tests {
 
     #[test]
     fn a_length_has_as_many_bytes_as_it_needs() {
-        for (len, head) in [(55, "b7"), (56, "b838"), (255, "b8ff"), (256, "b90100"), (65_536, "ba010000")] {
+        for (len, head) in [
+            (55, "b7"),
+            (56, "b838"),
+            (255, "b8ff"),
+            (256, "b90100"),
+            (65_536, "ba010000"),
+        ] {
             let string = vec![0x80; len];
-            assert!(encoded(&&string[..]).starts_with(&format!("{head}80")), "{len} bytes");
+            assert!(
+                encoded(&&string[..]).starts_with(&format!("{head}80")),
+                "{len} bytes"
+            );
             assert_eq!(string_len(&string), head.len() / 2 + len);
         }
     }

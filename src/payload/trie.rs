@@ -10,8 +10,8 @@ use super::rlp::{Encode, list_head, string_len};
 
 /// Root of an empty trie: keccak256(rlp("")).
 pub(super) const EMPTY_ROOT: [u8; 32] = [
-    0x56, 0xe8, 0x1f, 0x17, 0x1b, 0xcc, 0x55, 0xa6, 0xff, 0x83, 0x45, 0xe6, 0x92, 0xc0, 0xf8, 0x6e, 0x5b, 0x48, 0xe0,
-    0x1b, 0x99, 0x6c, 0xad, 0xc0, 0x01, 0x62, 0x2f, 0xb5, 0xe3, 0x63, 0xb4, 0x21,
+    0x56, 0xe8, 0x1f, 0x17, 0x1b, 0xcc, 0x55, 0xa6, 0xff, 0x83, 0x45, 0xe6, 0x92, 0xc0, 0xf8, 0x6e,
+    0x5b, 0x48, 0xe0, 0x1b, 0x99, 0x6c, 0xad, 0xc0, 0x01, 0x62, 0x2f, 0xb5, 0xe3, 0x63, 0xb4, 0x21,
 ];
 
 /// Bytes of nodes that are hashed at a time: few enough for the processor's cache, and so many that its lanes are seldom empty.
@@ -71,9 +71,17 @@ impl Tries {
                     len => {
                         let mut longer = [None; 16];
                         longer[0] = Some(self.leaf(first, Path::new(0, 0, LEAF)));
-                        for (bytes, range) in [(1, 0x80..0x100), (2, 0x100..0x1_0000), (3, 0x1_0000..0x100_0000)] {
+                        for (bytes, range) in [
+                            (1, 0x80..0x100),
+                            (2, 0x100..0x1_0000),
+                            (3, 0x1_0000..0x100_0000),
+                        ] {
                             if range.start < len {
-                                longer[bytes] = Some(self.items(items, range.start..len.min(range.end), 2 * bytes));
+                                longer[bytes] = Some(self.items(
+                                    items,
+                                    range.start..len.min(range.end),
+                                    2 * bytes,
+                                ));
                             }
                         }
                         self.branch(&longer)
@@ -101,7 +109,9 @@ impl Tries {
 
     /// The root of a trie, after [`Tries::hash`].
     pub(super) fn root(&self, root: Root) -> [u8; 32] {
-        let Some(number) = root.0 else { return EMPTY_ROOT };
+        let Some(number) = root.0 else {
+            return EMPTY_ROOT;
+        };
         match self.references[number].bytes() {
             [0xa0, hash @ ..] => hash.try_into().expect("a hash has 32 bytes"),
             // Of the root the hash is wanted, however short it is.
@@ -139,7 +149,12 @@ impl Tries {
     }
 
     /// The nodes of the items in `range` by the digit of their index that has `after` others after it.
-    fn by_digit(&mut self, items: &[&[u8]], range: Range<usize>, after: usize) -> [Option<Node>; 16] {
+    fn by_digit(
+        &mut self,
+        items: &[&[u8]],
+        range: Range<usize>,
+        after: usize,
+    ) -> [Option<Node>; 16] {
         let mut children = [None; 16];
         let mut start = range.start;
         while start < range.end {
@@ -152,8 +167,16 @@ impl Tries {
     }
 
     fn branch(&mut self, children: &[Option<Node>; 16]) -> Node {
-        let height = children.iter().flatten().map(|child| child.height).max().unwrap_or_default();
-        self.inner(Inner::Branch(children.map(|child| child.map(|child| child.number))), height + 1)
+        let height = children
+            .iter()
+            .flatten()
+            .map(|child| child.height)
+            .max()
+            .unwrap_or_default();
+        self.inner(
+            Inner::Branch(children.map(|child| child.map(|child| child.number))),
+            height + 1,
+        )
     }
 
     fn inner(&mut self, node: Inner, height: usize) -> Node {
@@ -167,7 +190,10 @@ impl Tries {
 
     fn leaf(&mut self, value: &[u8], path: Path) -> Node {
         let number = self.number();
-        list_head(string_len(path.bytes()) + string_len(value), &mut self.encoded);
+        list_head(
+            string_len(path.bytes()) + string_len(value),
+            &mut self.encoded,
+        );
         path.bytes().encode(&mut self.encoded);
         value.encode(&mut self.encoded);
         self.encoded(number);
@@ -175,7 +201,10 @@ impl Tries {
     }
 
     fn number(&mut self) -> usize {
-        self.references.push(Reference { bytes: [0; 33], len: 0 });
+        self.references.push(Reference {
+            bytes: [0; 33],
+            len: 0,
+        });
         self.references.len() - 1
     }
 
@@ -183,9 +212,16 @@ impl Tries {
         let (references, out) = (&self.references, &mut self.encoded);
         match node {
             Inner::Branch(children) => {
-                let child = |child: &Option<usize>| child.map_or(&[0x80][..], |number| references[number].bytes());
-                list_head(children.iter().map(|it| child(it).len()).sum::<usize>() + 1, out);
-                children.iter().for_each(|it| out.extend_from_slice(child(it)));
+                let child = |child: &Option<usize>| {
+                    child.map_or(&[0x80][..], |number| references[number].bytes())
+                };
+                list_head(
+                    children.iter().map(|it| child(it).len()).sum::<usize>() + 1,
+                    out,
+                );
+                children
+                    .iter()
+                    .for_each(|it| out.extend_from_slice(child(it)));
                 out.push(0x80);
             }
             Inner::Extension(path, child) => {
@@ -214,7 +250,10 @@ impl Tries {
 
     fn hash_encoded(&mut self) {
         let mut start = 0;
-        let nodes = self.unhashed.iter().map(|(_, end)| &self.encoded[std::mem::replace(&mut start, *end)..*end]);
+        let nodes = self
+            .unhashed
+            .iter()
+            .map(|(_, end)| &self.encoded[std::mem::replace(&mut start, *end)..*end]);
         keccak256_each(nodes, |at, hash| {
             let reference = &mut self.references[self.unhashed[at].0];
             (reference.bytes[0], reference.len) = (0xa0, 33);
@@ -229,7 +268,10 @@ impl Reference {
     fn new(node: &[u8]) -> Reference {
         let mut bytes = [0; 33];
         bytes[..node.len()].copy_from_slice(node);
-        Reference { bytes, len: node.len().to_le_bytes()[0] }
+        Reference {
+            bytes,
+            len: node.len().to_le_bytes()[0],
+        }
     }
 
     fn bytes(&self) -> &[u8] {
@@ -254,7 +296,10 @@ impl Path {
         let len = digits / 2 + 1;
         let first = u64::from(kind | if digits.is_multiple_of(2) { 0 } else { 0x10 });
         let digits = number as u64 & ((1 << (4 * digits)) - 1);
-        Path { bytes: (first << (8 * (len - 1)) | digits).to_be_bytes(), len }
+        Path {
+            bytes: (first << (8 * (len - 1)) | digits).to_be_bytes(),
+            len,
+        }
     }
 
     fn bytes(&self) -> &[u8] {
@@ -275,13 +320,29 @@ mod tests {
             encode_list(&[&&path(first, true)[..], value], &mut out);
             return out;
         }
-        let common = first.iter().zip(last).take_while(|(first, last)| first == last).count();
+        let common = first
+            .iter()
+            .zip(last)
+            .take_while(|(first, last)| first == last)
+            .count();
         if common > 0 {
-            out = [string(&path(&first[..common], false)), reference(&node(pairs, depth + common))].concat();
+            out = [
+                string(&path(&first[..common], false)),
+                reference(&node(pairs, depth + common)),
+            ]
+            .concat();
         } else {
             for digit in 0..16 {
-                let below: Vec<_> = pairs.iter().filter(|(key, _)| key[depth] == digit).cloned().collect();
-                out.extend(if below.is_empty() { vec![0x80] } else { reference(&node(&below, depth + 1)) });
+                let below: Vec<_> = pairs
+                    .iter()
+                    .filter(|(key, _)| key[depth] == digit)
+                    .cloned()
+                    .collect();
+                out.extend(if below.is_empty() {
+                    vec![0x80]
+                } else {
+                    reference(&node(&below, depth + 1))
+                });
             }
             out.push(0x80);
         }
@@ -297,42 +358,78 @@ mod tests {
     }
 
     fn reference(node: &[u8]) -> Vec<u8> {
-        if node.len() < 32 { node.to_vec() } else { string(&keccak256(node)) }
+        if node.len() < 32 {
+            node.to_vec()
+        } else {
+            string(&keccak256(node))
+        }
     }
 
     fn path(digits: &[u8], is_leaf: bool) -> Vec<u8> {
         let flag = if is_leaf { 2 } else { 0 };
-        let digits = if digits.len() % 2 == 1 { [&[flag + 1], digits].concat() } else { [&[flag, 0], digits].concat() };
-        digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
+        let digits = if digits.len() % 2 == 1 {
+            [&[flag + 1], digits].concat()
+        } else {
+            [&[flag, 0], digits].concat()
+        };
+        digits
+            .chunks(2)
+            .map(|pair| pair[0] << 4 | pair[1])
+            .collect()
     }
 
     fn root(items: &[&[u8]]) -> [u8; 32] {
         let key = |index: usize| {
             let key = (index as u64).to_be_bytes();
             let key = string(&key[key.iter().take_while(|byte| **byte == 0).count()..]);
-            key.into_iter().flat_map(|byte| [byte >> 4, byte & 15]).collect()
+            key.into_iter()
+                .flat_map(|byte| [byte >> 4, byte & 15])
+                .collect()
         };
-        let mut pairs: Vec<(Vec<u8>, &[u8])> =
-            items.iter().enumerate().map(|(index, item)| (key(index), *item)).collect();
+        let mut pairs: Vec<(Vec<u8>, &[u8])> = items
+            .iter()
+            .enumerate()
+            .map(|(index, item)| (key(index), *item))
+            .collect();
         pairs.sort();
-        if pairs.is_empty() { keccak256(&[0x80]) } else { keccak256(&node(&pairs, 0)) }
+        if pairs.is_empty() {
+            keccak256(&[0x80])
+        } else {
+            keccak256(&node(&pairs, 0))
+        }
     }
 
     #[test]
     fn roots_are_those_of_a_plain_trie_whatever_is_hashed_beside_them() {
-        let counts = (0..=20).chain(120..=140).chain(250..=275).chain([600, 4_095, 4_096, 4_097, 4_113, 65_554]);
+        let counts = (0..=20)
+            .chain(120..=140)
+            .chain(250..=275)
+            .chain([600, 4_095, 4_096, 4_097, 4_113, 65_554]);
         let mut tries = Tries::default();
         for (salt, most) in [0, 1, 40, 300].into_iter().enumerate() {
             let item = |at: usize| vec![at.to_le_bytes()[salt % 2]; at * 7919 % (most + 1)];
-            let counts: Vec<usize> = counts.clone().filter(|count| most == 1 || *count < 5_000).collect();
+            let counts: Vec<usize> = counts
+                .clone()
+                .filter(|count| most == 1 || *count < 5_000)
+                .collect();
             for counts in counts.chunks(7) {
-                let lists: Vec<Vec<Vec<u8>>> = counts.iter().map(|count| (0..*count).map(item).collect()).collect();
-                let lists: Vec<Vec<&[u8]>> =
-                    lists.iter().map(|list| list.iter().map(Vec::as_slice).collect()).collect();
+                let lists: Vec<Vec<Vec<u8>>> = counts
+                    .iter()
+                    .map(|count| (0..*count).map(item).collect())
+                    .collect();
+                let lists: Vec<Vec<&[u8]>> = lists
+                    .iter()
+                    .map(|list| list.iter().map(Vec::as_slice).collect())
+                    .collect();
                 let roots: Vec<Root> = lists.iter().map(|list| tries.add(list)).collect();
                 tries.hash();
                 for (list, its) in lists.iter().zip(roots) {
-                    assert_eq!(tries.root(its), root(list), "{} items of at most {most} bytes", list.len());
+                    assert_eq!(
+                        tries.root(its),
+                        root(list),
+                        "{} items of at most {most} bytes",
+                        list.len()
+                    );
                 }
                 tries.clear();
             }

@@ -32,7 +32,10 @@ impl NodePlan<'_> {
             tx.put(CONF_BUCKET, key.as_bytes(), value)?;
             tx.commit()?;
         }
-        Ok(StateFiles { log: log.into_storage(), stable: stable.into_storage() })
+        Ok(StateFiles {
+            log: log.into_storage(),
+            stable: stable.into_storage(),
+        })
     }
 }
 

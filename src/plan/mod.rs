@@ -68,8 +68,8 @@ use std::borrow::Cow;
 
 use crate::cluster::{ClusterSpec, Election};
 use crate::raft::{
-    CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, Log, LogType, Server, StableState, Suffrage,
-    Term, codec,
+    CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, Log, LogType, Server,
+    StableState, Suffrage, Term, codec,
 };
 use crate::state::TERM_DISTANCE;
 
@@ -132,12 +132,22 @@ impl<'a> Plan<'a> {
     pub fn new(spec: &'a ClusterSpec) -> Plan<'a> {
         let (mut members, mut suffrages) = (Vec::new(), Vec::new());
         codec::encode_members(spec.configuration(), &mut members, |at| suffrages.push(at));
-        Plan { spec, members, suffrages, payload: None, base: Index(0), end: End::Members }
+        Plan {
+            spec,
+            members,
+            suffrages,
+            payload: None,
+            base: Index(0),
+            end: End::Members,
+        }
     }
 
     /// The same as releases up to 0.3.0 wrote it.
     pub(crate) fn of_earlier_releases(&self) -> Plan<'a> {
-        Plan { end: End::Noop, ..self.clone() }
+        Plan {
+            end: End::Noop,
+            ..self.clone()
+        }
     }
 
     /// Plans the first election of a cluster that is recovered: [`recovered`] says how. Its initial term must be above all
@@ -146,15 +156,27 @@ impl<'a> Plan<'a> {
     ///
     /// # Errors
     /// Fails if the index is 0, or leaves no room for the entries to come.
-    pub fn recovered(spec: &'a ClusterSpec, index: Index, head: &'a [u8]) -> Result<Plan<'a>, Error> {
+    pub fn recovered(
+        spec: &'a ClusterSpec,
+        index: Index,
+        head: &'a [u8],
+    ) -> Result<Plan<'a>, Error> {
         recovered::check_index(index)?;
-        Ok(Plan { payload: Some(head), base: index, end: End::Noop, ..Plan::new(spec) })
+        Ok(Plan {
+            payload: Some(head),
+            base: index,
+            end: End::Noop,
+            ..Plan::new(spec)
+        })
     }
 
     /// The same with an unsafe head at index 2 of every node: the bytes of an execution payload envelope.
     #[must_use]
     pub fn with_payload(self, payload: &'a [u8]) -> Plan<'a> {
-        Plan { payload: Some(payload), ..self }
+        Plan {
+            payload: Some(payload),
+            ..self
+        }
     }
 
     /// The unsafe head, when there is one.
@@ -169,7 +191,8 @@ impl<'a> Plan<'a> {
 
     /// The snapshot that every node of a recovered cluster starts from.
     pub fn snapshot(&self) -> Option<Snapshot<'a>> {
-        (self.base > Index(0)).then(|| Snapshot::new(self.spec, self.base, self.payload.unwrap_or_default()))
+        (self.base > Index(0))
+            .then(|| Snapshot::new(self.spec, self.base, self.payload.unwrap_or_default()))
     }
 
     /// CurrentTerm of every node; the first election is held in the term after it.
@@ -187,7 +210,13 @@ impl<'a> Plan<'a> {
 
     /// The term that is `distance` above the initial one, with room for an election after it.
     fn term_after(&self, distance: u64) -> Term {
-        Term(self.spec.initial_term().0.saturating_add(distance).min(LAST_NUMBER - 1))
+        Term(
+            self.spec
+                .initial_term()
+                .0
+                .saturating_add(distance)
+                .min(LAST_NUMBER - 1),
+        )
     }
 
     /// Each node in the order of the ids, made when it is asked for: a large cluster doesn't fit in memory at once.
@@ -213,21 +242,43 @@ impl<'a> Plan<'a> {
 
     /// The node of a server that is for `role`.
     pub(crate) fn node<'s>(&'s self, server: &'s Server, role: Role) -> NodePlan<'s> {
-        NodePlan { server, role, entries: self.entries(server, role), stable: self.stable(role) }
+        NodePlan {
+            server,
+            role,
+            entries: self.entries(server, role),
+            stable: self.stable(role),
+        }
     }
 
     fn entries(&self, server: &Server, role: Role) -> Vec<Log<'_>> {
         let (Term(initial_term), Index(base)) = (self.spec.initial_term(), self.base);
-        let mut entries = vec![log(base + 1, initial_term, LogType::Configuration, Some(Cow::Borrowed(&self.members)))];
+        let mut entries = vec![log(
+            base + 1,
+            initial_term,
+            LogType::Configuration,
+            Some(Cow::Borrowed(&self.members)),
+        )];
         // A recovered cluster has its head in the snapshot.
         let payload = self.payload.filter(|_| base == 0);
-        entries.extend(payload.map(|payload| log(2, initial_term, LogType::Command, Some(Cow::Borrowed(payload)))));
+        entries.extend(payload.map(|payload| {
+            log(
+                2,
+                initial_term,
+                LogType::Command,
+                Some(Cow::Borrowed(payload)),
+            )
+        }));
         let last = base + entries.len() as u64 + 1;
         match (self.spec.election(), role) {
             (Election::Named, Role::Leader) => entries.push(self.leaders_last(last)),
             (Election::Named, Role::Follower(number)) => {
                 let data = self.members_without_vote(server);
-                entries.push(log(last, initial_term + number, LogType::Configuration, Some(Cow::Owned(data))));
+                entries.push(log(
+                    last,
+                    initial_term + number,
+                    LogType::Configuration,
+                    Some(Cow::Owned(data)),
+                ));
             }
             (Election::Open, _) | (_, Role::Nonvoter) => {}
         }
@@ -238,7 +289,12 @@ impl<'a> Plan<'a> {
         match self.end {
             End::Members => {
                 let term = self.term_after(self.voter_count().max(3));
-                log(index, term.0, LogType::Configuration, Some(Cow::Borrowed(&self.members)))
+                log(
+                    index,
+                    term.0,
+                    LogType::Configuration,
+                    Some(Cow::Borrowed(&self.members)),
+                )
             }
             End::Noop => log(index, self.final_term().0, LogType::Noop, None),
         }
@@ -247,7 +303,12 @@ impl<'a> Plan<'a> {
     /// Encoded configuration in which `server` is a nonvoter, and all else is the same.
     fn members_without_vote(&self, server: &Server) -> Vec<u8> {
         let mut members = self.members.clone();
-        let mut servers = self.spec.configuration().servers.iter().zip(&self.suffrages);
+        let mut servers = self
+            .spec
+            .configuration()
+            .servers
+            .iter()
+            .zip(&self.suffrages);
         if let Some((_, at)) = servers.find(|(it, _)| it.id == server.id) {
             members[*at] = Suffrage::Nonvoter.to_byte();
         }
@@ -260,7 +321,10 @@ impl<'a> Plan<'a> {
         if self.spec.election() == Election::Named || role == Role::Leader {
             stable.push((LAST_VOTE_TERM, term));
             // The address, not the id. (hashicorp/raft raft.go persistVote)
-            stable.push((LAST_VOTE_CAND, self.spec.leader().address.clone().into_bytes()));
+            stable.push((
+                LAST_VOTE_CAND,
+                self.spec.leader().address.clone().into_bytes(),
+            ));
         }
         stable
     }
@@ -271,7 +335,9 @@ impl NodePlan<'_> {
     pub fn stable_state(&self) -> StableState {
         let mut state = StableState::default();
         for (key, value) in &self.stable {
-            state.insert(key.as_bytes(), value).expect("a plan's terms have 8 bytes");
+            state
+                .insert(key.as_bytes(), value)
+                .expect("a plan's terms have 8 bytes");
         }
         state
     }

@@ -22,7 +22,9 @@
 //! each follower's demotion would be at S+1, nothing at S could be looked up, and nothing would ever commit.
 
 use crate::cluster::ClusterSpec;
-use crate::raft::{Index, LAST_NUMBER, META_FILE, STATE_FILE, SnapshotMeta, checksum, codec, encode_meta};
+use crate::raft::{
+    Index, LAST_NUMBER, META_FILE, STATE_FILE, SnapshotMeta, checksum, codec, encode_meta,
+};
 
 /// Reasons why a plan can't be made.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -71,7 +73,10 @@ impl<'a> Snapshot<'a> {
 
     /// Its files: name and content.
     pub fn files(&self) -> [(&'static str, Vec<u8>); 2] {
-        [(META_FILE, encode_meta(&self.meta)), (STATE_FILE, self.state.to_vec())]
+        [
+            (META_FILE, encode_meta(&self.meta)),
+            (STATE_FILE, self.state.to_vec()),
+        ]
     }
 }
 
@@ -95,7 +100,11 @@ mod tests {
 
     fn members(voters: usize, nonvoters: usize) -> Configuration {
         let server = |number: usize| Server {
-            suffrage: if number < voters { Suffrage::Voter } else { Suffrage::Nonvoter },
+            suffrage: if number < voters {
+                Suffrage::Voter
+            } else {
+                Suffrage::Nonvoter
+            },
             id: format!("node-{number}"),
             address: format!("node-{number}.example:50050"),
         };
@@ -110,7 +119,10 @@ mod tests {
         let demoted = match log.kind {
             LogType::Configuration => {
                 let decoded = codec::decode_configuration(log.data.as_deref().unwrap()).unwrap();
-                let others = decoded.servers.into_iter().filter(|server| server.suffrage != Suffrage::Voter);
+                let others = decoded
+                    .servers
+                    .into_iter()
+                    .filter(|server| server.suffrage != Suffrage::Voter);
                 others.map(|server| format!(" -{}", server.id)).collect()
             }
             _ => String::new(),
@@ -123,14 +135,26 @@ mod tests {
     fn the_example_has_these_entries() {
         let spec = spec(3, 0, "node-1", 7);
         let plan = Plan::recovered(&spec, Index(68), HEAD).unwrap();
-        let entries: Vec<Vec<String>> = plan.nodes().map(|node| node.entries.iter().map(line).collect()).collect();
-        assert_eq!(entries[0], ["69/7 Configuration", "70/8 Configuration -node-0"]);
+        let entries: Vec<Vec<String>> = plan
+            .nodes()
+            .map(|node| node.entries.iter().map(line).collect())
+            .collect();
+        assert_eq!(
+            entries[0],
+            ["69/7 Configuration", "70/8 Configuration -node-0"]
+        );
         assert_eq!(entries[1], ["69/7 Configuration", "70/10 Noop"]);
-        assert_eq!(entries[2], ["69/7 Configuration", "70/9 Configuration -node-2"]);
+        assert_eq!(
+            entries[2],
+            ["69/7 Configuration", "70/9 Configuration -node-2"]
+        );
         for node in plan.nodes() {
             let stable = node.stable_state();
             assert_eq!(stable.term(), Term(10));
-            assert_eq!(stable.vote(), Some((Term(10), "node-1.example:50050".to_owned())));
+            assert_eq!(
+                stable.vote(),
+                Some((Term(10), "node-1.example:50050".to_owned()))
+            );
         }
     }
 
@@ -139,13 +163,26 @@ mod tests {
         let spec = spec(3, 1, "node-1", 7);
         let plan = Plan::recovered(&spec, Index(68), HEAD).unwrap();
         let Snapshot { meta, state } = plan.snapshot().unwrap();
-        assert_eq!((meta.id.as_str(), meta.directory.as_str()), ("7-68-0", "7-68-0"));
-        assert_eq!((meta.index, meta.term, meta.configuration_index), (Index(68), Term(7), Index(68)));
+        assert_eq!(
+            (meta.id.as_str(), meta.directory.as_str()),
+            ("7-68-0", "7-68-0")
+        );
+        assert_eq!(
+            (meta.index, meta.term, meta.configuration_index),
+            (Index(68), Term(7), Index(68))
+        );
         assert_eq!(meta.configuration, members(3, 1));
-        assert_eq!(codec::decode_peers(&meta.peers).unwrap().len(), 3, "voters only");
+        assert_eq!(
+            codec::decode_peers(&meta.peers).unwrap().len(),
+            3,
+            "voters only"
+        );
         assert_eq!((state, meta.size), (HEAD, HEAD.len() as u64));
         assert_eq!(meta.crc, checksum(HEAD));
-        assert!(Plan::new(&spec).snapshot().is_none(), "a new cluster has nothing to go on from");
+        assert!(
+            Plan::new(&spec).snapshot().is_none(),
+            "a new cluster has nothing to go on from"
+        );
     }
 
     #[test]
@@ -153,9 +190,15 @@ mod tests {
         let spec = spec(1, 1, "node-0", 2);
         let plan = Plan::recovered(&spec, Index(1), HEAD).unwrap();
         let nodes: Vec<_> = plan.nodes().collect();
-        assert_eq!(nodes[0].entries.iter().map(line).collect::<Vec<_>>(), ["2/2 Configuration -node-1", "3/3 Noop"]);
+        assert_eq!(
+            nodes[0].entries.iter().map(line).collect::<Vec<_>>(),
+            ["2/2 Configuration -node-1", "3/3 Noop"]
+        );
         assert_eq!(nodes[1].role, Role::Nonvoter);
-        assert_eq!(nodes[1].entries.iter().map(line).collect::<Vec<_>>(), ["2/2 Configuration -node-1"]);
+        assert_eq!(
+            nodes[1].entries.iter().map(line).collect::<Vec<_>>(),
+            ["2/2 Configuration -node-1"]
+        );
         assert_eq!(nodes[1].stable_state().term(), Term(3));
     }
 
@@ -176,7 +219,13 @@ mod tests {
         let refused = |index| Plan::recovered(&spec, Index(index), HEAD).unwrap_err();
         let max = Index(LAST_NUMBER - 2);
         assert_eq!(refused(0), Error::ZeroIndex);
-        assert_eq!(refused(u64::MAX), Error::IndexTooHigh { index: Index(u64::MAX), max });
+        assert_eq!(
+            refused(u64::MAX),
+            Error::IndexTooHigh {
+                index: Index(u64::MAX),
+                max
+            }
+        );
         assert!(Plan::recovered(&spec, max, HEAD).is_ok());
     }
 }

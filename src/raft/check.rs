@@ -34,14 +34,22 @@ impl LogChecker {
 
     /// The same; `then` gets the entry where it was decoded, which is faster than moving it.
     #[inline(always)]
-    pub(crate) fn push_to<'a>(&mut self, key: &[u8], value: &'a [u8], mut then: impl FnMut(&Log<'a>)) {
+    pub(crate) fn push_to<'a>(
+        &mut self,
+        key: &[u8],
+        value: &'a [u8],
+        mut then: impl FnMut(&Log<'a>),
+    ) {
         self.summary.value_bytes += value.len() as u64;
         let index = match Index::from_key(key) {
             Ok(index) => index,
             Err(error) => {
-                let message =
-                    format!("a log key is not a valid index ({error}), so raft-boltdb panics or reads a wrong index");
-                return self.findings.add(Finding::error(FindingId::KeyNotAnIndex, message));
+                let message = format!(
+                    "a log key is not a valid index ({error}), so raft-boltdb panics or reads a wrong index"
+                );
+                return self
+                    .findings
+                    .add(Finding::error(FindingId::KeyNotAnIndex, message));
             }
         };
         let mut rest = value;
@@ -72,7 +80,10 @@ impl LogChecker {
                     Severity::Error,
                     format!("{error}. Raft panics on this entry at startup"),
                 );
-                self.count(index, self.summary.last.map(|last| last.1).unwrap_or_default());
+                self.count(
+                    index,
+                    self.summary.last.map(|last| last.1).unwrap_or_default(),
+                );
                 EntryForm::of_undecodable(index, value)
             }
         };
@@ -84,7 +95,12 @@ impl LogChecker {
         self.check_position(index, log.index, log.term);
         match log.kind {
             LogType::Command => self.commands += 1,
-            kind => self.check_other(index, log.term, kind, log.data.as_deref().unwrap_or_default()),
+            kind => self.check_other(
+                index,
+                log.term,
+                kind,
+                log.data.as_deref().unwrap_or_default(),
+            ),
         }
         self.count(index, log.term);
         if !log.appended_at.is_zero() {
@@ -98,15 +114,20 @@ impl LogChecker {
 
     /// Summary of the log, and the findings about it.
     pub fn finish(mut self) -> (LogSummary, Vec<Finding>) {
-        self.summary.by_type.extend((self.commands > 0).then_some((LogType::Command.to_byte(), self.commands)));
+        self.summary
+            .by_type
+            .extend((self.commands > 0).then_some((LogType::Command.to_byte(), self.commands)));
         let usual = self.summary.count - self.summary.forms.values().sum::<u64>();
-        self.summary.forms.extend((usual > 0).then_some((EntryForm::Usual, usual)));
+        self.summary
+            .forms
+            .extend((usual > 0).then_some((EntryForm::Usual, usual)));
         (self.summary, self.findings.finish())
     }
 
     #[cold]
     fn add(&mut self, index: Index, id: FindingId, severity: Severity, message: impl Into<String>) {
-        self.findings.add(Finding::with_severity(id, severity, message).at_index(index.0));
+        self.findings
+            .add(Finding::with_severity(id, severity, message).at_index(index.0));
     }
 
     #[inline(always)]
@@ -116,25 +137,41 @@ impl LogChecker {
                 "the entry contains index {said}, which differs from its key, so Raft will look for entries that do \
                  not exist"
             );
-            self.add(index, FindingId::EntryIndexMismatch, Severity::Error, message);
+            self.add(
+                index,
+                FindingId::EntryIndexMismatch,
+                Severity::Error,
+                message,
+            );
         }
         if index == Index(0) {
             let message = "the log has an entry at index 0, so Raft treats the log as empty";
             self.add(index, FindingId::EntryAtIndexZero, Severity::Error, message);
         }
         if index.0 > LAST_NUMBER || term.0 > LAST_NUMBER {
-            let message =
-                format!("index {index} or term {term} is close to 2^64, so it will overflow and wrap around to 0");
-            self.add(index, FindingId::CounterNearOverflow, Severity::Error, message);
+            let message = format!(
+                "index {index} or term {term} is close to 2^64, so it will overflow and wrap around to 0"
+            );
+            self.add(
+                index,
+                FindingId::CounterNearOverflow,
+                Severity::Error,
+                message,
+            );
         }
-        let Some((last, before)) = self.summary.last else { return };
+        let Some((last, before)) = self.summary.last else {
+            return;
+        };
         if last.0.checked_add(1) != Some(index.0) {
-            let message = format!("the log has a gap after index {last}, so Raft panics with \"log not found\"");
+            let message = format!(
+                "the log has a gap after index {last}, so Raft panics with \"log not found\""
+            );
             self.add(index, FindingId::LogGap, Severity::Error, message);
         }
         if term < before {
-            let message =
-                format!("the term decreases from {before} to {term}, which is impossible in a valid Raft log");
+            let message = format!(
+                "the term decreases from {before} to {term}, which is impossible in a valid Raft log"
+            );
             self.add(index, FindingId::TermDecreases, Severity::Error, message);
         }
     }
@@ -145,8 +182,9 @@ impl LogChecker {
         *self.summary.by_type.entry(kind.to_byte()).or_default() += 1;
         match kind {
             LogType::Unknown(byte) => {
-                let message =
-                    format!("the entry has the unknown type {byte}, so Raft panics when it applies the entry");
+                let message = format!(
+                    "the entry has the unknown type {byte}, so Raft panics when it applies the entry"
+                );
                 self.add(index, FindingId::EntryTypeUnknown, Severity::Error, message);
             }
             LogType::Configuration => match decode_configuration(data) {
@@ -160,17 +198,19 @@ impl LogChecker {
                     );
                 }
             },
-            LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated => match decode_peers(data) {
-                Ok(peers) => self.add_configuration(index, term, legacy_configuration(peers)),
-                Err(error) => {
-                    self.add(
-                        index,
-                        FindingId::ConfigurationUndecodable,
-                        Severity::Error,
-                        format!("{error}. Raft does not start with this entry"),
-                    );
+            LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated => {
+                match decode_peers(data) {
+                    Ok(peers) => self.add_configuration(index, term, legacy_configuration(peers)),
+                    Err(error) => {
+                        self.add(
+                            index,
+                            FindingId::ConfigurationUndecodable,
+                            Severity::Error,
+                            format!("{error}. Raft does not start with this entry"),
+                        );
+                    }
                 }
-            },
+            }
             LogType::Command | LogType::Noop | LogType::Barrier => {}
         }
     }
@@ -184,8 +224,14 @@ impl LogChecker {
                 format!("the cluster configuration is invalid: {error}"),
             );
         }
-        let taken = ConfigurationAt { index, term, configuration: Arc::new(configuration) };
-        self.summary.first_configuration.get_or_insert_with(|| taken.clone());
+        let taken = ConfigurationAt {
+            index,
+            term,
+            configuration: Arc::new(configuration),
+        };
+        self.summary
+            .first_configuration
+            .get_or_insert_with(|| taken.clone());
         self.summary.latest_configuration = Some(taken);
     }
 
@@ -200,7 +246,11 @@ impl LogChecker {
 /// The members that a list of peers stands for: voters whose ids are their addresses. (hashicorp/raft configuration.go
 /// decodePeers)
 fn legacy_configuration(peers: Vec<String>) -> Configuration {
-    let server = |address: String| Server { suffrage: Suffrage::Voter, id: address.clone(), address };
+    let server = |address: String| Server {
+        suffrage: Suffrage::Voter,
+        id: address.clone(),
+        address,
+    };
     peers.into_iter().map(server).collect()
 }
 
@@ -267,9 +317,16 @@ mod tests {
     }
 
     fn configuration(ids: &[&str]) -> Vec<u8> {
-        let server = |id: &&str| Server { suffrage: Suffrage::Voter, id: (*id).to_owned(), address: format!("{id}:1") };
+        let server = |id: &&str| Server {
+            suffrage: Suffrage::Voter,
+            id: (*id).to_owned(),
+            address: format!("{id}:1"),
+        };
         let mut bytes = Vec::new();
-        encode_configuration(&Configuration::from_iter(ids.iter().map(server)), &mut bytes);
+        encode_configuration(
+            &Configuration::from_iter(ids.iter().map(server)),
+            &mut bytes,
+        );
         bytes
     }
 
@@ -290,8 +347,15 @@ mod tests {
             (LAST_NUMBER, LAST_NUMBER + 1, true),
         ] {
             let mut checker = LogChecker::default();
-            checker.push(&index.to_be_bytes(), &entry(index, term, LogType::Noop, b""));
-            let found = checker.finish().1.iter().any(|finding| finding.id == "RAFT-018");
+            checker.push(
+                &index.to_be_bytes(),
+                &entry(index, term, LogType::Noop, b""),
+            );
+            let found = checker
+                .finish()
+                .1
+                .iter()
+                .any(|finding| finding.id == "RAFT-018");
             assert_eq!(found, expected, "{term}/{index}");
         }
     }
@@ -309,12 +373,23 @@ mod tests {
     #[test]
     fn entries_of_each_form_are_counted() {
         let mut checker = LogChecker::default();
-        let values = [entry(1, 1, LogType::Noop, b""), b"x".to_vec(), entry(3, 1, LogType::Noop, b""), b"y".to_vec()];
+        let values = [
+            entry(1, 1, LogType::Noop, b""),
+            b"x".to_vec(),
+            entry(3, 1, LogType::Noop, b""),
+            b"y".to_vec(),
+        ];
         for (key, value) in (1_u64..).zip(&values) {
             checker.push(&key.to_be_bytes(), value);
         }
         let summary = checker.finish().0;
-        assert_eq!((summary.count, summary.forms.into_values().collect::<Vec<_>>()), (4, vec![2, 2]));
+        assert_eq!(
+            (
+                summary.count,
+                summary.forms.into_values().collect::<Vec<_>>()
+            ),
+            (4, vec![2, 2])
+        );
     }
 
     #[test]
@@ -331,10 +406,21 @@ mod tests {
         let (summary, findings) = checker.finish();
         assert_eq!(findings, []);
         assert_eq!((summary.count, summary.dated), (3, 0));
-        assert_eq!(summary.value_bytes, values.iter().map(|value| value.len() as u64).sum::<u64>());
+        assert_eq!(
+            summary.value_bytes,
+            values.iter().map(|value| value.len() as u64).sum::<u64>()
+        );
         assert_eq!(summary.last, Some((Index(3), Term(4))));
         assert_eq!(summary.first_configuration.unwrap().index, Index(1));
-        assert_eq!(summary.latest_configuration.unwrap().configuration.servers.len(), 1);
+        assert_eq!(
+            summary
+                .latest_configuration
+                .unwrap()
+                .configuration
+                .servers
+                .len(),
+            1
+        );
         assert_eq!(summary.by_type, BTreeMap::from([(0, 1), (5, 2)]));
     }
 
@@ -342,13 +428,26 @@ mod tests {
     fn a_legacy_list_of_peers_is_a_configuration() {
         let mut checker = LogChecker::default();
         let peers = b"\x92\xa3x:1\xa3y:1";
-        checker.push(&1_u64.to_be_bytes(), &entry(1, 1, LogType::Configuration, &configuration(&["a"])));
-        checker.push(&2_u64.to_be_bytes(), &entry(2, 1, LogType::RemovePeerDeprecated, peers));
+        checker.push(
+            &1_u64.to_be_bytes(),
+            &entry(1, 1, LogType::Configuration, &configuration(&["a"])),
+        );
+        checker.push(
+            &2_u64.to_be_bytes(),
+            &entry(2, 1, LogType::RemovePeerDeprecated, peers),
+        );
         let (summary, findings) = checker.finish();
         assert_eq!(findings, []);
         let latest = summary.latest_configuration.unwrap();
-        let members: Vec<_> = latest.configuration.voters().map(|it| (&*it.id, &*it.address)).collect();
-        assert_eq!((latest.index, members), (Index(2), vec![("x:1", "x:1"), ("y:1", "y:1")]));
+        let members: Vec<_> = latest
+            .configuration
+            .voters()
+            .map(|it| (&*it.id, &*it.address))
+            .collect();
+        assert_eq!(
+            (latest.index, members),
+            (Index(2), vec![("x:1", "x:1"), ("y:1", "y:1")])
+        );
     }
 
     #[test]
@@ -357,10 +456,27 @@ mod tests {
         assert_eq!(found(&[b"junk".to_vec()]), ["RAFT-002"]);
         assert_eq!(found(&[noop(7, 1)]), ["RAFT-003"]);
         assert_eq!(found(&[noop(1, 2), noop(2, 1)]), ["RAFT-006"]);
-        assert_eq!(found(&[entry(1, 1, LogType::Unknown(9), b"")]), ["RAFT-007"]);
-        assert_eq!(found(&[entry(1, 1, LogType::Configuration, b"junk")]), ["RAFT-008"]);
-        assert_eq!(found(&[entry(1, 1, LogType::AddPeerDeprecated, b"junk")]), ["RAFT-008"]);
-        assert_eq!(found(&[entry(1, 1, LogType::Configuration, &configuration(&["a", "a"]))]), ["RAFT-009"]);
+        assert_eq!(
+            found(&[entry(1, 1, LogType::Unknown(9), b"")]),
+            ["RAFT-007"]
+        );
+        assert_eq!(
+            found(&[entry(1, 1, LogType::Configuration, b"junk")]),
+            ["RAFT-008"]
+        );
+        assert_eq!(
+            found(&[entry(1, 1, LogType::AddPeerDeprecated, b"junk")]),
+            ["RAFT-008"]
+        );
+        assert_eq!(
+            found(&[entry(
+                1,
+                1,
+                LogType::Configuration,
+                &configuration(&["a", "a"])
+            )]),
+            ["RAFT-009"]
+        );
         assert_eq!(found(&[[noop(1, 1), vec![0]].concat()]), ["RAFT-010"]);
         let ids = |key: &[u8], value: &[u8]| {
             let mut checker = LogChecker::default();

@@ -79,7 +79,9 @@ pub struct Configuration<S = Arc<Server>> {
 
 impl Default for Configuration {
     fn default() -> Configuration {
-        Configuration { servers: Vec::new() }
+        Configuration {
+            servers: Vec::new(),
+        }
     }
 }
 
@@ -103,7 +105,9 @@ impl PartialEq<Server> for Arc<Server> {
 
 impl FromIterator<Server> for Configuration {
     fn from_iter<T: IntoIterator<Item = Server>>(servers: T) -> Configuration {
-        Configuration { servers: servers.into_iter().map(Arc::new).collect() }
+        Configuration {
+            servers: servers.into_iter().map(Arc::new).collect(),
+        }
     }
 }
 
@@ -131,7 +135,11 @@ impl Server {
     pub(super) fn read(suffrage: Suffrage, id: String, address: String) -> Server {
         report::remember(&id);
         report::remember(&address);
-        Server { suffrage, id, address }
+        Server {
+            suffrage,
+            id,
+            address,
+        }
     }
 }
 
@@ -141,12 +149,21 @@ impl<S: Borrow<Server>> Configuration<S> {
     pub fn check(&self) -> Result<(), ConfigurationError> {
         let (mut ids, mut addresses) = (HashSet::new(), HashSet::new());
         for server in &self.servers {
-            let Server { id, address, suffrage } = server.borrow();
+            let Server {
+                id,
+                address,
+                suffrage,
+            } = server.borrow();
             if let Suffrage::Unknown(suffrage) = *suffrage {
-                return Err(ConfigurationError::UnknownSuffrage { id: id.clone(), suffrage });
+                return Err(ConfigurationError::UnknownSuffrage {
+                    id: id.clone(),
+                    suffrage,
+                });
             }
             if id.is_empty() {
-                return Err(ConfigurationError::EmptyId { address: address.clone() });
+                return Err(ConfigurationError::EmptyId {
+                    address: address.clone(),
+                });
             }
             if address.is_empty() {
                 return Err(ConfigurationError::EmptyAddress { id: id.clone() });
@@ -155,7 +172,9 @@ impl<S: Borrow<Server>> Configuration<S> {
                 return Err(ConfigurationError::DuplicateId { id: id.clone() });
             }
             if !addresses.insert(address) {
-                return Err(ConfigurationError::DuplicateAddress { address: address.clone() });
+                return Err(ConfigurationError::DuplicateAddress {
+                    address: address.clone(),
+                });
             }
         }
         if self.voters().next().is_none() {
@@ -166,7 +185,10 @@ impl<S: Borrow<Server>> Configuration<S> {
 
     /// Members whose vote counts.
     pub fn voters(&self) -> impl Iterator<Item = &Server> {
-        self.servers.iter().map(Borrow::borrow).filter(|server| server.suffrage == Suffrage::Voter)
+        self.servers
+            .iter()
+            .map(Borrow::borrow)
+            .filter(|server| server.suffrage == Suffrage::Voter)
     }
 
     /// Votes that a candidate needs. (hashicorp/raft raft.go quorumSize)
@@ -176,14 +198,23 @@ impl<S: Borrow<Server>> Configuration<S> {
 
     /// The member with this id.
     pub fn server(&self, id: &str) -> Option<&Server> {
-        self.servers.iter().map(Borrow::borrow).find(|server| server.id == id)
+        self.servers
+            .iter()
+            .map(Borrow::borrow)
+            .find(|server| server.id == id)
     }
 }
 
 impl Configuration {
     /// Whether both have the same members, in any order.
     pub fn has_same_members(&self, other: &Configuration) -> bool {
-        let set = |configuration: &Configuration| configuration.servers.iter().cloned().collect::<HashSet<_>>();
+        let set = |configuration: &Configuration| {
+            configuration
+                .servers
+                .iter()
+                .cloned()
+                .collect::<HashSet<_>>()
+        };
         self == other || set(self) == set(other)
     }
 }
@@ -205,13 +236,36 @@ mod tests {
     fn each_rule_of_raft_has_its_error() {
         use ConfigurationError::*;
         use Suffrage::*;
-        let refused = |servers: &[(&str, &str, Suffrage)]| configuration(servers).check().unwrap_err();
-        assert_eq!(configuration(&[("a", "x", Voter), ("b", "y", Nonvoter)]).check(), Ok(()));
-        assert_eq!(refused(&[("", "x", Voter)]), EmptyId { address: "x".to_owned() });
-        assert_eq!(refused(&[("a", "", Voter)]), EmptyAddress { id: "a".to_owned() });
-        assert_eq!(refused(&[("a", "x", Voter), ("a", "y", Voter)]), DuplicateId { id: "a".to_owned() });
-        assert_eq!(refused(&[("a", "x", Voter), ("b", "x", Voter)]), DuplicateAddress { address: "x".to_owned() });
-        assert_eq!(refused(&[("a", "x", Nonvoter), ("b", "y", Staging)]), NoVoter);
+        let refused =
+            |servers: &[(&str, &str, Suffrage)]| configuration(servers).check().unwrap_err();
+        assert_eq!(
+            configuration(&[("a", "x", Voter), ("b", "y", Nonvoter)]).check(),
+            Ok(())
+        );
+        assert_eq!(
+            refused(&[("", "x", Voter)]),
+            EmptyId {
+                address: "x".to_owned()
+            }
+        );
+        assert_eq!(
+            refused(&[("a", "", Voter)]),
+            EmptyAddress { id: "a".to_owned() }
+        );
+        assert_eq!(
+            refused(&[("a", "x", Voter), ("a", "y", Voter)]),
+            DuplicateId { id: "a".to_owned() }
+        );
+        assert_eq!(
+            refused(&[("a", "x", Voter), ("b", "x", Voter)]),
+            DuplicateAddress {
+                address: "x".to_owned()
+            }
+        );
+        assert_eq!(
+            refused(&[("a", "x", Nonvoter), ("b", "y", Staging)]),
+            NoVoter
+        );
         assert_eq!(refused(&[]), NoVoter);
     }
 
@@ -229,6 +283,9 @@ mod tests {
     #[test]
     fn a_quorum_is_more_than_half_of_the_voters() {
         use Suffrage::*;
-        assert_eq!(configuration(&[("a", "x", Voter), ("b", "y", Voter), ("c", "z", Nonvoter)]).quorum(), 2);
+        assert_eq!(
+            configuration(&[("a", "x", Voter), ("b", "y", Voter), ("c", "z", Nonvoter)]).quorum(),
+            2
+        );
     }
 }

@@ -38,6 +38,8 @@ impl DecodeError {
             message.truncate(at);
             message.push_str("...");
         }
-        DecodeError { message: message.into() }
+        DecodeError {
+            message: message.into(),
+        }
     }
 }

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 use super::error::Error;
 
 /// Position of an entry in the log; the first is 1.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct Index(pub u64);
 
@@ -22,13 +24,17 @@ impl Index {
     ///
     /// raft-boltdb panics on a key of less than 8 bytes and cuts a longer one off; both are refused here.
     pub fn from_key(key: &[u8]) -> Result<Index, Error> {
-        let bytes = key.try_into().map_err(|_| Error::KeyLen { len: key.len() })?;
+        let bytes = key
+            .try_into()
+            .map_err(|_| Error::KeyLen { len: key.len() })?;
         Ok(Index(u64::from_be_bytes(bytes)))
     }
 }
 
 /// Number of an election period. Terms of a log never go back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
+)]
 #[serde(transparent)]
 pub struct Term(pub u64);
 
@@ -125,7 +131,14 @@ pub struct Log<'a> {
 impl<'a> Log<'a> {
     /// An entry that no leader appended: it has the zero time, and no extensions.
     pub fn new(index: Index, term: Term, kind: LogType, data: Option<Cow<'a, [u8]>>) -> Log<'a> {
-        Log { index, term, kind, data, extensions: None, appended_at: AppendedAt::ZERO }
+        Log {
+            index,
+            term,
+            kind,
+            data,
+            extensions: None,
+            appended_at: AppendedAt::ZERO,
+        }
     }
 }
 
@@ -142,13 +155,21 @@ pub struct AppendedAt {
 
 impl AppendedAt {
     /// Go's zero time: what an entry that no leader appended has.
-    pub const ZERO: AppendedAt = AppendedAt { seconds: 0, nanos: 0, zone: -1 };
+    pub const ZERO: AppendedAt = AppendedAt {
+        seconds: 0,
+        nanos: 0,
+        zone: -1,
+    };
     /// Seconds from the year 1 to 1970.
     const UNIX_EPOCH: i64 = 62_135_596_800;
 
     /// From seconds since 1970, in UTC.
     pub const fn from_unix(seconds: i64, nanos: u32) -> AppendedAt {
-        AppendedAt { seconds: seconds.saturating_add(Self::UNIX_EPOCH), nanos, zone: -1 }
+        AppendedAt {
+            seconds: seconds.saturating_add(Self::UNIX_EPOCH),
+            nanos,
+            zone: -1,
+        }
     }
 
     /// Whether it is the zero time.
@@ -160,7 +181,9 @@ impl AppendedAt {
     pub fn timestamp(&self) -> Option<jiff::Timestamp> {
         let seconds = self.seconds.checked_sub(Self::UNIX_EPOCH)?;
         let nanos = i32::try_from(self.nanos).ok()?;
-        (!self.is_zero()).then(|| jiff::Timestamp::new(seconds, nanos).ok()).flatten()
+        (!self.is_zero())
+            .then(|| jiff::Timestamp::new(seconds, nanos).ok())
+            .flatten()
     }
 }
 
@@ -203,7 +226,11 @@ impl EntryForm {
     /// Of the value under the key `index`, which can't be decoded.
     pub(crate) fn of_undecodable(index: Index, value: &[u8]) -> EntryForm {
         let has_index = value.len() >= GO_TOOL_HEAD && value[8..16] == index.to_key();
-        if has_index && value[16] <= 5 { EntryForm::GoTool } else { EntryForm::Other }
+        if has_index && value[16] <= 5 {
+            EntryForm::GoTool
+        } else {
+            EntryForm::Other
+        }
     }
 }
 
@@ -213,7 +240,9 @@ impl fmt::Display for EntryForm {
             EntryForm::Usual => "in the standard encoding of raft-boltdb v1 and v2",
             EntryForm::NewTime => "in the encoding of raft-boltdb 2.3 with MsgpackUseNewTimeFormat",
             EntryForm::WithoutTime => "in the encoding of Raft before 1.3",
-            EntryForm::GoTool => "in the encoding of the Go tool 0.1.0 to 0.1.2, which Raft cannot read",
+            EntryForm::GoTool => {
+                "in the encoding of the Go tool 0.1.0 to 0.1.2, which Raft cannot read"
+            }
             EntryForm::Other => "in an unknown encoding",
         })
     }
@@ -237,20 +266,46 @@ mod tests {
     fn each_writer_has_its_form() {
         let (index, term, kind) = (Index(7), Term(2), LogType::Noop);
         let appended_at = AppendedAt::from_unix(1_800_000_000, 0);
-        let log = Log { index, term, kind, data: None, extensions: None, appended_at };
+        let log = Log {
+            index,
+            term,
+            kind,
+            data: None,
+            extensions: None,
+            appended_at,
+        };
         let mut usual = Vec::new();
         encode_log(&log, &mut usual);
         assert_eq!(form(&usual), EntryForm::Usual);
         let after_time = &usual[1 + APPENDED_AT.len() + 16..];
         for time in [&b"\xc0"[..], b"\xa4\x6b\x49\xd2\x00"] {
-            assert_eq!(form(&[b"\x86", APPENDED_AT, time, after_time].concat()), EntryForm::NewTime);
+            assert_eq!(
+                form(&[b"\x86", APPENDED_AT, time, after_time].concat()),
+                EntryForm::NewTime
+            );
         }
-        assert_eq!(form(&[b"\x85", after_time].concat()), EntryForm::WithoutTime);
+        assert_eq!(
+            form(&[b"\x85", after_time].concat()),
+            EntryForm::WithoutTime
+        );
         let (others, kind) = after_time.split_at(after_time.len() - 6);
-        assert_eq!(form(&[b"\x85", kind, others].concat()), EntryForm::Other, "the keys in another order");
-        let go_tool = [&2_u64.to_be_bytes()[..], &7_u64.to_be_bytes(), b"\x05configuration"].concat();
+        assert_eq!(
+            form(&[b"\x85", kind, others].concat()),
+            EntryForm::Other,
+            "the keys in another order"
+        );
+        let go_tool = [
+            &2_u64.to_be_bytes()[..],
+            &7_u64.to_be_bytes(),
+            b"\x05configuration",
+        ]
+        .concat();
         assert_eq!(form(&go_tool), EntryForm::GoTool);
-        assert_eq!(form(&[&go_tool[..16], b"\x06configuration"].concat()), EntryForm::Other, "raft has no such type");
+        assert_eq!(
+            form(&[&go_tool[..16], b"\x06configuration"].concat()),
+            EntryForm::Other,
+            "raft has no such type"
+        );
         assert_eq!(form(b"junk"), EntryForm::Other);
         assert_eq!(form(&[&usual[..], b"\0"].concat()), EntryForm::Other);
     }

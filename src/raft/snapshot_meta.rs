@@ -52,11 +52,14 @@ pub fn decode_meta(text: &[u8], name: &str) -> Result<SnapshotMeta, Error> {
     let meta = GoMeta::parse(&String::from_utf8_lossy(text));
     let meta = meta.map_err(|error| Error::SnapshotMeta(DecodeError::new(error)))?;
     if !matches!(meta.version, 0 | 1) {
-        return Err(Error::SnapshotVersion { version: meta.version });
+        return Err(Error::SnapshotVersion {
+            version: meta.version,
+        });
     }
     let server = |server: GoServer| {
         // Go has an int here, and takes whatever it doesn't know for a nonvoter.
-        let suffrage = u8::try_from(server.suffrage).map_or(Suffrage::Unknown(u8::MAX), Suffrage::from_byte);
+        let suffrage =
+            u8::try_from(server.suffrage).map_or(Suffrage::Unknown(u8::MAX), Suffrage::from_byte);
         Server::read(suffrage, server.id, server.address)
     };
     let servers = meta.configuration.servers;
@@ -66,7 +69,10 @@ pub fn decode_meta(text: &[u8], name: &str) -> Result<SnapshotMeta, Error> {
         index: Index(meta.index),
         term: Term(meta.term),
         configuration: Configuration {
-            servers: servers.into_iter().map(|it| Arc::new(server(it.unwrap_or_default()))).collect(),
+            servers: servers
+                .into_iter()
+                .map(|it| Arc::new(server(it.unwrap_or_default())))
+                .collect(),
         },
         configuration_index: Index(meta.configuration_index),
         // No file has a size below 0.
@@ -90,13 +96,24 @@ pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
         index: meta.index.0,
         term: meta.term.0,
         peers: Base64(meta.peers.clone()),
-        configuration: GoConfiguration { servers: meta.configuration.servers.iter().map(server).map(Some).collect() },
+        configuration: GoConfiguration {
+            servers: meta
+                .configuration
+                .servers
+                .iter()
+                .map(server)
+                .map(Some)
+                .collect(),
+        },
         configuration_index: meta.configuration_index.0,
         size: i64::try_from(meta.size).unwrap_or(i64::MAX),
         crc: Base64(meta.crc.clone()),
     };
     let text = serde_json::to_string(&go).expect("it has only strings and numbers");
-    let escaped = text.replace('<', "\\u003c").replace('>', "\\u003e").replace('&', "\\u0026");
+    let escaped = text
+        .replace('<', "\\u003c")
+        .replace('>', "\\u003e")
+        .replace('&', "\\u0026");
     (escaped + "\n").into_bytes()
 }
 
@@ -121,7 +138,8 @@ struct GoMeta {
 
 impl GoMeta {
     fn parse(text: &str) -> serde_json::Result<GoMeta> {
-        let value = Json::<LowerKeys>::deserialize(&mut serde_json::Deserializer::from_str(text))?.0;
+        let value =
+            Json::<LowerKeys>::deserialize(&mut serde_json::Deserializer::from_str(text))?.0;
         Ok(Option::<GoMeta>::deserialize(value)?.unwrap_or_default())
     }
 }
@@ -144,7 +162,9 @@ struct Base64(Vec<u8>);
 
 impl Serialize for Base64 {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        (!self.0.is_empty()).then(|| BASE64_STANDARD.encode(&self.0)).serialize(serializer)
+        (!self.0.is_empty())
+            .then(|| BASE64_STANDARD.encode(&self.0))
+            .serialize(serializer)
     }
 }
 
@@ -152,7 +172,10 @@ impl<'de> Deserialize<'de> for Base64 {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Base64, D::Error> {
         let mut text = String::deserialize(deserializer)?;
         text.retain(|letter| !matches!(letter, '\r' | '\n'));
-        BASE64_STANDARD.decode(text).map(Base64).map_err(serde::de::Error::custom)
+        BASE64_STANDARD
+            .decode(text)
+            .map(Base64)
+            .map_err(serde::de::Error::custom)
     }
 }
 
@@ -186,6 +209,9 @@ mod tests {
     #[test]
     fn the_checksum_is_go_s() {
         // crc64.Checksum([]byte("123456789"), crc64.MakeTable(crc64.ECMA))
-        assert_eq!(checksum(b"123456789"), 0x995d_c9bb_df19_39fa_u64.to_be_bytes());
+        assert_eq!(
+            checksum(b"123456789"),
+            0x995d_c9bb_df19_39fa_u64.to_be_bytes()
+        );
     }
 }

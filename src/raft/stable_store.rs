@@ -61,7 +61,8 @@ impl StableState {
 
     /// The last vote, as people read it.
     pub fn last_vote(&self) -> Option<Vote> {
-        self.vote().map(|(term, candidate)| Vote { term, candidate })
+        self.vote()
+            .map(|(term, candidate)| Vote { term, candidate })
     }
 
     /// Term and candidate of the last vote, as text.
@@ -72,18 +73,24 @@ impl StableState {
 }
 
 fn term(key: &'static str, value: &[u8]) -> Result<Term, Error> {
-    let bytes = value.try_into().map_err(|_| Error::StableLen { key, len: value.len() })?;
+    let bytes = value.try_into().map_err(|_| Error::StableLen {
+        key,
+        len: value.len(),
+    })?;
     Ok(Term(u64::from_be_bytes(bytes)))
 }
 
 /// Judges the stable keys against the last entry's term.
 pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut add = |id, severity, message: String| findings.push(Finding::with_severity(id, severity, message));
+    let mut add = |id, severity, message: String| {
+        findings.push(Finding::with_severity(id, severity, message))
+    };
     let current = stable.term();
     if current.0 > LAST_NUMBER {
-        let message =
-            format!("CurrentTerm is {current}, which is so close to 2^64 that a later election will overflow it");
+        let message = format!(
+            "CurrentTerm is {current}, which is so close to 2^64 that a later election will overflow it"
+        );
         add(FindingId::CounterNearOverflow, Severity::Error, message);
     }
     if let Some((index, term)) = last
@@ -104,12 +111,18 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         if vote.0 - current.0 == 1 {
             let reason = "Raft itself can cause this if a heartbeat from the previous leader arrives while the server is \
                  voting";
-            add(FindingId::VoteTermAboveCurrent, Severity::Warning, format!("{message}. {reason}"));
+            add(
+                FindingId::VoteTermAboveCurrent,
+                Severity::Warning,
+                format!("{message}. {reason}"),
+            );
         } else {
             add(
                 FindingId::VoteTermAboveCurrent,
                 Severity::Error,
-                format!("{message}, so the stored term is older than the last election in which the server voted"),
+                format!(
+                    "{message}, so the stored term is older than the last election in which the server voted"
+                ),
             );
         }
     }
@@ -132,8 +145,10 @@ pub fn check_stable(stable: &StableState, last: Option<(Index, Term)>) -> Vec<Fi
         _ => {}
     }
     if !stable.other.is_empty() {
-        let message =
-            format!("the stable store has {} unknown key(s), which Raft 1.8.0 and earlier ignore", stable.other.len());
+        let message = format!(
+            "the stable store has {} unknown key(s), which Raft 1.8.0 and earlier ignore",
+            stable.other.len()
+        );
         add(FindingId::StableKeyUnknown, Severity::Note, message);
     }
     findings
@@ -146,16 +161,26 @@ mod tests {
     #[test]
     fn terms_are_8_bytes_big_endian_and_nothing_else() {
         let mut stable = StableState::default();
-        stable.insert(b"CurrentTerm", &[0, 0, 0, 0, 0, 0, 1, 2]).unwrap();
+        stable
+            .insert(b"CurrentTerm", &[0, 0, 0, 0, 0, 0, 1, 2])
+            .unwrap();
         assert_eq!(stable.term(), Term(258));
         let short = stable.insert(b"LastVoteTerm", &[1; 7]);
-        assert_eq!(short, Err(Error::StableLen { key: "LastVoteTerm", len: 7 }));
+        assert_eq!(
+            short,
+            Err(Error::StableLen {
+                key: "LastVoteTerm",
+                len: 7
+            })
+        );
     }
 
     #[test]
     fn a_vote_needs_both_keys() {
         let mut stable = StableState::default();
-        stable.insert(b"LastVoteTerm", &4_u64.to_be_bytes()).unwrap();
+        stable
+            .insert(b"LastVoteTerm", &4_u64.to_be_bytes())
+            .unwrap();
         assert_eq!(stable.vote(), None);
         stable.insert(b"LastVoteCand", b"10.0.0.5:50050").unwrap();
         assert_eq!(stable.vote(), Some((Term(4), "10.0.0.5:50050".to_owned())));
@@ -163,15 +188,25 @@ mod tests {
 
     #[test]
     fn a_term_without_room_for_the_next_is_an_error() {
-        let stable = |term| StableState { current_term: Some(Term(term)), ..StableState::default() };
-        let found = |term| check_stable(&stable(term), None).iter().any(|finding| finding.id == "RAFT-018");
+        let stable = |term| StableState {
+            current_term: Some(Term(term)),
+            ..StableState::default()
+        };
+        let found = |term| {
+            check_stable(&stable(term), None)
+                .iter()
+                .any(|finding| finding.id == "RAFT-018")
+        };
         assert!(!found(LAST_NUMBER) && found(LAST_NUMBER + 1));
     }
 
     #[test]
     fn each_way_to_break_the_stable_keys_has_its_finding() {
         let ids = |stable: &StableState| {
-            check_stable(stable, Some((Index(9), Term(5)))).iter().map(|f| (f.id, f.severity)).collect::<Vec<_>>()
+            check_stable(stable, Some((Index(9), Term(5))))
+                .iter()
+                .map(|f| (f.id, f.severity))
+                .collect::<Vec<_>>()
         };
         let sound = StableState {
             current_term: Some(Term(5)),
@@ -180,10 +215,30 @@ mod tests {
             other: Vec::new(),
         };
         assert_eq!(ids(&sound), []);
-        assert_eq!(ids(&StableState { last_vote_cand: None, ..sound.clone() }), [("RAFT-013", Severity::Note)]);
-        assert_eq!(ids(&StableState { last_vote_term: None, ..sound.clone() }), [("RAFT-013", Severity::Warning)]);
-        let voted = |term| ids(&StableState { last_vote_term: Some(Term(term)), ..sound.clone() });
-        assert_eq!([voted(6), voted(7)], [Severity::Warning, Severity::Error].map(|it| vec![("RAFT-012", it)]));
+        assert_eq!(
+            ids(&StableState {
+                last_vote_cand: None,
+                ..sound.clone()
+            }),
+            [("RAFT-013", Severity::Note)]
+        );
+        assert_eq!(
+            ids(&StableState {
+                last_vote_term: None,
+                ..sound.clone()
+            }),
+            [("RAFT-013", Severity::Warning)]
+        );
+        let voted = |term| {
+            ids(&StableState {
+                last_vote_term: Some(Term(term)),
+                ..sound.clone()
+            })
+        };
+        assert_eq!(
+            [voted(6), voted(7)],
+            [Severity::Warning, Severity::Error].map(|it| vec![("RAFT-012", it)])
+        );
         assert_eq!(
             ids(&StableState {
                 current_term: Some(Term(4)),
@@ -193,6 +248,12 @@ mod tests {
             }),
             [("RAFT-011", Severity::Error)]
         );
-        assert_eq!(ids(&StableState { other: vec![(vec![1], vec![2])], ..sound }), [("RAFT-014", Severity::Note)]);
+        assert_eq!(
+            ids(&StableState {
+                other: vec![(vec![1], vec![2])],
+                ..sound
+            }),
+            [("RAFT-014", Severity::Note)]
+        );
     }
 }

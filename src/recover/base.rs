@@ -35,23 +35,45 @@ impl<'a> Base<'a> {
     /// not put in place everywhere, so that they went on without it.
     pub(super) fn sound(&self, inputs: &'a [Input]) -> Option<Base<'a>> {
         let is_sound = |input: &Input| {
-            let Facts { damage, history, set_back, .. } = &input.facts;
+            let Facts {
+                damage,
+                history,
+                set_back,
+                ..
+            } = &input.facts;
             damage.is_empty() && set_back.is_none() && *history == History::Ran
         };
-        if is_sound(self.input) { None } else { Base::highest(inputs, is_sound) }
+        if is_sound(self.input) {
+            None
+        } else {
+            Base::highest(inputs, is_sound)
+        }
     }
 
     /// Whether `other` went on after this was recovered.
     pub(super) fn was_left_behind(&self, other: &Base<'_>) -> bool {
-        let planned = self.input.facts.snapshot.filter(|_| self.input.facts.history == History::Recovered);
-        planned.is_some_and(|planned| is_beyond((other.index, other.term), (planned.index, planned.term)))
+        let planned = self
+            .input
+            .facts
+            .snapshot
+            .filter(|_| self.input.facts.history == History::Recovered);
+        planned.is_some_and(|planned| {
+            is_beyond((other.index, other.term), (planned.index, planned.term))
+        })
     }
 
     fn highest(inputs: &'a [Input], is_candidate: impl Fn(&Input) -> bool) -> Option<Base<'a>> {
-        let candidates = inputs.iter().filter(|input| is_candidate(input)).filter_map(|input| {
-            let last = input.facts.last?;
-            Some(Base { input, term: last.term, index: last.index })
-        });
+        let candidates = inputs
+            .iter()
+            .filter(|input| is_candidate(input))
+            .filter_map(|input| {
+                let last = input.facts.last?;
+                Some(Base {
+                    input,
+                    term: last.term,
+                    index: last.index,
+                })
+            });
         candidates.max_by_key(Base::rank)
     }
 
@@ -63,9 +85,18 @@ impl<'a> Base<'a> {
     /// Between equal ones: sound before damaged, a directory before a backup, a voter before a nonvoter, then the first id.
     fn rank(&self) -> (Term, Index, bool, bool, bool, Reverse<&'a str>) {
         let Input { origin, facts, .. } = self.input;
-        let known = self.configuration().and_then(|at| at.configuration.server(&facts.id));
+        let known = self
+            .configuration()
+            .and_then(|at| at.configuration.server(&facts.id));
         let votes = known.is_some_and(|server| server.suffrage == Suffrage::Voter);
-        (self.term, self.index, facts.damage.is_empty(), *origin != Origin::Backup, votes, Reverse(&facts.id))
+        (
+            self.term,
+            self.index,
+            facts.damage.is_empty(),
+            *origin != Origin::Backup,
+            votes,
+            Reverse(&facts.id),
+        )
     }
 }
 
@@ -82,15 +113,32 @@ const INDEX_DISTANCE: u64 = 16;
 pub(super) fn above_everything(inputs: &[Input], base: &Base<'_>) -> Result<(Index, Term), Error> {
     let facts = || inputs.iter().map(|input| &input.facts);
     let too_high = |number: u64| number >= LAST_NUMBER - 2 * TERM_DISTANCE;
-    if let Some(high) = facts().find(|it| too_high(it.highest_index.0) || too_high(it.highest_term.0)) {
+    if let Some(high) =
+        facts().find(|it| too_high(it.highest_index.0) || too_high(it.highest_term.0))
+    {
         let (index, term) = (high.highest_index, high.highest_term);
-        return Err(Error::NoRoom { id: high.id.clone(), index, term });
+        return Err(Error::NoRoom {
+            id: high.id.clone(),
+            index,
+            term,
+        });
     }
     let members = base.input.facts.members().unwrap_or_default();
-    let are_all_here = members.servers.iter().all(|server| facts().any(|it| it.id == server.id));
+    let are_all_here = members
+        .servers
+        .iter()
+        .all(|server| facts().any(|it| it.id == server.id));
     let distance = if are_all_here { 1 } else { INDEX_DISTANCE };
-    let index = facts().map(|it| it.highest_index.0).max().unwrap_or_default() + distance;
-    let term = facts().map(|it| it.highest_term.0).max().unwrap_or_default() + TERM_DISTANCE;
+    let index = facts()
+        .map(|it| it.highest_index.0)
+        .max()
+        .unwrap_or_default()
+        + distance;
+    let term = facts()
+        .map(|it| it.highest_term.0)
+        .max()
+        .unwrap_or_default()
+        + TERM_DISTANCE;
     Ok((Index(index), Term(term)))
 }
 
@@ -98,7 +146,13 @@ pub(super) fn above_everything(inputs: &[Input], base: &Base<'_>) -> Result<(Ind
 pub(super) fn ranked(mut inputs: Vec<Input>) -> Vec<Input> {
     inputs.sort_by_cached_key(|input| {
         let rank = Reverse(input.facts.rank());
-        (rank, input.facts.id.clone(), input.origin as u8, input.is_origin_unknown, input.path.clone())
+        (
+            rank,
+            input.facts.id.clone(),
+            input.origin as u8,
+            input.is_origin_unknown,
+            input.path.clone(),
+        )
     });
     inputs.dedup_by(|a, b| a.origin == b.origin && a.facts.describes_same_state(&b.facts));
     inputs

@@ -23,11 +23,17 @@ impl BackupChecksums {
     /// Reads server directories. Those that are part of a backup are also checked against its manifest.
     pub(super) fn read_servers(&mut self, servers: &Servers) -> Result<Vec<Input>, Error> {
         let mut inputs = Input::read_all(servers)?;
-        for input in inputs.iter_mut().filter(|input| input.origin == Origin::Backup) {
+        for input in inputs
+            .iter_mut()
+            .filter(|input| input.origin == Origin::Backup)
+        {
             for location in real_locations(&StateDir::new(&input.path)) {
                 let id = location.file_name().unwrap_or_default().to_string_lossy();
                 let findings = self.findings(parent(&location))?;
-                input.facts.damage.splice(0..0, backup_damage(findings, &id));
+                input
+                    .facts
+                    .damage
+                    .splice(0..0, backup_damage(findings, &id));
             }
         }
         Ok(inputs)
@@ -38,7 +44,9 @@ impl BackupChecksums {
         let findings = match self.findings_by_backup.entry(root.to_owned()) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => unknown.insert(match Backup::open(root) {
-                Ok(backup) if !backup.by_go_tool() => Content::read(&backup, "recover", &())?.findings,
+                Ok(backup) if !backup.by_go_tool() => {
+                    Content::read(&backup, "recover", &())?.findings
+                }
                 _ => Vec::new(),
             }),
         };
@@ -51,7 +59,10 @@ pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
     findings
         .iter()
         .filter(|finding| concerns(finding, id))
-        .map(|finding| Damage { id: finding.id.to_owned(), message: format!("{}: {}", finding.place, finding.message) })
+        .map(|finding| Damage {
+            id: finding.id.to_owned(),
+            message: format!("{}: {}", finding.place, finding.message),
+        })
         .collect()
 }
 
@@ -59,8 +70,13 @@ pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
 /// include a file that the manifest does not list, or the manifest is changed.
 fn concerns(finding: &Finding, id: &str) -> bool {
     let file = finding.place.file.as_deref().unwrap_or_default();
-    match file.strip_prefix(id).and_then(|rest| rest.strip_prefix('/')) {
-        Some(inside) => finding.severity == Severity::Error || Path::new(inside).starts_with(SNAPSHOTS_DIR),
+    match file
+        .strip_prefix(id)
+        .and_then(|rest| rest.strip_prefix('/'))
+    {
+        Some(inside) => {
+            finding.severity == Severity::Error || Path::new(inside).starts_with(SNAPSHOTS_DIR)
+        }
         None => finding.is(FindingId::BackupSumsMismatch) && finding.severity == Severity::Error,
     }
 }

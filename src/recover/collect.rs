@@ -51,7 +51,10 @@ pub fn collect(path: &Path) -> Result<CollectedFile, Error> {
         format: CollectedFile::FORMAT.to_owned(),
         format_version: CollectedFile::VERSION,
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-        servers: inputs.into_iter().map(CollectedServer::from_input).collect::<Result<_, Error>>()?,
+        servers: inputs
+            .into_iter()
+            .map(CollectedServer::from_input)
+            .collect::<Result<_, Error>>()?,
     })
 }
 
@@ -62,13 +65,26 @@ impl CollectedServer {
         if input.facts.last_head.is_some() {
             last_head_ssz = input.head(WhichHead::Last)?.map(hex::encode_prefixed);
         }
-        Ok(CollectedServer { origin: Some(input.origin), facts: input.facts, head_ssz, last_head_ssz })
+        Ok(CollectedServer {
+            origin: Some(input.origin),
+            facts: input.facts,
+            head_ssz,
+            last_head_ssz,
+        })
     }
 
     /// Converts the facts to an input of a plan. `path` is the file that held them.
     fn into_input(self, path: &Path) -> Result<Input, FormatError> {
-        let highest = self.head_ssz.map(hex::decode).transpose().map_err(FormatError::Block)?;
-        let last = self.last_head_ssz.map(hex::decode).transpose().map_err(FormatError::Block)?;
+        let highest = self
+            .head_ssz
+            .map(hex::decode)
+            .transpose()
+            .map_err(FormatError::Block)?;
+        let last = self
+            .last_head_ssz
+            .map(hex::decode)
+            .transpose()
+            .map_err(FormatError::Block)?;
         let (origin, is_origin_unknown) = match self.origin {
             Some(Origin::Backup) => (Origin::Backup, false),
             Some(Origin::Directory) => (Origin::Collected, false),
@@ -96,13 +112,20 @@ impl CollectedFile {
     /// # Errors
     /// Fails if it is something else, or a later release wrote it.
     pub fn decode(bytes: &[u8]) -> Result<CollectedFile, FormatError> {
-        let (text, other) = (decode_text(bytes)?, FormatError::Format { expected: CollectedFile::FORMAT });
+        let (text, other) = (
+            decode_text(bytes)?,
+            FormatError::Format {
+                expected: CollectedFile::FORMAT,
+            },
+        );
         if !text.contains(CollectedFile::FORMAT) {
             return Err(other);
         }
         check_version(text.as_bytes(), CollectedFile::VERSION)?;
         let file: CollectedFile = serde_json::from_str(&text).map_err(FormatError::of_json)?;
-        Some(file).filter(|file| file.format == CollectedFile::FORMAT).ok_or(other)
+        Some(file)
+            .filter(|file| file.format == CollectedFile::FORMAT)
+            .ok_or(other)
     }
 
     /// Encodes it, for people to read too.
@@ -114,7 +137,15 @@ impl CollectedFile {
 
     /// The servers as inputs of a plan; `path` is the file.
     pub(super) fn inputs(self, path: &Path) -> Result<Vec<Input>, Error> {
-        let inputs = self.servers.into_iter().map(|server| server.into_input(path));
-        inputs.collect::<Result<_, _>>().map_err(|cause| Error::Format { path: path.to_owned(), cause })
+        let inputs = self
+            .servers
+            .into_iter()
+            .map(|server| server.into_input(path));
+        inputs
+            .collect::<Result<_, _>>()
+            .map_err(|cause| Error::Format {
+                path: path.to_owned(),
+                cause,
+            })
     }
 }

@@ -46,8 +46,15 @@ pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
 
 /// Whether a server has entries that the plan wasn't made from, though it may have seen the server.
 fn is_newer(plan: &PlanFile, node: &Node) -> bool {
-    let of_it = plan.inputs.iter().filter(|input| input.facts.id == node.id).filter_map(|input| input.facts.last);
-    let seen = of_it.map(|last| (last.term, last.index)).chain([(plan.base.term, plan.base.index)]).max();
+    let of_it = plan
+        .inputs
+        .iter()
+        .filter(|input| input.facts.id == node.id)
+        .filter_map(|input| input.facts.last);
+    let seen = of_it
+        .map(|last| (last.term, last.index))
+        .chain([(plan.base.term, plan.base.index)])
+        .max();
     let (index, term) = node.last();
     // Of what went on from the plan, a part can be missing.
     Some((term, index)) > seen && term < plan.term
@@ -56,7 +63,10 @@ fn is_newer(plan: &PlanFile, node: &Node) -> bool {
 /// Whether it is the state of a server of the plan, in a directory with another name.
 fn is_of_another_name(plan: &PlanFile, node: &Node) -> Result<bool, Error> {
     for server in &plan.servers {
-        let node = Node { id: server.id.clone(), ..node.clone() };
+        let node = Node {
+            id: server.id.clone(),
+            ..node.clone()
+        };
         if !matches!(applied_state(plan, &node)?, AppliedState::Other(_)) {
             return Ok(true);
         }

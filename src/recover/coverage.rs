@@ -49,7 +49,10 @@ impl Coverage {
         for voter in members.voters() {
             match voter_exclusion(&voter.id, base, inputs) {
                 None => counted.push(voter.id.clone()),
-                Some(exclusion) => uncounted.push(Uncounted { id: voter.id.clone(), reason: exclusion.to_string() }),
+                Some(exclusion) => uncounted.push(Uncounted {
+                    id: voter.id.clone(),
+                    reason: exclusion.to_string(),
+                }),
             }
         }
         let voter_count = members.voters().count();
@@ -72,7 +75,9 @@ impl Coverage {
         let mut unconfirmed = Vec::new();
         for id in &self.counted {
             let is_confirmed = inputs.iter().any(|input| {
-                input.facts.id == *id && !input.is_origin_unknown && exclusion(input, base, inputs).is_none()
+                input.facts.id == *id
+                    && !input.is_origin_unknown
+                    && exclusion(input, base, inputs).is_none()
             });
             if !is_confirmed {
                 unconfirmed.push(id.as_str());
@@ -85,8 +90,16 @@ impl Coverage {
     }
 
     fn describe(&self, base: &Base<'_>, inputs: &[Input]) -> String {
-        let Coverage { voter_count, quorum, counted, .. } = self;
-        let found = format!("Usable state: {} of {voter_count} voters, {quorum} required.", counted.len());
+        let Coverage {
+            voter_count,
+            quorum,
+            counted,
+            ..
+        } = self;
+        let found = format!(
+            "Usable state: {} of {voter_count} voters, {quorum} required.",
+            counted.len()
+        );
         if self.covered {
             let unconfirmed = self.unconfirmed_voters(base, inputs).join(", ");
             if unconfirmed.is_empty() {
@@ -126,14 +139,20 @@ pub(super) enum Exclusion {
     Generated,
     #[error("the state is freshly recovered, but server {source_id} has been used")]
     RecoveredButUnused { source_id: String },
-    #[error("server {source_id} has been recovered, and this server may have run on older state since")]
+    #[error(
+        "server {source_id} has been recovered, and this server may have run on older state since"
+    )]
     NotRecovered { source_id: String },
     #[error("the state was rolled back: {evidence}")]
     RolledBack { evidence: String },
     #[error(
         "the state was rolled back: server {voter} voted for this server in term {term}, but its term is {own_term}"
     )]
-    LostCandidacy { voter: String, term: Term, own_term: Term },
+    LostCandidacy {
+        voter: String,
+        term: Term,
+        own_term: Term,
+    },
 }
 
 impl Exclusion {
@@ -183,10 +202,16 @@ pub(super) fn exclusion(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Opt
     match (facts.history, source.history) {
         (History::Empty, _) => Some(Exclusion::Empty),
         (History::Generated, _) => Some(Exclusion::Generated),
-        (History::Recovered, History::Ran) => Some(Exclusion::RecoveredButUnused { source_id: source.id.clone() }),
-        (History::Ran, History::Recovered) => Some(Exclusion::NotRecovered { source_id: source.id.clone() }),
+        (History::Recovered, History::Ran) => Some(Exclusion::RecoveredButUnused {
+            source_id: source.id.clone(),
+        }),
+        (History::Ran, History::Recovered) => Some(Exclusion::NotRecovered {
+            source_id: source.id.clone(),
+        }),
         _ => match &facts.set_back {
-            Some(evidence) => Some(Exclusion::RolledBack { evidence: evidence.clone() }),
+            Some(evidence) => Some(Exclusion::RolledBack {
+                evidence: evidence.clone(),
+            }),
             None => lost_candidacy(input, inputs),
         },
     }
@@ -197,5 +222,9 @@ fn lost_candidacy(input: &Input, inputs: &[Input]) -> Option<Exclusion> {
     let proofs: Vec<Proof<'_>> = inputs.iter().map(|input| input.facts.proof()).collect();
     let own = input.facts.proof();
     let (term, voters) = Votes::of(&proofs).forgotten(own.id, own.term)?;
-    Some(Exclusion::LostCandidacy { voter: (*voters.first()?).to_owned(), term, own_term: input.facts.current_term })
+    Some(Exclusion::LostCandidacy {
+        voter: (*voters.first()?).to_owned(),
+        term,
+        own_term: input.facts.current_term,
+    })
 }

@@ -30,11 +30,18 @@ pub fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error
     let head_bytes = file.head.bytes()?;
     let plan = Plan::recovered(&spec, file.index, &head_bytes)?;
     let Some(server) = plan.nodes().find(|planned| planned.server.id == node.id) else {
-        return Ok(AppliedState::Other(Difference::Server { id: node.id.clone() }));
+        return Ok(AppliedState::Other(Difference::Server {
+            id: node.id.clone(),
+        }));
     };
     let snapshot = plan.snapshot().expect("a recovery plan has a snapshot");
     let head = Head::peek(&head_bytes).expect("PlannedHead::bytes has decoded the head");
-    let expected = Expected { plan: &plan, server, snapshot, head };
+    let expected = Expected {
+        plan: &plan,
+        server,
+        snapshot,
+        head,
+    };
 
     let kind = match expected.classify_snapshot(node) {
         Ok(kind) => kind,
@@ -45,7 +52,9 @@ pub fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error
     }
     let log = match LogStart::read(node, file.index, kind) {
         Ok(log) => log,
-        Err(entries::Error::Entry { .. }) => return Ok(AppliedState::Other(Difference::Unreadable)),
+        Err(entries::Error::Entry { .. }) => {
+            return Ok(AppliedState::Other(Difference::Unreadable));
+        }
         Err(error) => return Err(error.into()),
     };
     if kind != SnapshotKind::Later && expected.has_planned_stores(node, &log) {
@@ -81,7 +90,11 @@ struct EntryContent {
 
 impl From<&Log<'_>> for EntryContent {
     fn from(log: &Log<'_>) -> EntryContent {
-        EntryContent { term: log.term, kind: log.kind, data: log.data.as_deref().map(<[u8]>::to_vec) }
+        EntryContent {
+            term: log.term,
+            kind: log.kind,
+            data: log.data.as_deref().map(<[u8]>::to_vec),
+        }
     }
 }
 
@@ -97,7 +110,11 @@ struct LogStart {
 }
 
 impl LogStart {
-    fn read(node: &Node, snapshot_index: Index, kind: SnapshotKind) -> Result<LogStart, entries::Error> {
+    fn read(
+        node: &Node,
+        snapshot_index: Index,
+        kind: SnapshotKind,
+    ) -> Result<LogStart, entries::Error> {
         let mut start = LogStart::default();
         if node.log.count == 0 {
             return Ok(start);
@@ -140,7 +157,9 @@ impl Expected<'_> {
     fn classify_snapshot(&self, node: &Node) -> Result<SnapshotKind, Difference> {
         let planned = &self.snapshot.meta;
         let Some(newest) = node.snapshots.listed.first() else {
-            return Err(Difference::NoSnapshot { expected: planned.id.clone() });
+            return Err(Difference::NoSnapshot {
+                expected: planned.id.clone(),
+            });
         };
         if (newest.index, newest.term) == (planned.index, planned.term) {
             if newest.crc != planned.crc || newest.configuration != planned.configuration {
@@ -152,10 +171,14 @@ impl Expected<'_> {
             return Ok(SnapshotKind::Received);
         }
         // Old state that kept running also reaches higher numbers, but its members predate the plan.
-        let is_later =
-            newest.index > planned.index && newest.term >= planned.term && newest.configuration_index > planned.index;
+        let is_later = newest.index > planned.index
+            && newest.term >= planned.term
+            && newest.configuration_index > planned.index;
         if !is_later {
-            return Err(Difference::Snapshot { expected: planned.id.clone(), found: newest.id.clone() });
+            return Err(Difference::Snapshot {
+                expected: planned.id.clone(),
+                found: newest.id.clone(),
+            });
         }
         if is_recovery_snapshot(newest) {
             return Err(Difference::OtherPlan);
@@ -174,16 +197,29 @@ impl Expected<'_> {
 
     /// Returns whether the newest snapshot's state file holds the planned head, byte for byte.
     fn has_planned_head(&self, node: &Node) -> bool {
-        let Some(newest) = node.snapshots.listed.first() else { return false };
-        let path = StateDir::new(&node.path).snapshots_path().join(&newest.directory).join(STATE_FILE);
+        let Some(newest) = node.snapshots.listed.first() else {
+            return false;
+        };
+        let path = StateDir::new(&node.path)
+            .snapshots_path()
+            .join(&newest.directory)
+            .join(STATE_FILE);
         let planned = self.snapshot.state;
         read_file(&path, planned.len() as u64).is_ok_and(|stored| stored == planned)
     }
 
-    fn check_descent(&self, node: &Node, kind: SnapshotKind, log: &LogStart) -> Result<(), Difference> {
+    fn check_descent(
+        &self,
+        node: &Node,
+        kind: SnapshotKind,
+        log: &LogStart,
+    ) -> Result<(), Difference> {
         let planned_term = self.plan.final_term();
         if node.stable.term() < planned_term {
-            return Err(Difference::Term { expected: planned_term, found: node.stable.term() });
+            return Err(Difference::Term {
+                expected: planned_term,
+                found: node.stable.term(),
+            });
         }
         self.check_vote(node)?;
         self.check_entries(node, kind, log)?;
@@ -200,14 +236,20 @@ impl Expected<'_> {
 
     /// Checks that neither the planned vote nor a vote in the first election names another leader.
     fn check_vote(&self, node: &Node) -> Result<(), Difference> {
-        let Some((term, candidate)) = node.stable.vote() else { return Ok(()) };
+        let Some((term, candidate)) = node.stable.vote() else {
+            return Ok(());
+        };
         let spec = self.plan.spec();
         if candidate == spec.leader().address {
             return Ok(());
         }
         let planned_term = self.plan.final_term();
         // A real vote holds the address as resolved, so an unknown address may be the leader's.
-        let is_other_member = spec.configuration().servers.iter().any(|server| server.address == candidate);
+        let is_other_member = spec
+            .configuration()
+            .servers
+            .iter()
+            .any(|server| server.address == candidate);
         let is_first_election = term.0 == planned_term.0.saturating_add(1);
         if term == planned_term || (is_first_election && is_other_member) {
             return Err(Difference::OtherPlan);
@@ -216,7 +258,12 @@ impl Expected<'_> {
     }
 
     /// Checks the two entries that follow the planned snapshot.
-    fn check_entries(&self, node: &Node, kind: SnapshotKind, log: &LogStart) -> Result<(), Difference> {
+    fn check_entries(
+        &self,
+        node: &Node,
+        kind: SnapshotKind,
+        log: &LogStart,
+    ) -> Result<(), Difference> {
         let last_index = node.log.last.map(|(index, _)| index);
         let first_matches = match (&log.first, kind) {
             (Some(_), _) => log.first == self.planned_entry(0),
@@ -227,19 +274,29 @@ impl Expected<'_> {
             (None, SnapshotKind::Later) => true,
         };
         if !first_matches {
-            return Err(Difference::Log { index: self.index_at(1), term: self.snapshot.meta.term });
+            return Err(Difference::Log {
+                index: self.index_at(1),
+                term: self.snapshot.meta.term,
+            });
         }
         if log.second.is_none() || log.second == self.planned_entry(1) {
             return Ok(());
         }
         // The leader overwrites every other server's second entry with its own.
-        let leaders_entry = EntryContent { term: self.plan.final_term(), kind: LogType::Noop, data: None };
+        let leaders_entry = EntryContent {
+            term: self.plan.final_term(),
+            kind: LogType::Noop,
+            data: None,
+        };
         if log.second != Some(leaders_entry) {
             return Err(Difference::OtherPlan);
         }
         // A log that ends with the leader's entry is also what another plan writes for its own leader.
         let leader_address = &self.plan.spec().leader().address;
-        let voted_for_leader = node.stable.vote().is_some_and(|(_, candidate)| candidate == *leader_address);
+        let voted_for_leader = node
+            .stable
+            .vote()
+            .is_some_and(|(_, candidate)| candidate == *leader_address);
         let ends_here = last_index == Some(self.index_at(2));
         if ends_here && kind == SnapshotKind::Applied && !voted_for_leader {
             return Err(Difference::OtherPlan);
@@ -249,7 +306,10 @@ impl Expected<'_> {
 
     /// Checks what remains of the plan after a later snapshot has replaced the planned one.
     fn check_later_snapshot(&self, node: &Node, log: &LogStart) -> Result<(), Difference> {
-        if log.first_block.is_some_and(|block| !block.sequences_on(&self.head)) {
+        if log
+            .first_block
+            .is_some_and(|block| !block.sequences_on(&self.head))
+        {
             return Err(Difference::OtherPlan);
         }
         if log.first.is_some() {
@@ -257,10 +317,12 @@ impl Expected<'_> {
         }
         // The planned entries are compacted, so the snapshot's members and the head are the only evidence.
         let has_planned_members = node.snapshots.listed.first().is_some_and(|newest| {
-            newest.configuration_index == self.index_at(1) && newest.configuration == self.snapshot.meta.configuration
+            newest.configuration_index == self.index_at(1)
+                && newest.configuration == self.snapshot.meta.configuration
         });
-        let has_reached_head =
-            node.head.is_some_and(|stored| stored.head.number > self.head.number || stored.head.hash == self.head.hash);
+        let has_reached_head = node.head.is_some_and(|stored| {
+            stored.head.number > self.head.number || stored.head.hash == self.head.hash
+        });
         if !has_planned_members || !has_reached_head {
             return Err(Difference::Unproven);
         }

@@ -54,8 +54,14 @@ pub enum Error {
     #[error("the members are unknown, because the source server has no configuration")]
     NoConfiguration,
     /// The stored numbers are too close to 2^64.
-    #[error("server {id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue")]
-    NoRoom { id: String, index: Index, term: Term },
+    #[error(
+        "server {id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue"
+    )]
+    NoRoom {
+        id: String,
+        index: Index,
+        term: Term,
+    },
     /// The plan's index leaves no room.
     #[error(transparent)]
     Plan(#[from] plan::Error),
@@ -69,13 +75,17 @@ pub enum Error {
     #[error("{0}")]
     Members(SpecErrors),
     /// The base's server won't be a voter, and no leader was named.
-    #[error("an initial leader is required, because the source server {base:?} will not be a voter")]
+    #[error(
+        "an initial leader is required, because the source server {base:?} will not be a voter"
+    )]
     NoLeader { base: String },
     /// The base has no block, and none was given.
     #[error("no unsafe head: the source server has stored no block, and none was given")]
     NoHead,
     /// The last block isn't the highest.
-    #[error("the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the highest")]
+    #[error(
+        "the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the highest"
+    )]
     UnclearHead { highest: u64, last: u64 },
     /// A head that is not a block of op-conductor.
     #[error("invalid unsafe head from {from}: {source}")]
@@ -149,7 +159,11 @@ pub enum Inconsistency {
     Head(#[from] EnvelopeError),
     /// The head's bytes are another block than the plan says.
     #[error("expected the unsafe head to be block {number} {hash}, found {found}")]
-    OtherHead { number: u64, hash: String, found: Head },
+    OtherHead {
+        number: u64,
+        hash: String,
+        found: Head,
+    },
     /// The plan's decisions lead to other files than it lists.
     #[error("the file hashes of {id:?} do not match the planned state")]
     Files { id: String },
@@ -163,7 +177,11 @@ pub enum Inconsistency {
 
 impl FormatError {
     pub(super) fn of_json(error: serde_json::Error) -> FormatError {
-        if error.is_eof() { FormatError::CutOff } else { FormatError::Json(error) }
+        if error.is_eof() {
+            FormatError::CutOff
+        } else {
+            FormatError::Json(error)
+        }
     }
 }
 
@@ -212,8 +230,12 @@ impl Error {
             Error::NoLeader { .. } => {
                 "pass --initial-leader ID with a voter that can start. If there is none, make this server the only member with --server-ids ID --nodes HOST:PORT"
             }
-            Error::NoConfiguration => "list all members with --members, or with --server-ids and --nodes",
-            Error::TwoClusters { .. } => "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`",
+            Error::NoConfiguration => {
+                "list all members with --members, or with --server-ids and --nodes"
+            }
+            Error::TwoClusters { .. } => {
+                "pass only the directories of one cluster, as in `recover plan DIR/a DIR/b`"
+            }
             Error::Forgotten { .. } => {
                 "remove the server and re-add it with an empty directory. If it has not run since the plan was created, apply the plan to it with --only ID"
             }

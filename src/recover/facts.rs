@@ -103,7 +103,9 @@ impl History {
 impl Facts {
     /// The members of the latest configuration, when there is one.
     pub fn members(&self) -> Option<Configuration> {
-        self.configuration.as_ref().map(|at| at.configuration.as_ref().clone())
+        self.configuration
+            .as_ref()
+            .map(|at| at.configuration.as_ref().clone())
     }
 
     /// Returns whether both describe the same state. Releases word their messages differently, so those are ignored.
@@ -124,8 +126,14 @@ impl Facts {
 
     /// What the server proves about others.
     pub(super) fn proof(&self) -> Proof<'_> {
-        let vote = self.vote.as_ref().map(|vote| (vote.term, vote.candidate.as_str()));
-        let members = self.configuration.as_ref().map(|at| at.configuration.as_ref());
+        let vote = self
+            .vote
+            .as_ref()
+            .map(|vote| (vote.term, vote.candidate.as_str()));
+        let members = self
+            .configuration
+            .as_ref()
+            .map(|at| at.configuration.as_ref());
         let is_planned = matches!(self.history, History::Recovered | History::Generated);
         Proof::new(&self.id, self.current_term, vote, members, is_planned)
     }
@@ -138,7 +146,11 @@ impl Facts {
 
 impl From<StoredHead> for StoredBlock {
     fn from(stored: StoredHead) -> StoredBlock {
-        StoredBlock { number: stored.head.number, hash: stored.head.hash.to_string(), index: Index(stored.index) }
+        StoredBlock {
+            number: stored.head.number,
+            hash: stored.head.hash.to_string(),
+            index: Index(stored.index),
+        }
     }
 }
 
@@ -165,7 +177,12 @@ impl ContentHash {
         self.bytes(node.stable.last_vote_cand.as_deref());
         for meta in &node.snapshots.listed {
             self.bytes(Some(meta.id.as_bytes()));
-            for number in [meta.index.0, meta.term.0, meta.configuration_index.0, meta.size] {
+            for number in [
+                meta.index.0,
+                meta.term.0,
+                meta.configuration_index.0,
+                meta.size,
+            ] {
                 self.0.update(number.to_be_bytes());
             }
             let mut members = Vec::new();
@@ -177,7 +194,11 @@ impl ContentHash {
     }
 
     fn bytes(&mut self, bytes: Option<&[u8]>) {
-        self.0.update(bytes.map_or(u64::MAX, |bytes| bytes.len() as u64).to_be_bytes());
+        self.0.update(
+            bytes
+                .map_or(u64::MAX, |bytes| bytes.len() as u64)
+                .to_be_bytes(),
+        );
         self.0.update(bytes.unwrap_or_default());
     }
 }

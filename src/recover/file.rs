@@ -142,7 +142,12 @@ impl PlannedHead {
         Envelope::decode(&bytes).map_err(Inconsistency::from)?;
         let found = Head::peek(&bytes).map_err(|error| Inconsistency::Head(error.into()))?;
         if (found.number, found.hash.to_string()) != (self.number, self.hash.clone()) {
-            return Err(Inconsistency::OtherHead { number: self.number, hash: self.hash.clone(), found }.into());
+            return Err(Inconsistency::OtherHead {
+                number: self.number,
+                hash: self.hash.clone(),
+                found,
+            }
+            .into());
         }
         Ok(bytes)
     }
@@ -163,7 +168,9 @@ impl PlanFile {
     pub fn decode(bytes: &[u8]) -> Result<PlanFile, FormatError> {
         let text = decode_text(bytes)?;
         if !PlanFile::is_one(text.as_bytes()) {
-            return Err(FormatError::Format { expected: PlanFile::FORMAT });
+            return Err(FormatError::Format {
+                expected: PlanFile::FORMAT,
+            });
         }
         check_version(text.as_bytes(), PlanFile::VERSION)?;
         serde_json::from_str(&text).map_err(FormatError::of_json)
@@ -177,7 +184,9 @@ impl PlanFile {
         }
         match serde_json::from_slice::<Format>(bytes) {
             Ok(it) => it.format == PlanFile::FORMAT,
-            Err(error) => error.is_eof() && String::from_utf8_lossy(bytes).contains(PlanFile::FORMAT),
+            Err(error) => {
+                error.is_eof() && String::from_utf8_lossy(bytes).contains(PlanFile::FORMAT)
+            }
         }
     }
 
@@ -190,13 +199,18 @@ impl PlanFile {
 
     /// The cluster that is planned, checked as if it were new.
     pub fn cluster(&self) -> Result<ClusterSpec, Error> {
-        let members = Configuration { servers: self.members.clone() };
+        let members = Configuration {
+            servers: self.members.clone(),
+        };
         ClusterSpec::from_members(&members, &self.leader, self.term).map_err(Error::Members)
     }
 
     /// Ids of its servers.
     pub fn ids(&self) -> Vec<String> {
-        self.members.iter().map(|server| server.id.clone()).collect()
+        self.members
+            .iter()
+            .map(|server| server.id.clone())
+            .collect()
     }
 
     /// Checks that this release would write exactly the files that the plan lists.
@@ -205,15 +219,25 @@ impl PlanFile {
     pub(super) fn check(&self, plan: &Plan<'_>) -> Result<(), Error> {
         let rebuilt = planned_servers(plan)?;
         for (stored, rebuilt) in self.servers.iter().zip(&rebuilt) {
-            if stored.id != rebuilt.id || stored.role != rebuilt.role || stored.files != rebuilt.files {
-                return Err(Inconsistency::Files { id: stored.id.clone() }.into());
+            if stored.id != rebuilt.id
+                || stored.role != rebuilt.role
+                || stored.files != rebuilt.files
+            {
+                return Err(Inconsistency::Files {
+                    id: stored.id.clone(),
+                }
+                .into());
             }
         }
         if self.servers.len() != rebuilt.len() {
             return Err(Inconsistency::Servers.into());
         }
         if self.page_size != PlanFile::PAGE_SIZE {
-            return Err(Inconsistency::PageSize { expected: PlanFile::PAGE_SIZE, found: self.page_size }.into());
+            return Err(Inconsistency::PageSize {
+                expected: PlanFile::PAGE_SIZE,
+                found: self.page_size,
+            }
+            .into());
         }
         Ok(())
     }
@@ -221,7 +245,9 @@ impl PlanFile {
 
 /// Each server of a plan as the file says it.
 pub(super) fn planned_servers(plan: &Plan<'_>) -> Result<Vec<PlannedServer>, Error> {
-    plan.nodes().map(|node| planned_server(plan, &node)).collect()
+    plan.nodes()
+        .map(|node| planned_server(plan, &node))
+        .collect()
 }
 
 fn planned_server(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<PlannedServer, Error> {
@@ -231,19 +257,43 @@ fn planned_server(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<PlannedServer,
         Role::Nonvoter => "nonvoter",
     };
     let entry = |log: &Log<'_>| format!("{}/{} {}", log.index, log.term, log.kind);
-    let files = server_files(plan, node)?.into_iter().map(|(path, bytes)| (path, sha256(bytes))).collect();
-    let (id, entries) = (node.server.id.clone(), node.entries.iter().map(entry).collect());
-    Ok(PlannedServer { id, role: role.to_owned(), entries, files })
+    let files = server_files(plan, node)?
+        .into_iter()
+        .map(|(path, bytes)| (path, sha256(bytes)))
+        .collect();
+    let (id, entries) = (
+        node.server.id.clone(),
+        node.entries.iter().map(entry).collect(),
+    );
+    Ok(PlannedServer {
+        id,
+        role: role.to_owned(),
+        entries,
+        files,
+    })
 }
 
 /// The files of a server, by their path in its directory.
-pub(super) fn server_files(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<Vec<(String, Vec<u8>)>, Error> {
-    let fail = |source| Error::Bolt { id: node.server.id.clone(), source };
+pub(super) fn server_files(
+    plan: &Plan<'_>,
+    node: &NodePlan<'_>,
+) -> Result<Vec<(String, Vec<u8>)>, Error> {
+    let fail = |source| Error::Bolt {
+        id: node.server.id.clone(),
+        source,
+    };
     let stores = node.files(PlanFile::PAGE_SIZE).map_err(fail)?;
-    let mut files = vec![(LOG_FILE.to_owned(), stores.log), (STABLE_FILE.to_owned(), stores.stable)];
+    let mut files = vec![
+        (LOG_FILE.to_owned(), stores.log),
+        (STABLE_FILE.to_owned(), stores.stable),
+    ];
     if let Some(snapshot) = plan.snapshot() {
         let directory = format!("{SNAPSHOTS_DIR}/{}", snapshot.meta.directory);
-        files.extend(snapshot.files().map(|(name, bytes)| (format!("{directory}/{name}"), bytes)));
+        files.extend(
+            snapshot
+                .files()
+                .map(|(name, bytes)| (format!("{directory}/{name}"), bytes)),
+        );
     }
     Ok(files)
 }

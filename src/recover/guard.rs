@@ -25,7 +25,11 @@ pub const GUARDS: [&str; 9] = [
 
 /// Returns the ids that output may suggest overriding. The check for a running server is never among them.
 pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
-    refused_by.iter().copied().filter(|id| *id != FindingId::RecoveryServerRunning.code()).collect()
+    refused_by
+        .iter()
+        .copied()
+        .filter(|id| *id != FindingId::RecoveryServerRunning.code())
+        .collect()
 }
 
 /// Refuses a plan whose inputs are not a quorum, because committed entries may be lost.
@@ -33,11 +37,25 @@ pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> 
     if coverage.covered {
         return None;
     }
-    let uncounted: Vec<&str> = coverage.uncounted.iter().map(|voter| voter.id.as_str()).collect();
-    let voters = if uncounted.is_empty() { "other servers".to_owned() } else { uncounted.join(", ") };
+    let uncounted: Vec<&str> = coverage
+        .uncounted
+        .iter()
+        .map(|voter| voter.id.as_str())
+        .collect();
+    let voters = if uncounted.is_empty() {
+        "other servers".to_owned()
+    } else {
+        uncounted.join(", ")
+    };
     let message = match &base.input.facts.head {
-        Some(head) => format!("blocks after {} may have been committed by {voters}", head.number),
-        None => format!("entries after index {} may have been committed by {voters}", base.index),
+        Some(head) => format!(
+            "blocks after {} may have been committed by {voters}",
+            head.number
+        ),
+        None => format!(
+            "entries after index {} may have been committed by {voters}",
+            base.index
+        ),
     };
     let hint = if base.input.facts.history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
@@ -48,7 +66,12 @@ pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> 
 }
 
 /// Refuses a plan that keeps addresses which lost servers know. Raft does not authenticate the sender of entries.
-pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
+pub(super) fn reachable(
+    coverage: &Coverage,
+    base: &Base<'_>,
+    inputs: &[Input],
+    spec: &ClusterSpec,
+) -> Option<Finding> {
     if coverage.covered {
         return None;
     }
@@ -56,10 +79,18 @@ pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], 
     let mut kept_addresses = Vec::new();
     let before = base.input.facts.members().unwrap_or_default();
     for server in &before.servers {
-        if !inputs.iter().any(|input| input.facts.id == server.id && input.origin != Origin::Backup) {
+        if !inputs
+            .iter()
+            .any(|input| input.facts.id == server.id && input.origin != Origin::Backup)
+        {
             lost.push(server.id.as_str());
         }
-        if spec.configuration().servers.iter().any(|member| member.address == server.address) {
+        if spec
+            .configuration()
+            .servers
+            .iter()
+            .any(|member| member.address == server.address)
+        {
             kept_addresses.push(server.address.as_str());
         }
     }
@@ -71,8 +102,7 @@ pub(super) fn reachable(coverage: &Coverage, base: &Base<'_>, inputs: &[Input], 
         lost.join(", "),
         kept_addresses.join(", ")
     );
-    let hint =
-        "wipe or isolate the lost servers, or give every member a new address that the lost servers cannot reach";
+    let hint = "wipe or isolate the lost servers, or give every member a new address that the lost servers cannot reach";
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
@@ -82,7 +112,10 @@ pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Find
     if has_input(inputs, leader) {
         return None;
     }
-    let survivor = spec.configuration().voters().find(|voter| has_input(inputs, &voter.id))?;
+    let survivor = spec
+        .configuration()
+        .voters()
+        .find(|voter| has_input(inputs, &voter.id))?;
     let message = format!(
         "no state was found for the initial leader {leader}. If that server cannot start, no leader can be elected"
     );
@@ -106,7 +139,11 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
             "pass {}=HOST:PORT with an address that all other members can reach",
             flag_with_value("--set", &server.id)
         );
-        findings.push(Finding::warning(FindingId::MemberUnreachable, message).in_node(&server.id).hint(hint));
+        findings.push(
+            Finding::warning(FindingId::MemberUnreachable, message)
+                .in_node(&server.id)
+                .hint(hint),
+        );
     }
     findings
 }
@@ -123,15 +160,27 @@ pub(super) fn replay_start(base: &Base<'_>, head: &Head) -> Option<Index> {
 }
 
 /// Warns if the quorum depends on facts that may have been collected from a backup.
-pub(super) fn unknown_origin(coverage: &Coverage, base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
+pub(super) fn unknown_origin(
+    coverage: &Coverage,
+    base: &Base<'_>,
+    inputs: &[Input],
+) -> Vec<Finding> {
     let message = "this server's `recover collect` file was written by a release that did not record whether the state came from a backup";
     let hint = "run `recover collect` again with this release, on the server's own directory";
     let finding = Finding::warning(FindingId::RecoveryFactsOriginUnknown, message).hint(hint);
-    coverage.unconfirmed_voters(base, inputs).into_iter().map(|id| finding.clone().in_node(id)).collect()
+    coverage
+        .unconfirmed_voters(base, inputs)
+        .into_iter()
+        .map(|id| finding.clone().in_node(id))
+        .collect()
 }
 
 /// Refuses a head below the source's head, and warns about a different block at the same height.
-pub(super) fn lower_head(base: &Base<'_>, head: &Head, replay_from: Option<Index>) -> Option<Finding> {
+pub(super) fn lower_head(
+    base: &Base<'_>,
+    head: &Head,
+    replay_from: Option<Index>,
+) -> Option<Finding> {
     const ID: FindingId = FindingId::RecoveryChangesHead;
     const ROLL_BACK: &str = "first roll back every execution client to the planned block or its parent. To keep the source server's head, do not pass another head";
     let stored = base.input.facts.head.as_ref()?;
@@ -140,21 +189,33 @@ pub(super) fn lower_head(base: &Base<'_>, head: &Head, replay_from: Option<Index
         return None;
     }
     if number == stored.number {
-        let message = format!("the planned block {number} is {}, but the source server has {}", head.hash, stored.hash);
+        let message = format!(
+            "the planned block {number} is {}, but the source server has {}",
+            head.hash, stored.hash
+        );
         return Some(Finding::warning(ID, message).hint(ROLL_BACK));
     }
 
-    let rollback = format!("the unsafe head would be rolled back from block {} to {number}", stored.number);
+    let rollback = format!(
+        "the unsafe head would be rolled back from block {} to {number}",
+        stored.number
+    );
     if let Some(index) = replay_from {
-        let message = format!("{rollback}, although the log has the missing blocks from index {index}");
+        let message =
+            format!("{rollback}, although the log has the missing blocks from index {index}");
         let hint = format!(
             "replay the blocks: read each with `log {index} --payload` and so on, and send it to every op-node with admin_postUnsafePayload. op-conductor sends the last block itself"
         );
         return Some(Finding::error(ID, message).hint(hint));
     }
-    if let Some((index, other)) = base.input.block(|block| block.number == number && block.hash != head.hash) {
-        let message =
-            format!("{rollback} on another fork: block {number} at index {index} is {}, not {}", other.hash, head.hash);
+    if let Some((index, other)) = base
+        .input
+        .block(|block| block.number == number && block.hash != head.hash)
+    {
+        let message = format!(
+            "{rollback} on another fork: block {number} at index {index} is {}, not {}",
+            other.hash, head.hash
+        );
         let hint = "execution clients on that fork cannot reach the stored head. If that fork is canonical, such as after a reorg, allow this check to discard the stored blocks";
         return Some(Finding::error(ID, message).hint(hint));
     }
@@ -186,18 +247,25 @@ pub(super) fn foreign_input(base: &Base<'_>, input: &Input) -> Finding {
         base.input.facts.id
     );
     let hint = "remove inputs of other clusters. Allow this check only if all addresses have changed and the source server has the new ones";
-    Finding::error(FindingId::RecoveryForeignInput, message).hint(hint).in_node(&input.facts.id)
+    Finding::error(FindingId::RecoveryForeignInput, message)
+        .hint(hint)
+        .in_node(&input.facts.id)
 }
 
 /// Refuses inputs that may have lost entries or votes which their servers had acknowledged.
 pub(super) fn rolled_back(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    if !inputs.iter().any(|input| matches!(input.facts.history, History::Ran | History::Recovered)) {
+    if !inputs
+        .iter()
+        .any(|input| matches!(input.facts.history, History::Ran | History::Recovered))
+    {
         return findings;
     }
     for input in inputs {
         if let Some(exclusion) = exclusion(input, base, inputs).filter(Exclusion::is_rollback) {
-            let message = format!("this server may have lost entries that it acknowledged, because {exclusion}");
+            let message = format!(
+                "this server may have lost entries that it acknowledged, because {exclusion}"
+            );
             let hint = "plan without this server. If it has not run since its state was replaced, you can instead undo that with `restore .replaced-<time>`";
             let finding = Finding::error(FindingId::RecoveryInputRolledBack, message).hint(hint);
             findings.push(finding.in_node(&input.facts.id));
@@ -211,15 +279,20 @@ pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
     const ID: FindingId = FindingId::RecoverySourceCorrupt;
     let mut findings = Vec::new();
     for input in inputs {
-        let Some(first) = input.facts.damage.first() else { continue };
+        let Some(first) = input.facts.damage.first() else {
+            continue;
+        };
         let cause = format!("{} ({})", first.message, first.id);
         let finding = if std::ptr::eq(input, base.input) {
             Finding::error(ID, format!("the source server is corrupt, and may have had newer blocks: {cause}")).hint(
                 "if the other inputs are a quorum, or another backup exists, plan without this input. Otherwise pass --execution-rpc URL",
             )
         } else {
-            Finding::warning(ID, format!("the state is corrupt, and may have had newer entries: {cause}"))
-                .hint("no action is needed if the other inputs are a quorum")
+            Finding::warning(
+                ID,
+                format!("the state is corrupt, and may have had newer entries: {cause}"),
+            )
+            .hint("no action is needed if the other inputs are a quorum")
         };
         findings.push(finding.in_node(&input.facts.id));
     }
@@ -228,9 +301,12 @@ pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
 
 /// Refuses a stored head whose content does not match its block hash.
 pub(super) fn wrong_hash(base: &Base<'_>, error: &EnvelopeError) -> Finding {
-    Finding::error(FindingId::RecoverySourceCorrupt, format!("the stored unsafe head is corrupt: {error}"))
-        .hint("pass --execution-rpc URL to continue from an execution client's latest block")
-        .in_node(&base.input.facts.id)
+    Finding::error(
+        FindingId::RecoverySourceCorrupt,
+        format!("the stored unsafe head is corrupt: {error}"),
+    )
+    .hint("pass --execution-rpc URL to continue from an execution client's latest block")
+    .in_node(&base.input.facts.id)
 }
 
 /// Refuses a head that op-conductor cannot decode, because it would exit at startup.
@@ -238,14 +314,20 @@ pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Findin
     let version = head.version;
     let message = match release {
         Some(release) if !release.can_read(version) => {
-            format!("op-conductor {} cannot decode a {version} payload, and would exit at startup", release.name)
+            format!(
+                "op-conductor {} cannot decode a {version} payload, and would exit at startup",
+                release.name
+            )
         }
         None if Release::first_that_reads(version).is_none() => {
             format!("no known op-conductor release can decode a {version} payload")
         }
         _ => return None,
     };
-    let hint = format!("use a release that supports {version}: {}", Release::that_read(version));
+    let hint = format!(
+        "use a release that supports {version}: {}",
+        Release::that_read(version)
+    );
     Some(Finding::error(FindingId::RecoveryHeadUnreadableByRelease, message).hint(hint))
 }
 
@@ -263,7 +345,12 @@ pub(crate) fn never_sequences(head: &Head, latest: &Head, head_name: &str) -> Op
     if head.sequences_on(latest) {
         return None;
     }
-    let Head { number, hash, parent_hash, .. } = head;
+    let Head {
+        number,
+        hash,
+        parent_hash,
+        ..
+    } = head;
     Some(format!(
         "the execution client is at block {} ({}), which is neither {head_name}, block {number} ({hash}), nor its parent ({parent_hash}), so op-conductor could not start sequencing",
         latest.number, latest.hash
@@ -272,8 +359,14 @@ pub(crate) fn never_sequences(head: &Head, latest: &Head, head_name: &str) -> Op
 
 /// Refuses inputs whose servers are running.
 pub(super) fn running(inputs: &[Input]) -> Vec<Finding> {
-    let finding =
-        Finding::error(FindingId::RecoveryServerRunning, "the server is running, so its state can still change")
-            .hint("stop every op-conductor, and keep it stopped until the plan is applied");
-    inputs.iter().filter(|input| input.facts.running).map(|input| finding.clone().in_node(&input.facts.id)).collect()
+    let finding = Finding::error(
+        FindingId::RecoveryServerRunning,
+        "the server is running, so its state can still change",
+    )
+    .hint("stop every op-conductor, and keep it stopped until the plan is applied");
+    inputs
+        .iter()
+        .filter(|input| input.facts.running)
+        .map(|input| finding.clone().in_node(&input.facts.id))
+        .collect()
 }

@@ -52,33 +52,70 @@ pub(super) struct Replay {
 impl Replay {
     /// Commands up to `snapshot` are in its state.
     pub(super) fn new(snapshot: Index) -> Replay {
-        Replay { snapshot, highest: None, last: None }
+        Replay {
+            snapshot,
+            highest: None,
+            last: None,
+        }
     }
 
     pub(super) fn add(&mut self, index: Index, term: Term, data: &[u8]) {
         // op-conductor skips what it can't decode.
-        let (true, Ok(head), Ok(_)) = (index > self.snapshot, Head::peek(data), Envelope::decode(data)) else { return };
-        let stored = StoredHead { head, index: index.0, term: term.0, in_snapshot: false };
-        if self.highest.is_none_or(|highest| head.number > highest.head.number) {
+        let (true, Ok(head), Ok(_)) = (
+            index > self.snapshot,
+            Head::peek(data),
+            Envelope::decode(data),
+        ) else {
+            return;
+        };
+        let stored = StoredHead {
+            head,
+            index: index.0,
+            term: term.0,
+            in_snapshot: false,
+        };
+        if self
+            .highest
+            .is_none_or(|highest| head.number > highest.head.number)
+        {
             self.highest = Some(stored);
         }
         self.last = Some(stored);
     }
 
     /// The highest block and the last one, after the snapshot's was applied first.
-    pub(super) fn finish(self, snapshot: Option<StoredHead>) -> (Option<StoredHead>, Option<StoredHead>) {
-        let above = |log: &StoredHead| snapshot.is_none_or(|snapshot| log.head.number > snapshot.head.number);
-        (self.highest.filter(above).or(snapshot), self.last.or(snapshot))
+    pub(super) fn finish(
+        self,
+        snapshot: Option<StoredHead>,
+    ) -> (Option<StoredHead>, Option<StoredHead>) {
+        let above = |log: &StoredHead| {
+            snapshot.is_none_or(|snapshot| log.head.number > snapshot.head.number)
+        };
+        (
+            self.highest.filter(above).or(snapshot),
+            self.last.or(snapshot),
+        )
     }
 }
 
 /// The bytes of the head that the stores of `directory` have at `index`: in the newest snapshot, or in an entry after it.
 pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>>, Error> {
     let store = StateDir::new(directory).snapshots_path();
-    if let Some(meta) = snapshots::list(&store)?.listed.first().filter(|meta| meta.index >= index) {
-        return Ok(Some(read_file(&store.join(&meta.directory).join(STATE_FILE), MAX_HEAD_LEN)?));
+    if let Some(meta) = snapshots::list(&store)?
+        .listed
+        .first()
+        .filter(|meta| meta.index >= index)
+    {
+        return Ok(Some(read_file(
+            &store.join(&meta.directory).join(STATE_FILE),
+            MAX_HEAD_LEN,
+        )?));
     }
-    Ok(Entries::open(directory, index)?.one().next_log()?.and_then(|log| log.data).map(Into::into))
+    Ok(Entries::open(directory, index)?
+        .one()
+        .next_log()?
+        .and_then(|log| log.data)
+        .map(Into::into))
 }
 
 #[cfg(test)]
@@ -92,8 +129,14 @@ mod tests {
         let head = Head::peek(block).unwrap();
         let mut replay = Replay::new(Index(5));
         replay.add(Index(5), Term(1), block);
-        let snapshot =
-            |number| Some(StoredHead { head: Head { number, ..head }, index: 5, term: 1, in_snapshot: true });
+        let snapshot = |number| {
+            Some(StoredHead {
+                head: Head { number, ..head },
+                index: 5,
+                term: 1,
+                in_snapshot: true,
+            })
+        };
         assert_eq!(
             replay.finish(snapshot(1)),
             (snapshot(1), snapshot(1)),
@@ -101,6 +144,9 @@ mod tests {
         );
         replay.add(Index(6), Term(1), block);
         let is_of_snapshot = |number| replay.finish(snapshot(number)).0.unwrap().in_snapshot;
-        assert_eq!([head.number - 1, head.number].map(is_of_snapshot), [false, true]);
+        assert_eq!(
+            [head.number - 1, head.number].map(is_of_snapshot),
+            [false, true]
+        );
     }
 }

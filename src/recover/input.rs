@@ -50,7 +50,10 @@ pub(super) enum Heads {
     /// In the stores of this directory.
     Stored { directory: PathBuf },
     /// In the file with the facts: the highest, and the last one where that is another.
-    Collected { highest: Option<Vec<u8>>, last: Option<Vec<u8>> },
+    Collected {
+        highest: Option<Vec<u8>>,
+        last: Option<Vec<u8>>,
+    },
 }
 
 impl Input {
@@ -61,14 +64,24 @@ impl Input {
 
     /// Reads the directories of servers, whose parent is read once.
     pub(super) fn read_all(servers: &Servers) -> Result<Vec<Input>, Error> {
-        let Some(first) = servers.dirs().first() else { return Ok(Vec::new()) };
+        let Some(first) = servers.dirs().first() else {
+            return Ok(Vec::new());
+        };
         let beside = Beside::of(durable::parent(first.path()))?;
-        servers.dirs().iter().map(|dir| Input::read_beside(dir, &beside)).collect()
+        servers
+            .dirs()
+            .iter()
+            .map(|dir| Input::read_beside(dir, &beside))
+            .collect()
     }
 
     fn read_beside(dir: &StateDir, beside: &Beside) -> Result<Input, Error> {
         let unlocked = lock_shared(dir)?;
-        let origin = if is_copy(dir) { Origin::Backup } else { Origin::Directory };
+        let origin = if is_copy(dir) {
+            Origin::Backup
+        } else {
+            Origin::Directory
+        };
         let mut input = Input::read_as(dir, origin, dir.path())?;
         input.facts.running = unlocked.is_none();
         input.facts.damage.extend(interrupted(dir, beside)?);
@@ -86,9 +99,18 @@ impl Input {
             None => seen = Seen::new(snapshot),
         })?;
         let facts = seen.facts(&node);
-        let heads = Heads::Stored { directory: dir.path().to_owned() };
+        let heads = Heads::Stored {
+            directory: dir.path().to_owned(),
+        };
         let appended_at = node.log.times.map(|(_, last)| last);
-        Ok(Input { origin, path: path.to_owned(), facts, heads, appended_at, is_origin_unknown: false })
+        Ok(Input {
+            origin,
+            path: path.to_owned(),
+            facts,
+            heads,
+            appended_at,
+            is_origin_unknown: false,
+        })
     }
 
     /// The bytes of one of its heads; none when it has none.
@@ -96,16 +118,27 @@ impl Input {
         let is_last = which == WhichHead::Last;
         match &self.heads {
             Heads::Stored { directory } => {
-                let known = self.facts.last_head.as_ref().filter(|_| is_last).or(self.facts.head.as_ref());
+                let known = self
+                    .facts
+                    .last_head
+                    .as_ref()
+                    .filter(|_| is_last)
+                    .or(self.facts.head.as_ref());
                 known.map_or(Ok(None), |head| read_head(directory, head.index))
             }
-            Heads::Collected { highest, last } => Ok(last.as_ref().filter(|_| is_last).or(highest.as_ref()).cloned()),
+            Heads::Collected { highest, last } => Ok(last
+                .as_ref()
+                .filter(|_| is_last)
+                .or(highest.as_ref())
+                .cloned()),
         }
     }
 
     /// The first block of its log that is `wanted`, and its entry.
     pub(super) fn block(&self, wanted: impl Fn(&Head) -> bool) -> Option<(Index, Head)> {
-        let Heads::Stored { directory } = &self.heads else { return None };
+        let Heads::Stored { directory } = &self.heads else {
+            return None;
+        };
         let mut entries = Entries::open(directory, Index(0)).ok()?;
         loop {
             let log = entries.next_log().ok()??;
@@ -126,7 +159,10 @@ struct Beside {
 
 impl Beside {
     fn of(root: &Path) -> Result<Beside, Error> {
-        Ok(Beside { pending: durable::pending(root)?, replaced: replaced_in(root) })
+        Ok(Beside {
+            pending: durable::pending(root)?,
+            replaced: replaced_in(root),
+        })
     }
 }
 
@@ -139,23 +175,36 @@ struct Seen {
 
 impl Seen {
     fn new(snapshot: Index) -> Seen {
-        Seen { hash: ContentHash::default(), highest_term: Term(0), replay: Replay::new(snapshot) }
+        Seen {
+            hash: ContentHash::default(),
+            highest_term: Term(0),
+            replay: Replay::new(snapshot),
+        }
     }
 
     fn add(&mut self, log: &Log<'_>) {
         self.hash.add(log);
         self.highest_term = self.highest_term.max(log.term);
         if log.kind == LogType::Command {
-            self.replay.add(log.index, log.term, log.data.as_deref().unwrap_or_default());
+            self.replay
+                .add(log.index, log.term, log.data.as_deref().unwrap_or_default());
         }
     }
 
     fn facts(self, node: &Node) -> Facts {
         let (highest, last) = self.replay.finish(node.head_of_snapshot());
         let snapshots = || node.snapshots.listed.iter();
-        let terms = snapshots().map(|meta| meta.term).chain(node.stable.last_vote_term).chain([node.stable.term()]);
-        let indexes = snapshots().map(|meta| meta.index).chain(node.log.last.map(|(index, _)| index));
-        let errors = node.findings.iter().filter(|finding| finding.severity == Severity::Error);
+        let terms = snapshots()
+            .map(|meta| meta.term)
+            .chain(node.stable.last_vote_term)
+            .chain([node.stable.term()]);
+        let indexes = snapshots()
+            .map(|meta| meta.index)
+            .chain(node.log.last.map(|(index, _)| index));
+        let errors = node
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Error);
         let position = |(index, term)| Position { term, index };
         Facts {
             id: node.id.clone(),
@@ -166,10 +215,19 @@ impl Seen {
             highest_term: terms.fold(self.highest_term, Ord::max),
             highest_index: indexes.max().unwrap_or_default(),
             configuration: node.members(),
-            snapshot: snapshots().next().map(|meta| position((meta.index, meta.term))),
+            snapshot: snapshots()
+                .next()
+                .map(|meta| position((meta.index, meta.term))),
             head: highest.map(Into::into),
-            last_head: last.filter(|last| highest.is_none_or(|highest| highest.head != last.head)).map(Into::into),
-            damage: errors.map(|it| Damage { id: it.id.to_owned(), message: it.message.clone() }).collect(),
+            last_head: last
+                .filter(|last| highest.is_none_or(|highest| highest.head != last.head))
+                .map(Into::into),
+            damage: errors
+                .map(|it| Damage {
+                    id: it.id.to_owned(),
+                    message: it.message.clone(),
+                })
+                .collect(),
             running: false,
             set_back: None,
             sha256: self.hash.finish(node),
@@ -179,18 +237,29 @@ impl Seen {
 
 /// The last entry as raft has it: a snapshot counts when it is above the log. (hashicorp/raft state.go getLastEntry)
 fn last_entry(node: &Node) -> Option<(Index, Term)> {
-    let snapshot = node.snapshots.listed.first().map(|meta| (meta.index, meta.term));
-    snapshot.into_iter().chain(node.log.last).max_by_key(|(index, _)| *index)
+    let snapshot = node
+        .snapshots
+        .listed
+        .first()
+        .map(|meta| (meta.index, meta.term));
+    snapshot
+        .into_iter()
+        .chain(node.log.last)
+        .max_by_key(|(index, _)| *index)
 }
 
 /// Whether a replacement of the directory was interrupted: then it may be the old one or the new one.
 fn interrupted(dir: &StateDir, beside: &Beside) -> Result<Option<Damage>, Error> {
     // What a journal that can't be read decides is unknown. A volume's files are replaced within it.
     let concerned = beside.pending.iter().any(|it| it.may_have_moved(dir.id()))
-        || durable::pending(dir.path())?.iter().any(Pending::may_be_half);
+        || durable::pending(dir.path())?
+            .iter()
+            .any(Pending::may_be_half);
     Ok(concerned.then(|| Damage {
         id: FindingId::ReplacementInterrupted.code().to_owned(),
-        message: "a command that was replacing this directory was interrupted, and must be run again".to_owned(),
+        message:
+            "a command that was replacing this directory was interrupted, and must be run again"
+                .to_owned(),
     }))
 }
 
@@ -199,13 +268,23 @@ fn interrupted(dir: &StateDir, beside: &Beside) -> Result<Option<Damage>, Error>
 fn set_back(dir: &StateDir, beside: &Beside, now: &Input) -> Option<String> {
     for (name, path) in replaced(dir, beside) {
         // Not through a symbolic link, and no state in it is fine.
-        let Ok(servers) = Servers::find(&path) else { continue };
+        let Ok(servers) = Servers::find(&path) else {
+            continue;
+        };
         for old in servers.dirs() {
-            let Ok(node) = Node::look(old, Depth::Content) else { continue };
-            let Some(last) = last_entry(&node) else { continue };
-            let forgot = node.seen_term() > Some(now.facts.current_term) || !has_entry(dir, now, last);
+            let Ok(node) = Node::look(old, Depth::Content) else {
+                continue;
+            };
+            let Some(last) = last_entry(&node) else {
+                continue;
+            };
+            let forgot =
+                node.seen_term() > Some(now.facts.current_term) || !has_entry(dir, now, last);
             if forgot && !is_given_up(&name, &path, now) {
-                return Some(format!("{name}/{} has a higher term or additional entries", dir.id()));
+                return Some(format!(
+                    "{name}/{} has a higher term or additional entries",
+                    dir.id()
+                ));
             }
         }
     }
@@ -214,11 +293,21 @@ fn set_back(dir: &StateDir, beside: &Beside, now: &Input) -> Option<String> {
 
 /// Whether the server has this entry, in its log or below the end of its snapshot.
 fn has_entry(dir: &StateDir, now: &Input, (index, term): (Index, Term)) -> bool {
-    if now.facts.snapshot.is_some_and(|snapshot| snapshot.index >= index && snapshot.term >= term) {
+    if now
+        .facts
+        .snapshot
+        .is_some_and(|snapshot| snapshot.index >= index && snapshot.term >= term)
+    {
         return true;
     }
-    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else { return false };
-    entries.next_log().ok().flatten().is_some_and(|log| (log.index, log.term) == (index, term))
+    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else {
+        return false;
+    };
+    entries
+        .next_log()
+        .ok()
+        .flatten()
+        .is_some_and(|log| (log.index, log.term) == (index, term))
 }
 
 /// Whether the state was replaced together with that of all other voters, and the server has run since: then the cluster began anew on
@@ -226,15 +315,26 @@ fn has_entry(dir: &StateDir, now: &Input, (index, term): (Index, Term)) -> bool 
 fn is_given_up(name: &str, path: &Path, now: &Input) -> bool {
     let together = durable::parent(path);
     let members = now.facts.members().unwrap_or_default();
-    now.appended_at > time_replaced(name) && members.voters().all(|voter| together.join(&voter.id).is_dir())
+    now.appended_at > time_replaced(name)
+        && members
+            .voters()
+            .all(|voter| together.join(&voter.id).is_dir())
 }
 
 /// State that was replaced in this server's place: its name and its path. A mounted volume keeps that inside.
 fn replaced(dir: &StateDir, beside: &Beside) -> Vec<(String, PathBuf)> {
     let root = durable::parent(dir.path());
-    let beside = beside.replaced.iter().map(|name| (root.join(name).join(dir.id()), name.clone()));
-    let inside = replaced_in(dir.path()).into_iter().map(|name| (dir.path().join(&name), name));
-    let mut found: Vec<(String, PathBuf)> = beside.chain(inside).map(|(path, name)| (name, path)).collect();
+    let beside = beside
+        .replaced
+        .iter()
+        .map(|name| (root.join(name).join(dir.id()), name.clone()));
+    let inside = replaced_in(dir.path())
+        .into_iter()
+        .map(|name| (dir.path().join(&name), name));
+    let mut found: Vec<(String, PathBuf)> = beside
+        .chain(inside)
+        .map(|(path, name)| (name, path))
+        .collect();
     found.sort();
     found
 }

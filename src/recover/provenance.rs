@@ -6,7 +6,9 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::backup::{ANCESTORS_FILE as GO_TOOL_FILE, MANIFEST_FILE, Manifest, SUMS_FILE, has_backup_name};
+use crate::backup::{
+    ANCESTORS_FILE as GO_TOOL_FILE, MANIFEST_FILE, Manifest, SUMS_FILE, has_backup_name,
+};
 use crate::durable::{is_left_over, read_file};
 use crate::state::{SalvageMark, StateDir};
 
@@ -15,14 +17,20 @@ const MAX_MARKER_LEN: u64 = 16 << 20;
 
 /// Returns whether the state in `dir` is a copy rather than the state that the server last ran on.
 pub(super) fn is_copy(dir: &StateDir) -> bool {
-    real_locations(dir).iter().any(|location| is_salvaged(location) || is_set_aside(location) || is_in_backup(location))
+    real_locations(dir)
+        .iter()
+        .any(|location| is_salvaged(location) || is_set_aside(location) || is_in_backup(location))
 }
 
 /// Returns the directories that hold the server's files, with symbolic links resolved.
 ///
 /// There is more than one if a database or `snapshots` is itself a symbolic link.
 pub(super) fn real_locations(dir: &StateDir) -> Vec<PathBuf> {
-    let mut locations = vec![dir.path().canonicalize().unwrap_or_else(|_| dir.path().to_owned())];
+    let mut locations = vec![
+        dir.path()
+            .canonicalize()
+            .unwrap_or_else(|_| dir.path().to_owned()),
+    ];
     for path in [dir.log_path(), dir.stable_path(), dir.snapshots_path()] {
         if let Ok(target) = path.canonicalize()
             && let Some(location) = target.parent()
@@ -46,10 +54,15 @@ fn is_set_aside(location: &Path) -> bool {
 
 fn is_in_backup(location: &Path) -> bool {
     // The Go tool keeps each database's relative path, so its marker can be at any level above.
-    if location.ancestors().any(|directory| directory.join(GO_TOOL_FILE).exists()) {
+    if location
+        .ancestors()
+        .any(|directory| directory.join(GO_TOOL_FILE).exists())
+    {
         return true;
     }
-    let Some(root) = location.parent() else { return false };
+    let Some(root) = location.parent() else {
+        return false;
+    };
     has_backup_name(location) || has_backup_name(root) || has_backup_markers(root)
 }
 
@@ -59,17 +72,26 @@ fn is_in_backup(location: &Path) -> bool {
 fn has_backup_markers(root: &Path) -> bool {
     let manifest = root.join(MANIFEST_FILE);
     let sums = root.join(SUMS_FILE);
-    match (manifest.symlink_metadata().is_ok(), sums.symlink_metadata().is_ok()) {
+    match (
+        manifest.symlink_metadata().is_ok(),
+        sums.symlink_metadata().is_ok(),
+    ) {
         (true, true) => true,
-        (true, false) => !read_file(&manifest, MAX_MARKER_LEN).is_ok_and(|bytes| is_unrelated_json(&bytes)),
-        (false, true) => !read_file(&sums, MAX_MARKER_LEN).is_ok_and(|bytes| is_unrelated_checksum_list(&bytes)),
+        (true, false) => {
+            !read_file(&manifest, MAX_MARKER_LEN).is_ok_and(|bytes| is_unrelated_json(&bytes))
+        }
+        (false, true) => {
+            !read_file(&sums, MAX_MARKER_LEN).is_ok_and(|bytes| is_unrelated_checksum_list(&bytes))
+        }
         (false, false) => false,
     }
 }
 
 /// Returns whether `bytes` are a complete JSON document that is not a manifest of any release.
 fn is_unrelated_json(bytes: &[u8]) -> bool {
-    let Ok(document) = serde_json::from_slice::<serde_json::Value>(bytes) else { return false };
+    let Ok(document) = serde_json::from_slice::<serde_json::Value>(bytes) else {
+        return false;
+    };
     document.get("format_version").is_none() && Manifest::decode(bytes).is_err()
 }
 

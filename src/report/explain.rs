@@ -51,7 +51,8 @@ pub(super) fn one_line(text: &str) -> String {
 /// Returns whether `fragment` occurs in `text` at the start of a word, ignoring case.
 pub(super) fn contains_at_word_start(text: &str, fragment: &str) -> bool {
     let text = text.to_lowercase();
-    text.match_indices(&fragment.to_lowercase()).any(|(start, _)| !text[..start].ends_with(char::is_alphanumeric))
+    text.match_indices(&fragment.to_lowercase())
+        .any(|(start, _)| !text[..start].ends_with(char::is_alphanumeric))
 }
 
 /// Returns all entries of the catalog, in document order.
@@ -65,19 +66,26 @@ pub(crate) fn titled(words: &str) -> Vec<&'static Explanation> {
     if words.len() < MIN_FRAGMENT_LEN {
         return Vec::new();
     }
-    all().iter().filter(|explanation| contains_at_word_start(explanation.title, &words)).collect()
+    all()
+        .iter()
+        .filter(|explanation| contains_at_word_start(explanation.title, &words))
+        .collect()
 }
 
 /// Returns the entry with this id, ignoring case.
 pub fn find(id: &str) -> Option<&'static Explanation> {
-    all().iter().find(|explanation| explanation.id.eq_ignore_ascii_case(id))
+    all()
+        .iter()
+        .find(|explanation| explanation.id.eq_ignore_ascii_case(id))
 }
 
 /// Returns the `gate` check with this name. A repeated check has a suffix, as in `upgrade-2` or `upgrade-N`.
 pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
     let name = name.to_ascii_lowercase();
     let kind = name.strip_suffix("-n").unwrap_or(&name);
-    let kind = kind.trim_end_matches(|c: char| c.is_ascii_digit()).trim_end_matches('-');
+    let kind = kind
+        .trim_end_matches(|c: char| c.is_ascii_digit())
+        .trim_end_matches('-');
     let kind = match kind {
         "new-snapshot" => "snapshot",
         "new-health" => "health",
@@ -91,13 +99,24 @@ pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
 fn parse(section: &'static str) -> Option<Explanation> {
     let (head, body) = section.split_once('\n')?;
     let (id, title) = head.split_once(": ")?;
-    let mut paragraphs = body.split("\n\n").map(str::trim).filter(|text| !text.is_empty());
+    let mut paragraphs = body
+        .split("\n\n")
+        .map(str::trim)
+        .filter(|text| !text.is_empty());
     let severity = paragraphs.next()?.strip_prefix("Severity: ")?;
     let meaning = one_line(paragraphs.next()?);
     let example = one_line(paragraphs.next()?.strip_prefix("Example:")?);
     let consequence = one_line(paragraphs.next()?.strip_prefix("Impact:")?);
     let cure = one_line(paragraphs.next()?.strip_prefix("Fix:")?);
-    Some(Explanation { id, title, severity, meaning, example, consequence, cure })
+    Some(Explanation {
+        id,
+        title,
+        severity,
+        meaning,
+        example,
+        consequence,
+        cure,
+    })
 }
 
 /// Ids of findings, each of which has the severity that the page gives it.
@@ -123,17 +142,33 @@ mod tests {
         ids.dedup();
         assert_eq!(ids.len(), headings);
         for explanation in all() {
-            let Explanation { id, severity, cure, .. } = explanation;
+            let Explanation {
+                id, severity, cure, ..
+            } = explanation;
             let known = ["error", "warning", "note", "the worst"];
-            assert!(known.iter().any(|word| severity.starts_with(word)), "{id}: {severity}");
+            assert!(
+                known.iter().any(|word| severity.starts_with(word)),
+                "{id}: {severity}"
+            );
             // Every id that the fix mentions exists.
-            for other in cure.split(|c: char| !c.is_alphanumeric() && c != '-').filter(|word| word.contains("-0")) {
+            for other in cure
+                .split(|c: char| !c.is_alphanumeric() && c != '-')
+                .filter(|word| word.contains("-0"))
+            {
                 assert!(find(other).is_some(), "{id}: {other}");
             }
         }
         assert_eq!(find("bolt-017").unwrap().id, "BOLT-017");
         assert_eq!(find("BOLT-999"), None);
-        assert!(["upgrade-N", "rollback-2", "clean-up"].iter().all(|name| find_check(name).is_some()));
-        assert_eq!(CHECKS.len(), CHECKS_PAGE.matches("\n## ").count(), "a check has another form");
+        assert!(
+            ["upgrade-N", "rollback-2", "clean-up"]
+                .iter()
+                .all(|name| find_check(name).is_some())
+        );
+        assert_eq!(
+            CHECKS.len(),
+            CHECKS_PAGE.matches("\n## ").count(),
+            "a check has another form"
+        );
     }
 }

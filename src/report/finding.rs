@@ -65,7 +65,9 @@ impl fmt::Display for Place {
             (None, None) => {}
         }
         match (self.first_index, self.last_index) {
-            (Some(first), Some(last)) if first != last => parts.push(format!("index {first}..{last}")),
+            (Some(first), Some(last)) if first != last => {
+                parts.push(format!("index {first}..{last}"))
+            }
             (Some(first), _) => parts.push(format!("index {first}")),
             _ => {}
         }
@@ -100,11 +102,22 @@ fn is_one(count: &u64) -> bool {
 impl Finding {
     /// A finding without a place or a hint yet.
     pub fn new(id: &'static str, severity: Severity, message: impl Into<String>) -> Finding {
-        Finding { id, severity, place: Place::default(), message: message.into(), count: 1, hint: None }
+        Finding {
+            id,
+            severity,
+            place: Place::default(),
+            message: message.into(),
+            count: 1,
+            hint: None,
+        }
     }
 
     /// Creates a finding whose severity depends on the circumstances.
-    pub(crate) fn with_severity(id: FindingId, severity: Severity, message: impl Into<String>) -> Finding {
+    pub(crate) fn with_severity(
+        id: FindingId,
+        severity: Severity,
+        message: impl Into<String>,
+    ) -> Finding {
         Finding::new(id.code(), severity, message)
     }
 
@@ -194,7 +207,11 @@ pub(crate) fn worst_first(findings: &mut [Finding]) {
 }
 
 /// The one meaning of `--allow`: makes warnings of the findings that are allowed, and returns the ids of the others that refuse.
-pub(crate) fn judge(findings: &mut [Finding], allow: &[String], refuses: fn(&Finding) -> bool) -> Vec<&'static str> {
+pub(crate) fn judge(
+    findings: &mut [Finding],
+    allow: &[String],
+    refuses: fn(&Finding) -> bool,
+) -> Vec<&'static str> {
     let mut refused = Vec::new();
     for finding in findings.iter_mut().filter(|finding| refuses(finding)) {
         match allow.iter().any(|id| id.eq_ignore_ascii_case(finding.id)) {
@@ -235,9 +252,17 @@ impl Findings {
     #[inline]
     fn extend_matching(&mut self, index: u64, matches: impl Fn(&Finding) -> bool) -> bool {
         const RECENT_COUNT: usize = 8;
-        let Some(previous) = index.checked_sub(1) else { return false };
-        let mut recent = self.list.iter_mut().rev().take(RECENT_COUNT).chain(&mut self.last_errors);
-        let Some(finding) = recent.find(|finding| finding.place.last_index == Some(previous) && matches(finding))
+        let Some(previous) = index.checked_sub(1) else {
+            return false;
+        };
+        let mut recent = self
+            .list
+            .iter_mut()
+            .rev()
+            .take(RECENT_COUNT)
+            .chain(&mut self.last_errors);
+        let Some(finding) =
+            recent.find(|finding| finding.place.last_index == Some(previous) && matches(finding))
         else {
             return false;
         };
@@ -262,7 +287,11 @@ impl Findings {
             self.list.push(finding);
         } else if finding.severity != Severity::Error {
             self.omit(&finding);
-        } else if let Some(last) = self.last_errors.iter_mut().find(|last| last.id == finding.id) {
+        } else if let Some(last) = self
+            .last_errors
+            .iter_mut()
+            .find(|last| last.id == finding.id)
+        {
             let earlier = std::mem::replace(last, finding);
             self.omit(&earlier);
         } else {
@@ -280,7 +309,11 @@ impl Findings {
         self.list.append(&mut self.last_errors);
         if let Some(severity) = self.worst_omitted {
             let message = format!("{} more findings in this file are not shown", self.omitted);
-            self.list.push(Finding::with_severity(FindingId::FindingsOmitted, severity, message));
+            self.list.push(Finding::with_severity(
+                FindingId::FindingsOmitted,
+                severity,
+                message,
+            ));
         }
         self.list
     }
@@ -303,10 +336,17 @@ mod tests {
         }
         findings.add(at("RAFT-002", 20));
         let list = findings.finish();
-        let seen: Vec<_> = list.iter().map(|f| (f.id, f.place.first_index, f.place.last_index, f.count)).collect();
+        let seen: Vec<_> = list
+            .iter()
+            .map(|f| (f.id, f.place.first_index, f.place.last_index, f.count))
+            .collect();
         assert_eq!(
             seen,
-            [("RAFT-002", Some(5), Some(8), 4), ("RAFT-003", Some(5), Some(8), 4), ("RAFT-002", Some(20), Some(20), 1)]
+            [
+                ("RAFT-002", Some(5), Some(8), 4),
+                ("RAFT-003", Some(5), Some(8), 4),
+                ("RAFT-002", Some(20), Some(20), 1)
+            ]
         );
     }
 
@@ -316,9 +356,16 @@ mod tests {
         (0..1000).for_each(|i| findings.add(at("RAFT-002", i * 2)));
         let list = findings.finish();
         assert_eq!(list.len(), MAX_FINDINGS + 2);
-        assert_eq!(list[MAX_FINDINGS].place.first_index, Some(1998), "the last error is kept");
+        assert_eq!(
+            list[MAX_FINDINGS].place.first_index,
+            Some(1998),
+            "the last error is kept"
+        );
         let omitted = &list[MAX_FINDINGS + 1];
-        assert!(omitted.is(FindingId::FindingsOmitted) && omitted.message.contains("799"), "{omitted:?}");
+        assert!(
+            omitted.is(FindingId::FindingsOmitted) && omitted.message.contains("799"),
+            "{omitted:?}"
+        );
     }
 
     #[test]
@@ -326,7 +373,11 @@ mod tests {
         let mut findings = Findings::default();
         findings.add(Finding::note(FindingId::LogGap, "").at_index(1));
         findings.add(Finding::error(FindingId::LogGap, "").at_index(2));
-        let severities: Vec<_> = findings.finish().iter().map(|finding| finding.severity).collect();
+        let severities: Vec<_> = findings
+            .finish()
+            .iter()
+            .map(|finding| finding.severity)
+            .collect();
         assert_eq!(severities, [Severity::Note, Severity::Error]);
     }
 }

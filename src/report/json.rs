@@ -17,7 +17,9 @@ pub(crate) struct Json<K>(pub(crate) Value, PhantomData<K>);
 
 impl<'de, K: Keys> Deserialize<'de> for Json<K> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Json<K>, D::Error> {
-        deserializer.deserialize_any(AnyValue(PhantomData::<K>)).map(|value| Json(value, PhantomData))
+        deserializer
+            .deserialize_any(AnyValue(PhantomData::<K>))
+            .map(|value| Json(value, PhantomData))
     }
 }
 

@@ -12,6 +12,9 @@ pub(crate) fn case(class: &str, name: &str, mut status: TestCaseStatus, text: &s
 }
 
 /// A whole file.
-pub(crate) fn xml(name: &str, suites: impl IntoIterator<Item = TestSuite>) -> Result<String, SerializeError> {
+pub(crate) fn xml(
+    name: &str,
+    suites: impl IntoIterator<Item = TestSuite>,
+) -> Result<String, SerializeError> {
     Report::new(name).add_test_suites(suites).to_string()
 }

@@ -31,7 +31,10 @@ pub(crate) use version::check_version;
 pub(crate) use words::{flag_with_value, items, look_alike, percent_decode, plain, unfilled};
 
 /// Serializes a path as people see it: what isn't UTF-8 is shown as U+FFFD, and is no error.
-pub(crate) fn lossy_path<S: serde::Serializer>(path: &std::path::Path, serializer: S) -> Result<S::Ok, S::Error> {
+pub(crate) fn lossy_path<S: serde::Serializer>(
+    path: &std::path::Path,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&path.display())
 }
 

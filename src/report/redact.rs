@@ -9,7 +9,9 @@ pub(crate) const REDACTED: &str = "...";
 pub(crate) fn redact_urls(text: &str) -> String {
     let mut redacted = String::with_capacity(text.len());
     for piece in text.split_inclusive(char::is_whitespace) {
-        let word = piece.trim_end().trim_end_matches(['"', '\'', '`', ')', ',', ':', ';']);
+        let word = piece
+            .trim_end()
+            .trim_end_matches(['"', '\'', '`', ')', ',', ':', ';']);
         redacted += &redact_url(word);
         redacted += &piece[word.len()..];
     }
@@ -18,7 +20,9 @@ pub(crate) fn redact_urls(text: &str) -> String {
 
 /// Returns a URL, which may be malformed or lack its scheme, without the parts that can be secret. Other text is unchanged.
 pub(crate) fn redact_url(url: &str) -> String {
-    let Some((scheme, rest)) = url.split_once("://") else { return redact_user_info(url) };
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return redact_user_info(url);
+    };
     let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
     if authority.is_empty() && !path.contains('@') {
         // A local path, as in unix:///var/run/docker.sock.
@@ -28,7 +32,11 @@ pub(crate) fn redact_url(url: &str) -> String {
         // The password may contain a slash, and then what looks like the host and the port is part of it.
         return format!("{scheme}://{REDACTED}");
     }
-    let path = if path.len() > 1 { format!("/{REDACTED}") } else { path.to_owned() };
+    let path = if path.len() > 1 {
+        format!("/{REDACTED}")
+    } else {
+        path.to_owned()
+    };
     match authority.rsplit_once('@') {
         Some((_, host)) => format!("{scheme}://{REDACTED}@{host}{path}"),
         None => format!("{scheme}://{authority}{path}"),
@@ -37,8 +45,12 @@ pub(crate) fn redact_url(url: &str) -> String {
 
 /// Redacts `user:password@host/key`, which is a URL without its scheme.
 fn redact_user_info(text: &str) -> String {
-    let Some((user_info, rest)) = text.rsplit_once('@') else { return redact_after_port(text) };
-    let Some((user, _)) = user_info.split_once(':') else { return text.to_owned() };
+    let Some((user_info, rest)) = text.rsplit_once('@') else {
+        return redact_after_port(text);
+    };
+    let Some((user, _)) = user_info.split_once(':') else {
+        return text.to_owned();
+    };
     let is_image_digest = rest.starts_with("sha256:");
     if user.contains('/') || is_image_digest {
         return text.to_owned();
@@ -79,9 +91,18 @@ mod tests {
     #[test]
     fn only_the_scheme_the_host_and_the_port_remain() {
         for (text, expected) in [
-            ("found 'ws://me:pass@host:1/key?a=b' here", "found 'ws://...@host:1/...' here"),
-            ("reading https://host?key: no such file", "reading https://host/...: no such file"),
-            ("reading 127.0.0.1:8545/v2/key: no such file", "reading 127.0.0.1:8545/...: no such file"),
+            (
+                "found 'ws://me:pass@host:1/key?a=b' here",
+                "found 'ws://...@host:1/...' here",
+            ),
+            (
+                "reading https://host?key: no such file",
+                "reading https://host/...: no such file",
+            ),
+            (
+                "reading 127.0.0.1:8545/v2/key: no such file",
+                "reading 127.0.0.1:8545/...: no such file",
+            ),
             ("http://me:pa/ss@host", "http://..."),
             ("http://me:p@ss@host/", "http://...@host/"),
             ("item \"me:pass@host:1/key\"", "item \"...@host:1\""),

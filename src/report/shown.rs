@@ -48,7 +48,9 @@ pub(crate) fn name<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String,
 /// A text of several lines, in which names are one line each and nothing is invisible.
 pub(crate) fn printable(text: &str) -> String {
     let names = WITH_LINES.lock().unwrap_or_else(PoisonError::into_inner);
-    let text = names.iter().fold(text.to_owned(), |text, name| text.replace(name.as_str(), &one_line(name)));
+    let text = names.iter().fold(text.to_owned(), |text, name| {
+        text.replace(name.as_str(), &one_line(name))
+    });
     escaped(&text, |letter| letter != '\n')
 }
 
@@ -70,7 +72,10 @@ fn escaped(text: &str, but: fn(char) -> bool) -> String {
 
 /// At most so many letters of a text that can be as long as somebody liked.
 pub(crate) fn shortened(text: &str, letters: usize) -> String {
-    text.char_indices().nth(letters).map_or_else(|| text.to_owned(), |(end, _)| format!("{}...", &text[..end]))
+    text.char_indices().nth(letters).map_or_else(
+        || text.to_owned(),
+        |(end, _)| format!("{}...", &text[..end]),
+    )
 }
 
 #[cfg(test)]
@@ -79,7 +84,10 @@ mod tests {
 
     #[test]
     fn a_name_cannot_move_the_cursor_or_turn_the_writing() {
-        assert_eq!(printable("a\x1b[2Jb\r\nc\u{9b}ü"), "a\\u{1b}[2Jb\\r\nc\\u{9b}ü");
+        assert_eq!(
+            printable("a\x1b[2Jb\r\nc\u{9b}ü"),
+            "a\\u{1b}[2Jb\\r\nc\\u{9b}ü"
+        );
         assert_eq!(printable("n1\u{202e}2\u{200b}"), "n1\\u{202e}2\\u{200b}");
         assert_eq!(one_line("a\nb"), "a\\nb");
     }
@@ -89,6 +97,9 @@ mod tests {
         remember("\n");
         remember("shown\nVerdict: fine\n");
         remember("shown\nVerdict: fine\nreally");
-        assert_eq!(printable("in shown\nVerdict: fine\nreally,\nand"), "in shown\\nVerdict: fine\\nreally,\nand");
+        assert_eq!(
+            printable("in shown\nVerdict: fine\nreally,\nand"),
+            "in shown\\nVerdict: fine\\nreally,\nand"
+        );
     }
 }

@@ -12,8 +12,10 @@ const OPERATIONS_GUIDE: &str = include_str!("../../docs/guides/operations.md");
 /// The start of a Markdown link to a section of the operations guide.
 const PROCEDURE_LINK: &str = "](../guides/operations.md#";
 /// Words that a keyword search ignores.
-const STOP_WORDS: [&str; 17] =
-    ["a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i", "to", "of", "op"];
+const STOP_WORDS: [&str; 17] = [
+    "a", "an", "the", "is", "are", "was", "has", "my", "our", "all", "how", "do", "does", "i",
+    "to", "of", "op",
+];
 
 /// A symptom or log message, with its cause and its fix.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -31,7 +33,10 @@ pub struct Symptom {
 impl Symptom {
     /// Returns the sections of the operations guide that the fix links to, each starting with its title.
     pub(crate) fn procedures(&self) -> impl Iterator<Item = &'static str> {
-        self.cure.split(PROCEDURE_LINK).skip(1).filter_map(|link| procedure(link.split(')').next()?))
+        self.cure
+            .split(PROCEDURE_LINK)
+            .skip(1)
+            .filter_map(|link| procedure(link.split(')').next()?))
     }
 }
 
@@ -44,7 +49,10 @@ fn procedure(anchor: &str) -> Option<&'static str> {
 
 /// Returns the definition of the shell function `rpc`, which the fixes use.
 pub(crate) fn rpc_function() -> &'static str {
-    OPERATIONS_GUIDE.lines().find(|line| line.starts_with("rpc() ")).unwrap_or_default()
+    OPERATIONS_GUIDE
+        .lines()
+        .find(|line| line.starts_with("rpc() "))
+        .unwrap_or_default()
 }
 
 /// An entry that can be found by keyword. Keywords are too general to be matched against log lines.
@@ -53,7 +61,8 @@ struct KeywordEntry {
     symptom: Symptom,
 }
 
-static ALL: LazyLock<Vec<Symptom>> = LazyLock::new(|| sections().filter_map(parse_symptom).collect());
+static ALL: LazyLock<Vec<Symptom>> =
+    LazyLock::new(|| sections().filter_map(parse_symptom).collect());
 
 static KEYWORD_ENTRIES: LazyLock<Vec<KeywordEntry>> = LazyLock::new(|| {
     let symptoms = sections().filter_map(parse_keyword_entry);
@@ -69,7 +78,11 @@ pub fn all() -> &'static [Symptom] {
 /// Returns the symptoms that have a phrase in `line`. If there are none, returns those with a phrase that contains `line`.
 pub fn in_line(line: &str) -> Vec<&'static Symptom> {
     let found = with_phrase_in(line);
-    if found.is_empty() { with_fragment(line) } else { found }
+    if found.is_empty() {
+        with_fragment(line)
+    } else {
+        found
+    }
 }
 
 /// Returns the symptoms that have a whole phrase in `line`.
@@ -90,7 +103,9 @@ pub(crate) fn with_phrase_in(line: &str) -> Vec<&'static Symptom> {
 
     let mut found = Vec::new();
     for (phrase, symptom) in &matches {
-        let is_part_of_longer = matches.iter().any(|(other, _)| other != phrase && other.contains(phrase));
+        let is_part_of_longer = matches
+            .iter()
+            .any(|(other, _)| other != phrase && other.contains(phrase));
         if !is_part_of_longer && !found.contains(symptom) {
             found.push(*symptom);
         }
@@ -106,7 +121,12 @@ pub(crate) fn with_fragment(fragment: &str) -> Vec<&'static Symptom> {
     }
     all()
         .iter()
-        .filter(|symptom| symptom.phrases.iter().any(|phrase| contains_at_word_start(phrase, &fragment)))
+        .filter(|symptom| {
+            symptom
+                .phrases
+                .iter()
+                .any(|phrase| contains_at_word_start(phrase, &fragment))
+        })
         .collect()
 }
 
@@ -115,7 +135,12 @@ pub(crate) fn with_keyword(query: &str) -> Vec<&'static Symptom> {
     let query = search_terms(query);
     KEYWORD_ENTRIES
         .iter()
-        .filter(|entry| entry.keywords.iter().any(|keyword| search_terms(keyword) == query))
+        .filter(|entry| {
+            entry
+                .keywords
+                .iter()
+                .any(|keyword| search_terms(keyword) == query)
+        })
         .map(|entry| &entry.symptom)
         .collect()
 }
@@ -129,7 +154,11 @@ pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
     let mut found = Vec::new();
     for entry in KEYWORD_ENTRIES.iter() {
         let keywords = entry.keywords.iter().map(|keyword| search_terms(keyword));
-        let Some(len) = keywords.filter(|terms| terms.is_subset(&query)).map(|terms| terms.len()).max() else {
+        let Some(len) = keywords
+            .filter(|terms| terms.is_subset(&query))
+            .map(|terms| terms.len())
+            .max()
+        else {
             continue;
         };
         if len > best_len {
@@ -167,7 +196,12 @@ pub(crate) fn nearest(line: &str) -> Option<&'static str> {
     all()
         .iter()
         .flat_map(|symptom| &symptom.phrases)
-        .map(|phrase| (long_words(phrase).intersection(&line_words).count(), *phrase))
+        .map(|phrase| {
+            (
+                long_words(phrase).intersection(&line_words).count(),
+                *phrase,
+            )
+        })
         .filter(|(shared_count, _)| *shared_count >= 2)
         .max_by_key(|(shared_count, _)| *shared_count)
         .map(|(_, phrase)| phrase)
@@ -186,7 +220,9 @@ fn sections() -> impl Iterator<Item = &'static str> {
 
 fn parse_symptom(section: &'static str) -> Option<Symptom> {
     let mut phrases = vec![section.lines().next()?];
-    phrases.extend(code_spans(labeled_paragraph(section, "Also:").unwrap_or_default()));
+    phrases.extend(code_spans(
+        labeled_paragraph(section, "Also:").unwrap_or_default(),
+    ));
     Some(Symptom {
         phrases,
         meaning: unwrap_lines(labeled_paragraph(section, "Meaning:")?),
@@ -205,18 +241,26 @@ fn parse_keyword_entry(section: &'static str) -> Option<KeywordEntry> {
 /// Parses a row of the table "Other topics". A topic has nothing to check, so its `look` is empty.
 fn parse_topic_row(row: &'static str) -> Option<KeywordEntry> {
     let cells: Vec<&str> = row.strip_prefix("| ")?.split(" | ").collect();
-    let [task, guide, keywords] = cells[..] else { return None };
+    let [task, guide, keywords] = cells[..] else {
+        return None;
+    };
     let keywords = code_spans(keywords);
     if keywords.is_empty() {
         return None;
     }
-    let symptom =
-        Symptom { phrases: keywords.clone(), meaning: task.to_owned(), look: String::new(), cure: guide.to_owned() };
+    let symptom = Symptom {
+        phrases: keywords.clone(),
+        meaning: task.to_owned(),
+        look: String::new(),
+        cure: guide.to_owned(),
+    };
     Some(KeywordEntry { keywords, symptom })
 }
 
 fn labeled_paragraph(section: &'static str, label: &str) -> Option<&'static str> {
-    section.split("\n\n").find_map(|paragraph| paragraph.trim().strip_prefix(label))
+    section
+        .split("\n\n")
+        .find_map(|paragraph| paragraph.trim().strip_prefix(label))
 }
 
 fn code_spans(text: &'static str) -> Vec<&'static str> {
@@ -225,7 +269,11 @@ fn code_spans(text: &'static str) -> Vec<&'static str> {
 
 /// Joins wrapped lines, but keeps each list item on its own line.
 fn unwrap_lines(paragraph: &str) -> String {
-    paragraph.split("\n- ").map(one_line).collect::<Vec<_>>().join("\n- ")
+    paragraph
+        .split("\n- ")
+        .map(one_line)
+        .collect::<Vec<_>>()
+        .join("\n- ")
 }
 
 #[cfg(test)]
@@ -233,29 +281,46 @@ mod tests {
     use super::*;
 
     fn titles(line: &str) -> Vec<&'static str> {
-        in_line(line).iter().map(|symptom| symptom.phrases[0]).collect()
+        in_line(line)
+            .iter()
+            .map(|symptom| symptom.phrases[0])
+            .collect()
     }
 
     #[test]
     fn each_section_of_the_page_is_whole() {
-        let entry_count = sections().filter(|section| !section.starts_with("Other topics")).count();
+        let entry_count = sections()
+            .filter(|section| !section.starts_with("Other topics"))
+            .count();
         assert_eq!(all().len(), entry_count, "an entry cannot be parsed");
         for symptom in all() {
             let link_count = symptom.cure.matches(PROCEDURE_LINK).count();
-            assert_eq!(symptom.procedures().count(), link_count, "a link is broken: {}", symptom.cure);
+            assert_eq!(
+                symptom.procedures().count(),
+                link_count,
+                "a link is broken: {}",
+                symptom.cure
+            );
         }
         assert!(rpc_function().contains("curl"));
     }
 
     #[test]
     fn a_line_of_a_log_finds_its_symptom_and_a_part_of_a_phrase_all_that_have_it() {
-        let line =
-            "lvl=error msg=\"failed to execute step, queueing another one to retry\" err=\"Unsafe  head mismatch\"";
+        let line = "lvl=error msg=\"failed to execute step, queueing another one to retry\" err=\"Unsafe  head mismatch\"";
         assert_eq!(titles(line), ["unsafe head mismatch"]);
-        assert_eq!(titles("latest unsafe block in consensus"), ["unsafe head mismatch"]);
+        assert_eq!(
+            titles("latest unsafe block in consensus"),
+            ["unsafe head mismatch"]
+        );
         assert!(titles("unsafe head").starts_with(&["no unsafe head", "unsafe head mismatch"]));
-        assert_eq!(nearest("could not send the snapshot to n2"), Some("failed to send snapshot to"));
-        assert!(titles("hea").is_empty() && titles("").is_empty() && titles("all is well").is_empty());
+        assert_eq!(
+            nearest("could not send the snapshot to n2"),
+            Some("failed to send snapshot to")
+        );
+        assert!(
+            titles("hea").is_empty() && titles("").is_empty() && titles("all is well").is_empty()
+        );
     }
 
     #[test]

@@ -15,16 +15,25 @@ pub enum TextError {
     Compressed { program: &'static str },
     #[error("the file is empty. Check whether the command that created it failed")]
     Empty,
-    #[error("the file is an HTML page{}, probably an error page from a proxy or another web server", titled(title))]
+    #[error(
+        "the file is an HTML page{}, probably an error page from a proxy or another web server",
+        titled(title)
+    )]
     Page { title: String },
     #[error("line {line} is a Git conflict marker. Resolve the merge conflict first")]
     Conflict { line: usize },
-    #[error("invalid text encoding at byte {offset} (expected UTF-8, or UTF-16 with a byte order mark)")]
+    #[error(
+        "invalid text encoding at byte {offset} (expected UTF-8, or UTF-16 with a byte order mark)"
+    )]
     Encoding { offset: usize },
 }
 
 fn titled(title: &str) -> String {
-    if title.is_empty() { String::new() } else { format!(" ({title:?})") }
+    if title.is_empty() {
+        String::new()
+    } else {
+        format!(" ({title:?})")
+    }
 }
 
 /// Decodes UTF-8 with or without a byte order mark, and UTF-16. Of an HTTP answer, as `curl -i` prints it, the body is
@@ -44,8 +53,13 @@ pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
         [0, a, 0, b, ..] if *a > 0 && *b > 0 => Cow::Owned(utf16(bytes, u16::from_be_bytes)?),
         _ => {
             let rest = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
-            let offset = |error: std::str::Utf8Error| bytes.len() - rest.len() + error.valid_up_to();
-            Cow::Borrowed(std::str::from_utf8(rest).map_err(|error| TextError::Encoding { offset: offset(error) })?)
+            let offset =
+                |error: std::str::Utf8Error| bytes.len() - rest.len() + error.valid_up_to();
+            Cow::Borrowed(
+                std::str::from_utf8(rest).map_err(|error| TextError::Encoding {
+                    offset: offset(error),
+                })?,
+            )
         }
     };
     let text = match text {
@@ -76,13 +90,17 @@ pub(super) fn compressed(bytes: &[u8]) -> Option<TextError> {
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let text = String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>());
-    text.ok().filter(|_| rest.is_empty()).ok_or(TextError::Encoding { offset: 2 })
+    text.ok()
+        .filter(|_| rest.is_empty())
+        .ok_or(TextError::Encoding { offset: 2 })
 }
 
 /// Text after the headers of an HTTP answer, or of several: a proxy's come first. All of any other text.
 fn body(mut text: &str) -> &str {
     while text.starts_with("HTTP/") {
-        let ends = ["\r\n\r\n", "\n\n"].into_iter().filter_map(|end| Some((text.find(end)?, end.len())));
+        let ends = ["\r\n\r\n", "\n\n"]
+            .into_iter()
+            .filter_map(|end| Some((text.find(end)?, end.len())));
         let Some((at, len)) = ends.min() else { break };
         text = &text[at + len..];
     }
@@ -92,16 +110,34 @@ fn body(mut text: &str) -> &str {
 /// The line at which git wrote both sides of a merge.
 fn conflict(text: &str) -> Option<usize> {
     const MARKER: &str = "\n<<<<<<< ";
-    let before = if text.starts_with(&MARKER[1..]) { "" } else { text.split_once(MARKER)?.0 };
+    let before = if text.starts_with(&MARKER[1..]) {
+        ""
+    } else {
+        text.split_once(MARKER)?.0
+    };
     Some(before.lines().count() + 1)
 }
 
 /// The title of a page, on one line.
 fn title(page: &str) -> String {
-    let after = |text: &str, tag: &str| Some(text.get(text.to_ascii_lowercase().find(tag)? + tag.len()..)?.to_owned());
+    let after = |text: &str, tag: &str| {
+        Some(
+            text.get(text.to_ascii_lowercase().find(tag)? + tag.len()..)?
+                .to_owned(),
+        )
+    };
     let title = after(page, "<title").and_then(|rest| after(&rest, ">"));
-    let words = title.as_deref().and_then(|rest| rest.split('<').next()).unwrap_or_default().split_whitespace();
-    words.collect::<Vec<_>>().join(" ").chars().take(80).collect()
+    let words = title
+        .as_deref()
+        .and_then(|rest| rest.split('<').next())
+        .unwrap_or_default()
+        .split_whitespace();
+    words
+        .collect::<Vec<_>>()
+        .join(" ")
+        .chars()
+        .take(80)
+        .collect()
 }
 
 /// Units that are decoded at a time.
@@ -120,7 +156,12 @@ pub(crate) fn utf8_of(mut source: Box<dyn BufRead + Send>) -> io::Result<Box<dyn
         _ => return Ok(Box::new(io::Cursor::new(first).chain(source))),
     };
     let source = Box::new(io::Cursor::new(first.split_off(2)).chain(source));
-    Ok(Box::new(io::BufReader::new(Utf16 { source, unit, left: Vec::new(), text: io::Cursor::default() })))
+    Ok(Box::new(io::BufReader::new(Utf16 {
+        source,
+        unit,
+        left: Vec::new(),
+        text: io::Cursor::default(),
+    })))
 }
 
 struct Utf16 {
@@ -153,7 +194,9 @@ impl Utf16 {
             )
         };
         let mut bytes = Vec::new();
-        (&mut self.source).take(2 * UNITS as u64).read_to_end(&mut bytes)?;
+        (&mut self.source)
+            .take(2 * UNITS as u64)
+            .read_to_end(&mut bytes)?;
         let (pairs, rest) = bytes.as_chunks::<2>();
         if !rest.is_empty() || bytes.is_empty() && !self.left.is_empty() {
             return Err(invalid());
@@ -164,7 +207,11 @@ impl Utf16 {
             units.pop();
             self.left.push(half);
         }
-        self.text = io::Cursor::new(String::from_utf16(&units).map_err(|_| invalid())?.into_bytes());
+        self.text = io::Cursor::new(
+            String::from_utf16(&units)
+                .map_err(|_| invalid())?
+                .into_bytes(),
+        );
         Ok(!bytes.is_empty())
     }
 }
@@ -176,51 +223,99 @@ mod tests {
     #[test]
     fn a_merge_that_is_not_done_is_named_with_its_line() {
         for (text, line) in [("<<<<<<< HEAD\n{}", 1), ("{\r\n\r\n<<<<<<< HEAD\r\n", 3)] {
-            assert_eq!(decode_text(text.as_bytes()), Err(TextError::Conflict { line }));
+            assert_eq!(
+                decode_text(text.as_bytes()),
+                Err(TextError::Conflict { line })
+            );
         }
     }
 
     #[test]
     fn text_of_every_kind_is_decoded() {
-        let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
+        let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| {
+            text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>()
+        };
         let wanted = "[\"\u{e9}\"]";
         assert_eq!(decode_text(wanted.as_bytes()).unwrap(), wanted);
-        assert_eq!(decode_text(&[UTF8_MARK, wanted.as_bytes()].concat()).unwrap(), wanted);
+        assert_eq!(
+            decode_text(&[UTF8_MARK, wanted.as_bytes()].concat()).unwrap(),
+            wanted
+        );
         let with_mark = format!("\u{feff}{wanted}");
-        assert_eq!(decode_text(&utf16(&with_mark, u16::to_le_bytes)).unwrap(), wanted);
-        assert_eq!(decode_text(&utf16(&with_mark, u16::to_be_bytes)).unwrap(), wanted);
+        assert_eq!(
+            decode_text(&utf16(&with_mark, u16::to_le_bytes)).unwrap(),
+            wanted
+        );
+        assert_eq!(
+            decode_text(&utf16(&with_mark, u16::to_be_bytes)).unwrap(),
+            wanted
+        );
         let answer = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{wanted}");
         assert_eq!(decode_text(answer.as_bytes()).unwrap(), wanted);
-        let answers = format!("HTTP/1.1 200 Connection established\r\n\r\nHTTP/2 200\nserver: x\n\n{wanted}");
+        let answers =
+            format!("HTTP/1.1 200 Connection established\r\n\r\nHTTP/2 200\nserver: x\n\n{wanted}");
         assert_eq!(decode_text(answers.as_bytes()).unwrap(), wanted);
-        assert_eq!(decode_text(&utf16(wanted, u16::to_le_bytes)).unwrap(), wanted);
+        assert_eq!(
+            decode_text(&utf16(wanted, u16::to_le_bytes)).unwrap(),
+            wanted
+        );
         // Only what looks like an answer has headers to leave out.
         assert_eq!(decode_text(b"[a]\n\n[b]\n").unwrap(), "[a]\n\n[b]\n");
     }
 
     #[test]
     fn what_is_not_text_is_named() {
-        assert_eq!(decode_text(b"\x1f\x8b\x08"), Err(TextError::Compressed { program: "gunzip" }));
+        assert_eq!(
+            decode_text(b"\x1f\x8b\x08"),
+            Err(TextError::Compressed { program: "gunzip" })
+        );
         assert_eq!(decode_text(b"\xef\xbb\xbf \n"), Err(TextError::Empty));
-        let error = decode_text(b"<!DOCTYPE html>\n<html><Title a='b'>502\n Bad Gateway</title>").unwrap_err();
-        assert_eq!(error, TextError::Page { title: "502 Bad Gateway".to_owned() });
-        assert_eq!(decode_text(b"ab\xff"), Err(TextError::Encoding { offset: 2 }));
-        assert_eq!(decode_text(b"\xff\xfea"), Err(TextError::Encoding { offset: 2 }));
+        let error = decode_text(b"<!DOCTYPE html>\n<html><Title a='b'>502\n Bad Gateway</title>")
+            .unwrap_err();
+        assert_eq!(
+            error,
+            TextError::Page {
+                title: "502 Bad Gateway".to_owned()
+            }
+        );
+        assert_eq!(
+            decode_text(b"ab\xff"),
+            Err(TextError::Encoding { offset: 2 })
+        );
+        assert_eq!(
+            decode_text(b"\xff\xfea"),
+            Err(TextError::Encoding { offset: 2 })
+        );
     }
 
     #[test]
     fn text_of_any_length_is_the_same_in_both_encodings() {
-        for text in [String::new(), "a\n".to_owned(), "x".repeat(UNITS - 1) + &"\u{1f600}\u{e9}".repeat(UNITS)] {
+        for text in [
+            String::new(),
+            "a\n".to_owned(),
+            "x".repeat(UNITS - 1) + &"\u{1f600}\u{e9}".repeat(UNITS),
+        ] {
             for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-                let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(bytes).collect();
+                let utf16: Vec<u8> = format!("\u{feff}{text}")
+                    .encode_utf16()
+                    .flat_map(bytes)
+                    .collect();
                 for source in [text.clone().into_bytes(), utf16] {
                     let mut read = String::new();
-                    utf8_of(Box::new(io::Cursor::new(source))).unwrap().read_to_string(&mut read).unwrap();
+                    utf8_of(Box::new(io::Cursor::new(source)))
+                        .unwrap()
+                        .read_to_string(&mut read)
+                        .unwrap();
                     assert!(read == text, "{} bytes", text.len());
                 }
             }
         }
         let half = Box::new(io::Cursor::new(b"\xff\xfe\x00\xd8"));
-        assert!(utf8_of(half).unwrap().read_to_string(&mut String::new()).is_err());
+        assert!(
+            utf8_of(half)
+                .unwrap()
+                .read_to_string(&mut String::new())
+                .is_err()
+        );
     }
 }

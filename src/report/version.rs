@@ -15,8 +15,14 @@ pub struct Newer {
 
 impl fmt::Display for Newer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "format version {} needs a newer op-conductor-init", self.found)?;
-        self.written_by.iter().try_for_each(|release| write!(f, ": {release} or later"))
+        write!(
+            f,
+            "format version {} needs a newer op-conductor-init",
+            self.found
+        )?;
+        self.written_by
+            .iter()
+            .try_for_each(|release| write!(f, ": {release} or later"))
     }
 }
 
@@ -32,7 +38,10 @@ struct Stored {
 /// reader of the form.
 pub(crate) fn check_version(json: &[u8], newest: u32) -> Result<(), Newer> {
     match serde_json::from_slice::<Stored>(json) {
-        Ok(Stored { format_version: found, tool_version }) if found > newest => {
+        Ok(Stored {
+            format_version: found,
+            tool_version,
+        }) if found > newest => {
             let written_by = tool_version.and_then(|release| release.as_str().map(str::to_owned));
             Err(Newer { found, written_by })
         }
@@ -46,8 +55,15 @@ mod tests {
 
     #[test]
     fn only_a_later_version_is_refused_with_the_release_that_reads_it() {
-        let check = |json: &str| check_version(json.as_bytes(), 2).map_err(|error| error.to_string());
-        for known in [r#"{"format_version":1}"#, r#"{"version":2,"other":[]}"#, "{}", "[]", ""] {
+        let check =
+            |json: &str| check_version(json.as_bytes(), 2).map_err(|error| error.to_string());
+        for known in [
+            r#"{"format_version":1}"#,
+            r#"{"version":2,"other":[]}"#,
+            "{}",
+            "[]",
+            "",
+        ] {
             assert_eq!(check(known), Ok(()), "{known}");
         }
         let newer = "format version 3 needs a newer op-conductor-init";

@@ -42,13 +42,20 @@ struct Kinship {
 impl Comparison<'_> {
     /// Adds the servers, the files and all findings to the plan. Returns the names under which the backup can take the place of
     /// another cluster that is there. `files` are the paths and lengths of the files that would be written.
-    pub(super) fn add_to(&self, plan: &mut RestorePlan, files: Vec<(PathBuf, u64)>) -> Result<Option<Rename>, Error> {
+    pub(super) fn add_to(
+        &self,
+        plan: &mut RestorePlan,
+        files: Vec<(PathBuf, u64)>,
+    ) -> Result<Option<Rename>, Error> {
         let names = self.servers(plan)?;
         plan.files = self.files(files);
         let (found, report) = (&self.staged.found, &self.staged.report);
-        plan.findings.extend(guard::verification(&[&found[..], &report.findings].concat()));
+        plan.findings.extend(guard::verification(
+            &[&found[..], &report.findings].concat(),
+        ));
         plan.findings.extend(guard::gap(&report.findings));
-        plan.findings.extend(found.iter().chain(&report.findings).cloned());
+        plan.findings
+            .extend(found.iter().chain(&report.findings).cloned());
         Ok(names)
     }
 
@@ -57,8 +64,10 @@ impl Comparison<'_> {
         let peers = self.peers()?;
         let mut has_run = peers.iter().any(Node::has_run);
         let (mut is_older, mut backs, mut other) = (false, Vec::new(), None);
-        let mut configurations: Vec<ConfigurationAt> =
-            peers.iter().filter_map(|node| self.renamed(node.latest_configuration()?)).collect();
+        let mut configurations: Vec<ConfigurationAt> = peers
+            .iter()
+            .filter_map(|node| self.renamed(node.latest_configuration()?))
+            .collect();
         configurations.extend(report.nodes.iter().filter_map(Node::latest_configuration));
         // A server that was removed is restored with the others as it was.
         let is_alone = self.place.nodes.len() == 1;
@@ -67,42 +76,85 @@ impl Comparison<'_> {
             let after = staged.map(NodeInfo::from);
             let directory = self.place.places.dir(name).path().to_owned();
             let now = self.now(name)?;
-            has_run |= staged.is_some_and(Node::has_run) || now.node.as_ref().is_some_and(Node::has_run);
-            configurations.extend(now.node.as_ref().and_then(|node| self.renamed(node.latest_configuration()?)));
+            has_run |=
+                staged.is_some_and(Node::has_run) || now.node.as_ref().is_some_and(Node::has_run);
+            configurations.extend(
+                now.node
+                    .as_ref()
+                    .and_then(|node| self.renamed(node.latest_configuration()?)),
+            );
             let info = now.node.as_ref().map(NodeInfo::from);
             is_older |= info.is_none() || info != after;
-            plan.findings.extend(now.unreadable.iter().map(|reason| guard::unreadable(name, reason)));
+            plan.findings.extend(
+                now.unreadable
+                    .iter()
+                    .map(|reason| guard::unreadable(name, reason)),
+            );
             for known in now.node.iter().chain(&peers) {
-                let (Some(staged), Some(after)) = (staged, &after) else { break };
+                let (Some(staged), Some(after)) = (staged, &after) else {
+                    break;
+                };
                 let kinship = self.kinship(known, staged);
                 // Terms and votes that were planned are no way back.
                 if kinship.is_compared && known.planned_term().is_none() {
-                    let is_own = now.node.as_ref().is_some_and(|own| std::ptr::eq(own, known));
+                    let is_own = now
+                        .node
+                        .as_ref()
+                        .is_some_and(|own| std::ptr::eq(own, known));
                     let known_info = rename.info(NodeInfo::from(known));
-                    backs.extend(guard::backwards(name, &known_info, is_own, known.has_run(), after));
+                    backs.extend(guard::backwards(
+                        name,
+                        &known_info,
+                        is_own,
+                        known.has_run(),
+                        after,
+                    ));
                 }
                 other = other.or(kinship.other);
             }
-            plan.findings.extend(guard::names(name, &rename.id(id), staged.filter(|_| is_alone)));
+            plan.findings.extend(guard::names(
+                name,
+                &rename.id(id),
+                staged.filter(|_| is_alone),
+            ));
             let head = staged.and_then(|node| node.head).map(|stored| stored.head);
             let (id, folder, now_unreadable) = (id.clone(), directory.clone(), now.unreadable);
             // Numbers of which some are made up are not shown.
             let now = info.filter(|_| now_unreadable.is_none());
-            plan.nodes.push(NodeChange { id, directory, folder, now, now_unreadable, after, head });
+            plan.nodes.push(NodeChange {
+                id,
+                directory,
+                folder,
+                now,
+                now_unreadable,
+                after,
+                head,
+            });
         }
-        let ids: Vec<String> = self.place.nodes.iter().map(|(id, _)| rename.id(id)).collect();
+        let ids: Vec<String> = self
+            .place
+            .nodes
+            .iter()
+            .map(|(id, _)| rename.id(id))
+            .collect();
         let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
         let missing = guard::missing_voters(&configurations, &ids);
-        plan.findings.extend(guard::back(&backs, missing.is_empty() && peers.is_empty()));
+        plan.findings
+            .extend(guard::back(&backs, missing.is_empty() && peers.is_empty()));
         let (other, names) = other.unzip();
         plan.findings.extend(other);
-        let has_run = has_run || self.nodes.iter().any(|node| !node.info.snapshots.is_empty());
+        let has_run = has_run
+            || self
+                .nodes
+                .iter()
+                .any(|node| !node.info.snapshots.is_empty());
         if !missing.is_empty() && has_run && is_older {
             plan.findings.push(guard::alone(&missing, &ids));
         }
         // A cluster that never ran has no servers elsewhere.
         let members = super::newest_members(self.nodes).filter(|_| has_run);
-        plan.findings.extend(members.and_then(|at| guard::kept_addresses(&at.configuration, rename)));
+        plan.findings
+            .extend(members.and_then(|at| guard::kept_addresses(&at.configuration, rename)));
         Ok(names.flatten())
     }
 
@@ -114,16 +166,30 @@ impl Comparison<'_> {
 
     /// Compares the cluster of the server `known`, which may have the old names or the new ones, with the backup's.
     fn kinship(&self, known: &Node, staged: &Node) -> Kinship {
-        let now = known.members().filter(|at| !at.configuration.servers.is_empty());
+        let now = known
+            .members()
+            .filter(|at| !at.configuration.servers.is_empty());
         let (Some(now), Some(restored)) = (now, staged.members()) else {
-            return Kinship { is_compared: true, other: None };
+            return Kinship {
+                is_compared: true,
+                other: None,
+            };
         };
-        let is_one = super::newest_members(self.nodes).is_none_or(|backed_up| !guard::are_others(&now, &backed_up));
+        let is_one = super::newest_members(self.nodes)
+            .is_none_or(|backed_up| !guard::are_others(&now, &backed_up));
         // All members can have moved since the backup.
         let is_compared = is_one || has_its_block(known, staged);
         let other = (!is_one && guard::are_others(&now, &restored)).then(|| {
             let names = self.names_of(&now.configuration).filter(|_| !is_compared);
-            (guard::other_cluster(&staged.id, &known.id, &now.configuration, &restored.configuration), names)
+            (
+                guard::other_cluster(
+                    &staged.id,
+                    &known.id,
+                    &now.configuration,
+                    &restored.configuration,
+                ),
+                names,
+            )
         });
         Kinship { is_compared, other }
     }
@@ -136,7 +202,10 @@ impl Comparison<'_> {
             let pairs = pairs.map(|(old, new)| (name(old).clone(), name(new).clone()));
             pairs.filter(|(old, new)| old != new).collect()
         };
-        let names = Rename { servers: pairs(|server| &server.id), addresses: pairs(|server| &server.address) };
+        let names = Rename {
+            servers: pairs(|server| &server.id),
+            addresses: pairs(|server| &server.address),
+        };
         (old.configuration.servers.len() == now.servers.len()).then_some(names)
     }
 
@@ -156,7 +225,9 @@ impl Comparison<'_> {
             read_now(places.dir_after(root, name).path())?
         };
         // Wherever it is now.
-        now.node.iter_mut().for_each(|node| name.clone_into(&mut node.id));
+        now.node
+            .iter_mut()
+            .for_each(|node| name.clone_into(&mut node.id));
         Ok(now)
     }
 
@@ -170,29 +241,67 @@ impl Comparison<'_> {
         if self.place.is_state_dir
             && let Ok(beside) = Servers::find(&self.place.places.root)
         {
-            dirs.extend(beside.dirs().iter().filter(|dir| !is_named(dir.id())).cloned());
+            dirs.extend(
+                beside
+                    .dirs()
+                    .iter()
+                    .filter(|dir| !is_named(dir.id()))
+                    .cloned(),
+            );
         }
-        dirs.iter().map(|dir| Ok(Node::look(dir, Depth::Content)?)).collect()
+        dirs.iter()
+            .map(|dir| Ok(Node::look(dir, Depth::Content)?))
+            .collect()
     }
 
     /// Each file that would be written, and each of raft's that would be gone.
     fn files(&self, written: Vec<(PathBuf, u64)>) -> Vec<FileChange> {
         let place = self.place;
         let size = |path: &Path| {
-            place.places.root.join(path).metadata().ok().filter(std::fs::Metadata::is_file).map(|it| it.len())
+            place
+                .places
+                .root
+                .join(path)
+                .metadata()
+                .ok()
+                .filter(std::fs::Metadata::is_file)
+                .map(|it| it.len())
         };
-        let mut changes: Vec<FileChange> =
-            written.into_iter().map(|(path, len)| FileChange { now: size(&path), after: Some(len), path }).collect();
+        let mut changes: Vec<FileChange> = written
+            .into_iter()
+            .map(|(path, len)| FileChange {
+                now: size(&path),
+                after: Some(len),
+                path,
+            })
+            .collect();
         for dir in place.places.dirs() {
             let mut there = vec![dir.log_path(), dir.stable_path()];
-            for snapshot in std::fs::read_dir(dir.path().join(SNAPSHOTS_DIR)).into_iter().flatten().flatten() {
+            for snapshot in std::fs::read_dir(dir.path().join(SNAPSHOTS_DIR))
+                .into_iter()
+                .flatten()
+                .flatten()
+            {
                 there.extend([META_FILE, STATE_FILE].map(|file| snapshot.path().join(file)));
             }
             for path in there {
-                let Ok(path) = path.strip_prefix(&place.places.root).map(Path::to_owned) else { continue };
+                let Ok(path) = path.strip_prefix(&place.places.root).map(Path::to_owned) else {
+                    continue;
+                };
                 if size(&path).is_some() && !changes.iter().any(|change| change.path == path) {
-                    let after = self.staged.new.files.staged(&path).metadata().ok().map(|it| it.len());
-                    changes.push(FileChange { now: size(&path), after, path });
+                    let after = self
+                        .staged
+                        .new
+                        .files
+                        .staged(&path)
+                        .metadata()
+                        .ok()
+                        .map(|it| it.len());
+                    changes.push(FileChange {
+                        now: size(&path),
+                        after,
+                        path,
+                    });
                 }
             }
         }
@@ -203,8 +312,12 @@ impl Comparison<'_> {
 
 /// Whether the log of `known` has the last block of what is restored.
 fn has_its_block(known: &Node, staged: &Node) -> bool {
-    let Some(stored) = staged.head else { return false };
-    let Ok(mut entries) = Entries::open(&known.path, Index(stored.index)).map(Entries::one) else { return false };
+    let Some(stored) = staged.head else {
+        return false;
+    };
+    let Ok(mut entries) = Entries::open(&known.path, Index(stored.index)).map(Entries::one) else {
+        return false;
+    };
     let head = entries.next_log().ok().flatten().and_then(|log| head(&log));
     head.is_some_and(|head| head.hash == stored.head.hash)
 }
@@ -213,13 +326,30 @@ fn read_now(directory: &Path) -> Result<Now, Error> {
     if !has_state(directory)? {
         return Ok(Now::default());
     }
-    Ok(match Node::look(&StateDir::new(directory), Depth::Content) {
-        Err(error) => Now { node: None, unreadable: Some(with_sources(&error)) },
-        Ok(node) if node.is_readable() => Now { node: Some(node), unreadable: None },
-        Ok(node) => {
-            let missing = [&node.log_store, &node.stable_store].iter().any(|store| store.file_len.is_none());
-            let reason = if missing { "a database is missing" } else { "a database cannot be read completely" };
-            Now { node: Some(node), unreadable: Some(reason.to_owned()) }
-        }
-    })
+    Ok(
+        match Node::look(&StateDir::new(directory), Depth::Content) {
+            Err(error) => Now {
+                node: None,
+                unreadable: Some(with_sources(&error)),
+            },
+            Ok(node) if node.is_readable() => Now {
+                node: Some(node),
+                unreadable: None,
+            },
+            Ok(node) => {
+                let missing = [&node.log_store, &node.stable_store]
+                    .iter()
+                    .any(|store| store.file_len.is_none());
+                let reason = if missing {
+                    "a database is missing"
+                } else {
+                    "a database cannot be read completely"
+                };
+                Now {
+                    node: Some(node),
+                    unreadable: Some(reason.to_owned()),
+                }
+            }
+        },
+    )
 }

@@ -43,7 +43,11 @@ pub enum Error {
     Inside { backup: PathBuf },
     /// With the new addresses the members don't reach each other.
     #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
-    Unreached { id: String, address: String, reason: String },
+    Unreached {
+        id: String,
+        address: String,
+        reason: String,
+    },
     /// Other names for some of the members: the others would not know them.
     #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
     RenameAlone { missing: Vec<String> },
@@ -52,7 +56,11 @@ pub enum Error {
     UnknownName { what: &'static str, name: String },
     /// Two new names for one.
     #[error("cannot rename {name:?} to both {first:?} and {second:?}")]
-    RenamedTwice { name: String, first: String, second: String },
+    RenamedTwice {
+        name: String,
+        first: String,
+        second: String,
+    },
     /// A new id that can't be one.
     #[error("invalid server id {id:?}: {reason}")]
     BadId { id: String, reason: NameError },
@@ -81,12 +89,16 @@ impl Error {
             Error::Durable(durable::Error::MountPoint { .. }) => Some(
                 "stop all servers, then restore each one separately: pass its mount point as the state directory, with --node ID --allow GUARD-005. To rename servers, restore to a new directory instead, and copy each server's files to its volume",
             ),
-            Error::Durable(durable::Error::Io(error)) if error.source.kind() == ErrorKind::ReadOnlyFilesystem => Some(
-                "mount the volume read-write, or pass a writable copy of the state directory. Even with --dry-run, `restore` verifies a temporary copy of the backup in the state directory",
-            ),
-            Error::OneDirectory { .. } => {
-                Some("select one server with --node ID, or pass the parent directory to restore all servers")
+            Error::Durable(durable::Error::Io(error))
+                if error.source.kind() == ErrorKind::ReadOnlyFilesystem =>
+            {
+                Some(
+                    "mount the volume read-write, or pass a writable copy of the state directory. Even with --dry-run, `restore` verifies a temporary copy of the backup in the state directory",
+                )
             }
+            Error::OneDirectory { .. } => Some(
+                "select one server with --node ID, or pass the parent directory to restore all servers",
+            ),
             Error::Durable(error) => error.hint(),
             Error::State(error) => error.hint(),
             Error::Inside { .. } => Some("move the backup out of the state directory first"),
@@ -94,9 +106,9 @@ impl Error {
                 "unmount the volume and run the restore. Then replace the volume's contents with the files that were restored at its mount point, and mount the volume again",
             ),
             Error::RenameAlone { .. } => Some("restore all servers of the cluster together"),
-            Error::Unreached { .. } => {
-                Some("use --rename-address OLD=NEW to give each member an address that all other members can reach")
-            }
+            Error::Unreached { .. } => Some(
+                "use --rename-address OLD=NEW to give each member an address that all other members can reach",
+            ),
             _ => None,
         }
     }
@@ -132,18 +144,37 @@ mod tests {
     #[test]
     fn what_others_refuse_and_advise_is_passed_on() {
         let path = PathBuf::from("x");
-        let parent = backup::Error::Parent { path: path.clone(), names: Vec::new() };
+        let parent = backup::Error::Parent {
+            path: path.clone(),
+            names: Vec::new(),
+        };
         let parent_hint = parent.hint().unwrap();
         let above = Error::Backup(parent);
-        assert_eq!((above.is_refusal(), above.hint()), (true, Some(parent_hint)));
-        let inside = Error::Inside { backup: path.clone() };
-        let alone = Error::RenameAlone { missing: Vec::new() };
+        assert_eq!(
+            (above.is_refusal(), above.hint()),
+            (true, Some(parent_hint))
+        );
+        let inside = Error::Inside {
+            backup: path.clone(),
+        };
+        let alone = Error::RenameAlone {
+            missing: Vec::new(),
+        };
         assert_ne!(inside.hint().unwrap(), alone.hint().unwrap());
-        let cause = durable::Error::Locked { path: path.clone(), lock_timeout: Duration::ZERO };
+        let cause = durable::Error::Locked {
+            path: path.clone(),
+            lock_timeout: Duration::ZERO,
+        };
         let lock_hint = cause.hint().unwrap();
         let locked = Error::Durable(cause);
-        assert_eq!((locked.is_refusal(), locked.hint()), (true, Some(lock_hint)));
-        let without_locks = dir::Error::NoLocks { path, source: std::io::ErrorKind::Unsupported.into() };
+        assert_eq!(
+            (locked.is_refusal(), locked.hint()),
+            (true, Some(lock_hint))
+        );
+        let without_locks = dir::Error::NoLocks {
+            path,
+            source: std::io::ErrorKind::Unsupported.into(),
+        };
         let hint = without_locks.hint();
         assert!(hint.is_some() && Error::State(without_locks).hint() == hint);
     }

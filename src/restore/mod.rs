@@ -70,7 +70,10 @@ pub struct RestoreOptions<'a> {
 impl<'a> RestoreOptions<'a> {
     /// All servers of `backup`, under the names that they have there; no guard is overridden.
     pub fn new(backup: &'a Path, state_dir: &'a Path) -> RestoreOptions<'a> {
-        const SAME: &Rename = &Rename { servers: Vec::new(), addresses: Vec::new() };
+        const SAME: &Rename = &Rename {
+            servers: Vec::new(),
+            addresses: Vec::new(),
+        };
         RestoreOptions {
             backup,
             state_dir,
@@ -163,7 +166,9 @@ impl Prepared {
     /// Also when a node started since the plan was made, or something else changed what is there.
     pub fn commit(self) -> (RestorePlan, Result<Option<Committed>, Error>) {
         let committed = match self.held {
-            Some(stage) if self.plan.refused_by.is_empty() => stage.commit().map(Some).map_err(Error::from),
+            Some(stage) if self.plan.refused_by.is_empty() => {
+                stage.commit().map(Some).map_err(Error::from)
+            }
             _ => Ok(None),
         };
         (self.plan, committed)
@@ -192,7 +197,10 @@ pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Pr
     options.prepare(progress)
 }
 
-fn stage_and_judge(options: &RestoreOptions<'_>, progress: &dyn Progress) -> Result<Prepared, Error> {
+fn stage_and_judge(
+    options: &RestoreOptions<'_>,
+    progress: &dyn Progress,
+) -> Result<Prepared, Error> {
     if let Some(undo) = Undo::find(options)? {
         return undo.prepare(options, progress);
     }
@@ -201,30 +209,55 @@ fn stage_and_judge(options: &RestoreOptions<'_>, progress: &dyn Progress) -> Res
     let ids = chosen(&backup, options)?;
     let place = Destinations::find(options, &ids)?;
     refuse_inside(options.backup, &place)?;
-    let files: Vec<(PathBuf, u64)> =
-        manifest.files.iter().filter_map(|file| Some((place.file_target(&file.path)?, file.size))).collect();
-    let needed_len = files.iter().map(|(_, len)| *len).fold(0, u64::saturating_add);
+    let files: Vec<(PathBuf, u64)> = manifest
+        .files
+        .iter()
+        .filter_map(|file| Some((place.file_target(&file.path)?, file.size)))
+        .collect();
+    let needed_len = files
+        .iter()
+        .map(|(_, len)| *len)
+        .fold(0, u64::saturating_add);
 
-    let mut replacement = Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
+    let mut replacement =
+        Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
     if !place.places.is_within {
         for name in &place.places.names {
-            replacement.root().check_replaceable(name, is_state).map_err(|error| place.refusal(error.into()))?;
+            replacement
+                .root()
+                .check_replaceable(name, is_state)
+                .map_err(|error| place.refusal(error.into()))?;
         }
     }
     let mut plan = lock_and_check_space(&mut replacement, options, needed_len)?;
     if !plan.refused_by.is_empty() {
-        return Ok(Prepared { plan, names: None, held: None, is_lossless_undo: false });
+        return Ok(Prepared {
+            plan,
+            names: None,
+            held: None,
+            is_lossless_undo: false,
+        });
     }
 
     progress.expect(manifest.total_size());
-    let staged =
-        Staged::new(replacement.stage()?, &backup, &place, options, progress).map_err(|error| place.refusal(error))?;
+    let staged = Staged::new(replacement.stage()?, &backup, &place, options, progress)
+        .map_err(|error| place.refusal(error))?;
     plan.owner = staged.owner;
     plan.left_out = foreign_files(&backup, &place);
-    let comparison = Comparison { nodes: &manifest.nodes, place: &place, staged: &staged, options };
+    let comparison = Comparison {
+        nodes: &manifest.nodes,
+        place: &place,
+        staged: &staged,
+        options,
+    };
     let names = comparison.add_to(&mut plan, files)?;
     plan.judge(options.allow);
-    Ok(Prepared { plan, names, held: Some(staged.new), is_lossless_undo: false })
+    Ok(Prepared {
+        plan,
+        names,
+        held: Some(staged.new),
+        is_lossless_undo: false,
+    })
 }
 
 /// Locks the servers, and starts a plan with the safety checks that must pass before anything is staged.
@@ -234,14 +267,20 @@ fn lock_and_check_space(
     needed_len: u64,
 ) -> Result<RestorePlan, Error> {
     let root = replacement.root().path().to_owned();
-    let mut plan = RestorePlan { backup: options.backup.to_owned(), root, ..RestorePlan::default() };
+    let mut plan = RestorePlan {
+        backup: options.backup.to_owned(),
+        root,
+        ..RestorePlan::default()
+    };
     match replacement.lock(options.lock_timeout) {
         Err(dir::Error::Locked { path, .. }) => plan.findings.push(guard::locked(&path)),
         Err(error @ dir::Error::InUse { .. }) => plan.findings.push(guard::in_use(&error)),
         locked => locked?,
     }
     match replacement.needs(needed_len) {
-        Err(dir::Error::NoSpace { path, needed, free }) => plan.findings.push(guard::space(&path, needed, free)),
+        Err(dir::Error::NoSpace { path, needed, free }) => {
+            plan.findings.push(guard::space(&path, needed, free))
+        }
         fits => fits?,
     }
     plan.judge(options.allow);
@@ -263,39 +302,70 @@ fn foreign_files(backup: &Backup, place: &Destinations) -> Vec<String> {
 
 /// Opens a backup, or what a replacement kept.
 pub(crate) fn open(path: &Path) -> Result<Backup, Error> {
-    Ok(if is_replaced(path) { Backup::of_replaced(path) } else { Backup::open(path) }?)
+    Ok(if is_replaced(path) {
+        Backup::of_replaced(path)
+    } else {
+        Backup::open(path)
+    }?)
 }
 
 /// The members by the newest configuration of the backup. A server that was down may still have members that were removed.
 fn newest_members(nodes: &[NodeEntry]) -> Option<ConfigurationAt> {
-    let latest = nodes.iter().filter_map(|node| node.info.configuration.as_ref());
+    let latest = nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref());
     let ConfigurationInfo { index, servers } = latest.max_by_key(|at| at.index)?.clone();
-    Some(ConfigurationAt { index: Index(index), term: Term(0), configuration: Arc::new(Configuration { servers }) })
+    Some(ConfigurationAt {
+        index: Index(index),
+        term: Term(0),
+        configuration: Arc::new(Configuration { servers }),
+    })
 }
 
 /// The servers to restore: their ids in the backup and after.
 fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, String)>, Error> {
     let nodes = &backup.manifest().nodes;
     let ids: Vec<String> = nodes.iter().map(|node| node.id.clone()).collect();
-    let chosen = match options.node.map(|only| (only, member_meant(only, ids.iter().map(String::as_str)))) {
-        Some((only, None)) => return Err(Error::UnknownNode { id: only.to_owned(), known: ids }),
+    let chosen = match options
+        .node
+        .map(|only| (only, member_meant(only, ids.iter().map(String::as_str))))
+    {
+        Some((only, None)) => {
+            return Err(Error::UnknownNode {
+                id: only.to_owned(),
+                known: ids,
+            });
+        }
         Some((_, Some(only))) => vec![only.to_owned()],
         None => ids,
     };
     if !options.rename.is_empty() {
-        let members = newest_members(nodes).map(|at| at.configuration.servers.clone()).unwrap_or_default();
-        let mut missing: Vec<String> =
-            members.iter().map(|it| it.id.clone()).filter(|id| !chosen.contains(id)).collect();
+        let members = newest_members(nodes)
+            .map(|at| at.configuration.servers.clone())
+            .unwrap_or_default();
+        let mut missing: Vec<String> = members
+            .iter()
+            .map(|it| it.id.clone())
+            .filter(|id| !chosen.contains(id))
+            .collect();
         missing.sort();
         if !missing.is_empty() {
             return Err(Error::RenameAlone { missing });
         }
-        let latest = nodes.iter().filter_map(|node| node.info.configuration.as_ref());
-        let configurations: Vec<Configuration> =
-            latest.map(|at| Configuration { servers: at.servers.clone() }).collect();
+        let latest = nodes
+            .iter()
+            .filter_map(|node| node.info.configuration.as_ref());
+        let configurations: Vec<Configuration> = latest
+            .map(|at| Configuration {
+                servers: at.servers.clone(),
+            })
+            .collect();
         options.rename.check(&configurations)?;
     }
-    Ok(chosen.into_iter().map(|id| (id.clone(), options.rename.id(&id))).collect())
+    Ok(chosen
+        .into_iter()
+        .map(|id| (id.clone(), options.rename.id(&id)))
+        .collect())
 }
 
 /// Refuses a backup inside a directory that would be replaced, because it would be moved away, and a target inside the
@@ -303,11 +373,19 @@ fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, 
 fn refuse_inside(backup: &Path, place: &Destinations) -> Result<(), Error> {
     let looking = IoError::when("inspecting", backup);
     if backup.is_dir() && durable::is_within(&place.places.root, [backup]).map_err(&looking)? {
-        return Err(Error::IntoBackup { path: place.places.root.clone() });
+        return Err(Error::IntoBackup {
+            path: place.places.root.clone(),
+        });
     }
-    let dirs = if place.places.is_within { Vec::new() } else { place.places.dirs() };
+    let dirs = if place.places.is_within {
+        Vec::new()
+    } else {
+        place.places.dirs()
+    };
     match durable::is_within(backup, dirs.iter().map(StateDir::path)).map_err(looking)? {
-        true => Err(Error::Inside { backup: backup.to_owned() }),
+        true => Err(Error::Inside {
+            backup: backup.to_owned(),
+        }),
         false => Ok(()),
     }
 }
@@ -315,6 +393,8 @@ fn refuse_inside(backup: &Path, place: &Destinations) -> Result<(), Error> {
 impl RestorePlan {
     /// Sets which guards refuse the plan; those that are allowed become warnings.
     pub(crate) fn judge(&mut self, allow: &[String]) {
-        self.refused_by = judge(&mut self.findings, allow, |finding| GUARDS.contains(&finding.id));
+        self.refused_by = judge(&mut self.findings, allow, |finding| {
+            GUARDS.contains(&finding.id)
+        });
     }
 }

@@ -7,10 +7,12 @@ use std::path::Path;
 use super::Error;
 use crate::bolt::{self, Db, Reader};
 use crate::durable::{IoError, open_file};
-use crate::raft::codec::{decode_configuration, decode_log, encode_configuration, encode_log, encode_peers};
+use crate::raft::codec::{
+    decode_configuration, decode_log, encode_configuration, encode_log, encode_peers,
+};
 use crate::raft::{
-    CONF_BUCKET, Configuration, ConfigurationError, LAST_VOTE_CAND, LOGS_BUCKET, Log, LogType, META_FILE, Server,
-    encode_meta,
+    CONF_BUCKET, Configuration, ConfigurationError, LAST_VOTE_CAND, LOGS_BUCKET, Log, LogType,
+    META_FILE, Server, encode_meta,
 };
 use crate::state::{StateDir, snapshots::list};
 
@@ -30,7 +32,11 @@ pub(crate) trait NewNames {
     /// # Errors
     /// Fails if raft would refuse it, and would have taken the old one.
     fn configuration(&self, old: &Configuration) -> Result<Configuration, ConfigurationError> {
-        let new: Configuration = old.servers.iter().map(|server| self.server(server)).collect();
+        let new: Configuration = old
+            .servers
+            .iter()
+            .map(|server| self.server(server))
+            .collect();
         match new.check() {
             Err(error) if old.check().is_ok() => Err(error),
             _ => Ok(new),
@@ -48,15 +54,23 @@ pub(crate) fn rename(dir: &StateDir, names: &(impl NewNames + ?Sized)) -> Result
 }
 
 fn rename_log(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    let fail = |source| Error::Bolt { path: path.to_owned(), source };
-    let Some(file) = open(path)? else { return Ok(()) };
+    let fail = |source| Error::Bolt {
+        path: path.to_owned(),
+        source,
+    };
+    let Some(file) = open(path)? else {
+        return Ok(());
+    };
     let mut changed = Vec::new();
     {
         let reader = Reader::open(&file).map_err(fail)?;
-        let Some(bucket) = reader.bucket(LOGS_BUCKET).map_err(fail)? else { return Ok(()) };
+        let Some(bucket) = reader.bucket(LOGS_BUCKET).map_err(fail)? else {
+            return Ok(());
+        };
         let mut cursor = bucket.cursor();
         while let Some(pair) = cursor.next().map_err(fail)? {
-            changed.extend(renamed_entry(pair.value, names)?.map(|value| (pair.key.to_vec(), value)));
+            changed
+                .extend(renamed_entry(pair.value, names)?.map(|value| (pair.key.to_vec(), value)));
         }
     }
     put(file, LOGS_BUCKET, &changed).map_err(fail)
@@ -64,25 +78,46 @@ fn rename_log(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error
 
 /// A configuration's entry with the new names; none for all other values.
 fn renamed_entry(value: &[u8], names: &(impl NewNames + ?Sized)) -> Result<Option<Vec<u8>>, Error> {
-    let log = decode_log(value).ok().filter(|log| log.kind == LogType::Configuration);
+    let log = decode_log(value)
+        .ok()
+        .filter(|log| log.kind == LogType::Configuration);
     let Some(log) = log else { return Ok(None) };
-    let Some(old) = log.data.as_deref().and_then(|data| decode_configuration(data).ok()) else { return Ok(None) };
+    let Some(old) = log
+        .data
+        .as_deref()
+        .and_then(|data| decode_configuration(data).ok())
+    else {
+        return Ok(None);
+    };
     let mut data = Vec::new();
     encode_configuration(&names.configuration(&old)?, &mut data);
     let mut encoded = Vec::new();
-    encode_log(&Log { data: Some(data.into()), ..log }, &mut encoded);
+    encode_log(
+        &Log {
+            data: Some(data.into()),
+            ..log
+        },
+        &mut encoded,
+    );
     Ok(Some(encoded))
 }
 
 /// The candidate of the last vote is an address. (hashicorp/raft raft.go persistVote) A node that has run may hold a
 /// resolved one, which no configuration has; it counts in its own term only.
 fn rename_vote(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    let fail = |source| Error::Bolt { path: path.to_owned(), source };
-    let Some(file) = open(path)? else { return Ok(()) };
+    let fail = |source| Error::Bolt {
+        path: path.to_owned(),
+        source,
+    };
+    let Some(file) = open(path)? else {
+        return Ok(());
+    };
     let vote = {
         let reader = Reader::open(&file).map_err(fail)?;
         let bucket = reader.bucket(CONF_BUCKET).map_err(fail)?;
-        bucket.map_or(Ok(None), |bucket| bucket.get(LAST_VOTE_CAND.as_bytes())).map_err(fail)?
+        bucket
+            .map_or(Ok(None), |bucket| bucket.get(LAST_VOTE_CAND.as_bytes()))
+            .map_err(fail)?
     };
     let new = vote.and_then(|vote| names.address(std::str::from_utf8(&vote).ok()?));
     let pair = new.map(|new| (LAST_VOTE_CAND.as_bytes().to_vec(), new.into_bytes()));
@@ -109,7 +144,13 @@ fn open(path: &Path) -> Result<Option<File>, Error> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         checked => drop(checked.map_err(&fail)?),
     }
-    File::options().read(true).write(true).open(path).map(Some).map_err(fail).map_err(Error::from)
+    File::options()
+        .read(true)
+        .write(true)
+        .open(path)
+        .map(Some)
+        .map_err(fail)
+        .map_err(Error::from)
 }
 
 /// One transaction, as raft would make it.
@@ -119,7 +160,9 @@ fn put(file: File, bucket: &[u8], pairs: &[(Vec<u8>, Vec<u8>)]) -> Result<(), bo
     }
     let mut db = Db::open(file)?;
     let mut tx = db.begin()?;
-    pairs.iter().try_for_each(|(key, value)| tx.put(bucket, key, value))?;
+    pairs
+        .iter()
+        .try_for_each(|(key, value)| tx.put(bucket, key, value))?;
     tx.commit()
 }
 
@@ -133,7 +176,10 @@ mod tests {
 
     impl NewNames for At {
         fn server(&self, old: &Server) -> Server {
-            Server { address: self.0.to_owned(), ..old.clone() }
+            Server {
+                address: self.0.to_owned(),
+                ..old.clone()
+            }
         }
 
         fn address(&self, _: &str) -> Option<String> {
@@ -143,9 +189,17 @@ mod tests {
 
     #[test]
     fn names_that_raft_would_refuse_are_refused_unless_the_old_ones_were_no_better() {
-        let server = |id: &str| Server { suffrage: Suffrage::Voter, id: id.to_owned(), address: format!("{id}:1") };
-        let named = |ids: [&str; 2]| At("x:1").configuration(&Configuration::from_iter(ids.map(server)));
-        assert!(matches!(named(["a", "b"]), Err(ConfigurationError::DuplicateAddress { .. })));
+        let server = |id: &str| Server {
+            suffrage: Suffrage::Voter,
+            id: id.to_owned(),
+            address: format!("{id}:1"),
+        };
+        let named =
+            |ids: [&str; 2]| At("x:1").configuration(&Configuration::from_iter(ids.map(server)));
+        assert!(matches!(
+            named(["a", "b"]),
+            Err(ConfigurationError::DuplicateAddress { .. })
+        ));
         assert!(named(["a", "a"]).is_ok());
     }
 

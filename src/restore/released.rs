@@ -37,10 +37,32 @@ impl Request for Options<'_> {
     type Prepared = PreparedPath;
 
     fn prepare(&self, progress: &dyn Progress) -> Result<PreparedPath, Error> {
-        let Options { backup, state_dir, node, owner, allow, peer_states, rename, lock_timeout } = *self;
-        let options = RestoreOptions { backup, state_dir, node, owner, allow, peer_states, rename, lock_timeout };
+        let Options {
+            backup,
+            state_dir,
+            node,
+            owner,
+            allow,
+            peer_states,
+            rename,
+            lock_timeout,
+        } = *self;
+        let options = RestoreOptions {
+            backup,
+            state_dir,
+            node,
+            owner,
+            allow,
+            peer_states,
+            rename,
+            lock_timeout,
+        };
         let Prepared { plan, held, .. } = prepare(&options, progress)?;
-        Ok(PreparedPath { plan, recovery: None, held })
+        Ok(PreparedPath {
+            plan,
+            recovery: None,
+            held,
+        })
     }
 }
 
@@ -48,8 +70,17 @@ impl PreparedPath {
     /// As [`Prepared::commit`]; returns where what was there is now.
     pub fn commit(self) -> (RestorePlan, Result<Option<PathBuf>, Error>) {
         let PreparedPath { plan, held, .. } = self;
-        let (plan, committed) = Prepared { plan, names: None, held, is_lossless_undo: false }.commit();
-        (plan, committed.map(|committed| committed.and_then(|committed| committed.replaced)))
+        let (plan, committed) = Prepared {
+            plan,
+            names: None,
+            held,
+            is_lossless_undo: false,
+        }
+        .commit();
+        (
+            plan,
+            committed.map(|committed| committed.and_then(|committed| committed.replaced)),
+        )
     }
 }
 

@@ -23,13 +23,24 @@ pub struct Rename {
 
 impl NewNames for Rename {
     fn server(&self, old: &Server) -> Server {
-        let address = self.address(&old.address).unwrap_or_else(|| old.address.clone());
-        Server { suffrage: old.suffrage, id: self.id(&old.id), address }
+        let address = self
+            .address(&old.address)
+            .unwrap_or_else(|| old.address.clone());
+        Server {
+            suffrage: old.suffrage,
+            id: self.id(&old.id),
+            address,
+        }
     }
 
     fn address(&self, old: &str) -> Option<String> {
-        let is_it = |(name, _): &&(String, String)| name == old || canonical_address(name) == canonical_address(old);
-        self.addresses.iter().find(is_it).map(|(_, new)| new.clone())
+        let is_it = |(name, _): &&(String, String)| {
+            name == old || canonical_address(name) == canonical_address(old)
+        };
+        self.addresses
+            .iter()
+            .find(is_it)
+            .map(|(_, new)| new.clone())
     }
 }
 
@@ -60,31 +71,66 @@ impl Rename {
             for (at, (old, new)) in names.iter().enumerate() {
                 if let Some(first) = find(&names[..at], old).filter(|first| first != new) {
                     let (name, first, second) = (old.clone(), first.to_owned(), new.clone());
-                    return Err(Error::RenamedTwice { name, first, second });
+                    return Err(Error::RenamedTwice {
+                        name,
+                        first,
+                        second,
+                    });
                 }
             }
         }
-        let servers = || configurations.iter().flat_map(|configuration| &configuration.servers);
+        let servers = || {
+            configurations
+                .iter()
+                .flat_map(|configuration| &configuration.servers)
+        };
         for (old, id) in &self.servers {
             if !servers().any(|server| server.id == *old || plain(&server.id) == old) {
-                return Err(Error::UnknownName { what: "id", name: old.clone() });
+                return Err(Error::UnknownName {
+                    what: "id",
+                    name: old.clone(),
+                });
             }
-            check_new_id(id).map_err(|reason| Error::BadId { id: id.clone(), reason })?;
+            check_new_id(id).map_err(|reason| Error::BadId {
+                id: id.clone(),
+                reason,
+            })?;
         }
         for (old, address) in &self.addresses {
-            if !servers().any(|server| canonical_address(&server.address) == canonical_address(old)) {
-                return Err(Error::UnknownName { what: "address", name: old.clone() });
+            if !servers().any(|server| canonical_address(&server.address) == canonical_address(old))
+            {
+                return Err(Error::UnknownName {
+                    what: "address",
+                    name: old.clone(),
+                });
             }
-            check_address(address).map_err(|reason| Error::BadAddress { address: address.clone(), reason })?;
+            check_address(address).map_err(|reason| Error::BadAddress {
+                address: address.clone(),
+                reason,
+            })?;
         }
         for configuration in configurations {
             let renamed = self.configuration(configuration)?;
-            refuse_same(&self.servers, renamed.servers.iter().map(|server| &server.id), str::to_lowercase)?;
-            refuse_same(&self.addresses, renamed.servers.iter().map(|server| &server.address), canonical_address)?;
-            let unreached = unreachable(&renamed).next().filter(|_| !self.addresses.is_empty());
+            refuse_same(
+                &self.servers,
+                renamed.servers.iter().map(|server| &server.id),
+                str::to_lowercase,
+            )?;
+            refuse_same(
+                &self.addresses,
+                renamed.servers.iter().map(|server| &server.address),
+                canonical_address,
+            )?;
+            let unreached = unreachable(&renamed)
+                .next()
+                .filter(|_| !self.addresses.is_empty());
             if let Some((server, why)) = unreached {
                 let (id, address) = (server.id.clone(), server.address.clone());
-                return Err(Error::Unreached { id, address, reason: why.to_string() });
+                return Err(Error::Unreached {
+                    id,
+                    address,
+                    reason: why.to_string(),
+                });
             }
         }
         Ok(())
@@ -95,8 +141,12 @@ impl Rename {
         let path = root.join(CLUSTER_FILE);
         let fail = IoError::when("renaming servers in", &path);
         // A file that is no description isn't compared with, either.
-        let Some(Ok(mut file)) = read_cluster_file(&path)? else { return Ok(()) };
-        let members = Configuration { servers: file.servers };
+        let Some(Ok(mut file)) = read_cluster_file(&path)? else {
+            return Ok(());
+        };
+        let members = Configuration {
+            servers: file.servers,
+        };
         file.servers = self.configuration(&members)?.servers;
         file.leader = self.id(&file.leader);
         Ok(fs::write(&path, file.encode()).map_err(fail)?)
@@ -110,8 +160,13 @@ fn refuse_same<'a>(
     spelling: fn(&str) -> String,
 ) -> Result<(), Error> {
     let same = |other: &String| {
-        let (_, name) = names.iter().find(|(_, name)| name != other && spelling(name) == spelling(other))?;
-        Some(Error::SameName { name: name.clone(), other: other.clone() })
+        let (_, name) = names
+            .iter()
+            .find(|(_, name)| name != other && spelling(name) == spelling(other))?;
+        Some(Error::SameName {
+            name: name.clone(),
+            other: other.clone(),
+        })
     };
     all.find_map(same).map_or(Ok(()), Err)
 }
@@ -119,5 +174,8 @@ fn refuse_same<'a>(
 fn find<'a>(names: &'a [(String, String)], old: &str) -> Option<&'a str> {
     // A typed word has lost the quotes and blanks around it.
     let is_meant = |name: &String| name == old || name == plain(old);
-    names.iter().find(|(name, _)| is_meant(name)).map(|(_, new)| new.as_str())
+    names
+        .iter()
+        .find(|(name, _)| is_meant(name))
+        .map(|(_, new)| new.as_str())
 }

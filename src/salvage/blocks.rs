@@ -62,7 +62,15 @@ impl Blocks {
     /// Checks the hashes that wait for others.
     fn check_hashes(&mut self) {
         for ((index, term), hash) in self.hashes.take() {
-            self.judged(index, term, if hash.is_ok() { Block::Right } else { Block::Wrong });
+            self.judged(
+                index,
+                term,
+                if hash.is_ok() {
+                    Block::Right
+                } else {
+                    Block::Wrong
+                },
+            );
         }
     }
 
@@ -87,7 +95,10 @@ impl Blocks {
                 FindingId::DuplicateBlockNumber,
             ])
         });
-        Judged { wrong: self.wrong, broken_chain }
+        Judged {
+            wrong: self.wrong,
+            broken_chain,
+        }
     }
 }
 
@@ -117,7 +128,11 @@ impl Block {
             // These have no data.
             LogType::Noop | LogType::Barrier if !data.is_empty() => Block::Wrong,
             LogType::Configuration if decode_configuration(data).is_err() => Block::Wrong,
-            LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated if decode_peers(data).is_err() => Block::Wrong,
+            LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated
+                if decode_peers(data).is_err() =>
+            {
+                Block::Wrong
+            }
             LogType::Unknown(_) => Block::Wrong,
             _ => Block::None,
         }
@@ -127,7 +142,13 @@ impl Block {
     pub(super) fn of_command(data: &[u8]) -> Block {
         match Head::peek(data) {
             Err(_) => Block::Other,
-            Ok(_) if Envelope::decode(data).and_then(|envelope| envelope.check_hash()).is_ok() => Block::Right,
+            Ok(_)
+                if Envelope::decode(data)
+                    .and_then(|envelope| envelope.check_hash())
+                    .is_ok() =>
+            {
+                Block::Right
+            }
             Ok(_) => Block::Wrong,
         }
     }
@@ -151,11 +172,20 @@ mod tests {
             let (index, term, data) = (Index(index), Term(1), Some(command.into()));
             let (kind, appended_at) = (LogType::Command, AppendedAt::ZERO);
             let mut value = Vec::new();
-            encode_log(&Log { appended_at, ..Log::new(index, term, kind, data) }, &mut value);
+            encode_log(
+                &Log {
+                    appended_at,
+                    ..Log::new(index, term, kind, data)
+                },
+                &mut value,
+            );
             blocks.add(&value);
         }
         let judged = blocks.finish();
-        assert_eq!(judged.wrong, BTreeMap::from([(Index(0), Term(1)), (Index(1), Term(1))]));
+        assert_eq!(
+            judged.wrong,
+            BTreeMap::from([(Index(0), Term(1)), (Index(1), Term(1))])
+        );
         assert!(judged.broken_chain.is_some());
     }
 }

@@ -49,26 +49,51 @@ pub fn cut_log(
     let mut place = Place::open(state_dir, Destination::InPlace, lock_timeout)?;
     let path = place.dir.log_path();
     let original = open_for_rewrite(&path, &place.dir.snapshots_path(), after)?;
-    let removed = copy_to(&original, after, place.create_file(LOG_FILE)?, progress)
-        .map_err(|source| Error::Bolt { path: path.clone(), source })?;
-    let Some((first, last)) = removed else { return Ok(Cut { recovered: place.stage.give_up(), ..Cut::default() }) };
+    let removed =
+        copy_to(&original, after, place.create_file(LOG_FILE)?, progress).map_err(|source| {
+            Error::Bolt {
+                path: path.clone(),
+                source,
+            }
+        })?;
+    let Some((first, last)) = removed else {
+        return Ok(Cut {
+            recovered: place.stage.give_up(),
+            ..Cut::default()
+        });
+    };
 
     // A snapshot that Raft cannot load covers nothing.
     let snapshot = Snapshot::newest(&place.dir).filter(Snapshot::is_whole);
     let covered = snapshot.map_or(Index(0), |snapshot| snapshot.index);
     if last > covered && !is_allowed {
         let refused = Some(guard(first.max(Index(covered.0.saturating_add(1))), last));
-        return Ok(Cut { removed, refused, replaced: None, recovered: place.stage.give_up() });
+        return Ok(Cut {
+            removed,
+            refused,
+            replaced: None,
+            recovered: place.stage.give_up(),
+        });
     }
 
     verify_copy(&path, &original, &place.log()?, after, progress)?;
-    let Committed { replaced, recovered } = place.stage.commit()?;
-    Ok(Cut { removed, refused: None, replaced, recovered })
+    let Committed {
+        replaced,
+        recovered,
+    } = place.stage.commit()?;
+    Ok(Cut {
+        removed,
+        refused: None,
+        replaced,
+        recovered,
+    })
 }
 
 fn guard(first: Index, last: Index) -> Finding {
     let message = "these entries may be committed. If this server has acknowledged them and loses them, it could help to elect a leader that lacks them";
-    let finding = Finding::error(FindingId::CutMayLoseEntries, message).in_file(LOG_FILE).at_indexes(first.0, last.0);
+    let finding = Finding::error(FindingId::CutMayLoseEntries, message)
+        .in_file(LOG_FILE)
+        .at_indexes(first.0, last.0);
     finding.hint(
         "run `verify` on all servers first. If this server has the only copy of the log, keep a copy of its directory",
     )
@@ -84,7 +109,9 @@ pub(super) fn copy_to<R: ReadAt>(
     let mut removed: Option<(Index, Index)> = None;
     copy_pairs(reader, file, progress, &mut |bucket, pair| {
         let later = index_after(bucket, pair.key, last);
-        removed = later.map(|index| (removed.map_or(index, |removed| removed.0), index)).or(removed);
+        removed = later
+            .map(|index| (removed.map_or(index, |removed| removed.0), index))
+            .or(removed);
         later.is_none()
     })?;
     Ok(removed)

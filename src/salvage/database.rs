@@ -7,14 +7,17 @@ use std::path::Path;
 use super::entries::{Entry, find_entries};
 use super::input::{Input, PAGE_SIZE};
 use super::pieces::Origin;
-use crate::bolt::{self, Check, LeafReader, Metas, PageId, ProblemKind, Reader, TreeLeaves, TxId, guess_page_size};
+use crate::bolt::{
+    self, Check, LeafReader, Metas, PageId, ProblemKind, Reader, TreeLeaves, TxId, guess_page_size,
+};
 use crate::report::Progress;
 
 /// Bytes after which the next hole is looked for.
 const HOLE_STEP: u64 = 1 << 20;
 
 /// Reads what it wants of a page.
-pub(super) type EachPage<'a> = &'a mut dyn FnMut(&mut LeafReader<Input>, PageId, Origin) -> Result<(), bolt::Error>;
+pub(super) type EachPage<'a> =
+    &'a mut dyn FnMut(&mut LeafReader<Input>, PageId, Origin) -> Result<(), bolt::Error>;
 /// Gets the entries at a page; their bytes are in the run that was read last.
 pub(super) type EachEntries<'a> = &'a mut dyn FnMut(&LeafReader<Input>, PageId, Origin, &[Entry]);
 
@@ -43,25 +46,48 @@ pub(super) struct State {
 
 impl<'p> Database<'p> {
     /// Opens the database `path`; `None` if there is none.
-    pub(super) fn open(path: &Path, progress: &'p dyn Progress) -> Result<Option<Database<'p>>, bolt::Error> {
+    pub(super) fn open(
+        path: &Path,
+        progress: &'p dyn Progress,
+    ) -> Result<Option<Database<'p>>, bolt::Error> {
         let input = match Input::open(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            input => input.map_err(|source| bolt::Error::Io { what: "cannot open the file", source })?,
+            input => input.map_err(|source| bolt::Error::Io {
+                what: "cannot open the file",
+                source,
+            })?,
         };
         let check = bolt::check(input.clone())?;
         let (page_size, last, before) = match Reader::open(input.clone()) {
             Ok(reader) => {
                 let (metas, last) = (*reader.metas(), State::new(reader, None)?);
-                let before = Reader::open_at(input.clone(), 1 - metas.live)?.filter(|_| follow_each_other(&metas));
-                let before = before.map(|reader| State::new(reader, Some(&last.leaves))).transpose()?;
+                let before = Reader::open_at(input.clone(), 1 - metas.live)?
+                    .filter(|_| follow_each_other(&metas));
+                let before = before
+                    .map(|reader| State::new(reader, Some(&last.leaves)))
+                    .transpose()?;
                 (Some(metas.page_size), Some(last), before)
             }
-            Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => (guess_page_size(input.clone())?, None, None),
+            Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
+                (guess_page_size(input.clone())?, None, None)
+            }
             Err(error) => return Err(error),
         };
-        let misplaced = check.problems.iter().filter(|problem| is_misplaced(&problem.kind)).filter_map(|it| it.page);
+        let misplaced = check
+            .problems
+            .iter()
+            .filter(|problem| is_misplaced(&problem.kind))
+            .filter_map(|it| it.page);
         let misplaced = misplaced.collect();
-        Ok(Some(Database { input, progress, page_size, check, misplaced, last, before }))
+        Ok(Some(Database {
+            input,
+            progress,
+            page_size,
+            check,
+            misplaced,
+            last,
+            before,
+        }))
     }
 
     /// Bytes of a page; the usual number when there is no page.
@@ -122,7 +148,11 @@ impl<'p> Database<'p> {
     }
 
     fn origin(&self, page: PageId) -> Origin {
-        let has = |state: &Option<State>| state.as_ref().is_some_and(|state| state.leaves.contains(page));
+        let has = |state: &Option<State>| {
+            state
+                .as_ref()
+                .is_some_and(|state| state.leaves.contains(page))
+        };
         if self.misplaced.contains(&page) {
             return Origin::LostPages;
         }
@@ -149,12 +179,16 @@ impl State {
 fn is_misplaced(problem: &ProblemKind) -> bool {
     matches!(
         problem,
-        ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveParent { .. } | ProblemKind::KeyAboveNext { .. }
+        ProblemKind::KeyBelowParent { .. }
+            | ProblemKind::KeyAboveParent { .. }
+            | ProblemKind::KeyAboveNext { .. }
     )
 }
 
 /// Whether both metas are valid, and of two transactions with none between them.
 fn follow_each_other(metas: &Metas) -> bool {
-    let [Ok(first), Ok(second)] = metas.slots else { return false };
+    let [Ok(first), Ok(second)] = metas.slots else {
+        return false;
+    };
     first.txid.max(second.txid) == TxId(first.txid.min(second.txid).0.saturating_add(1))
 }

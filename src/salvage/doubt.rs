@@ -17,10 +17,18 @@ const MAX_SHOWN: usize = 10;
 pub(super) fn damage(check: &Check) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     for problem in &check.problems {
-        if findings.len() >= MAX_SHOWN && findings.iter().any(|shown| shown.is(problem.kind.finding_id())) {
+        if findings.len() >= MAX_SHOWN
+            && findings
+                .iter()
+                .any(|shown| shown.is(problem.kind.finding_id()))
+        {
             continue;
         }
-        let severity = if is_beside_content(problem) { Severity::Note } else { Severity::Warning };
+        let severity = if is_beside_content(problem) {
+            Severity::Note
+        } else {
+            Severity::Warning
+        };
         findings.push(damage_finding(problem, severity));
     }
     findings
@@ -33,15 +41,25 @@ fn is_beside_content(problem: &Problem) -> bool {
 /// Doubts that the damage of a database leaves; none when its content is whole.
 pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
     let against = |problem: &&Problem| !is_beside_content(problem);
-    let (metas, trees): (Vec<&Problem>, Vec<&Problem>) =
-        check.problems.iter().filter(against).partition(|problem| of_metas(problem).is_some());
+    let (metas, trees): (Vec<&Problem>, Vec<&Problem>) = check
+        .problems
+        .iter()
+        .filter(against)
+        .partition(|problem| of_metas(problem).is_some());
     let mut doubts: Vec<Finding> = metas.into_iter().filter_map(of_metas).collect();
     if let Some(first) = trees.first() {
         let more = trees.len() as u64 - 1 + check.omitted;
-        let more = if more > 0 { format!(". Further problems: {more}") } else { String::new() };
+        let more = if more > 0 {
+            format!(". Further problems: {more}")
+        } else {
+            String::new()
+        };
         doubts.push(Finding::error(
             FindingId::SalvageLastStateCorrupt,
-            format!("the current database version is corrupt: {}{more}", describe_damage(first)),
+            format!(
+                "the current database version is corrupt: {}{more}",
+                describe_damage(first)
+            ),
         ));
     } else if check.omitted > 0 {
         doubts.push(Finding::error(
@@ -54,9 +72,10 @@ pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
 
 fn of_metas(problem: &Problem) -> Option<Finding> {
     Some(match problem.kind.finding_id() {
-        FindingId::EmptyFile => {
-            Finding::error(FindingId::SalvageLastStateUnknown, "the file is empty, so no data can be salvaged from it")
-        }
+        FindingId::EmptyFile => Finding::error(
+            FindingId::SalvageLastStateUnknown,
+            "the file is empty, so no data can be salvaged from it",
+        ),
         FindingId::NoValidMeta | FindingId::PageSizeInvalid => {
             let message = "the last transaction cannot be identified because both meta pages are unusable. The latest data found on any page was used";
             Finding::error(FindingId::SalvageLastStateUnknown, message)
@@ -71,7 +90,10 @@ fn of_metas(problem: &Problem) -> Option<Finding> {
 
 /// Bytes that the disk doesn't give.
 pub(super) fn unreadable(bytes: u64) -> Finding {
-    Finding::error(FindingId::SalvageLastStateCorrupt, format!("the disk could not read {bytes} bytes of the file"))
+    Finding::error(
+        FindingId::SalvageLastStateCorrupt,
+        format!("the disk could not read {bytes} bytes of the file"),
+    )
 }
 
 /// A last state whose pages are sound, and that doesn't lead to all of its entries.
@@ -84,20 +106,24 @@ pub(super) fn not_whole() -> Finding {
 
 /// Entries that are nowhere.
 pub(super) fn missing(first: u64, last: u64) -> Finding {
-    let message = "these entries were not found on any page, so Raft cannot use the entries after them";
+    let message =
+        "these entries were not found on any page, so Raft cannot use the entries after them";
     Finding::error(FindingId::SalvageEntriesMissing, message).at_indexes(first, last)
 }
 
 /// Entries that can't be a part of the same log as those that were taken.
 pub(super) fn unused(first: u64, last: u64) -> Finding {
-    let message = "these entries were found but not used, because they cannot be joined to the salvaged log";
+    let message =
+        "these entries were found but not used, because they cannot be joined to the salvaged log";
     Finding::warning(FindingId::SalvageEntriesOmitted, message).at_indexes(first, last)
 }
 
 /// A newer entry than the last state has.
 pub(super) fn newer(index: Index, term: Term, last: Option<(Index, Term)>) -> Finding {
-    let last = last
-        .map_or_else(|| "has no entries".to_owned(), |(index, term)| format!("ends at index {index} (term {term})"));
+    let last = last.map_or_else(
+        || "has no entries".to_owned(),
+        |(index, term)| format!("ends at index {index} (term {term})"),
+    );
     let message = format!(
         "entry {index} (term {term}) was found outside the current database version, which {last}. Either Raft deleted the entry, or the disk lost a write"
     );
@@ -106,8 +132,9 @@ pub(super) fn newer(index: Index, term: Term, last: Option<(Index, Term)>) -> Fi
 
 /// A last state that no transaction of raft makes of the one before.
 pub(super) fn step(what: &str) -> Finding {
-    let message =
-        format!("{what}. Raft does not normally leave a database in this state, so the disk may have lost a write");
+    let message = format!(
+        "{what}. Raft does not normally leave a database in this state, so the disk may have lost a write"
+    );
     Finding::error(FindingId::SalvageStatesInconsistent, message)
 }
 
@@ -123,7 +150,10 @@ pub(super) fn blocks(judged: &Judged) -> Vec<Finding> {
         Finding { count: judged.wrong.len() as u64, ..Finding::error(FindingId::SalvageEntryAltered, message).at_indexes(first.0, last.0) }
     });
     let broken = judged.broken_chain.as_ref().map(|broken| {
-        let message = format!("{}. The file may contain pages of another log", broken.message);
+        let message = format!(
+            "{}. The file may contain pages of another log",
+            broken.message
+        );
         Finding {
             place: broken.place.clone(),
             count: broken.count,
@@ -144,7 +174,12 @@ pub(super) fn older([older, last]: [Ends; 2]) -> Finding {
     let text = |ends: Ends| {
         ends.map_or_else(
             || "no entries".to_owned(),
-            |[first, last]| format!("entries {} to {} (last term {})", first.index, last.index, last.term),
+            |[first, last]| {
+                format!(
+                    "entries {} to {} (last term {})",
+                    first.index, last.index, last.term
+                )
+            },
         )
     };
     let message = format!(
@@ -182,7 +217,10 @@ pub(super) fn no_file() -> Finding {
 
 /// State that was salvaged, and had forgotten something then.
 pub(super) fn salvaged_before() -> Finding {
-    Finding::error(FindingId::SalvagedBefore, "this state comes from an earlier salvage that may have lost data")
+    Finding::error(
+        FindingId::SalvagedBefore,
+        "this state comes from an earlier salvage that may have lost data",
+    )
 }
 
 /// A log whose beginning is nowhere.

@@ -21,7 +21,12 @@ impl Entry {
     fn new(log: &Log<'_>, value: Range<usize>) -> Option<Entry> {
         let is_possible = log.index.0 > 0 && log.index.0.max(log.term.0) <= LAST_NUMBER;
         let value = (value.start, value.end);
-        is_possible.then_some(Entry { index: log.index, term: log.term, value, appended_at: log.appended_at.seconds })
+        is_possible.then_some(Entry {
+            index: log.index,
+            term: log.term,
+            value,
+            appended_at: log.appended_at.seconds,
+        })
     }
 
     /// Its bytes.
@@ -56,16 +61,26 @@ pub(super) fn find_entries<R: ReadAt>(
     let end = if is_whole { leaves.run().len() } else { 0 };
     if !is_whole && !is_explained {
         // Of a leaf without its table all that was read may be entries, else those that begin on this page.
-        let len = if entries.is_empty() { page_size } else { leaves.run().len() };
+        let len = if entries.is_empty() {
+            page_size
+        } else {
+            leaves.run().len()
+        };
         add_by_start(leaves, len, false, &mut entries)?;
     }
     entries.sort_unstable();
     entries.dedup_by_key(|entry| (entry.index, entry.term));
-    Ok(Found { entries, pages: (end as u64).div_ceil(page_size as u64).max(1) })
+    Ok(Found {
+        entries,
+        pages: (end as u64).div_ceil(page_size as u64).max(1),
+    })
 }
 
 /// Finds all entries that begin on `page`, whatever its table says.
-pub(super) fn find_copies<R: ReadAt>(leaves: &mut LeafReader<R>, page: PageId) -> Result<Vec<Entry>, bolt::Error> {
+pub(super) fn find_copies<R: ReadAt>(
+    leaves: &mut LeafReader<R>,
+    page: PageId,
+) -> Result<Vec<Entry>, bolt::Error> {
     let (mut entries, page_size) = (Vec::new(), leaves.page_size());
     leaves.leaf(page)?;
     add_by_start(leaves, page_size, true, &mut entries)?;
@@ -99,8 +114,12 @@ fn add_leaf(run: &[u8], leaf: &FoundLeaf, entries: &mut Vec<Entry>) -> bool {
 
 /// Adds an entry that says of itself which index it is. False if it should be one and isn't.
 fn add_element(run: &[u8], element: &ElementView, entries: &mut Vec<Entry>) -> bool {
-    let Ok(index) = Index::from_key(&run[element.key.clone()]) else { return true };
-    let log = decode_log(&run[element.value.clone()]).ok().filter(|log| log.index == index);
+    let Ok(index) = Index::from_key(&run[element.key.clone()]) else {
+        return true;
+    };
+    let log = decode_log(&run[element.value.clone()])
+        .ok()
+        .filter(|log| log.index == index);
     let entry = log.and_then(|log| Entry::new(&log, element.value.clone()));
     let is_found = entry.is_some();
     entries.extend(entry);
@@ -115,11 +134,16 @@ fn add_by_start<R: ReadAt>(
     entries: &mut Vec<Entry>,
 ) -> Result<(), bolt::Error> {
     let mut from = 0;
-    while let Some(start) = next_start(&leaves.run()[from..]).map(|at| from + at).filter(|start| *start < len) {
+    while let Some(start) = next_start(&leaves.run()[from..])
+        .map(|at| from + at)
+        .filter(|start| *start < len)
+    {
         from = start + 1;
         // The beginning may go on on the next page.
         leaves.read_to(start + AFTER_DATA)?;
-        let Some(end) = data_end(&leaves.run()[start..]).and_then(|end| end.checked_add(start + AFTER_DATA)) else {
+        let Some(end) =
+            data_end(&leaves.run()[start..]).and_then(|end| end.checked_add(start + AFTER_DATA))
+        else {
             continue;
         };
         leaves.read_to(end)?;
@@ -136,7 +160,10 @@ fn add_by_start<R: ReadAt>(
 /// Offset at which an entry begins, by its first bytes, or by as many as there are.
 fn next_start(bytes: &[u8]) -> Option<usize> {
     let mut from = 0;
-    while let Some(at) = bytes[from..].iter().position(|byte| *byte == ENTRY_START[0]) {
+    while let Some(at) = bytes[from..]
+        .iter()
+        .position(|byte| *byte == ENTRY_START[0])
+    {
         let rest = &bytes[from + at..];
         let len = rest.len().min(ENTRY_START.len());
         if rest[..len] == ENTRY_START[..len] {

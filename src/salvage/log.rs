@@ -27,7 +27,10 @@ type Range = Option<(u64, u64)>;
 ///
 /// The last state counts, and what continues it, if its pages are sound and raft could have written it. Else all entries are equal,
 /// wherever they are, and of those of one index the highest term is the newest.
-pub(super) fn find(database: &Database<'_>, snapshot: Option<(Index, Term)>) -> Result<Chosen, bolt::Error> {
+pub(super) fn find(
+    database: &Database<'_>,
+    snapshot: Option<(Index, Term)>,
+) -> Result<Chosen, bolt::Error> {
     let covered = snapshot.map_or(0, |at| at.0.0);
     let mut doubts = doubt::of_damage(&database.check);
     if doubts.is_empty() {
@@ -58,7 +61,12 @@ impl FoundLog {
     /// Looks at every page. `is_sound`: the last state goes before all that it doesn't lead to.
     fn read(database: &Database<'_>, is_sound: bool) -> Result<FoundLog, bolt::Error> {
         let step = Step::of(database);
-        let mut found = FoundLog { pieces: Pieces::new(is_sound), step, newer: None, too_early: BTreeSet::new() };
+        let mut found = FoundLog {
+            pieces: Pieces::new(is_sound),
+            step,
+            newer: None,
+            too_early: BTreeSet::new(),
+        };
         database.each_entries(&mut |_, page, origin, entries| {
             let last = step.last.flatten().map(|[_, last]| last);
             for entry in entries.iter().filter(|_| origin != Origin::LastState) {
@@ -70,8 +78,13 @@ impl FoundLog {
                     found.too_early.insert((entry.index, entry.term));
                 }
             }
-            let entries: Vec<_> = entries.iter().map(|entry| (entry.index, entry.term)).collect();
-            split(&entries, origin, page).into_iter().for_each(|piece| found.pieces.add(piece));
+            let entries: Vec<_> = entries
+                .iter()
+                .map(|entry| (entry.index, entry.term))
+                .collect();
+            split(&entries, origin, page)
+                .into_iter()
+                .for_each(|piece| found.pieces.add(piece));
         })?;
         Ok(found)
     }
@@ -84,51 +97,84 @@ impl FoundLog {
             return None;
         };
         if let Some((term, index)) = self.newer.filter(|(_, index)| index.0 > covered) {
-            let last = self.step.last.flatten().map(|[_, last]| (last.index, last.term));
+            let last = self
+                .step
+                .last
+                .flatten()
+                .map(|[_, last]| (last.index, last.term));
             doubts.push(doubt::newer(index, term, last));
         }
         let is_taken = |(index, term): &&(Index, Term)| {
-            self.pieces.at(index.0).is_some_and(|piece| piece.origin == Origin::LastState && piece.term == *term)
+            self.pieces
+                .at(index.0)
+                .is_some_and(|piece| piece.origin == Origin::LastState && piece.term == *term)
         };
         let is_old = self.too_early.iter().any(|entry| is_taken(&entry));
-        let wrong = self
-            .step
-            .wrong(covered)
-            .or(is_old.then_some("entries that the last transaction appended also appear on older pages"));
+        let wrong = self.step.wrong(covered).or(is_old
+            .then_some("entries that the last transaction appended also appear on older pages"));
         doubts.extend(wrong.map(doubt::step));
-        wrong.is_none().then(|| range.map(|(first, last)| self.continued(first, last, covered)))
+        wrong
+            .is_none()
+            .then(|| range.map(|(first, last)| self.continued(first, last, covered)))
     }
 
     /// The last state with what follows it, and with what comes before it if raft can't start without that.
     fn continued(&self, first: u64, last: u64, covered: u64) -> (u64, u64) {
-        let run = self.run_of(last).map_or((first, last), |run| (run.first, run.last));
-        (if first > covered.saturating_add(1) { run.0 } else { first }, run.1)
+        let run = self
+            .run_of(last)
+            .map_or((first, last), |run| (run.first, run.last));
+        (
+            if first > covered.saturating_add(1) {
+                run.0
+            } else {
+                first
+            },
+            run.1,
+        )
     }
 
     /// First and last index of the last state as far as raft needs it, if the state leads to all entries between.
     fn reached(&self, covered: u64) -> Option<Range> {
-        let Some([first, last]) = self.step.last? else { return Some(None) };
+        let Some([first, last]) = self.step.last? else {
+            return Some(None);
+        };
         let (first, last) = (first.index.0, last.index.0);
         // Below a snapshot a log may have a hole.
         let start = self.run_of(last)?.first.max(first);
-        let is_whole = self.pieces.within(start, last).all(|piece| piece.origin == Origin::LastState);
-        (is_whole && (start == first || start <= covered.saturating_add(1))).then_some(Some((start, last)))
+        let is_whole = self
+            .pieces
+            .within(start, last)
+            .all(|piece| piece.origin == Origin::LastState);
+        (is_whole && (start == first || start <= covered.saturating_add(1)))
+            .then_some(Some((start, last)))
     }
 
     fn run_of(&self, index: u64) -> Option<Run> {
-        self.pieces.runs().into_iter().find(|run| (run.first..=run.last).contains(&index))
+        self.pieces
+            .runs()
+            .into_iter()
+            .find(|run| (run.first..=run.last).contains(&index))
     }
 
     /// The newest run that raft can start with; else the newest.
     fn best_run(&self, covered: u64) -> Option<Run> {
         let can_start = |run: &Run| run.first <= covered.saturating_add(1);
         let runs = self.pieces.runs().into_iter();
-        runs.max_by_key(|run| (can_start(run), run.best != Origin::LostPages, run.last_term, run.last))
+        runs.max_by_key(|run| {
+            (
+                can_start(run),
+                run.best != Origin::LostPages,
+                run.last_term,
+                run.last,
+            )
+        })
     }
 
     /// Doubts about entries that are missing before and after those that are taken. `is_sound`: the last state is.
     fn around(&self, range: Range, covered: u64, is_sound: bool) -> Vec<Finding> {
-        let Some((first, last)) = range else { return Vec::new() };
+        let Some((first, last)) = range else {
+            return Vec::new();
+        };
         let (mut doubts, runs) = (Vec::new(), self.pieces.runs());
         if first > covered.saturating_add(1) {
             doubts.push(doubt::no_beginning(first));
@@ -138,7 +184,10 @@ impl FoundLog {
         let term = self.pieces.at(last).map(|piece| piece.term);
         let mut end = last;
         // After a sound state, a lower term is that of entries which raft removed.
-        for run in runs.iter().filter(|run| run.first > last && !(is_sound && Some(run.last_term) < term)) {
+        for run in runs
+            .iter()
+            .filter(|run| run.first > last && !(is_sound && Some(run.last_term) < term))
+        {
             if run.first > end + 1 {
                 doubts.push(doubt::missing(end + 1, run.first - 1));
             }
@@ -149,7 +198,9 @@ impl FoundLog {
     }
 
     fn take(&self, range: Range, doubts: Vec<Finding>) -> Chosen {
-        let pieces = range.map_or_else(Vec::new, |(first, last)| self.pieces.within(first, last).collect());
+        let pieces = range.map_or_else(Vec::new, |(first, last)| {
+            self.pieces.within(first, last).collect()
+        });
         Chosen { pieces, doubts }
     }
 }

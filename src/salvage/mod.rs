@@ -129,7 +129,9 @@ pub fn salvage(
     let mut place = Place::open(state_dir, target, lock_timeout)?;
     let dir = place.dir.clone();
     if are_exchanged(&dir) {
-        return Err(Error::Exchanged { path: dir.path().to_owned() });
+        return Err(Error::Exchanged {
+            path: dir.path().to_owned(),
+        });
     }
     let mut salvaged = Salvaged::write(which, &mut place, progress)?;
     match target {
@@ -144,7 +146,10 @@ pub fn salvage(
             salvaged.directory = Some(directory.join(dir.id()));
         }
     }
-    let Committed { replaced, recovered } = place.stage.commit()?;
+    let Committed {
+        replaced,
+        recovered,
+    } = place.stage.commit()?;
     (salvaged.replaced, salvaged.recovered) = (replaced, recovered);
     Ok(salvaged)
 }

@@ -34,8 +34,17 @@ pub(super) struct Piece {
 impl Piece {
     /// The entries `first..=last` of it.
     fn part(&self, first: u64, last: u64) -> Piece {
-        let follows = if first == self.first { self.follows } else { Some(self.term) };
-        Piece { first, last, follows, ..*self }
+        let follows = if first == self.first {
+            self.follows
+        } else {
+            Some(self.term)
+        };
+        Piece {
+            first,
+            last,
+            follows,
+            ..*self
+        }
     }
 
     /// Whether a log can continue with this after `before`.
@@ -51,7 +60,9 @@ pub(super) fn split(entries: &[(Index, Term)], origin: Origin, page: PageId) -> 
     let mut pieces: Vec<Piece> = Vec::new();
     let mut before: Option<(Index, Term)> = None;
     for (at, (index, term)) in entries.iter().copied().enumerate() {
-        let next = entries.get(at + 1).filter(|next| next.0.0.checked_sub(1) == Some(index.0));
+        let next = entries
+            .get(at + 1)
+            .filter(|next| next.0.0.checked_sub(1) == Some(index.0));
         let neighbour = before.filter(|before| before.0.0.checked_add(1) == Some(index.0));
         if is_wrong(neighbour.map(|it| it.1), term, next.map(|it| it.1)) {
             continue;
@@ -61,7 +72,14 @@ pub(super) fn split(entries: &[(Index, Term)], origin: Origin, page: PageId) -> 
             Some(piece) if neighbour.is_some() && piece.term == term => piece.last = index.0,
             _ => {
                 let follows = neighbour.map(|it| it.1);
-                pieces.push(Piece { first: index.0, last: index.0, term, follows, origin, page });
+                pieces.push(Piece {
+                    first: index.0,
+                    last: index.0,
+                    term,
+                    follows,
+                    origin,
+                    page,
+                });
             }
         }
     }
@@ -70,7 +88,9 @@ pub(super) fn split(entries: &[(Index, Term)], origin: Origin, page: PageId) -> 
 
 /// Whether a term can't be right between two that can.
 fn is_wrong(before: Option<Term>, term: Term, next: Option<Term>) -> bool {
-    let (Some(before), Some(next)) = (before, next) else { return false };
+    let (Some(before), Some(next)) = (before, next) else {
+        return false;
+    };
     before <= next && !(before..=next).contains(&term)
 }
 
@@ -84,17 +104,28 @@ pub(super) struct Pieces {
 impl Pieces {
     /// None yet. `is_sound`: the last state is, and goes before all that no state leads to.
     pub(super) fn new(is_sound: bool) -> Pieces {
-        Pieces { pieces: BTreeMap::new(), is_sound }
+        Pieces {
+            pieces: BTreeMap::new(),
+            is_sound,
+        }
     }
 
     /// The higher term is the newer entry. Only what no state leads to may have a higher one, and have been removed.
     fn rank(&self, piece: &Piece) -> (bool, Term, Origin) {
-        (self.is_sound && piece.origin != Origin::LostPages, piece.term, piece.origin)
+        (
+            self.is_sound && piece.origin != Origin::LostPages,
+            piece.term,
+            piece.origin,
+        )
     }
 
     /// The piece that has `index`.
     pub(super) fn at(&self, index: u64) -> Option<&Piece> {
-        self.pieces.range(..=index).next_back().map(|(_, piece)| piece).filter(|piece| piece.last >= index)
+        self.pieces
+            .range(..=index)
+            .next_back()
+            .map(|(_, piece)| piece)
+            .filter(|piece| piece.last >= index)
     }
 
     /// Adds a piece where no better one is.
@@ -135,7 +166,9 @@ impl Pieces {
         let mut before: Option<&Piece> = None;
         for piece in self.pieces.values() {
             match runs.last_mut() {
-                Some(run) if before.is_some_and(|before| piece.can_follow(before)) => run.extend(piece),
+                Some(run) if before.is_some_and(|before| piece.can_follow(before)) => {
+                    run.extend(piece)
+                }
                 _ => runs.push(Run::new(piece)),
             }
             before = Some(piece);
@@ -145,7 +178,11 @@ impl Pieces {
 
     /// The pieces of `first..=last`, cut to that.
     pub(super) fn within(&self, first: u64, last: u64) -> impl Iterator<Item = Piece> {
-        let overlaps = self.pieces.range(..=last).map(|(_, piece)| *piece).filter(move |piece| piece.last >= first);
+        let overlaps = self
+            .pieces
+            .range(..=last)
+            .map(|(_, piece)| *piece)
+            .filter(move |piece| piece.last >= first);
         overlaps.map(move |piece| piece.part(piece.first.max(first), piece.last.min(last)))
     }
 }
@@ -162,11 +199,17 @@ pub(super) struct Run {
 
 impl Run {
     fn new(piece: &Piece) -> Run {
-        Run { first: piece.first, last: piece.last, last_term: piece.term, best: piece.origin }
+        Run {
+            first: piece.first,
+            last: piece.last,
+            last_term: piece.term,
+            best: piece.origin,
+        }
     }
 
     fn extend(&mut self, piece: &Piece) {
-        (self.last, self.last_term, self.best) = (piece.last, piece.term, self.best.max(piece.origin));
+        (self.last, self.last_term, self.best) =
+            (piece.last, piece.term, self.best.max(piece.origin));
     }
 }
 
@@ -176,14 +219,23 @@ mod tests {
     use Origin::{LastState, LostPages, StateBefore};
 
     fn piece(first: u64, last: u64, term: u64, origin: Origin) -> Piece {
-        Piece { first, last, term: Term(term), follows: None, origin, page: PageId(term) }
+        Piece {
+            first,
+            last,
+            term: Term(term),
+            follows: None,
+            origin,
+            page: PageId(term),
+        }
     }
 
     /// First, last and term of what is left.
     fn left(pieces: &[Piece]) -> Vec<(u64, u64, u64)> {
         let mut all = Pieces::new(true);
         pieces.iter().for_each(|piece| all.add(*piece));
-        all.within(0, u64::MAX).map(|piece| (piece.first, piece.last, piece.term.0)).collect()
+        all.within(0, u64::MAX)
+            .map(|piece| (piece.first, piece.last, piece.term.0))
+            .collect()
     }
 
     #[test]
@@ -193,9 +245,15 @@ mod tests {
         assert_eq!(left(&[state, lost]), expected);
         assert_eq!(left(&[lost, state]), expected);
         let newer = piece(8, 12, 4, LostPages);
-        assert_eq!(left(&[lost, newer, state]), [(1, 4, 3), (5, 9, 2), (10, 12, 4), (13, 20, 3)]);
+        assert_eq!(
+            left(&[lost, newer, state]),
+            [(1, 4, 3), (5, 9, 2), (10, 12, 4), (13, 20, 3)]
+        );
         // Two states that follow each other never have two terms at one index, so the lower one is of an older page.
-        assert_eq!(left(&[piece(5, 9, 2, LastState), piece(7, 8, 3, StateBefore)]), [(5, 6, 2), (7, 8, 3), (9, 9, 2)]);
+        assert_eq!(
+            left(&[piece(5, 9, 2, LastState), piece(7, 8, 3, StateBefore)]),
+            [(5, 6, 2), (7, 8, 3), (9, 9, 2)]
+        );
     }
 
     #[test]
@@ -203,22 +261,39 @@ mod tests {
         let runs = |pieces: &[Piece]| {
             let mut all = Pieces::new(true);
             pieces.iter().for_each(|piece| all.add(*piece));
-            all.runs().iter().map(|run| (run.first, run.last)).collect::<Vec<_>>()
+            all.runs()
+                .iter()
+                .map(|run| (run.first, run.last))
+                .collect::<Vec<_>>()
         };
         let one = piece(1, 4, 2, LostPages);
         assert_eq!(runs(&[one, piece(5, 9, 2, LostPages)]), [(1, 9)]);
         assert_eq!(runs(&[one, piece(6, 9, 2, LostPages)]), [(1, 4), (6, 9)]);
         assert_eq!(runs(&[one, piece(5, 9, 1, LostPages)]), [(1, 4), (5, 9)]);
-        let of_another_log = Piece { follows: Some(Term(3)), ..piece(5, 9, 3, LostPages) };
+        let of_another_log = Piece {
+            follows: Some(Term(3)),
+            ..piece(5, 9, 3, LostPages)
+        };
         assert_eq!(runs(&[one, of_another_log]), [(1, 4), (5, 9)]);
     }
 
     #[test]
     fn a_term_between_two_that_agree_is_left_out_if_it_does_not_fit() {
-        let entries =
-            [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)].map(|(index, term)| (Index(index), Term(term)));
+        let entries = [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)]
+            .map(|(index, term)| (Index(index), Term(term)));
         let pieces = split(&entries, LostPages, PageId(9));
-        let found: Vec<_> = pieces.iter().map(|piece| (piece.first, piece.last, piece.follows)).collect();
-        assert_eq!(found, [(1, 2, None), (4, 4, None), (5, 5, Some(Term(2))), (7, 7, None)]);
+        let found: Vec<_> = pieces
+            .iter()
+            .map(|piece| (piece.first, piece.last, piece.follows))
+            .collect();
+        assert_eq!(
+            found,
+            [
+                (1, 2, None),
+                (4, 4, None),
+                (5, 5, Some(Term(2))),
+                (7, 7, None)
+            ]
+        );
     }
 }

@@ -24,15 +24,28 @@ pub(super) struct Place {
 
 impl Place {
     /// Locks the only server in `state_dir`, and begins a stage for `target`.
-    pub(super) fn open(state_dir: &Path, target: Destination<'_>, lock_timeout: Duration) -> Result<Place, Error> {
+    pub(super) fn open(
+        state_dir: &Path,
+        target: Destination<'_>,
+        lock_timeout: Duration,
+    ) -> Result<Place, Error> {
         only(&Servers::find(state_dir)?, state_dir)?;
         // What is damaged is what this is for.
         let (servers, replacement) = target.open(state_dir, lock_timeout, |_, _| Ok(()))?;
         let dir = only(&servers, state_dir)?.clone();
         let mut stage = replacement.stage()?;
         let is_in_place = matches!(target, Destination::InPlace);
-        if is_in_place { stage.keep_directory(dir.id()) } else { stage.create_directory(dir.id()) }?;
-        Ok(Place { dir, stage, is_in_place, rebuilt: None })
+        if is_in_place {
+            stage.keep_directory(dir.id())
+        } else {
+            stage.create_directory(dir.id())
+        }?;
+        Ok(Place {
+            dir,
+            stage,
+            is_in_place,
+            rebuilt: None,
+        })
     }
 
     /// Makes a database, with mode and owner of the one that it stands for.
@@ -54,16 +67,23 @@ impl Place {
 
     /// The new log, which is written.
     pub(super) fn log(&self) -> Result<Reader<File>, Error> {
-        let path = self.stage.files.staged(self.stage.path(self.dir.id(), LOG_FILE));
+        let path = self
+            .stage
+            .files
+            .staged(self.stage.path(self.dir.id(), LOG_FILE));
         let file = open_file(&path).map_err(IoError::when("opening", &path))?;
         Reader::open(file).map_err(|source| Error::Bolt { path, source })
     }
 
     /// Copies the snapshots byte for byte, but for a file that was made anew.
     pub(super) fn carry_snapshots(&mut self) -> Result<(), Error> {
-        let rebuilt = self.rebuilt.take().map(|it| (Path::new(SNAPSHOTS_DIR).join(it.path), it.bytes));
-        let is_old =
-            |path: &Path| path.starts_with(SNAPSHOTS_DIR) && rebuilt.as_ref().is_none_or(|(new, _)| new != path);
+        let rebuilt = self
+            .rebuilt
+            .take()
+            .map(|it| (Path::new(SNAPSHOTS_DIR).join(it.path), it.bytes));
+        let is_old = |path: &Path| {
+            path.starts_with(SNAPSHOTS_DIR) && rebuilt.as_ref().is_none_or(|(new, _)| new != path)
+        };
         self.stage.carry(&self.dir, self.dir.id(), is_old)?;
         rebuilt.map_or(Ok(()), |(path, bytes)| self.write_file(path, &bytes))
     }
@@ -72,6 +92,9 @@ impl Place {
 fn only<'a>(servers: &'a Servers, state_dir: &Path) -> Result<&'a StateDir, Error> {
     match servers.dirs() {
         [dir] => Ok(dir),
-        dirs => Err(Error::Several { path: state_dir.to_owned(), count: dirs.len() }),
+        dirs => Err(Error::Several {
+            path: state_dir.to_owned(),
+            count: dirs.len(),
+        }),
     }
 }

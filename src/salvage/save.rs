@@ -16,32 +16,61 @@ type Last = Option<(Index, Term)>;
 
 impl Salvaged {
     /// Reads both databases, and writes what they have to where the new ones are staged.
-    pub(super) fn write(which: WhichLog, place: &mut Place, progress: &dyn Progress) -> Result<Salvaged, Error> {
+    pub(super) fn write(
+        which: WhichLog,
+        place: &mut Place,
+        progress: &dyn Progress,
+    ) -> Result<Salvaged, Error> {
         let dir = &place.dir.clone();
         let newest = Snapshot::newest(dir);
         let snapshot = newest.as_ref().map(|newest| (newest.index, newest.term));
-        let mut salvaged = Salvaged { id: dir.id().to_owned(), ..Salvaged::default() };
+        let mut salvaged = Salvaged {
+            id: dir.id().to_owned(),
+            ..Salvaged::default()
+        };
         let last = match which {
             WhichLog::Newest => salvaged.add_log(snapshot, place, progress)?,
             WhichLog::Older => salvaged.add_older_log(place, progress)?,
         };
-        let highest = last.into_iter().chain(snapshot).max_by_key(|(_, term)| *term);
+        let highest = last
+            .into_iter()
+            .chain(snapshot)
+            .max_by_key(|(_, term)| *term);
         salvaged.add_stable(highest, place, progress)?;
         if let Some(broken) = newest.filter(|newest| !newest.is_whole()) {
-            let rebuilt =
-                broken.rebuild(&place.log()?).map_err(|source| Error::Bolt { path: dir.log_path(), source })?;
-            salvaged.doubts.push(doubt::snapshot(&broken.name, rebuilt.as_ref(), place.is_in_place));
+            let rebuilt = broken
+                .rebuild(&place.log()?)
+                .map_err(|source| Error::Bolt {
+                    path: dir.log_path(),
+                    source,
+                })?;
+            salvaged.doubts.push(doubt::snapshot(
+                &broken.name,
+                rebuilt.as_ref(),
+                place.is_in_place,
+            ));
             place.rebuilt = rebuilt;
         }
         salvaged.doubts.extend(of_mark(dir));
-        salvaged.nothing_lost = salvaged.doubts.iter().all(|doubt| doubt.severity < Severity::Error);
+        salvaged.nothing_lost = salvaged
+            .doubts
+            .iter()
+            .all(|doubt| doubt.severity < Severity::Error);
         Ok(salvaged)
     }
 
     /// Saves the log; returns its last entry.
-    fn add_log(&mut self, snapshot: Last, place: &mut Place, progress: &dyn Progress) -> Result<Last, Error> {
+    fn add_log(
+        &mut self,
+        snapshot: Last,
+        place: &mut Place,
+        progress: &dyn Progress,
+    ) -> Result<Last, Error> {
         let path = &place.dir.log_path();
-        let fail = |source| Error::Bolt { path: path.to_owned(), source };
+        let fail = |source| Error::Bolt {
+            path: path.to_owned(),
+            source,
+        };
         let database = Database::open(path, progress).map_err(fail)?;
         let file = place.create_file(LOG_FILE)?;
         let Some(database) = database else {
@@ -52,10 +81,16 @@ impl Salvaged {
         progress.expect(2 * database.len());
         let log::Chosen { pieces, doubts } = log::find(&database, snapshot).map_err(fail)?;
         let judged = write::write_log(&database, &pieces, &file).map_err(fail)?;
-        let contradiction = write::contradiction(&database, &file).map_err(fail)?.map(doubt::contradiction);
+        let contradiction = write::contradiction(&database, &file)
+            .map_err(fail)?
+            .map(doubt::contradiction);
         self.add_damage(&database, LOG_FILE);
-        let doubts = doubts.into_iter().chain(doubt::blocks(&judged)).chain(contradiction);
-        self.doubts.extend(doubts.map(|doubt| doubt.in_file(LOG_FILE)));
+        let doubts = doubts
+            .into_iter()
+            .chain(doubt::blocks(&judged))
+            .chain(contradiction);
+        self.doubts
+            .extend(doubts.map(|doubt| doubt.in_file(LOG_FILE)));
         self.entries = spans(&pieces);
         Ok(pieces.last().map(|piece| (Index(piece.last), piece.term)))
     }
@@ -63,48 +98,97 @@ impl Salvaged {
     /// Saves the log of the other meta; returns its last entry.
     fn add_older_log(&mut self, place: &mut Place, progress: &dyn Progress) -> Result<Last, Error> {
         let path = &place.dir.log_path();
-        let fail = |source| Error::Bolt { path: path.to_owned(), source };
-        let database = Database::open(path, progress).map_err(fail)?;
-        let Some((database, older)) = database.as_ref().and_then(|it| Some((it, it.before.as_ref()?))) else {
-            return Err(Error::NoOlder { path: path.to_owned() });
+        let fail = |source| Error::Bolt {
+            path: path.to_owned(),
+            source,
         };
-        cut::copy_to(&older.reader, Index(u64::MAX), place.create_file(LOG_FILE)?, progress).map_err(fail)?;
+        let database = Database::open(path, progress).map_err(fail)?;
+        let Some((database, older)) = database
+            .as_ref()
+            .and_then(|it| Some((it, it.before.as_ref()?)))
+        else {
+            return Err(Error::NoOlder {
+                path: path.to_owned(),
+            });
+        };
+        cut::copy_to(
+            &older.reader,
+            Index(u64::MAX),
+            place.create_file(LOG_FILE)?,
+            progress,
+        )
+        .map_err(fail)?;
         self.add_damage(database, LOG_FILE);
         let ends = [Some(older), database.last.as_ref()].map(|state| step::ends(state?).ok()?);
         self.doubts.push(doubt::older(ends).in_file(LOG_FILE));
-        let Some([first, last]) = ends[0] else { return Ok(None) };
-        self.entries = vec![Span { first_index: first.index, last_index: last.index, origin: Origin::StateBefore }];
+        let Some([first, last]) = ends[0] else {
+            return Ok(None);
+        };
+        self.entries = vec![Span {
+            first_index: first.index,
+            last_index: last.index,
+            origin: Origin::StateBefore,
+        }];
         Ok(Some((last.index, last.term)))
     }
 
     /// Saves term and vote; `newest` is the entry with the highest term.
-    fn add_stable(&mut self, newest: Last, place: &mut Place, progress: &dyn Progress) -> Result<(), Error> {
+    fn add_stable(
+        &mut self,
+        newest: Last,
+        place: &mut Place,
+        progress: &dyn Progress,
+    ) -> Result<(), Error> {
         let path = &place.dir.stable_path();
-        let fail = |source| Error::Bolt { path: path.to_owned(), source };
+        let fail = |source| Error::Bolt {
+            path: path.to_owned(),
+            source,
+        };
         let database = Database::open(path, progress).map_err(fail)?;
         let found = FoundStable::read(database.as_ref(), newest).map_err(fail)?;
-        let page_size = database.as_ref().map_or(input::PAGE_SIZE, Database::page_size);
+        let page_size = database
+            .as_ref()
+            .map_or(input::PAGE_SIZE, Database::page_size);
         write_stable(&found.state, place.create_file(STABLE_FILE)?, page_size).map_err(fail)?;
         if let Some(database) = &database {
             self.add_damage(database, STABLE_FILE);
         }
-        self.doubts.extend(found.doubts.into_iter().map(|doubt| doubt.in_file(STABLE_FILE)));
+        self.doubts.extend(
+            found
+                .doubts
+                .into_iter()
+                .map(|doubt| doubt.in_file(STABLE_FILE)),
+        );
         self.current_term = found.state.term();
         self.vote = found.state.last_vote();
         Ok(())
     }
 
     fn add_damage(&mut self, database: &Database<'_>, file: &str) {
-        self.damage.extend(doubt::damage(&database.check).into_iter().map(|damage| damage.in_file(file)));
+        self.damage.extend(
+            doubt::damage(&database.check)
+                .into_iter()
+                .map(|damage| damage.in_file(file)),
+        );
         let unreadable = Some(database.unreadable()).filter(|bytes| *bytes > 0);
-        self.doubts.extend(unreadable.map(|bytes| doubt::unreadable(bytes).in_file(file)));
+        self.doubts
+            .extend(unreadable.map(|bytes| doubt::unreadable(bytes).in_file(file)));
     }
 
     /// The mark for the new directory.
     pub(super) fn mark(&self) -> SalvageMark {
-        let doubts = self.doubts.iter().map(|doubt| format!("{}: {}", doubt.place, doubt.message)).collect();
+        let doubts = self
+            .doubts
+            .iter()
+            .map(|doubt| format!("{}: {}", doubt.place, doubt.message))
+            .collect();
         let nothing_lost = self.nothing_lost;
-        SalvageMark { format_version: SalvageMark::VERSION, nothing_lost, doubts, is_replaced: false }
+        SalvageMark {
+            format_version: SalvageMark::VERSION,
+            nothing_lost,
+            doubts,
+            is_replaced: false,
+        }
     }
 }
 
@@ -124,7 +208,11 @@ fn spans(taken: &[Piece]) -> Vec<Span> {
         let last_index = Index(piece.last);
         match spans.last_mut() {
             Some(span) if span.origin == piece.origin => span.last_index = last_index,
-            _ => spans.push(Span { first_index: Index(piece.first), last_index, origin: piece.origin }),
+            _ => spans.push(Span {
+                first_index: Index(piece.first),
+                last_index,
+                origin: piece.origin,
+            }),
         }
     }
     spans

@@ -7,8 +7,8 @@ use crate::bolt::{self, Reader};
 use crate::durable::read_file;
 use crate::raft::codec::{decode_configuration, decode_log, encode_peers};
 use crate::raft::{
-    Configuration, Index, LOGS_BUCKET, Log, LogType, META_FILE, STATE_FILE, SnapshotMeta, Term, checksum, decode_meta,
-    encode_meta,
+    Configuration, Index, LOGS_BUCKET, Log, LogType, META_FILE, STATE_FILE, SnapshotMeta, Term,
+    checksum, decode_meta, encode_meta,
 };
 use crate::state::StateDir;
 use crate::state::snapshots::numbers_in;
@@ -40,15 +40,25 @@ impl Snapshot {
     pub(super) fn newest(dir: &StateDir) -> Option<Snapshot> {
         let entries = fs::read_dir(dir.snapshots_path()).ok()?.flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-        let ([term, index, _], name) = names.filter_map(|name| Some((numbers_in(&name)?, name))).max()?;
+        let ([term, index, _], name) = names
+            .filter_map(|name| Some((numbers_in(&name)?, name)))
+            .max()?;
         let read = |file| read_file(&dir.snapshots_path().join(&name).join(file), MOST_LEN).ok();
         let meta = read(META_FILE).and_then(|text| decode_meta(&text, &name).ok());
-        Some(Snapshot { index: Index(index), term: Term(term), meta, state: read(STATE_FILE), name })
+        Some(Snapshot {
+            index: Index(index),
+            term: Term(term),
+            meta,
+            state: read(STATE_FILE),
+            name,
+        })
     }
 
     /// Whether raft can load it.
     pub(super) fn is_whole(&self) -> bool {
-        let (Some(meta), Some(state)) = (&self.meta, &self.state) else { return false };
+        let (Some(meta), Some(state)) = (&self.meta, &self.state) else {
+            return false;
+        };
         meta.crc == checksum(state) && meta.id == self.name
     }
 
@@ -56,10 +66,15 @@ impl Snapshot {
     pub(super) fn rebuild(&self, log: &Reader<File>) -> Result<Option<Rebuilt>, bolt::Error> {
         let (file, bytes) = match (&self.meta, &self.state) {
             (Some(meta), _) => (STATE_FILE, state_of(meta, log)?),
-            (None, Some(state)) if Block::of_command(state) == Block::Right => (META_FILE, self.meta_of(state, log)?),
+            (None, Some(state)) if Block::of_command(state) == Block::Right => {
+                (META_FILE, self.meta_of(state, log)?)
+            }
             _ => return Ok(None),
         };
-        Ok(bytes.map(|bytes| Rebuilt { path: format!("{}/{file}", self.name), bytes }))
+        Ok(bytes.map(|bytes| Rebuilt {
+            path: format!("{}/{file}", self.name),
+            bytes,
+        }))
     }
 
     /// The meta.json of a state whose block is right: the members are those of the log at the snapshot's index.
@@ -69,10 +84,14 @@ impl Snapshot {
             is_reached |= log.index == self.index && log.term == self.term;
             if log.kind == LogType::Configuration && log.index <= self.index {
                 let data = log.data.as_deref().unwrap_or_default();
-                members = decode_configuration(data).ok().map(|members| (log.index, members));
+                members = decode_configuration(data)
+                    .ok()
+                    .map(|members| (log.index, members));
             }
         })?;
-        let Some((configuration_index, configuration)) = members.filter(|_| is_reached) else { return Ok(None) };
+        let Some((configuration_index, configuration)) = members.filter(|_| is_reached) else {
+            return Ok(None);
+        };
         let mut peers = Vec::new();
         encode_peers(&configuration, &mut peers);
         Ok(Some(encode_meta(&SnapshotMeta {
@@ -94,7 +113,10 @@ impl Snapshot {
 fn state_of(meta: &SnapshotMeta, log: &Reader<File>) -> Result<Option<Vec<u8>>, bolt::Error> {
     let mut found = None;
     each_log(log, &mut |log| {
-        let data = log.data.as_deref().filter(|data| log.kind == LogType::Command && data.len() as u64 == meta.size);
+        let data = log
+            .data
+            .as_deref()
+            .filter(|data| log.kind == LogType::Command && data.len() as u64 == meta.size);
         if let Some(data) = data.filter(|data| meta.crc == checksum(data)) {
             found = Some(data.to_vec());
         }
@@ -103,7 +125,9 @@ fn state_of(meta: &SnapshotMeta, log: &Reader<File>) -> Result<Option<Vec<u8>>, 
 }
 
 fn each_log(reader: &Reader<File>, each: &mut dyn FnMut(&Log<'_>)) -> Result<(), bolt::Error> {
-    let Some(logs) = reader.bucket(LOGS_BUCKET)? else { return Ok(()) };
+    let Some(logs) = reader.bucket(LOGS_BUCKET)? else {
+        return Ok(());
+    };
     let mut cursor = logs.cursor();
     while let Some(entry) = cursor.next()? {
         decode_log(entry.value).iter().for_each(&mut *each);

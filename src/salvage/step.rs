@@ -41,12 +41,17 @@ impl Step {
         let last = database.last.as_ref();
         let is_other = |before: &&State| Some(before.root()) != last.map(State::root);
         let before = database.before.as_ref().filter(is_other);
-        Step { last: last.and_then(|state| ends(state).ok()), before: before.and_then(|state| ends(state).ok()) }
+        Step {
+            last: last.and_then(|state| ends(state).ok()),
+            before: before.and_then(|state| ends(state).ok()),
+        }
     }
 
     /// Whether the last transaction appended `index`.
     pub(super) fn is_appended(&self, index: Index) -> bool {
-        let (Some(Some([_, last])), Some(before)) = (self.last, self.before) else { return false };
+        let (Some(Some([_, last])), Some(before)) = (self.last, self.before) else {
+            return false;
+        };
         before.is_none_or(|[_, before]| index > before.index) && index <= last.index
     }
 
@@ -63,20 +68,30 @@ impl Step {
         match after[1].index < before[1].index {
             _ if is_appended || is_cut => None,
             true => Some("the last transaction removed the latest entries"),
-            false => Some("the last transaction changed the log in a way that is neither an append nor a truncation"),
+            false => Some(
+                "the last transaction changed the log in a way that is neither an append nor a truncation",
+            ),
         }
     }
 }
 
 /// The first and the last entry of a state.
 pub(super) fn ends(state: &State) -> Result<Ends, bolt::Error> {
-    let missing = || bolt::Error::NoBucket { name: LOGS_BUCKET.to_vec() };
+    let missing = || bolt::Error::NoBucket {
+        name: LOGS_BUCKET.to_vec(),
+    };
     let bucket = state.reader.needed(LOGS_BUCKET)?;
     let mut cursor = bucket.cursor();
     let end = |found: Option<bolt::LeafElement<'_>>| {
         let Some(found) = found else { return Ok(None) };
-        let log = decode_log(found.value).ok().filter(|log| Index::from_key(found.key) == Ok(log.index));
-        let end = log.map(|log| End { index: log.index, term: log.term, appended_at: log.appended_at.seconds });
+        let log = decode_log(found.value)
+            .ok()
+            .filter(|log| Index::from_key(found.key) == Ok(log.index));
+        let end = log.map(|log| End {
+            index: log.index,
+            term: log.term,
+            appended_at: log.appended_at.seconds,
+        });
         end.map(Some).ok_or_else(missing)
     };
     let first = end(cursor.first()?)?;

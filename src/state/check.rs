@@ -26,7 +26,10 @@ const MANY_SNAPSHOTS: usize = 10;
 /// Adds the findings that need several files, and the server's id to all of its findings.
 pub(super) fn check(node: &mut Node, with_snapshots: bool) {
     if with_snapshots {
-        node.findings.extend(snapshots::check_all(&node.path.join(SNAPSHOTS_DIR), &node.snapshots.listed));
+        node.findings.extend(snapshots::check_all(
+            &node.path.join(SNAPSHOTS_DIR),
+            &node.snapshots.listed,
+        ));
         node.findings.extend(stray::check(node));
     }
     downgrade_gaps_before_snapshot(node);
@@ -45,16 +48,28 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
     for check in checks {
         node.findings.extend(check(node));
     }
-    node.findings.iter_mut().for_each(|finding| finding.place.node = Some(node.id.clone()));
+    node.findings
+        .iter_mut()
+        .for_each(|finding| finding.place.node = Some(node.id.clone()));
 }
 
 /// A follower that received its leader's snapshot keeps the end of its old log, and continues after the snapshot: raft
 /// reads nothing before that, and sends others the snapshot instead. (hashicorp/raft raft.go installSnapshot,
 /// snapshot.go compactLogsWithTrailing)
 fn downgrade_gaps_before_snapshot(node: &mut Node) {
-    let Some(Index(snapshot)) = node.snapshots.listed.first().map(|meta| meta.index) else { return };
-    for finding in node.findings.iter_mut().filter(|finding| finding.is(FindingId::LogGap)) {
-        if finding.place.first_index.is_some_and(|index| index <= snapshot.saturating_add(1)) {
+    let Some(Index(snapshot)) = node.snapshots.listed.first().map(|meta| meta.index) else {
+        return;
+    };
+    for finding in node
+        .findings
+        .iter_mut()
+        .filter(|finding| finding.is(FindingId::LogGap))
+    {
+        if finding
+            .place
+            .first_index
+            .is_some_and(|index| index <= snapshot.saturating_add(1))
+        {
             finding.severity = Severity::Note;
             finding.message = format!(
                 "the log has a gap before this entry, but the snapshot at index {snapshot} covers it. This is normal after a leader has sent a snapshot"
@@ -70,22 +85,38 @@ fn misplaced(node: &Node) -> Vec<Finding> {
         let (id, message, hint) = match (path.metadata(), fs::read_link(&path)) {
             (Err(error), Ok(target)) if error.kind() == io::ErrorKind::NotFound => {
                 // bbolt makes the file that a link leads to, but no directory.
-                if name != SNAPSHOTS_DIR && node.path.join(&target).parent().is_some_and(Path::is_dir) {
+                if name != SNAPSHOTS_DIR
+                    && node.path.join(&target).parent().is_some_and(Path::is_dir)
+                {
                     return None;
                 }
-                let message = format!("the symbolic link points to {}, which does not exist", target.display());
-                (FindingId::DanglingSymlink, message, "mount the volume that the link points to")
+                let message = format!(
+                    "the symbolic link points to {}, which does not exist",
+                    target.display()
+                );
+                (
+                    FindingId::DanglingSymlink,
+                    message,
+                    "mount the volume that the link points to",
+                )
             }
             (Ok(metadata), _) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
                 let hint = "move the file away. If the server had a snapshots directory, put that directory back";
-                (FindingId::NotARegularFile, "the path is a file instead of a directory".to_owned(), hint)
+                (
+                    FindingId::NotARegularFile,
+                    "the path is a file instead of a directory".to_owned(),
+                    hint,
+                )
             }
             _ => return None,
         };
         let message = format!("{message}, so op-conductor cannot start");
         Some(Finding::error(id, message).in_file(name).hint(hint))
     };
-    [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].into_iter().filter_map(finding).collect()
+    [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR]
+        .into_iter()
+        .filter_map(finding)
+        .collect()
 }
 
 fn missing_files(node: &Node) -> Vec<Finding> {
@@ -96,29 +127,56 @@ fn missing_files(node: &Node) -> Vec<Finding> {
         })
     };
     let exists = |name, store: &Store| store.file_len.is_some() || is_misplaced(name);
-    let (file, consequence) = match (exists(LOG_FILE, &node.log_store), exists(STABLE_FILE, &node.stable_store)) {
+    let (file, consequence) = match (
+        exists(LOG_FILE, &node.log_store),
+        exists(STABLE_FILE, &node.stable_store),
+    ) {
         (true, true) => return Vec::new(),
-        (true, false) => (STABLE_FILE, "the server would lose its term and its vote, and could vote twice in one term"),
+        (true, false) => (
+            STABLE_FILE,
+            "the server would lose its term and its vote, and could vote twice in one term",
+        ),
         (false, true) => (LOG_FILE, "the server would lose its log but keep its vote"),
-        (false, false) => {
-            (LOG_FILE, "the server would lose its term, its vote and its log, because only its snapshots are left")
-        }
+        (false, false) => (
+            LOG_FILE,
+            "the server would lose its term, its vote and its log, because only its snapshots are left",
+        ),
     };
-    let message =
-        format!("the file is missing. If op-conductor starts, it creates an empty database, and {consequence}");
-    vec![Finding::error(FindingId::DatabaseMissing, message).in_file(file).hint(ADD_AGAIN)]
+    let message = format!(
+        "the file is missing. If op-conductor starts, it creates an empty database, and {consequence}"
+    );
+    vec![
+        Finding::error(FindingId::DatabaseMissing, message)
+            .in_file(file)
+            .hint(ADD_AGAIN),
+    ]
 }
 
 fn terms_and_votes(node: &Node) -> Vec<Finding> {
-    let snapshot = node.snapshots.listed.first().map(|meta| (meta.index, meta.term));
-    let highest = snapshot.into_iter().chain(node.log.last).max_by_key(|(_, term)| *term);
-    let found = node.known_stable().map(|stable| check_stable(stable, highest));
-    found.unwrap_or_default().into_iter().map(|finding| finding.in_file(STABLE_FILE)).collect()
+    let snapshot = node
+        .snapshots
+        .listed
+        .first()
+        .map(|meta| (meta.index, meta.term));
+    let highest = snapshot
+        .into_iter()
+        .chain(node.log.last)
+        .max_by_key(|(_, term)| *term);
+    let found = node
+        .known_stable()
+        .map(|stable| check_stable(stable, highest));
+    found
+        .unwrap_or_default()
+        .into_iter()
+        .map(|finding| finding.in_file(STABLE_FILE))
+        .collect()
 }
 
 /// Whether what comes before the log's first entry is in a snapshot.
 fn log_start(node: &Node) -> Vec<Finding> {
-    let Some((Index(first), _)) = node.known_log().and_then(|log| log.first) else { return Vec::new() };
+    let Some((Index(first), _)) = node.known_log().and_then(|log| log.first) else {
+        return Vec::new();
+    };
     // op-conductor keeps one snapshot, and raft loads only the newest by term.
     let newest = node.snapshots.listed.first().map(|meta| meta.index.0);
     if first <= 1 || newest.is_some_and(|index| index.saturating_add(1) >= first) {
@@ -129,24 +187,41 @@ fn log_start(node: &Node) -> Vec<Finding> {
         first - 1
     );
     let finding = Finding::error(FindingId::LogStartUncovered, message).in_file(LOG_FILE);
-    vec![finding.hint("if you still have the snapshots directory that belongs to this log, put it back")]
+    vec![
+        finding.hint(
+            "if you still have the snapshots directory that belongs to this log, put it back",
+        ),
+    ]
 }
 
 fn ignored_snapshots(node: &Node) -> Vec<Finding> {
     let is_old = |name: &str| !is_being_made(&node.path.join(SNAPSHOTS_DIR).join(name));
-    let old: Vec<&(String, Ignored)> = node.snapshots.ignored.iter().filter(|(name, _)| is_old(name)).collect();
+    let old: Vec<&(String, Ignored)> = node
+        .snapshots
+        .ignored
+        .iter()
+        .filter(|(name, _)| is_old(name))
+        .collect();
     if let [(first, reason), .., (last, _)] = old.as_slice()
         && old.len() > MOST_NAMED
     {
-        let size: u64 = old.iter().map(|(name, _)| dir_len(&node.path.join(SNAPSHOTS_DIR).join(name))).sum();
+        let size: u64 = old
+            .iter()
+            .map(|(name, _)| dir_len(&node.path.join(SNAPSHOTS_DIR).join(name)))
+            .sum();
         let message = format!(
             "Raft ignores {} snapshots ({size} bytes in total) in the directories {first} to {last}. Reason for the first one: {reason}",
             old.len()
         );
         let finding = Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);
-        return vec![Finding { count: old.len() as u64, ..finding }];
+        return vec![Finding {
+            count: old.len() as u64,
+            ..finding
+        }];
     }
-    old.into_iter().map(|(name, reason)| reason.finding(name)).collect()
+    old.into_iter()
+        .map(|(name, reason)| reason.finding(name))
+        .collect()
 }
 
 /// op-conductor keeps one snapshot, and removes the one before when it has made the next.
@@ -159,19 +234,28 @@ fn many_snapshots(node: &Node) -> Vec<Finding> {
     let message = format!(
         "the server has {count} snapshots ({size} bytes in total) instead of one, so op-conductor is failing to delete old snapshots. At most the latest {MOST_CHECKED} were checked"
     );
-    vec![Finding { count: count as u64, ..Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR) }]
+    vec![Finding {
+        count: count as u64,
+        ..Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR)
+    }]
 }
 
 /// Bytes of the files in a directory.
 fn dir_len(dir: &Path) -> u64 {
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.metadata().ok()).filter(Metadata::is_file).map(|it| it.len()).sum()
+    entries
+        .filter_map(|entry| entry.metadata().ok())
+        .filter(Metadata::is_file)
+        .map(|it| it.len())
+        .sum()
 }
 
 /// A term is stored before the first entry of a log. Without any entry or snapshot, a server was added a moment ago, or it
 /// has lost both: raft starts it without members, and it waits for a leader.
 fn lost_log(node: &Node) -> Vec<Finding> {
-    let Some(stable) = node.known_stable().filter(|_| node.is_empty()) else { return Vec::new() };
+    let Some(stable) = node.known_stable().filter(|_| node.is_empty()) else {
+        return Vec::new();
+    };
     let message = match stable.current_term {
         Some(term) => format!(
             "the server is in term {term}, but has no log entries and no snapshot. Either it has just been added to the cluster, or it has lost its data"
@@ -191,22 +275,30 @@ fn lost_log(node: &Node) -> Vec<Finding> {
 }
 
 fn directory_name(node: &Node) -> Vec<Finding> {
-    let latest = node.latest_configuration().filter(|_| node.known_log().is_some());
-    let Some(ConfigurationAt { index, .. }) = latest.filter(|latest| latest.server(&node.id).is_none()) else {
+    let latest = node
+        .latest_configuration()
+        .filter(|_| node.known_log().is_some());
+    let Some(ConfigurationAt { index, .. }) =
+        latest.filter(|latest| latest.server(&node.id).is_none())
+    else {
         return Vec::new();
     };
     let message = format!(
         "the directory is named {:?}, but no member of the latest configuration (index {index}) has that id",
         node.id
     );
-    let hint = "make sure that the directory name and --raft.server.id both equal the id of a member";
+    let hint =
+        "make sure that the directory name and --raft.server.id both equal the id of a member";
     vec![Finding::warning(FindingId::DirectoryNotAMember, message).hint(hint)]
 }
 
 /// Whether a running node may still be writing this snapshot: its name says that it is unfinished, and it is new.
 fn is_being_made(directory: &Path) -> bool {
     let age = || directory.metadata().ok()?.modified().ok()?.elapsed().ok();
-    directory.extension().is_some_and(|extension| extension == "tmp") && age().is_some_and(|age| age < LONGEST_SNAPSHOT)
+    directory
+        .extension()
+        .is_some_and(|extension| extension == "tmp")
+        && age().is_some_and(|age| age < LONGEST_SNAPSHOT)
 }
 
 #[cfg(test)]
@@ -224,26 +316,49 @@ mod tests {
             let directory = temp.path().join(SNAPSHOTS_DIR).join(name);
             fs::create_dir_all(&directory).unwrap();
             fs::write(directory.join("meta.json"), "{[").unwrap();
-            File::open(directory).unwrap().set_modified(SystemTime::now() - age).unwrap();
+            File::open(directory)
+                .unwrap()
+                .set_modified(SystemTime::now() - age)
+                .unwrap();
         }
-        let found = Node::look(&StateDir::new(temp.path()), Depth::Content).unwrap().findings;
-        found.into_iter().filter(|finding| finding.id == "SNAP-001").collect()
+        let found = Node::look(&StateDir::new(temp.path()), Depth::Content)
+            .unwrap()
+            .findings;
+        found
+            .into_iter()
+            .filter(|finding| finding.id == "SNAP-001")
+            .collect()
     }
 
     #[test]
     fn snapshots_that_raft_ignores_are_named_up_to_three_and_counted_beyond() {
         assert_eq!(ignored(&["1", "2", "3"], Duration::ZERO).len(), 3);
         let all = ignored(&["1", "2", "3", "4"], Duration::ZERO);
-        let [Finding { count: 4, message, .. }] = &all[..] else { panic!("{all:?}") };
+        let [
+            Finding {
+                count: 4, message, ..
+            },
+        ] = &all[..]
+        else {
+            panic!("{all:?}")
+        };
         let numbers: Vec<&str> = message.matches(char::is_numeric).take(4).collect();
-        assert_eq!(numbers, ["4", "8", "1", "4"], "count, bytes, first name and last name: {message}");
+        assert_eq!(
+            numbers,
+            ["4", "8", "1", "4"],
+            "count, bytes, first name and last name: {message}"
+        );
     }
 
     #[test]
     fn a_snapshot_that_may_still_be_written_is_no_finding() {
         let old = LONGEST_SNAPSHOT + Duration::from_secs(1);
-        let found = [("1.tmp", Duration::ZERO), ("1.tmp", old), ("1", Duration::ZERO)]
-            .map(|(name, age)| ignored(&[name], age).len());
+        let found = [
+            ("1.tmp", Duration::ZERO),
+            ("1.tmp", old),
+            ("1", Duration::ZERO),
+        ]
+        .map(|(name, age)| ignored(&[name], age).len());
         assert_eq!(found, [0, 1, 1]);
     }
 }

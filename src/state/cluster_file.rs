@@ -10,9 +10,13 @@ use crate::durable::{IoError, ReadError, read_file};
 pub(crate) const MAX_CLUSTER_FILE_LEN: u64 = 16 << 20;
 
 /// Reads the cluster.json `path`, or says why it is no description; none when it doesn't exist.
-pub(crate) fn read_cluster_file(path: &Path) -> Result<Option<Result<ClusterFile, String>>, IoError> {
+pub(crate) fn read_cluster_file(
+    path: &Path,
+) -> Result<Option<Result<ClusterFile, String>>, IoError> {
     match read_file(path, MAX_CLUSTER_FILE_LEN) {
-        Ok(bytes) => Ok(Some(ClusterFile::decode(&bytes).map_err(|error| error.to_string()))),
+        Ok(bytes) => Ok(Some(
+            ClusterFile::decode(&bytes).map_err(|error| error.to_string()),
+        )),
         Err(error) if error.is_not_found() => Ok(None),
         Err(ReadError::Io(error)) => Err(error),
         Err(too_long) => Ok(Some(Err(too_long.to_string()))),
@@ -33,7 +37,14 @@ mod tests {
         fs::write(&path, "[]").unwrap();
         let reason = || read_cluster_file(&path).unwrap().unwrap().unwrap_err();
         assert!(reason().contains("line 1"), "{}", reason());
-        File::create(&path).unwrap().set_len(MAX_CLUSTER_FILE_LEN + 1).unwrap();
-        assert!(reason().contains(path.to_str().unwrap()) && reason().contains("16777216"), "{}", reason());
+        File::create(&path)
+            .unwrap()
+            .set_len(MAX_CLUSTER_FILE_LEN + 1)
+            .unwrap();
+        assert!(
+            reason().contains(path.to_str().unwrap()) && reason().contains("16777216"),
+            "{}",
+            reason()
+        );
     }
 }

@@ -43,7 +43,11 @@ pub(crate) fn each_part<E: From<IoError>>(dir: &StateDir, each: EachPart<'_, E>)
     }
 }
 
-fn each_in<E: From<IoError>>(directory: &Path, path: &Path, each: EachPart<'_, E>) -> Result<(), E> {
+fn each_in<E: From<IoError>>(
+    directory: &Path,
+    path: &Path,
+    each: EachPart<'_, E>,
+) -> Result<(), E> {
     each(CopiedAs::Directory, directory, path)?;
     let entries = fs::read_dir(directory).and_then(Iterator::collect);
     let mut entries: Vec<DirEntry> = entries.map_err(IoError::when("reading", directory))?;
@@ -53,7 +57,9 @@ fn each_in<E: From<IoError>>(directory: &Path, path: &Path, each: EachPart<'_, E
         if Part::of(&path) == Part::LostFound {
             continue;
         }
-        let kind = entry.file_type().map_err(IoError::when("inspecting", &from))?;
+        let kind = entry
+            .file_type()
+            .map_err(IoError::when("inspecting", &from))?;
         match kind {
             kind if kind.is_dir() => each_in(&from, &path, each)?,
             kind if kind.is_file() => each(CopiedAs::File, &from, &path)?,
@@ -81,7 +87,9 @@ pub(crate) fn copy_state(from: &StateDir, to: &Path) -> Result<(), IoError> {
 #[cfg(feature = "gate")]
 fn copy_file(from: &Path, to: &Path) -> Result<(), IoError> {
     match fs::metadata(from) {
-        Ok(metadata) if metadata.is_file() => fs::copy(from, to).map(drop).map_err(IoError::when("copying", from)),
+        Ok(metadata) if metadata.is_file() => fs::copy(from, to)
+            .map(drop)
+            .map_err(IoError::when("copying", from)),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(IoError::when("copying", from)(error)),
@@ -95,7 +103,10 @@ mod tests {
     #[test]
     fn a_copy_has_what_raft_reads_and_nothing_else() {
         let temp = tempfile::tempdir().unwrap();
-        let (from, to) = (StateDir::new(temp.path().join("a")), StateDir::new(temp.path().join("b")));
+        let (from, to) = (
+            StateDir::new(temp.path().join("a")),
+            StateDir::new(temp.path().join("b")),
+        );
         fs::create_dir_all(from.snapshots_path().join("1-2-3")).unwrap();
         fs::write(from.snapshots_path().join("1-2-3/meta.json"), "meta").unwrap();
         fs::write(from.log_path(), "log").unwrap();
@@ -106,6 +117,9 @@ mod tests {
         let snapshot = StateDir::new(to.snapshots_path().join("1-2-3"));
         assert_eq!(snapshot.contents().unwrap().unwrap(), ["meta.json"]);
         let again = copy_state(&from, to.path()).unwrap_err();
-        assert_eq!(again.to_string(), format!("creating {}", to.path().display()));
+        assert_eq!(
+            again.to_string(),
+            format!("creating {}", to.path().display())
+        );
     }
 }

@@ -13,7 +13,11 @@ pub fn describe_damage(problem: &Problem) -> String {
 
 /// A problem of a bolt file as a finding at its page.
 pub(crate) fn damage_finding(problem: &Problem, severity: Severity) -> Finding {
-    let mut finding = Finding::with_severity(problem.kind.finding_id(), severity, describe_damage(problem));
+    let mut finding = Finding::with_severity(
+        problem.kind.finding_id(),
+        severity,
+        describe_damage(problem),
+    );
     (finding.place.page, finding.place.offset) = (problem.page.map(|page| page.0), problem.offset);
     finding
 }
@@ -31,17 +35,29 @@ fn meaning(kind: &ProblemKind) -> Option<&'static str> {
         | ProblemKind::MetaPageSize { .. }
         | ProblemKind::LastTxId { .. }
         | ProblemKind::MetaHeader { .. } => return None,
-        ProblemKind::Empty => "bbolt would silently create a new database, and the server would lose its stored state",
+        ProblemKind::Empty => {
+            "bbolt would silently create a new database, and the server would lose its stored state"
+        }
         ProblemKind::NoMeta { .. } => "op-conductor cannot open the database and does not start",
         ProblemKind::Truncated { .. } => "op-conductor crashes when it reads a missing page",
-        ProblemKind::Freelist(_) => "op-conductor panics at startup or overwrites pages that are in use",
-        ProblemKind::FreelistBounds { .. } => "bbolt would overwrite a meta page or allocate one page twice",
+        ProblemKind::Freelist(_) => {
+            "op-conductor panics at startup or overwrites pages that are in use"
+        }
+        ProblemKind::FreelistBounds { .. } => {
+            "bbolt would overwrite a meta page or allocate one page twice"
+        }
         ProblemKind::AlreadyFreed => "bbolt would allocate the page twice",
         ProblemKind::FreelistOrder { .. } => "bbolt sorts the freelist when it opens the file",
         ProblemKind::ReachableFreed => "bbolt will eventually overwrite the page",
-        ProblemKind::UnreachableUnfreed { .. } => "either disk space is wasted or a B+ tree has lost entries",
-        ProblemKind::MultipleReferences => "a write through one reference corrupts the data of the other",
-        ProblemKind::Cycle | ProblemKind::TooDeep => "op-conductor hangs or crashes when it searches the B+ tree",
+        ProblemKind::UnreachableUnfreed { .. } => {
+            "either disk space is wasted or a B+ tree has lost entries"
+        }
+        ProblemKind::MultipleReferences => {
+            "a write through one reference corrupts the data of the other"
+        }
+        ProblemKind::Cycle | ProblemKind::TooDeep => {
+            "op-conductor hangs or crashes when it searches the B+ tree"
+        }
         ProblemKind::Page(_) => {
             "the data on this page and its child pages is lost, and Raft panics when it needs that data"
         }
@@ -52,7 +68,9 @@ fn meaning(kind: &ProblemKind) -> Option<&'static str> {
             "the last keys of the bucket are hidden, and the next write destroys them"
         }
         ProblemKind::KeyAboveParent { .. } => "bbolt frees the wrong page when it merges pages",
-        ProblemKind::KeyOrder { .. } | ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveNext { .. } => {
+        ProblemKind::KeyOrder { .. }
+        | ProblemKind::KeyBelowParent { .. }
+        | ProblemKind::KeyAboveNext { .. } => {
             "lookups miss existing keys, and Raft treats those entries as lost"
         }
         ProblemKind::EmptyKey { .. } => "bbolt panics when it writes this page",

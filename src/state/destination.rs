@@ -48,23 +48,41 @@ impl Destination<'_> {
     }
 
     fn places(self, servers: &Servers) -> Result<Places, dir::Error> {
-        if let Some(dir) = servers.dirs().iter().find(|dir| dir.id().contains(char::REPLACEMENT_CHARACTER)) {
-            return Err(dir::Error::Name { path: dir.path().to_owned() });
+        if let Some(dir) = servers
+            .dirs()
+            .iter()
+            .find(|dir| dir.id().contains(char::REPLACEMENT_CHARACTER))
+        {
+            return Err(dir::Error::Name {
+                path: dir.path().to_owned(),
+            });
         }
         let (root, is_within) = match self {
-            Destination::InPlace if is_replaced_within(servers)? => (servers.dirs()[0].path(), true),
+            Destination::InPlace if is_replaced_within(servers)? => {
+                (servers.dirs()[0].path(), true)
+            }
             Destination::InPlace => (servers.root(), false),
             Destination::Directory(directory) => (directory, false),
         };
-        let names = servers.dirs().iter().map(|dir| dir.id().to_owned()).collect();
-        Ok(Places { root: root.to_owned(), is_within, names })
+        let names = servers
+            .dirs()
+            .iter()
+            .map(|dir| dir.id().to_owned())
+            .collect();
+        Ok(Places {
+            root: root.to_owned(),
+            is_within,
+            names,
+        })
     }
 }
 
 /// Whether the only server's databases are replaced from within its directory: that is another file system, or a link to
 /// one, or the directory above is not ours to write to.
 fn is_replaced_within(servers: &Servers) -> Result<bool, dir::Error> {
-    let [dir] = servers.dirs() else { return Ok(false) };
+    let [dir] = servers.dirs() else {
+        return Ok(false);
+    };
     let looking = IoError::when("inspecting", dir.path());
     Ok(servers.is_one() && (dir.target().is_some() || !dir.can_be_replaced().map_err(looking)?))
 }
@@ -84,7 +102,10 @@ fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> 
     for dir in dirs {
         let copied: Vec<PathBuf> = dir.directories();
         if durable::is_within(directory, copied.iter().map(PathBuf::as_path)).map_err(&looking)? {
-            return Err(dir::Error::Inside { path: directory.to_owned(), server: dir.path().to_owned() });
+            return Err(dir::Error::Inside {
+                path: directory.to_owned(),
+                server: dir.path().to_owned(),
+            });
         }
     }
     Ok(())
@@ -92,7 +113,11 @@ fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> 
 
 /// A copy must not replace anything.
 fn refuse_existing(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
-    match dirs.iter().map(|dir| directory.join(dir.id())).find(|path| path.symlink_metadata().is_ok()) {
+    match dirs
+        .iter()
+        .map(|dir| directory.join(dir.id()))
+        .find(|path| path.symlink_metadata().is_ok())
+    {
         Some(path) => Err(dir::Error::Existing { path }),
         None => Ok(()),
     }

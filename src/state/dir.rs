@@ -42,9 +42,16 @@ pub enum Error {
         "{} is locked, probably by a running op-conductor (waited {lock_timeout:?}); stop the server first",
         .path.display()
     )]
-    Locked { path: PathBuf, lock_timeout: Duration },
+    Locked {
+        path: PathBuf,
+        lock_timeout: Duration,
+    },
     #[error("{} {}", .path.display(), in_use(by, *is_deleted))]
-    InUse { path: PathBuf, by: String, is_deleted: bool },
+    InUse {
+        path: PathBuf,
+        by: String,
+        is_deleted: bool,
+    },
     #[error("cannot lock {} because its file system does not support locks", .path.display())]
     NoLocks {
         path: PathBuf,
@@ -72,19 +79,34 @@ pub enum Error {
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
     #[error("{} is corrupt: {}", path.display(), describe_damage(problem))]
-    Damaged { path: PathBuf, problem: Box<bolt::Problem> },
+    Damaged {
+        path: PathBuf,
+        problem: Box<bolt::Problem>,
+    },
     #[error("{} is not a Raft store, because its bucket {bucket:?} contains another bucket", path.display())]
     Nested { path: PathBuf, bucket: String },
     #[error("the rewritten copy of {} differs from the original, so nothing was replaced", path.display())]
     Differs { path: PathBuf },
     #[error("not enough disk space in {} ({needed} bytes required, {free} bytes free)", path.display())]
-    NoSpace { path: PathBuf, needed: u64, free: u64 },
+    NoSpace {
+        path: PathBuf,
+        needed: u64,
+        free: u64,
+    },
     #[error("{}: entries {first} to {last} are missing, and no snapshot covers them", path.display())]
-    MissingEntries { path: PathBuf, first: Index, last: Index },
+    MissingEntries {
+        path: PathBuf,
+        first: Index,
+        last: Index,
+    },
 }
 
 fn in_use(by: &str, is_deleted: bool) -> String {
-    if is_deleted { format!("was deleted, but {by} is still writing to it") } else { format!("is in use by {by}") }
+    if is_deleted {
+        format!("was deleted, but {by} is still writing to it")
+    } else {
+        format!("is in use by {by}")
+    }
 }
 
 impl Error {
@@ -95,25 +117,35 @@ impl Error {
             Error::NoLocks { .. } => {
                 "stop the server, copy the state to a local disk, change it there, and copy it back"
             }
-            Error::Changed { .. } => "stop the server that uses the directory, and run the command again",
+            Error::Changed { .. } => {
+                "stop the server that uses the directory, and run the command again"
+            }
             Error::Inside { .. } => {
                 "pass the directory that contains the server directories, or an empty directory outside them"
             }
-            Error::Backup { .. } => "restore the backup to another directory, and run the command on that directory",
+            Error::Backup { .. } => {
+                "restore the backup to another directory, and run the command on that directory"
+            }
             Error::Existing { .. } => "pass an empty or new directory as --output-dir",
             Error::OtherStore { .. } => {
                 "use the tools of the op-conductor fork that wrote that log. If the log is no longer needed, move it out of the server's directory"
             }
             Error::Io(error) => return error.hint(),
-            Error::InUse { is_deleted: true, .. } => {
+            Error::InUse {
+                is_deleted: true, ..
+            } => {
                 "copy the deleted files back from /proc before you stop the process, because it holds the only copy"
             }
             Error::InUse { .. } => "stop that process first",
-            Error::Bolt { .. } => "run `verify` to see what is wrong with the file and how to fix it",
+            Error::Bolt { .. } => {
+                "run `verify` to see what is wrong with the file and how to fix it"
+            }
             Error::Damaged { .. } | Error::MissingEntries { .. } => {
                 "run `verify` to list all problems, and `salvage` to save the readable data"
             }
-            Error::NoSpace { .. } => "free some disk space, or pass an --output-dir on another disk",
+            Error::NoSpace { .. } => {
+                "free some disk space, or pass an --output-dir on another disk"
+            }
             _ => return None,
         })
     }
@@ -162,9 +194,17 @@ impl StateDir {
     /// The directory at `path`, whose last name is the id. That it exists is not checked, nor whether it is a link.
     pub fn new(path: impl Into<PathBuf>) -> StateDir {
         let path = path.into();
-        let id = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        let id = path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .into_owned();
         report::remember(&id);
-        StateDir { path, id, target: None }
+        StateDir {
+            path,
+            id,
+            target: None,
+        }
     }
 
     /// The store of a fork of op-conductor in this directory, if there is one: then that has the server's log, not raft-log.db.
@@ -179,8 +219,16 @@ impl StateDir {
     pub fn resolve(path: &Path) -> io::Result<StateDir> {
         let id = parent_and_name(path)?.1.to_string_lossy().into_owned();
         let is_link = path.symlink_metadata()?.is_symlink();
-        let target = if is_link { Some(path.canonicalize()?) } else { None };
-        Ok(StateDir { path: path.to_owned(), id, target })
+        let target = if is_link {
+            Some(path.canonicalize()?)
+        } else {
+            None
+        };
+        Ok(StateDir {
+            path: path.to_owned(),
+            id,
+            target,
+        })
     }
 
     /// Path of the directory, as it was asked for.
@@ -235,7 +283,8 @@ impl StateDir {
     pub(crate) fn directories(&self) -> Vec<PathBuf> {
         fn add(directory: PathBuf, depth: u32, found: &mut Vec<PathBuf>) {
             let entries = fs::read_dir(&directory).into_iter().flatten().flatten();
-            let inner = entries.filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir()));
+            let inner = entries
+                .filter(|entry| depth > 0 && entry.file_type().is_ok_and(|kind| kind.is_dir()));
             inner.for_each(|entry| add(entry.path(), depth - 1, found));
             found.push(directory);
         }
@@ -250,14 +299,26 @@ impl StateDir {
     /// Names of what is in the directory, sorted; none if there is no directory.
     #[doc(hidden)]
     pub fn contents(&self) -> Result<Option<Vec<String>>, Error> {
-        let fail = |source| Error::Io(IoError { doing: "reading", path: self.path.clone(), source });
+        let fail = |source| {
+            Error::Io(IoError {
+                doing: "reading",
+                path: self.path.clone(),
+                source,
+            })
+        };
         let entries = match fs::read_dir(&self.path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other.map_err(fail)?,
         };
         let mut names = Vec::new();
         for entry in entries {
-            names.push(entry.map_err(fail)?.file_name().to_string_lossy().into_owned());
+            names.push(
+                entry
+                    .map_err(fail)?
+                    .file_name()
+                    .to_string_lossy()
+                    .into_owned(),
+            );
         }
         names.sort();
         Ok(Some(names))
@@ -273,7 +334,13 @@ pub(crate) fn parent_and_name(path: &Path) -> io::Result<(PathBuf, OsString)> {
     let path = match path.file_name() {
         None => path.canonicalize()?,
         // `a` is in the working directory.
-        Some(_) if path.parent().is_none_or(|parent| parent.as_os_str().is_empty()) => std::path::absolute(path)?,
+        Some(_)
+            if path
+                .parent()
+                .is_none_or(|parent| parent.as_os_str().is_empty()) =>
+        {
+            std::path::absolute(path)?
+        }
         Some(_) => path.to_owned(),
     };
     let parent = path.parent().unwrap_or(&path).to_owned();
@@ -303,9 +370,15 @@ mod tests {
     #[test]
     fn locking_creates_nothing() {
         let temp = tempfile::tempdir().unwrap();
-        let (absent, empty) = (StateDir::new(temp.path().join("absent")), StateDir::new(temp.path()));
+        let (absent, empty) = (
+            StateDir::new(temp.path().join("absent")),
+            StateDir::new(temp.path()),
+        );
         let _locked = lock(&[absent, empty], NO_TIME).unwrap();
-        assert_eq!(StateDir::new(temp.path()).contents().unwrap(), Some(Vec::new()));
+        assert_eq!(
+            StateDir::new(temp.path()).contents().unwrap(),
+            Some(Vec::new())
+        );
     }
 
     #[test]
@@ -321,7 +394,10 @@ mod tests {
         fs::create_dir_all(temp.path().join("snapshots/1-1-1")).unwrap();
         fs::write(temp.path().join("snapshots/file"), "x").unwrap();
         let found = StateDir::new(temp.path()).directories();
-        assert_eq!(found, ["snapshots/1-1-1", "snapshots", ""].map(|path| temp.path().join(path)));
+        assert_eq!(
+            found,
+            ["snapshots/1-1-1", "snapshots", ""].map(|path| temp.path().join(path))
+        );
         let deep: PathBuf = std::iter::repeat_n("d", 100).collect();
         fs::create_dir_all(temp.path().join(deep)).unwrap();
         assert!(StateDir::new(temp.path()).directories().len() < 100);
@@ -330,7 +406,11 @@ mod tests {
     #[test]
     fn a_mount_point_cannot_be_replaced() {
         let temp = tempfile::tempdir().unwrap();
-        assert!(StateDir::new(temp.path().join("new")).can_be_replaced().unwrap());
+        assert!(
+            StateDir::new(temp.path().join("new"))
+                .can_be_replaced()
+                .unwrap()
+        );
         assert!(!StateDir::new("/dev").can_be_replaced().unwrap());
     }
 
@@ -351,17 +431,32 @@ mod tests {
         fs::write(dir.stable_path(), "").unwrap();
         fs::write(dir.log_path(), "").unwrap();
         assert_eq!(dir.contents().unwrap().unwrap(), [LOG_FILE, STABLE_FILE]);
-        assert_eq!(StateDir::new(temp.path().join("absent")).contents().unwrap(), None);
-        assert!(StateDir::new(dir.log_path()).contents().is_err(), "a file is not a directory without files");
+        assert_eq!(
+            StateDir::new(temp.path().join("absent"))
+                .contents()
+                .unwrap(),
+            None
+        );
+        assert!(
+            StateDir::new(dir.log_path()).contents().is_err(),
+            "a file is not a directory without files"
+        );
     }
 
     /// The exit status is 1 for a refusal, and 2 for a failure.
     #[test]
     fn what_is_there_refuses_and_what_the_system_says_fails() {
         let (path, source) = (PathBuf::new(), || io::Error::from(io::ErrorKind::Other));
-        let failed = Error::Io(IoError { doing: "reading", path: path.clone(), source: source() });
+        let failed = Error::Io(IoError {
+            doing: "reading",
+            path: path.clone(),
+            source: source(),
+        });
         assert_eq!((failed.is_refusal(), failed.hint()), (false, None));
-        let no_locks = Error::NoLocks { path: path.clone(), source: source() };
+        let no_locks = Error::NoLocks {
+            path: path.clone(),
+            source: source(),
+        };
         let changed = Error::Changed { path };
         assert_ne!(no_locks.hint(), changed.hint());
         for refused in [no_locks, changed] {

@@ -35,11 +35,17 @@ pub(crate) fn not_rafts(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error>
 }
 
 /// Collects in `kept` what is no part of a server's state, and `removes` the rest. `inside` is the path of `directory` in what was replaced.
-fn walk(directory: &Directory, inside: &Path, removes: bool, kept: &mut Vec<PathBuf>) -> Result<(), durable::Error> {
+fn walk(
+    directory: &Directory,
+    inside: &Path,
+    removes: bool,
+    kept: &mut Vec<PathBuf>,
+) -> Result<(), durable::Error> {
     for (name, kind) in directory.entries()? {
         let path = inside.join(&name);
         let part = part_of(&path);
-        let is_file = part.is_file() || path == Path::new(CLUSTER_FILE) || path == Path::new(RECORD_FILE);
+        let is_file =
+            part.is_file() || path == Path::new(CLUSTER_FILE) || path == Path::new(RECORD_FILE);
         let is_ours = match kind {
             FileType::RegularFile => is_file,
             FileType::Directory => part.is_directory(),
@@ -96,14 +102,28 @@ mod tests {
         write("cluster.json");
         assert_eq!(discard(&replaced).unwrap(), [""; 0].map(PathBuf::from));
         assert!(!replaced.exists(), "a directory that is empty goes too");
-        let others = ["a/jwt.hex", "a/keys/raft-log.db", "a/snapshots/1-2-3/note", "notes"];
+        let others = [
+            "a/jwt.hex",
+            "a/keys/raft-log.db",
+            "a/snapshots/1-2-3/note",
+            "notes",
+        ];
         others.iter().for_each(|path| write(path));
         write("a/raft-log.db");
         symlink("/etc/passwd", replaced.join("a/raft-stable.db")).unwrap();
         let mut kept = discard(&replaced).unwrap();
         kept.sort();
-        let expected = ["a/jwt.hex", "a/keys", "a/raft-stable.db", "a/snapshots/1-2-3/note", "notes"];
+        let expected = [
+            "a/jwt.hex",
+            "a/keys",
+            "a/raft-stable.db",
+            "a/snapshots/1-2-3/note",
+            "notes",
+        ];
         assert_eq!(kept, expected.map(|path| replaced.join(path)));
-        assert!(!replaced.join("a/raft-log.db").exists() && replaced.join("a/keys/raft-log.db").exists());
+        assert!(
+            !replaced.join("a/raft-log.db").exists()
+                && replaced.join("a/keys/raft-log.db").exists()
+        );
     }
 }

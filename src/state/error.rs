@@ -29,8 +29,14 @@ impl Error {
     pub(crate) fn live(path: &Path, error: bolt::Error) -> Error {
         match error {
             bolt::Error::Open(source) => IoError::when("opening", path)(source).into(),
-            bolt::Error::Moving { attempts } => Error::Moving { path: path.to_owned(), attempts },
-            source => Error::Bolt { path: path.to_owned(), source },
+            bolt::Error::Moving { attempts } => Error::Moving {
+                path: path.to_owned(),
+                attempts,
+            },
+            source => Error::Bolt {
+                path: path.to_owned(),
+                source,
+            },
         }
     }
 }

@@ -76,7 +76,9 @@ impl StateFingerprint {
 
     /// Returns whether every file could be read. Only then does equality prove anything.
     pub(crate) fn is_complete(&self) -> bool {
-        self.files.values().all(|file| *file != FileFingerprint::Unreadable)
+        self.files
+            .values()
+            .all(|file| *file != FileFingerprint::Unreadable)
     }
 
     /// Returns the paths of the files, relative to the server's directory.
@@ -91,7 +93,9 @@ impl StateFingerprint {
 
     /// Returns the paths of the files that differ between the two states, or that only one of them has.
     pub(crate) fn differences<'a>(&'a self, other: &'a StateFingerprint) -> Vec<&'a str> {
-        let changed = self.paths().filter(|path| self.files.get(*path) != other.files.get(*path));
+        let changed = self
+            .paths()
+            .filter(|path| self.files.get(*path) != other.files.get(*path));
         let added = other.paths().filter(|path| !self.contains(path));
         changed.chain(added).collect()
     }
@@ -102,8 +106,11 @@ impl StateFingerprint {
         // A directory that cannot be read is reported by verification.
         let _ = current.add_snapshots(snapshots);
         let known: Vec<&str> = self.snapshot_names().collect();
-        let mut later: Vec<String> =
-            current.snapshot_names().filter(|name| !known.contains(name)).map(str::to_owned).collect();
+        let mut later: Vec<String> = current
+            .snapshot_names()
+            .filter(|name| !known.contains(name))
+            .map(str::to_owned)
+            .collect();
         later.dedup();
         later
     }
@@ -115,7 +122,14 @@ impl StateFingerprint {
     fn add(&mut self, path: &str, fingerprint: io::Result<FileFingerprint>) {
         let fingerprint = match fingerprint {
             Ok(fingerprint) => fingerprint,
-            Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::NotADirectory) => return,
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+                ) =>
+            {
+                return;
+            }
             Err(_) => FileFingerprint::Unreadable,
         };
         self.files.insert(path.to_owned(), fingerprint);
@@ -130,7 +144,10 @@ impl StateFingerprint {
                 continue;
             }
             for name in [META_FILE, STATE_FILE] {
-                self.add(&format!("{snapshot}/{name}"), read_small_file(&entry.path().join(name)));
+                self.add(
+                    &format!("{snapshot}/{name}"),
+                    read_small_file(&entry.path().join(name)),
+                );
             }
         }
         Ok(())
@@ -141,20 +158,34 @@ fn read_database(path: &Path) -> io::Result<FileFingerprint> {
     let file = open_file(path)?;
     let len = file.metadata()?.len();
     let prefix_sha256 = hash_prefix(&file, MAX_HASHED_DATABASE_LEN)?;
-    let last_entry_sha256 = if len > MAX_HASHED_DATABASE_LEN { hash_last_entry(file) } else { None };
-    Ok(FileFingerprint::File { len, prefix_sha256, last_entry_sha256 })
+    let last_entry_sha256 = if len > MAX_HASHED_DATABASE_LEN {
+        hash_last_entry(file)
+    } else {
+        None
+    };
+    Ok(FileFingerprint::File {
+        len,
+        prefix_sha256,
+        last_entry_sha256,
+    })
 }
 
 /// Reads the fingerprint of a file that is not a database. A symbolic link is not followed, because a relative one leads
 /// elsewhere once its directory has been moved.
 fn read_small_file(path: &Path) -> io::Result<FileFingerprint> {
     if path.is_symlink() {
-        return Ok(FileFingerprint::Symlink { target: path.read_link()?.display().to_string() });
+        return Ok(FileFingerprint::Symlink {
+            target: path.read_link()?.display().to_string(),
+        });
     }
     let file = open_file(path)?;
     let len = file.metadata()?.len();
     let prefix_sha256 = hash_prefix(&file, MAX_HASHED_FILE_LEN)?;
-    Ok(FileFingerprint::File { len, prefix_sha256, last_entry_sha256: None })
+    Ok(FileFingerprint::File {
+        len,
+        prefix_sha256,
+        last_entry_sha256: None,
+    })
 }
 
 fn hash_prefix(file: &File, max_len: u64) -> io::Result<String> {

@@ -35,7 +35,10 @@ struct LogReader {
 
 impl LogReader {
     fn new(depth: Depth) -> LogReader {
-        LogReader { checker: LogChecker::default(), payloads: PayloadChecker::new(depth == Depth::Structure) }
+        LogReader {
+            checker: LogChecker::default(),
+            payloads: PayloadChecker::new(depth == Depth::Structure),
+        }
     }
 
     #[inline(always)]
@@ -46,7 +49,11 @@ impl LogReader {
             #[inline(always)]
             |log| {
                 if log.kind == LogType::Command {
-                    self.payloads.push(log.index.0, log.term.0, log.data.as_deref().unwrap_or_default());
+                    self.payloads.push(
+                        log.index.0,
+                        log.term.0,
+                        log.data.as_deref().unwrap_or_default(),
+                    );
                 }
                 each(Some(log));
             },
@@ -58,7 +65,13 @@ impl LogReader {
         let (summary, of_entries) = self.checker.finish();
         let (head, payload_versions, of_payloads) = self.payloads.finish();
         findings.extend(of_entries.into_iter().chain(of_payloads));
-        ReadLog { store, summary, head, payload_versions, findings }
+        ReadLog {
+            store,
+            summary,
+            head,
+            payload_versions,
+            findings,
+        }
     }
 }
 
@@ -81,7 +94,10 @@ pub(super) fn read_log(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<R
 /// Reads the entries of a log whose node commits faster than all of it can be read: chunk by chunk. Pages
 /// aren't checked: that needs one committed state as a whole.
 fn read_in_chunks(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLog, Error> {
-    let fail = |source| Error::Bolt { path: path.to_owned(), source };
+    let fail = |source| Error::Bolt {
+        path: path.to_owned(),
+        source,
+    };
     let file = open_file(path).map_err(IoError::when("opening", path))?;
     let reader = Reader::open(file).map_err(fail)?;
     let store = Store::of(&reader);
@@ -104,14 +120,17 @@ fn read_in_chunks(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLo
         let mut log = log.finish(store, Vec::new());
         if depth != Depth::Content {
             let message = "the entries were checked but the pages were not, because the running server changes the file faster than it can be read";
-            log.findings.push(
-                Finding::note(FindingId::BusyLogNotChecked, message)
-                    .hint("to check the pages, run `verify` again when the server is less busy or stopped"),
-            );
+            log.findings
+                .push(Finding::note(FindingId::BusyLogNotChecked, message).hint(
+                "to check the pages, run `verify` again when the server is less busy or stopped",
+            ));
         }
         return Ok(log);
     }
-    Err(Error::Moving { path: path.to_owned(), attempts: ATTEMPTS_OF_CHUNKS })
+    Err(Error::Moving {
+        path: path.to_owned(),
+        attempts: ATTEMPTS_OF_CHUNKS,
+    })
 }
 
 #[cfg(test)]
@@ -127,7 +146,12 @@ mod tests {
     fn chunks_say_the_same_of_the_entries_as_the_whole_and_that_pages_were_not_checked() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft-log.db");
-        let file = File::options().read(true).write(true).create_new(true).open(&path).unwrap();
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .open(&path)
+            .unwrap();
         let mut db = Db::create(file, 4096).unwrap();
         let mut tx = db.begin().unwrap();
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
@@ -136,7 +160,13 @@ mod tests {
             // Long enough for several chunks.
             let (data, appended_at) = (Some(vec![7; 1 << 18].into()), AppendedAt::from_unix(1, 0));
             let mut value = Vec::new();
-            encode_log(&Log { appended_at, ..Log::new(index, term, kind, data) }, &mut value);
+            encode_log(
+                &Log {
+                    appended_at,
+                    ..Log::new(index, term, kind, data)
+                },
+                &mut value,
+            );
             tx.put(LOGS_BUCKET, &index.to_key(), &value).unwrap();
         }
         tx.commit().unwrap();
@@ -147,8 +177,16 @@ mod tests {
                 Some(log) => seen.push(log.index),
             };
             let read = if chunks { read_in_chunks } else { read_log };
-            let ReadLog { store, summary, findings, .. } = read(&path, Depth::Structure, &mut each).unwrap();
-            let findings: Vec<_> = findings.into_iter().map(|found| (found.id, found.place.last_index)).collect();
+            let ReadLog {
+                store,
+                summary,
+                findings,
+                ..
+            } = read(&path, Depth::Structure, &mut each).unwrap();
+            let findings: Vec<_> = findings
+                .into_iter()
+                .map(|found| (found.id, found.place.last_index))
+                .collect();
             (store.page_count, summary, findings, seen)
         };
         let (whole, mut chunks) = (read(false), read(true));

@@ -77,7 +77,12 @@ impl Node {
 
     /// The members that the server will act by. The configuration that the named plan adds on followers never counts.
     pub fn members(&self) -> Option<ConfigurationAt> {
-        let planned = self.log.first_configuration.as_ref().filter(|_| self.is_planned()).cloned();
+        let planned = self
+            .log
+            .first_configuration
+            .as_ref()
+            .filter(|_| self.is_planned())
+            .cloned();
         planned.or_else(|| self.latest_configuration())
     }
 
@@ -86,7 +91,9 @@ impl Node {
     /// api.go RecoverCluster)
     pub fn log_ends_below_snapshot(&self) -> bool {
         let snapshot = self.snapshots.listed.first().map(|meta| meta.index);
-        self.known_log().and_then(|log| log.last).is_some_and(|(last, _)| snapshot.is_some_and(|end| last < end))
+        self.known_log()
+            .and_then(|log| log.last)
+            .is_some_and(|(last, _)| snapshot.is_some_and(|end| last < end))
     }
 
     /// The head in the newest snapshot.
@@ -96,8 +103,16 @@ impl Node {
 
     /// Index and term of the last entry, or of the newest snapshot when that is newer.
     pub fn last(&self) -> (Index, Term) {
-        let snapshot = self.snapshots.listed.first().map(|meta| (meta.index, meta.term));
-        snapshot.into_iter().chain(self.log.last).max().unwrap_or_default()
+        let snapshot = self
+            .snapshots
+            .listed
+            .first()
+            .map(|meta| (meta.index, meta.term));
+        snapshot
+            .into_iter()
+            .chain(self.log.last)
+            .max()
+            .unwrap_or_default()
     }
 
     /// Whether the node will ask for votes. (hashicorp/raft raft.go runFollower)
@@ -106,7 +121,10 @@ impl Node {
             let file = failure.place.file.as_deref().unwrap_or("its directory");
             return Candidacy {
                 will: false,
-                reason: format!("the server cannot start because of {} in {file}", failure.id),
+                reason: format!(
+                    "the server cannot start because of {} in {file}",
+                    failure.id
+                ),
             };
         }
         let Some(latest) = self.latest_configuration() else {
@@ -116,20 +134,38 @@ impl Node {
             };
         };
         let is_voter = |at: &ConfigurationAt| {
-            at.configuration.server(&self.id).is_some_and(|server| server.suffrage == Suffrage::Voter)
+            at.configuration
+                .server(&self.id)
+                .is_some_and(|server| server.suffrage == Suffrage::Voter)
         };
         if !is_voter(&latest) && self.members().as_ref().is_some_and(is_voter) {
             let reason = format!(
                 "the server waits for the initial leader, because entry {} makes it a nonvoter until then",
                 latest.index
             );
-            return Candidacy { will: false, reason };
+            return Candidacy {
+                will: false,
+                reason,
+            };
         }
         let from = format!("in its latest configuration (index {})", latest.index);
-        match latest.configuration.server(&self.id).map(|server| server.suffrage) {
-            Some(Suffrage::Voter) => Candidacy { will: true, reason: format!("the server is a voter {from}") },
-            Some(other) => Candidacy { will: false, reason: format!("the server has the suffrage {other} {from}") },
-            None => Candidacy { will: false, reason: format!("{:?} is not a member {from}", self.id) },
+        match latest
+            .configuration
+            .server(&self.id)
+            .map(|server| server.suffrage)
+        {
+            Some(Suffrage::Voter) => Candidacy {
+                will: true,
+                reason: format!("the server is a voter {from}"),
+            },
+            Some(other) => Candidacy {
+                will: false,
+                reason: format!("the server has the suffrage {other} {from}"),
+            },
+            None => Candidacy {
+                will: false,
+                reason: format!("{:?} is not a member {from}", self.id),
+            },
         }
     }
 
@@ -147,13 +183,17 @@ impl Node {
 
     /// Whether it is as it was generated: raft has not written a single entry or snapshot since.
     pub fn is_untouched(&self) -> bool {
-        self.known_log().is_some_and(|log| log.count > 0 && log.dated == 0) && self.snapshots.listed.is_empty()
+        self.known_log()
+            .is_some_and(|log| log.count > 0 && log.dated == 0)
+            && self.snapshots.listed.is_empty()
     }
 
     /// Whether it is as a recovery made it: raft has not written a single entry or snapshot since. The log continues a
     /// snapshot that no server took: its name has no time.
     pub fn is_recovered(&self) -> bool {
-        let Some(snapshot) = self.snapshots.listed.first() else { return false };
+        let Some(snapshot) = self.snapshots.listed.first() else {
+            return false;
+        };
         let (index, term) = (snapshot.index, snapshot.term);
         let first = Some((Index(index.0.saturating_add(1)), term));
         self.log.dated == 0 && self.log.first == first && snapshot.id == format!("{term}-{index}-0")
@@ -166,7 +206,11 @@ impl Node {
 
     /// The last term of its plan, when CurrentTerm and vote are those that `generate` wrote: no server has seen that term.
     pub(crate) fn planned_term(&self) -> Option<Term> {
-        let first = self.log.first_configuration.as_ref().filter(|_| self.is_untouched())?;
+        let first = self
+            .log
+            .first_configuration
+            .as_ref()
+            .filter(|_| self.is_untouched())?;
         let last = first.term.0.saturating_add(first.voters().count() as u64);
         (self.known_stable()?.term().0 == last.saturating_add(TERM_DISTANCE)).then_some(Term(last))
     }
@@ -208,12 +252,22 @@ pub struct Growth {
 
 impl Growth {
     /// Of a log of `count` entries, of which leaders appended `dated` between two `times`; none if that says nothing.
-    pub fn new(count: u64, dated: u64, times: Option<(Timestamp, Timestamp)>, store: &Store) -> Option<Growth> {
+    pub fn new(
+        count: u64,
+        dated: u64,
+        times: Option<(Timestamp, Timestamp)>,
+        store: &Store,
+    ) -> Option<Growth> {
         let (first, last) = times?;
-        let seconds = u64::try_from(last.duration_since(first).as_secs()).ok().filter(|seconds| *seconds > 0)?;
+        let seconds = u64::try_from(last.duration_since(first).as_secs())
+            .ok()
+            .filter(|seconds| *seconds > 0)?;
         let page_size = store.page_size as u64;
         let free_bytes = store.free_pages?.saturating_mul(page_size);
-        let used = store.page_count.saturating_mul(page_size).saturating_sub(free_bytes);
+        let used = store
+            .page_count
+            .saturating_mul(page_size)
+            .saturating_sub(free_bytes);
         let bytes_per_entry = used.checked_div(count)?;
         let between = u128::from(dated.saturating_sub(1)) * 3600;
         let hourly = u128::from(bytes_per_entry).saturating_mul(between) / u128::from(seconds);
@@ -236,7 +290,8 @@ impl Growth {
 
     /// Hours until a volume with `free` bytes is full, if nothing is ever cut off.
     pub fn hours_to_fill(&self, free: u64) -> Option<u64> {
-        free.saturating_add(self.free_bytes).checked_div(self.bytes_per_hour)
+        free.saturating_add(self.free_bytes)
+            .checked_div(self.bytes_per_hour)
     }
 }
 
@@ -246,10 +301,19 @@ mod tests {
 
     #[test]
     fn growth_is_by_entries_over_time() {
-        let store = Store { page_size: 4096, page_count: 1100, free_pages: Some(100), ..Store::default() };
+        let store = Store {
+            page_size: 4096,
+            page_count: 1100,
+            free_pages: Some(100),
+            ..Store::default()
+        };
         let times = |seconds| Some((Timestamp::UNIX_EPOCH, Timestamp::new(seconds, 0).unwrap()));
         let growth = Growth::new(1000, 1000, times(999), &store).unwrap();
-        let expected = Growth { bytes_per_hour: 3600 * 4096, bytes_to_come: 17_432 * 4096, free_bytes: 409_600 };
+        let expected = Growth {
+            bytes_per_hour: 3600 * 4096,
+            bytes_to_come: 17_432 * 4096,
+            free_bytes: 409_600,
+        };
         assert_eq!(growth, expected);
         assert_eq!(growth.hours_to_fill(10 * 3600 * 4096), Some(10));
         // Nothing is known of a log that no leader wrote to, or only at one moment.
@@ -257,7 +321,12 @@ mod tests {
         assert_eq!(Growth::new(1000, 9, times(0), &store), None);
         assert_eq!(Growth::new(0, 0, times(9), &store), None);
         // An entry an hour in a large file, and 2^64 of everything.
-        let huge = Store { page_size: 65_536, page_count: u64::MAX, free_pages: Some(0), ..Store::default() };
+        let huge = Store {
+            page_size: 65_536,
+            page_count: u64::MAX,
+            free_pages: Some(0),
+            ..Store::default()
+        };
         assert!(Growth::new(1, u64::MAX, times(1), &huge).is_some());
     }
 }

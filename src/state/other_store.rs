@@ -76,7 +76,9 @@ impl fmt::Display for OtherStore {
 impl OtherStore {
     /// The store of a fork of op-conductor in a server's directory, if there is one. What may not be read has none, nor what is left over.
     pub(super) fn find(directory: &Path) -> Option<OtherStore> {
-        OtherStore::all(directory).into_iter().find(|store| !store.is_left_over(directory))
+        OtherStore::all(directory)
+            .into_iter()
+            .find(|store| !store.is_left_over(directory))
     }
 
     fn is_left_over(&self, directory: &Path) -> bool {
@@ -130,36 +132,66 @@ pub(super) fn check(directory: &Path) -> Vec<Finding> {
         };
         Some(finding.in_file(&name.to_string_lossy()))
     };
-    names_in(directory).into_iter().filter_map(finding).collect()
+    names_in(directory)
+        .into_iter()
+        .filter_map(finding)
+        .collect()
 }
 
 /// Whether it is a log or a note: by a word of its name, or because it is text other than JSON.
 fn is_for_people(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
-    let is_named = name.split('.').any(|word| ["log", "logs", "out", "notes", "peers"].contains(&word));
+    let name = path
+        .file_name()
+        .unwrap_or_default()
+        .to_string_lossy()
+        .to_lowercase();
+    let is_named = name
+        .split('.')
+        .any(|word| ["log", "logs", "out", "notes", "peers"].contains(&word));
     let mut start = Vec::new();
-    let is_read = open_file(path).and_then(|file| file.take(512).read_to_end(&mut start)).is_ok();
-    let is_text = start.iter().all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace() || *byte == 0x1b);
+    let is_read = open_file(path)
+        .and_then(|file| file.take(512).read_to_end(&mut start))
+        .is_ok();
+    let is_text = start
+        .iter()
+        .all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace() || *byte == 0x1b);
     is_named || is_read && is_text && !start.trim_ascii_start().starts_with(b"{")
 }
 
 /// Whether `path` was written after `other`, by more than copying both takes.
 fn is_long_after(path: &Path, other: &Path) -> bool {
-    let since = written_at(path).zip(written_at(other)).and_then(|(it, other)| it.duration_since(other).ok());
+    let since = written_at(path)
+        .zip(written_at(other))
+        .and_then(|(it, other)| it.duration_since(other).ok());
     since.is_some_and(|since| since >= LONGEST_COPY)
 }
 
 /// Time at which a file, or one of a store's, was last written to.
 fn written_at(path: &Path) -> Option<SystemTime> {
-    let modified = |path: &Path| path.metadata().ok().filter(Metadata::is_file)?.modified().ok();
+    let modified = |path: &Path| {
+        path.metadata()
+            .ok()
+            .filter(Metadata::is_file)?
+            .modified()
+            .ok()
+    };
     let inner = PLACES.iter().map(|place| path.join(place));
-    let files = inner.flat_map(|place| names_in(&place).into_iter().map(move |name| place.join(name)));
-    files.filter_map(|file| modified(&file)).chain(modified(path)).max()
+    let files = inner.flat_map(|place| {
+        names_in(&place)
+            .into_iter()
+            .map(move |name| place.join(name))
+    });
+    files
+        .filter_map(|file| modified(&file))
+        .chain(modified(path))
+        .max()
 }
 
 /// Whether the directory `path` has a store whose name says that it has a server's log.
 pub(super) fn has_named_store(path: &Path) -> bool {
-    OTHER_STORES.iter().any(|name| is_named_store(&path.join(name)))
+    OTHER_STORES
+        .iter()
+        .any(|name| is_named_store(&path.join(name)))
 }
 
 /// Whether `path` is such a store. An empty one beside op-conductor's own log is none; alone it may be where a volume isn't mounted.
@@ -172,17 +204,24 @@ pub(super) fn is_named_store(path: &Path) -> bool {
 
 /// Whether it is an empty directory or file.
 fn is_void(path: &Path) -> bool {
-    is_empty(path) || path.metadata().is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0)
+    is_empty(path)
+        || path
+            .metadata()
+            .is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0)
 }
 
 /// Whether it is a server's directory, of one with an odd name.
 fn is_server(path: &Path) -> bool {
-    [LOG_FILE, STABLE_FILE].iter().any(|name| path.join(name).exists())
+    [LOG_FILE, STABLE_FILE]
+        .iter()
+        .any(|name| path.join(name).exists())
 }
 
 fn writer_of(path: &Path) -> Option<StoreWriter> {
     if path.is_dir() {
-        return PLACES.iter().find_map(|place| writer_by_names(&names_in(&path.join(place))));
+        return PLACES
+            .iter()
+            .find_map(|place| writer_by_names(&names_in(&path.join(place))));
     }
     if path.ends_with("raft-store.json") {
         return Some(StoreWriter::ConductorRs);
@@ -196,7 +235,8 @@ fn writer_of(path: &Path) -> Option<StoreWriter> {
 
 /// The software whose files have these names.
 fn writer_by_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
-    let has = |is_one: &dyn Fn(&str) -> bool| names.iter().filter_map(|name| name.to_str()).any(is_one);
+    let has =
+        |is_one: &dyn Fn(&str) -> bool| names.iter().filter_map(|name| name.to_str()).any(is_one);
     // hashicorp/raft-wal metadb/metadb.go FileName, segment/filer.go segmentFileNamePattern
     if has(&|name| name == "wal-meta.db" || name.len() == 41 && name.ends_with(".wal")) {
         return Some(StoreWriter::RaftWal);
@@ -210,7 +250,9 @@ fn writer_by_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
         return Some(StoreWriter::Badger);
     }
     // google/leveldb filename.cc; Pebble names its marker otherwise: vfs/atomicfs/marker.go
-    if has(&|name| name.starts_with("MANIFEST-")) && has(&|name| name == "CURRENT" || name.starts_with("marker.")) {
+    if has(&|name| name.starts_with("MANIFEST-"))
+        && has(&|name| name == "CURRENT" || name.starts_with("marker."))
+    {
         return Some(StoreWriter::LevelDb);
     }
     has(&|name| name == "data.mdb").then_some(StoreWriter::Lmdb)
@@ -218,7 +260,10 @@ fn writer_by_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
 
 fn names_in(path: &Path) -> BTreeSet<OsString> {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries.take(MOST_NAMES).map(|entry| entry.file_name()).collect()
+    entries
+        .take(MOST_NAMES)
+        .map(|entry| entry.file_name())
+        .collect()
 }
 
 #[cfg(test)]
@@ -234,21 +279,48 @@ mod tests {
             fs::write(path, bytes).unwrap();
         }
         let store = OtherStore::find(temp.path())?;
-        Some((store.path.strip_prefix(temp.path()).unwrap().to_str().unwrap().to_owned(), store.writer))
+        Some((
+            store
+                .path
+                .strip_prefix(temp.path())
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .to_owned(),
+            store.writer,
+        ))
     }
 
     #[test]
     fn stores_of_forks_are_known_by_their_names_or_files() {
         let said = |name: &str, writer| Some((name.to_owned(), writer));
-        assert_eq!(found(&[("raft-wal/x", b"")]), said("raft-wal", StoreWriter::Unknown));
+        assert_eq!(
+            found(&[("raft-wal/x", b"")]),
+            said("raft-wal", StoreWriter::Unknown)
+        );
         let segment = ("log/00000000000000000001-0000000000000000.wal", &b""[..]);
         assert_eq!(found(&[segment]), said("log", StoreWriter::RaftWal));
-        let etcd = ("etcd/member/wal/0000000000000000-0000000000000000.wal", &b""[..]);
+        let etcd = (
+            "etcd/member/wal/0000000000000000-0000000000000000.wal",
+            &b""[..],
+        );
         assert_eq!(found(&[etcd]), said("etcd", StoreWriter::Etcd));
-        assert_eq!(found(&[("p/CURRENT", b""), ("p/MANIFEST-000001", b"")]), said("p", StoreWriter::LevelDb));
-        assert_eq!(found(&[("b/MANIFEST", b""), ("b/000000.vlog", b"")]), said("b", StoreWriter::Badger));
-        assert_eq!(found(&[("mdb/data.mdb", b"")]), said("mdb", StoreWriter::Lmdb));
-        assert_eq!(found(&[("log.sqlite", b"SQLite format 3\0...")]), said("log.sqlite", StoreWriter::Sqlite));
+        assert_eq!(
+            found(&[("p/CURRENT", b""), ("p/MANIFEST-000001", b"")]),
+            said("p", StoreWriter::LevelDb)
+        );
+        assert_eq!(
+            found(&[("b/MANIFEST", b""), ("b/000000.vlog", b"")]),
+            said("b", StoreWriter::Badger)
+        );
+        assert_eq!(
+            found(&[("mdb/data.mdb", b"")]),
+            said("mdb", StoreWriter::Lmdb)
+        );
+        assert_eq!(
+            found(&[("log.sqlite", b"SQLite format 3\0...")]),
+            said("log.sqlite", StoreWriter::Sqlite)
+        );
     }
 
     #[test]

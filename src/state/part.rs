@@ -53,7 +53,10 @@ impl Part {
         if names.iter().any(|name| is_left_over(name)) {
             return Part::LeftOver;
         }
-        let names: Vec<&str> = names.iter().map(|name| name.to_str().unwrap_or_default()).collect();
+        let names: Vec<&str> = names
+            .iter()
+            .map(|name| name.to_str().unwrap_or_default())
+            .collect();
         match names.as_slice() {
             [] => Part::Server,
             [LOG_FILE] => Part::Log,

@@ -23,8 +23,7 @@ impl Node {
     /// A server of which a file can't be opened or read, because of `error`: nothing is known of it.
     pub(crate) fn closed(dir: &StateDir, error: &IoError) -> Node {
         if is_no_file(error) {
-            let message =
-                "the path is a directory or a special file instead of a regular file, so op-conductor cannot start";
+            let message = "the path is a directory or a special file instead of a regular file, so op-conductor cannot start";
             let hint = "remove the path and put the database file back. Docker creates a directory when the source of a file mount is missing";
             let finding = Finding::error(FindingId::NotARegularFile, message).hint(hint);
             let name = error.path.file_name().unwrap_or_default().to_string_lossy();
@@ -32,7 +31,10 @@ impl Node {
         }
         let message = format!("cannot read {}: {}", error.path.display(), error.source);
         let hint = "run the command as a user who can read the file. If the disk is failing, avoid unnecessary reads";
-        Node::unknown(dir, Finding::error(FindingId::FileUnreadable, message).hint(hint))
+        Node::unknown(
+            dir,
+            Finding::error(FindingId::FileUnreadable, message).hint(hint),
+        )
     }
 
     /// A server whose log is in `store`: what raft-log.db and raft-stable.db have is from before, and says nothing of it.
@@ -45,22 +47,38 @@ impl Node {
             }
             (false, _) => "",
         };
-        let message =
-            format!("the server's log is in a store that upstream op-conductor cannot read ({}){stale}", store.writer);
+        let message = format!(
+            "the server's log is in a store that upstream op-conductor cannot read ({}){stale}",
+            store.writer
+        );
         let hint = "contact the maintainers of the op-conductor fork that writes this store, and do not start any other op-conductor on this directory";
-        Node::unknown(dir, Finding::error(FindingId::UnsupportedStore, message).in_file(&name).hint(hint))
+        Node::unknown(
+            dir,
+            Finding::error(FindingId::UnsupportedStore, message)
+                .in_file(&name)
+                .hint(hint),
+        )
     }
 
     /// A server of which only this is known.
     fn unknown(dir: &StateDir, finding: Finding) -> Node {
         let findings = vec![finding.in_node(dir.id())];
-        Node { id: dir.id().to_owned(), path: dir.path().to_owned(), findings, ..Node::default() }
+        Node {
+            id: dir.id().to_owned(),
+            path: dir.path().to_owned(),
+            findings,
+            ..Node::default()
+        }
     }
 
     /// Reads the directory `dir`, a [`StateDir`] or its path; `each` sees every entry of the log that can be decoded, in order.
     ///
     /// If the log changes during the read, `each` is called with [`None`] and then for all entries again.
-    pub fn read(dir: impl Into<StateDir>, depth: Depth, each: &mut dyn FnMut(Option<&Log<'_>>)) -> Result<Node, Error> {
+    pub fn read(
+        dir: impl Into<StateDir>,
+        depth: Depth,
+        each: &mut dyn FnMut(Option<&Log<'_>>),
+    ) -> Result<Node, Error> {
         let dir = dir.into();
         let path = dir.path();
         // The log comes first: raft makes a snapshot before it cuts off what that has. The stable store comes last: raft raises its
@@ -68,12 +86,20 @@ impl Node {
         let log = read_log(&dir.log_path(), depth, each)?;
         let snapshots = match snapshots::list(&dir.snapshots_path()) {
             // A file in their place is a finding.
-            Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => Snapshots::default(),
+            Err(error) if error.source.kind() == io::ErrorKind::NotADirectory => {
+                Snapshots::default()
+            }
             snapshots => snapshots?,
         };
         let (stable_store, stable, of_stable) = read_stable(&dir.stable_path(), depth)?;
-        let head = log.head.into_iter().chain(head_of_snapshot(path, &snapshots));
-        let findings = log.findings.into_iter().map(|finding| finding.in_file(LOG_FILE));
+        let head = log
+            .head
+            .into_iter()
+            .chain(head_of_snapshot(path, &snapshots));
+        let findings = log
+            .findings
+            .into_iter()
+            .map(|finding| finding.in_file(LOG_FILE));
         let mut node = Node {
             id: dir.id().to_owned(),
             path: path.to_owned(),
@@ -84,7 +110,13 @@ impl Node {
             head: head.max_by_key(|stored| stored.head.number),
             payload_versions: log.payload_versions,
             snapshots,
-            findings: findings.chain(of_stable.into_iter().map(|finding| finding.in_file(STABLE_FILE))).collect(),
+            findings: findings
+                .chain(
+                    of_stable
+                        .into_iter()
+                        .map(|finding| finding.in_file(STABLE_FILE)),
+                )
+                .collect(),
         };
         check(&mut node, depth != Depth::Content);
         Ok(node)

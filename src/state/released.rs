@@ -4,7 +4,9 @@
 /// Entries of a log.
 #[deprecated(since = "0.2.0", note = "use state::entries")]
 pub mod entries {
-    pub use crate::state::entries::{Bounds, Entries, Error, Filter, Indexes, Span, WantedBlock as Block};
+    pub use crate::state::entries::{
+        Bounds, Entries, Error, Filter, Indexes, Span, WantedBlock as Block,
+    };
 }
 
 /// One server's state.
@@ -20,7 +22,11 @@ pub mod inspect {
 
     /// The directory `path`, if it is one server's, or the servers' directories in it.
     pub fn state_folders(path: &Path) -> Result<Vec<PathBuf>, Error> {
-        Ok(crate::state::Servers::find(path)?.dirs().iter().map(|dir| dir.path().to_owned()).collect())
+        Ok(crate::state::Servers::find(path)?
+            .dirs()
+            .iter()
+            .map(|dir| dir.path().to_owned())
+            .collect())
     }
 }
 
@@ -38,7 +44,9 @@ pub mod state_dir {
     use std::time::Duration;
 
     use crate::durable::{Owner, Recovery, Root};
-    pub use crate::state::dir::{DIR_MODE, Error, FILE_MODE, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir};
+    pub use crate::state::dir::{
+        DIR_MODE, Error, FILE_MODE, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir,
+    };
     pub use crate::state::{StateLock, lock, lock_shared};
 
     /// Opens an output directory, in which what was interrupted is settled first; returns what became of the last of it.

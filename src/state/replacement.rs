@@ -17,9 +17,13 @@ use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
 use super::part::{SALVAGE_FILE, is_state};
-use super::replacement_record::{OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by};
+use super::replacement_record::{
+    OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by,
+};
 use super::servers::refuse_inside_server;
-use crate::durable::{self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself};
+use crate::durable::{
+    self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself,
+};
 use crate::host::Processes;
 
 /// Time between two looks at who writes.
@@ -39,7 +43,11 @@ pub(crate) struct Places {
 impl Places {
     /// The directory of the server `name`.
     pub(crate) fn dir(&self, name: &str) -> StateDir {
-        StateDir::new(if self.is_within { self.root.clone() } else { self.root.join(name) })
+        StateDir::new(if self.is_within {
+            self.root.clone()
+        } else {
+            self.root.join(name)
+        })
     }
 
     /// The directories of all of them.
@@ -49,13 +57,23 @@ impl Places {
 
     /// Owner of the first of them that is there. Only root can give files to others.
     pub(crate) fn owner(&self) -> Option<Owner> {
-        let found = self.dirs().iter().find_map(|dir| dir.path().metadata().ok())?;
-        rustix::process::geteuid().is_root().then(|| Owner { uid: found.uid(), gid: found.gid() })
+        let found = self
+            .dirs()
+            .iter()
+            .find_map(|dir| dir.path().metadata().ok())?;
+        rustix::process::geteuid().is_root().then(|| Owner {
+            uid: found.uid(),
+            gid: found.gid(),
+        })
     }
 
     /// The present path of the directory that will be the server's when what was interrupted in `root` is settled.
     pub(crate) fn dir_after(&self, root: &Root, name: &str) -> StateDir {
-        if self.is_within { self.dir(name) } else { StateDir::new(root.path_after(name)) }
+        if self.is_within {
+            self.dir(name)
+        } else {
+            StateDir::new(root.path_after(name))
+        }
     }
 
     /// The path `inside` of the server's directory, relative to the root.
@@ -67,20 +85,35 @@ impl Places {
 
     /// Returns the name of the entry `part` of a server's directory, relative to the root.
     pub(crate) fn entry_name(&self, name: &str, part: &str) -> String {
-        if self.is_within { part.to_owned() } else { format!("{name}/{part}") }
+        if self.is_within {
+            part.to_owned()
+        } else {
+            format!("{name}/{part}")
+        }
     }
 
     /// Refuses to change a backup.
     fn refuse_backup(&self) -> Result<(), dir::Error> {
         let above = self.is_within.then(|| durable::parent(&self.root));
-        let backup = [Some(self.root.as_path()), above].into_iter().flatten().find(|path| is_backup(path));
-        backup.map_or(Ok(()), |path| Err(dir::Error::Backup { path: path.to_owned() }))
+        let backup = [Some(self.root.as_path()), above]
+            .into_iter()
+            .flatten()
+            .find(|path| is_backup(path));
+        backup.map_or(Ok(()), |path| {
+            Err(dir::Error::Backup {
+                path: path.to_owned(),
+            })
+        })
     }
 
     /// Refuses when a replacement was interrupted in another directory than the root: the command that began it must finish it.
     fn refuse_interrupted(&self) -> Result<(), dir::Error> {
         let above = if self.is_within {
-            Some(parent_and_name(&self.root).map_err(IoError::when("inspecting", &self.root))?.0)
+            Some(
+                parent_and_name(&self.root)
+                    .map_err(IoError::when("inspecting", &self.root))?
+                    .0,
+            )
         } else {
             None
         };
@@ -113,7 +146,9 @@ struct Locked {
 
 impl Locked {
     fn hold(&mut self, moved: Moved<'_>) -> Result<(), dir::Error> {
-        self.lock.as_mut().map_or(Ok(()), |lock| lock.hold(&self.dirs, moved))
+        self.lock
+            .as_mut()
+            .map_or(Ok(()), |lock| lock.hold(&self.dirs, moved))
     }
 }
 
@@ -139,7 +174,12 @@ impl Replacement {
     /// The same in a directory that is open already.
     pub(crate) fn at(mut root: Root, places: Places) -> Replacement {
         root.guard_links(is_state);
-        Replacement { places, root, locked: Locked::default(), recovered: Vec::new() }
+        Replacement {
+            places,
+            root,
+            locked: Locked::default(),
+            recovered: Vec::new(),
+        }
     }
 
     /// The directory whose entries are replaced.
@@ -158,11 +198,20 @@ impl Replacement {
     }
 
     /// The same, of servers whose state goes to another place.
-    pub(crate) fn lock_dirs(&mut self, dirs: Vec<StateDir>, lock_timeout: Duration) -> Result<(), dir::Error> {
+    pub(crate) fn lock_dirs(
+        &mut self,
+        dirs: Vec<StateDir>,
+        lock_timeout: Duration,
+    ) -> Result<(), dir::Error> {
         self.places.refuse_backup()?;
         // What was locked before is locked again.
         self.locked.lock = None;
-        let after: Vec<StateDir> = self.places.names.iter().map(|name| self.now(name)).collect();
+        let after: Vec<StateDir> = self
+            .places
+            .names
+            .iter()
+            .map(|name| self.now(name))
+            .collect();
         let all = [dirs.as_slice(), &after].concat();
         let deadline = Instant::now() + lock_timeout;
         let locked = lock(&all, lock_timeout);
@@ -177,7 +226,11 @@ impl Replacement {
     /// Refuses when so many bytes of new state would not fit beside the old.
     pub(crate) fn needs(&self, needed: u64) -> Result<(), dir::Error> {
         let root = &self.places.root;
-        durable::room(root, needed, |free| dir::Error::NoSpace { path: root.clone(), needed, free })
+        durable::room(root, needed, |free| dir::Error::NoSpace {
+            path: root.clone(),
+            needed,
+            free,
+        })
     }
 
     /// Finishes or undoes what was interrupted; returns whether there was anything.
@@ -191,13 +244,26 @@ impl Replacement {
     /// Settles what was interrupted, and changes nothing else.
     pub(crate) fn leave(mut self) -> Result<Committed, dir::Error> {
         self.settle()?;
-        Ok(Committed { replaced: None, recovered: self.recovered })
+        Ok(Committed {
+            replaced: None,
+            recovered: self.recovered,
+        })
     }
 
     /// Begins the new state.
     pub(crate) fn stage(self) -> Result<Stage, durable::Error> {
-        let Replacement { places, root, locked, recovered } = self;
-        Ok(Stage { files: root.stage()?, places, locked, recovered })
+        let Replacement {
+            places,
+            root,
+            locked,
+            recovered,
+        } = self;
+        Ok(Stage {
+            files: root.stage()?,
+            places,
+            locked,
+            recovered,
+        })
     }
 }
 
@@ -205,14 +271,20 @@ impl Replacement {
 /// that were deleted.
 fn refuse_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
     let writer = loop {
-        let Some(writer) = Processes::here().writer(dirs.iter().map(StateDir::path)) else { return Ok(()) };
+        let Some(writer) = Processes::here().writer(dirs.iter().map(StateDir::path)) else {
+            return Ok(());
+        };
         if Instant::now() >= deadline {
             break writer;
         }
         sleep(POLL);
     };
     let by = writer.to_string();
-    Err(dir::Error::InUse { path: writer.store.path, by, is_deleted: writer.store.is_deleted })
+    Err(dir::Error::InUse {
+        path: writer.store.path,
+        by,
+        is_deleted: writer.store.is_deleted,
+    })
 }
 
 /// The new state of servers.
@@ -233,12 +305,20 @@ impl Stage {
 
     /// Lets the server's directory stay, so that only those of its files are replaced that are staged.
     pub(crate) fn keep_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.places.is_within { Ok(()) } else { self.files.replace_within(name) }
+        if self.places.is_within {
+            Ok(())
+        } else {
+            self.files.replace_within(name)
+        }
     }
 
     /// Makes the server's directory, which takes the place of the one that is there, unless it must stay.
     pub(crate) fn create_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.places.is_within { Ok(()) } else { self.files.create_dir(name, dir::DIR_MODE) }
+        if self.places.is_within {
+            Ok(())
+        } else {
+            self.files.create_dir(name, dir::DIR_MODE)
+        }
     }
 
     /// Copies a file with its mode and its owner; a symbolic link is not followed.
@@ -246,7 +326,9 @@ impl Stage {
         let copying = IoError::when("copying", from);
         let mut source = open_file_itself(from).map_err(&copying)?;
         io::copy(&mut source, &mut self.files.create_file(to)?).map_err(&copying)?;
-        Ok(self.files.copy_attributes(to, &source.metadata().map_err(copying)?)?)
+        Ok(self
+            .files
+            .copy_attributes(to, &source.metadata().map_err(copying)?)?)
     }
 
     /// Gives the server `name` the `wanted` parts of `dir` that aren't staged, but never the mark of salvaged state.
@@ -258,14 +340,18 @@ impl Stage {
     ) -> Result<(), dir::Error> {
         each_part(dir, &mut |part, from, path| {
             let to = self.path(name, path);
-            let is_missing = wanted(path) && path != SALVAGE_FILE && !self.files.staged(&to).exists();
+            let is_missing =
+                wanted(path) && path != SALVAGE_FILE && !self.files.staged(&to).exists();
             match (part, from.metadata().ok().filter(|_| is_missing)) {
                 (CopiedAs::Directory, Some(like)) => {
                     self.files.create_dir(&to, dir::DIR_MODE)?;
                     Ok(self.files.set_attributes(
                         to,
                         dir::DIR_MODE,
-                        Some(Owner { uid: like.uid(), gid: like.gid() }),
+                        Some(Owner {
+                            uid: like.uid(),
+                            gid: like.gid(),
+                        }),
                     )?)
                 }
                 (CopiedAs::Database | CopiedAs::File, Some(_)) => self.copy_file(from, &to),
@@ -284,12 +370,19 @@ impl Stage {
     /// # Errors
     /// Also when a node has started since, or something else changed what is there.
     pub(crate) fn commit(mut self) -> Result<Committed, dir::Error> {
-        let Committed { replaced, recovered } =
-            self.files.commit_with_record(&mut |moved| self.locked.hold(moved), |staging| {
+        let Committed {
+            replaced,
+            recovered,
+        } = self
+            .files
+            .commit_with_record(&mut |moved| self.locked.hold(moved), |staging| {
                 Ok(Some(describe_replacement(staging, &self.places)?.encode()))
             })?;
         self.recovered.extend(recovered);
-        Ok(Committed { replaced, recovered: self.recovered })
+        Ok(Committed {
+            replaced,
+            recovered: self.recovered,
+        })
     }
 }
 
@@ -300,16 +393,27 @@ fn describe_replacement(staging: &Staging, places: &Places) -> Result<Replacemen
     for name in staging.entry_names() {
         let path = root.join(name);
         let old = OldEntry::read(&path).map_err(IoError::when("reading", &path))?;
-        entries.push(ReplacedEntry { name: name.to_owned(), old });
+        entries.push(ReplacedEntry {
+            name: name.to_owned(),
+            old,
+        });
     }
     let mut servers = Vec::new();
     for id in &places.names {
         let before = StateFingerprint::read(|part| root.join(places.entry_name(id, part)));
         let after = StateFingerprint::read(|part| {
             let name = places.entry_name(id, part);
-            if is_replaced_by(&entries, &name) { staging.staged(name) } else { root.join(name) }
+            if is_replaced_by(&entries, &name) {
+                staging.staged(name)
+            } else {
+                root.join(name)
+            }
         });
-        servers.push(ServerRecord { id: id.clone(), before, after });
+        servers.push(ServerRecord {
+            id: id.clone(),
+            before,
+            after,
+        });
     }
     Ok(ReplacementRecord::new(places.is_within, entries, servers))
 }
@@ -324,7 +428,11 @@ mod tests {
     const TIMEOUT: Duration = Duration::ZERO;
 
     fn places(root: &Path, is_within: bool) -> Places {
-        Places { root: root.to_owned(), is_within, names: vec!["a".to_owned()] }
+        Places {
+            root: root.to_owned(),
+            is_within,
+            names: vec!["a".to_owned()],
+        }
     }
 
     #[test]
@@ -332,7 +440,10 @@ mod tests {
         let root = Path::new("/state/a");
         let paths = [false, true].map(|is_within| places(root, is_within).path("a", "raft-log.db"));
         assert_eq!(paths, ["a/raft-log.db", "raft-log.db"].map(PathBuf::from));
-        assert_eq!([false, true].map(|is_within| places(root, is_within).path("a", "")), ["a", ""].map(PathBuf::from));
+        assert_eq!(
+            [false, true].map(|is_within| places(root, is_within).path("a", "")),
+            ["a", ""].map(PathBuf::from)
+        );
     }
 
     #[test]
@@ -343,10 +454,16 @@ mod tests {
             fs::create_dir_all(&a).unwrap();
             fs::write(a.join(LOG_FILE), "old").unwrap();
             fs::write(a.join("jwt.hex"), "secret").unwrap();
-            let mut replacement = Replacement::begin(places(temp.path(), false), None, TIMEOUT).unwrap();
+            let mut replacement =
+                Replacement::begin(places(temp.path(), false), None, TIMEOUT).unwrap();
             replacement.lock(TIMEOUT).unwrap();
             let mut stage = replacement.stage().unwrap();
-            if keeps { stage.keep_directory("a") } else { stage.create_directory("a") }.unwrap();
+            if keeps {
+                stage.keep_directory("a")
+            } else {
+                stage.create_directory("a")
+            }
+            .unwrap();
             let log = stage.path("a", LOG_FILE);
             stage.files.write_file(log, b"new", 0o600).unwrap();
             let replaced = stage.commit().unwrap().replaced.unwrap();
@@ -362,7 +479,11 @@ mod tests {
         fs::create_dir(temp.path().join("a")).unwrap();
         fs::write(temp.path().join("a").join(LOG_FILE), "old").unwrap();
         let _held = lock(&places(temp.path(), false).dirs(), TIMEOUT).unwrap();
-        let mut replacement = Replacement::begin(places(temp.path(), false), None, TIMEOUT).unwrap();
-        assert!(matches!(replacement.lock(TIMEOUT), Err(dir::Error::Locked { .. })));
+        let mut replacement =
+            Replacement::begin(places(temp.path(), false), None, TIMEOUT).unwrap();
+        assert!(matches!(
+            replacement.lock(TIMEOUT),
+            Err(dir::Error::Locked { .. })
+        ));
     }
 }

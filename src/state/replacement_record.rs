@@ -58,7 +58,11 @@ pub(crate) struct Attributes {
 
 impl From<&Metadata> for Attributes {
     fn from(metadata: &Metadata) -> Attributes {
-        Attributes { mode: metadata.mode() & 0o7777, uid: metadata.uid(), gid: metadata.gid() }
+        Attributes {
+            mode: metadata.mode() & 0o7777,
+            uid: metadata.uid(),
+            gid: metadata.gid(),
+        }
     }
 }
 
@@ -93,7 +97,13 @@ impl ReplacementRecord {
         servers: Vec<ServerRecord>,
     ) -> ReplacementRecord {
         let tool_version = env!("CARGO_PKG_VERSION").to_owned();
-        ReplacementRecord { format_version: FORMAT_VERSION, tool_version, is_inside_server, entries, servers }
+        ReplacementRecord {
+            format_version: FORMAT_VERSION,
+            tool_version,
+            is_inside_server,
+            entries,
+            servers,
+        }
     }
 
     /// Reads the record of a `.replaced-*` directory. Returns `None` if it has none, as with releases up to 0.4.0.
@@ -113,15 +123,28 @@ impl ReplacementRecord {
     fn decode(bytes: &[u8]) -> Result<ReplacementRecord, RecordError> {
         check_version(bytes, FORMAT_VERSION)?;
         let record: ReplacementRecord = serde_json::from_slice(bytes)?;
-        if let Some(entry) = record.entries.iter().find(|entry| !is_entry_name(&entry.name)) {
-            return Err(RecordError::Name { name: entry.name.clone() });
-        }
-        if let Some(server) = record.servers.iter().find(|server| !is_entry_name(&server.id) || server.id.contains('/'))
+        if let Some(entry) = record
+            .entries
+            .iter()
+            .find(|entry| !is_entry_name(&entry.name))
         {
-            return Err(RecordError::Name { name: server.id.clone() });
+            return Err(RecordError::Name {
+                name: entry.name.clone(),
+            });
+        }
+        if let Some(server) = record
+            .servers
+            .iter()
+            .find(|server| !is_entry_name(&server.id) || server.id.contains('/'))
+        {
+            return Err(RecordError::Name {
+                name: server.id.clone(),
+            });
         }
         if record.is_inside_server && record.servers.len() != 1 {
-            return Err(RecordError::ServerCount { count: record.servers.len() });
+            return Err(RecordError::ServerCount {
+                count: record.servers.len(),
+            });
         }
         Ok(record)
     }
@@ -134,7 +157,11 @@ impl OldEntry {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(OldEntry::Absent),
             metadata => metadata?,
         };
-        if metadata.is_dir() && path.read_dir().is_ok_and(|mut entries| entries.next().is_none()) {
+        if metadata.is_dir()
+            && path
+                .read_dir()
+                .is_ok_and(|mut entries| entries.next().is_none())
+        {
             Ok(OldEntry::EmptyDirectory(Attributes::from(&metadata)))
         } else {
             Ok(OldEntry::Kept)
@@ -145,5 +172,7 @@ impl OldEntry {
 /// Returns whether the path `name` is one of `entries` or is inside one.
 pub(crate) fn is_replaced_by(entries: &[ReplacedEntry], name: &str) -> bool {
     let directory = name.split_once('/').map(|(directory, _)| directory);
-    entries.iter().any(|entry| entry.name == name || Some(entry.name.as_str()) == directory)
+    entries
+        .iter()
+        .any(|entry| entry.name == name || Some(entry.name.as_str()) == directory)
 }

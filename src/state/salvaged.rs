@@ -43,8 +43,11 @@ impl SalvageMark {
             Err(error) if error.is_not_found() => return Ok(None),
             bytes => bytes?,
         };
-        let fail = |error: serde_json::Error| crate::durable::IoError::when("reading", &path)(io::Error::from(error));
-        check_version(&bytes, SalvageMark::VERSION).map_err(|newer| fail(serde_json::Error::custom(newer)))?;
+        let fail = |error: serde_json::Error| {
+            crate::durable::IoError::when("reading", &path)(io::Error::from(error))
+        };
+        check_version(&bytes, SalvageMark::VERSION)
+            .map_err(|newer| fail(serde_json::Error::custom(newer)))?;
         let mark: SalvageMark = serde_json::from_slice(&bytes).map_err(fail)?;
         Ok(Some(mark).filter(|mark| !mark.is_replaced))
     }
@@ -53,12 +56,21 @@ impl SalvageMark {
     pub(crate) fn void(directory: &Path) -> Option<Vec<u8>> {
         let is_there = directory.join(SALVAGE_FILE).symlink_metadata().is_ok();
         let (format_version, nothing_lost) = (SalvageMark::VERSION, true);
-        is_there.then(|| SalvageMark { format_version, nothing_lost, doubts: Vec::new(), is_replaced: true }.encode())
+        is_there.then(|| {
+            SalvageMark {
+                format_version,
+                nothing_lost,
+                doubts: Vec::new(),
+                is_replaced: true,
+            }
+            .encode()
+        })
     }
 
     /// Its bytes, for people to read too.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = serde_json::to_vec_pretty(self).expect("it has only strings, a number and a boolean");
+        let mut bytes =
+            serde_json::to_vec_pretty(self).expect("it has only strings, a number and a boolean");
         bytes.push(b'\n');
         bytes
     }
@@ -68,11 +80,15 @@ impl SalvageMark {
 pub(super) fn check(node: &Node) -> Vec<Finding> {
     let (severity, message) = match SalvageMark::read(&node.path) {
         Ok(None) => return Vec::new(),
-        Ok(Some(mark)) if mark.nothing_lost => {
-            (Severity::Note, "this state was salvaged from corrupt databases, and no data was lost".to_owned())
-        }
+        Ok(Some(mark)) if mark.nothing_lost => (
+            Severity::Note,
+            "this state was salvaged from corrupt databases, and no data was lost".to_owned(),
+        ),
         Ok(Some(mark)) => {
-            let first = mark.doubts.first().map_or_else(String::new, |doubt| format!(". First reason: {doubt}"));
+            let first = mark
+                .doubts
+                .first()
+                .map_or_else(String::new, |doubt| format!(". First reason: {doubt}"));
             let message = format!(
                 "this state was salvaged from corrupt databases and may have lost a log entry or a vote, so the server could help to elect a second leader{first}"
             );
@@ -82,10 +98,17 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
             let error = with_sources(&error);
             (
                 Severity::Error,
-                format!("this state was salvaged, but the record of possible data loss cannot be read: {error}"),
+                format!(
+                    "this state was salvaged, but the record of possible data loss cannot be read: {error}"
+                ),
             )
         }
     };
-    let finding = Finding::with_severity(FindingId::SalvagedState, severity, message).in_file(SALVAGE_FILE);
-    vec![if severity == Severity::Error { finding.hint(ADD_AGAIN) } else { finding }]
+    let finding =
+        Finding::with_severity(FindingId::SalvagedState, severity, message).in_file(SALVAGE_FILE);
+    vec![if severity == Severity::Error {
+        finding.hint(ADD_AGAIN)
+    } else {
+        finding
+    }]
 }

@@ -51,7 +51,10 @@ pub(crate) enum Completeness {
 
 impl Scan {
     /// Checks all pages of a database, and looks for gaps within `range`.
-    pub(crate) fn new<R: ReadAt>(reader: &Reader<R>, range: &RangeInclusive<Index>) -> Result<Scan, bolt::Error> {
+    pub(crate) fn new<R: ReadAt>(
+        reader: &Reader<R>,
+        range: &RangeInclusive<Index>,
+    ) -> Result<Scan, bolt::Error> {
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
         let mut has_invalid_key = false;
@@ -67,26 +70,45 @@ impl Scan {
         })?;
         let mut problems = check.problems;
         problems.retain(|problem| !problem.kind.is_harmless());
-        Ok(Scan { problems, last_gap, has_invalid_key })
+        Ok(Scan {
+            problems,
+            last_gap,
+            has_invalid_key,
+        })
     }
 
     /// Fails if rewriting the database at `path` could destroy entries that `salvage` can still save.
     ///
     /// A rewrite copies only what the tree leads to, so an entry that corruption has hidden would be
     /// lost permanently.
-    pub(crate) fn ensure_rewritable(&self, path: &Path, snapshots_dir: &Path) -> Result<(), dir::Error> {
+    pub(crate) fn ensure_rewritable(
+        &self,
+        path: &Path,
+        snapshots_dir: &Path,
+    ) -> Result<(), dir::Error> {
         if let Some(problem) = self.problems.first() {
-            return Err(dir::Error::Damaged { path: path.to_owned(), problem: Box::new(problem.clone()) });
+            return Err(dir::Error::Damaged {
+                path: path.to_owned(),
+                problem: Box::new(problem.clone()),
+            });
         }
         if let Some(gap) = self.uncovered_gap(snapshots_dir)? {
-            return Err(dir::Error::MissingEntries { path: path.to_owned(), first: *gap.start(), last: *gap.end() });
+            return Err(dir::Error::MissingEntries {
+                path: path.to_owned(),
+                first: *gap.start(),
+                last: *gap.end(),
+            });
         }
         Ok(())
     }
 
     /// Returns the reason why a reader would miss entries. Corruption of the freelist alone hides none.
     fn read_defect(&self, snapshots_dir: &Path) -> Result<Option<LogDefect>, IoError> {
-        if let Some(problem) = self.problems.iter().find(|problem| problem.kind.finding_id().may_hide_entries()) {
+        if let Some(problem) = self
+            .problems
+            .iter()
+            .find(|problem| problem.kind.finding_id().may_hide_entries())
+        {
             return Ok(Some(LogDefect::CorruptPage(Box::new(problem.clone()))));
         }
         if self.has_invalid_key {
@@ -99,8 +121,13 @@ impl Scan {
     ///
     /// A covered gap is normal: a follower that receives a snapshot keeps the end of its old log.
     /// (hashicorp/raft raft.go installSnapshot)
-    fn uncovered_gap(&self, snapshots_dir: &Path) -> Result<Option<RangeInclusive<Index>>, IoError> {
-        let Some(gap) = &self.last_gap else { return Ok(None) };
+    fn uncovered_gap(
+        &self,
+        snapshots_dir: &Path,
+    ) -> Result<Option<RangeInclusive<Index>>, IoError> {
+        let Some(gap) = &self.last_gap else {
+            return Ok(None);
+        };
         if loadable_snapshot_index(snapshots_dir)?.is_some_and(|index| index >= *gap.end()) {
             return Ok(None);
         }
@@ -109,19 +136,31 @@ impl Scan {
 }
 
 /// Checks whether reading `range` from the log of a server returns every entry. The server may be running.
-pub(crate) fn check_completeness(dir: &StateDir, range: &RangeInclusive<Index>) -> Result<Completeness, Error> {
+pub(crate) fn check_completeness(
+    dir: &StateDir,
+    range: &RangeInclusive<Index>,
+) -> Result<Completeness, Error> {
     let path = dir.log_path();
-    let scan = match bolt::read_committed(Limits::ALL_PAGES, || open_file(&path), |reader, _| Scan::new(reader, range))
-    {
+    let scan = match bolt::read_committed(
+        Limits::ALL_PAGES,
+        || open_file(&path),
+        |reader, _| Scan::new(reader, range),
+    ) {
         Ok(scan) => scan,
         Err(bolt::Error::Moving { .. }) => return Ok(Completeness::Unchecked),
         Err(error) => return Err(Error::live(&path, error)),
     };
-    Ok(scan.read_defect(&dir.snapshots_path())?.map_or(Completeness::Complete, Completeness::Incomplete))
+    Ok(scan
+        .read_defect(&dir.snapshots_path())?
+        .map_or(Completeness::Complete, Completeness::Incomplete))
 }
 
 /// Returns the indexes of `range` that lie strictly between two neighbouring keys.
-fn gap_between(previous: Index, next: Index, range: &RangeInclusive<Index>) -> Option<RangeInclusive<Index>> {
+fn gap_between(
+    previous: Index,
+    next: Index,
+    range: &RangeInclusive<Index>,
+) -> Option<RangeInclusive<Index>> {
     let first = Index(previous.0.checked_add(1)?).max(*range.start());
     let last = Index(next.0.checked_sub(1)?).min(*range.end());
     (first <= last).then_some(first..=last)
@@ -130,9 +169,14 @@ fn gap_between(previous: Index, next: Index, range: &RangeInclusive<Index>) -> O
 /// Returns the index of the newest snapshot, if Raft can load it.
 fn loadable_snapshot_index(snapshots_dir: &Path) -> Result<Option<Index>, IoError> {
     let listed = snapshots::list(snapshots_dir)?.listed;
-    let Some(newest) = listed.first() else { return Ok(None) };
+    let Some(newest) = listed.first() else {
+        return Ok(None);
+    };
     let findings = snapshots::check_all(snapshots_dir, std::slice::from_ref(newest));
-    if findings.iter().any(|finding| finding.is_error_that(FindingId::prevents_start)) {
+    if findings
+        .iter()
+        .any(|finding| finding.is_error_that(FindingId::prevents_start))
+    {
         return Ok(None);
     }
     Ok(Some(newest.index))
@@ -153,8 +197,16 @@ mod tests {
             (u64::MAX, 0, 0..=u64::MAX, None),
         ];
         for (previous, next, range, expected) in cases {
-            let gap = gap_between(Index(previous), Index(next), &(Index(*range.start())..=Index(*range.end())));
-            assert_eq!(gap.map(|gap| gap.start().0..=gap.end().0), expected, "{previous}, {next}, {range:?}");
+            let gap = gap_between(
+                Index(previous),
+                Index(next),
+                &(Index(*range.start())..=Index(*range.end())),
+            );
+            assert_eq!(
+                gap.map(|gap| gap.start().0..=gap.end().0),
+                expected,
+                "{previous}, {next}, {range:?}"
+            );
         }
     }
 }

@@ -17,7 +17,9 @@ const MOST_COUNTED: usize = 100_000;
 
 /// Reports pairs in the bucket of each database that raft doesn't use.
 pub(super) fn check(node: &Node) -> Vec<Finding> {
-    let (Some(log), Some(stable)) = (node.known_log(), node.known_stable()) else { return Vec::new() };
+    let (Some(log), Some(stable)) = (node.known_log(), node.known_stable()) else {
+        return Vec::new();
+    };
     let in_log = count(&node.path, LOG_FILE, CONF_BUCKET);
     let in_stable = count(&node.path, STABLE_FILE, LOGS_BUCKET);
     let has_no_entries = log.count == 0;
@@ -45,25 +47,37 @@ pub(crate) fn are_exchanged(dir: &StateDir) -> bool {
 
 fn finding(file: &str, count: usize, what: &str, instead: bool) -> Option<Finding> {
     let (severity, rest) = if instead {
-        (Severity::Error, "and none of its own data, so it is probably a copy of the other database")
+        (
+            Severity::Error,
+            "and none of its own data, so it is probably a copy of the other database",
+        )
     } else {
-        (Severity::Warning, "that belong in the other database. Raft never reads them")
+        (
+            Severity::Warning,
+            "that belong in the other database. Raft never reads them",
+        )
     };
     let message = format!("the file contains {count} {what} {rest}");
-    (count > 0).then(|| Finding::with_severity(FindingId::UnusedContent, severity, message).in_file(file))
+    (count > 0)
+        .then(|| Finding::with_severity(FindingId::UnusedContent, severity, message).in_file(file))
 }
 
 /// Number of pairs in `bucket` of the database, up to [`MOST_COUNTED`]; 0 when it can't be read.
 fn count(directory: &Path, file: &str, bucket: &[u8]) -> usize {
-    let read = read_committed(&directory.join(file), |database| -> Result<usize, bolt::Error> {
-        let Some(bucket) = database.bucket(bucket)? else { return Ok(0) };
-        let mut cursor = bucket.cursor();
-        let mut count = 0;
-        while count < MOST_COUNTED && cursor.next()?.is_some() {
-            count += 1;
-        }
-        Ok(count)
-    });
+    let read = read_committed(
+        &directory.join(file),
+        |database| -> Result<usize, bolt::Error> {
+            let Some(bucket) = database.bucket(bucket)? else {
+                return Ok(0);
+            };
+            let mut cursor = bucket.cursor();
+            let mut count = 0;
+            while count < MOST_COUNTED && cursor.next()?.is_some() {
+                count += 1;
+            }
+            Ok(count)
+        },
+    );
     read.unwrap_or_default()
 }
 
@@ -80,11 +94,18 @@ mod tests {
             for name in [LOGS_BUCKET, CONF_BUCKET] {
                 tx.create_bucket_if_not_exists(name).unwrap();
             }
-            buckets.iter().for_each(|name| tx.put(name, b"key", b"value").unwrap());
+            buckets
+                .iter()
+                .for_each(|name| tx.put(name, b"key", b"value").unwrap());
             tx.commit().unwrap();
             std::fs::write(path, db.into_storage()).unwrap();
         };
-        let sets: [&[&[u8]]; 4] = [&[], &[LOGS_BUCKET], &[CONF_BUCKET], &[LOGS_BUCKET, CONF_BUCKET]];
+        let sets: [&[&[u8]]; 4] = [
+            &[],
+            &[LOGS_BUCKET],
+            &[CONF_BUCKET],
+            &[LOGS_BUCKET, CONF_BUCKET],
+        ];
         let (place, mut found) = (tempfile::tempdir().unwrap(), Vec::new());
         let dir = StateDir::new(place.path());
         for (log, in_log) in sets.iter().enumerate() {

@@ -19,7 +19,9 @@ impl<'a> Validity<'a> {
 
     /// Returns whether there is no error of any kind. This is the verdict of `backups verify`.
     pub(crate) fn passes(self) -> bool {
-        self.findings.iter().all(|finding| finding.severity != Severity::Error)
+        self.findings
+            .iter()
+            .all(|finding| finding.severity != Severity::Error)
     }
 
     /// Returns whether nothing is corrupt. Errors about the cluster as a whole may remain.
@@ -32,12 +34,17 @@ impl<'a> Validity<'a> {
     /// A block with a wrong hash does not prevent that. It may also be intended, because
     /// `generate --no-hash-check` stores such a block.
     pub(crate) fn is_usable(self) -> bool {
-        self.errors_that(FindingId::makes_directory_unusable).next().is_none()
+        self.errors_that(FindingId::makes_directory_unusable)
+            .next()
+            .is_none()
     }
 
     /// Returns whether every database was read to its end, so that a missing value is really absent.
     pub(crate) fn is_fully_read(self) -> bool {
-        self.errors_that(FindingId::is_about_pages).chain(self.errors_that(FindingId::hides_content)).next().is_none()
+        self.errors_that(FindingId::is_about_pages)
+            .chain(self.errors_that(FindingId::hides_content))
+            .next()
+            .is_none()
     }
 
     /// Returns the first error that shows corruption.
@@ -47,7 +54,8 @@ impl<'a> Validity<'a> {
 
     /// Returns the ids of the servers from whose directories Raft cannot start. An id can repeat.
     pub(crate) fn unusable_servers(self) -> impl Iterator<Item = &'a str> {
-        self.errors_that(FindingId::makes_directory_unusable).filter_map(|finding| finding.place.node.as_deref())
+        self.errors_that(FindingId::makes_directory_unusable)
+            .filter_map(|finding| finding.place.node.as_deref())
     }
 
     /// Returns the errors for which `restore` refuses a backup with GUARD-007.
@@ -56,7 +64,9 @@ impl<'a> Validity<'a> {
     }
 
     fn errors_that(self, property: fn(FindingId) -> bool) -> impl Iterator<Item = &'a Finding> {
-        self.findings.iter().filter(move |finding| finding.is_error_that(property))
+        self.findings
+            .iter()
+            .filter(move |finding| finding.is_error_that(property))
     }
 }
 
@@ -68,14 +78,28 @@ mod tests {
     fn predicates(finding: Finding) -> [bool; 4] {
         let findings = [finding];
         let validity = Validity::new(&findings);
-        [validity.passes(), validity.is_intact(), validity.is_usable(), validity.restore_blockers().count() == 0]
+        [
+            validity.passes(),
+            validity.is_intact(),
+            validity.is_usable(),
+            validity.restore_blockers().count() == 0,
+        ]
     }
 
     #[test]
     fn predicates_distinguish_cluster_errors_wrong_hashes_and_corrupt_files() {
-        assert_eq!(predicates(Finding::error(FindingId::MemberUnreachable, "")), [false, true, true, false]);
-        assert_eq!(predicates(Finding::error(FindingId::BlockHashMismatch, "")), [false, false, true, true]);
-        assert_eq!(predicates(Finding::error(FindingId::BackupFileChanged, "")), [false; 4]);
+        assert_eq!(
+            predicates(Finding::error(FindingId::MemberUnreachable, "")),
+            [false, true, true, false]
+        );
+        assert_eq!(
+            predicates(Finding::error(FindingId::BlockHashMismatch, "")),
+            [false, false, true, true]
+        );
+        assert_eq!(
+            predicates(Finding::error(FindingId::BackupFileChanged, "")),
+            [false; 4]
+        );
     }
 
     #[test]

@@ -24,8 +24,18 @@ pub(crate) const METHODS: [&[&str]; 3] = [
         "conductor_sequencerHealthy",
         "conductor_leaderOverridden",
     ],
-    &["optimism_syncStatus", "optimism_rollupConfig", "admin_sequencerActive", "eth_getBlockByNumber"],
-    &["optimism_syncStatus", "optimism_rollupConfig", "admin_sequencerActive", "opp2p_peerStats"],
+    &[
+        "optimism_syncStatus",
+        "optimism_rollupConfig",
+        "admin_sequencerActive",
+        "eth_getBlockByNumber",
+    ],
+    &[
+        "optimism_syncStatus",
+        "optimism_rollupConfig",
+        "admin_sequencerActive",
+        "opp2p_peerStats",
+    ],
 ];
 /// The answer of a follower to what it would pass on. (op-conductor/rpc/execution_proxy.go)
 const REFUSES: &str = "refusing to proxy request to non-leader sequencer";
@@ -82,7 +92,12 @@ pub(crate) struct Answers {
 
 impl Place {
     pub(crate) fn new(host: &str, port: u16) -> Place {
-        Place { host: host.to_owned(), port, secrets: (String::new(), "/".to_owned()), is_https: false }
+        Place {
+            host: host.to_owned(),
+            port,
+            secrets: (String::new(), "/".to_owned()),
+            is_https: false,
+        }
     }
 
     /// None for what isn't a URL of HTTP.
@@ -94,11 +109,20 @@ impl Place {
         // The parser ignores an invalid port, which may also be the start of a password that contains a slash.
         let has_port = authority[user.len()..] != *uri.host()?;
         let default_port = if is_https { 443 } else { 80 };
-        let port = if has_port { uri.port_u16()? } else { default_port };
+        let port = if has_port {
+            uri.port_u16()?
+        } else {
+            default_port
+        };
         let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let secrets = (user.to_owned(), path.to_owned());
         let is_http = is_https || uri.scheme_str() == Some("http");
-        is_http.then(|| Place { host: uri.host().unwrap_or_default().to_owned(), port, secrets, is_https })
+        is_http.then(|| Place {
+            host: uri.host().unwrap_or_default().to_owned(),
+            port,
+            secrets,
+            is_https,
+        })
     }
 
     /// Host and port as a command has them; none if the URL may hold a key.
@@ -132,20 +156,37 @@ impl Answers {
 
     /// Whether op-conductor couldn't pass this on, though it has the method.
     pub(crate) fn lacks(&self, method: &str) -> bool {
-        self.errors.get(method).is_some_and(|error| error != REFUSES && !error.contains("does not exist"))
+        self.errors
+            .get(method)
+            .is_some_and(|error| error != REFUSES && !error.contains("does not exist"))
     }
 
     /// Adds those of another exchange, which count more.
     pub(crate) fn extend(&mut self, other: &Answers) {
-        self.results.extend(other.results.iter().map(|(method, value)| (*method, value.clone())));
+        self.results.extend(
+            other
+                .results
+                .iter()
+                .map(|(method, value)| (*method, value.clone())),
+        );
         self.clock = other.clock.or(self.clock);
     }
 
-    fn decode(methods: &'static [&'static str], body: &[u8], clock: Option<i64>) -> Option<Answers> {
-        let mut answers = Answers { clock, ..Answers::default() };
+    fn decode(
+        methods: &'static [&'static str],
+        body: &[u8],
+        clock: Option<i64>,
+    ) -> Option<Answers> {
+        let mut answers = Answers {
+            clock,
+            ..Answers::default()
+        };
         for answer in serde_json::from_slice::<Vec<Value>>(body).ok()? {
             let method = methods.get(usize::try_from(answer.get("id")?.as_u64()?).ok()?)?;
-            match (answer.get("result"), answer.pointer("/error/message").and_then(Value::as_str)) {
+            match (
+                answer.get("result"),
+                answer.pointer("/error/message").and_then(Value::as_str),
+            ) {
                 (_, Some(error)) => _ = answers.errors.insert(method, error.to_owned()),
                 (Some(result), _) => _ = answers.results.insert(method, result.clone()),
                 _ => {}
@@ -156,11 +197,21 @@ impl Answers {
 }
 
 /// Asks all questions in one exchange. No proxy is used, and no redirection followed.
-pub(super) fn ask(names: &Names, place: &Place, questions: Questions, limit: Duration) -> Result<Answers, Silence> {
+pub(super) fn ask(
+    names: &Names,
+    place: &Place,
+    questions: Questions,
+    limit: Duration,
+) -> Result<Answers, Silence> {
     let methods = METHODS[questions as usize];
-    let params = |method: &str| if method == "eth_getBlockByNumber" { json!(["0x0", false]) } else { json!([]) };
-    let question =
-        |(id, method): (usize, &&str)| json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params(method)});
+    let params = |method: &str| {
+        if method == "eth_getBlockByNumber" {
+            json!(["0x0", false])
+        } else {
+            json!([])
+        }
+    };
+    let question = |(id, method): (usize, &&str)| json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params(method)});
     let body = Value::Array(methods.iter().enumerate().map(question).collect()).to_string();
     let (user, path) = &place.secrets;
     let url = if place.is_https {
@@ -170,14 +221,38 @@ pub(super) fn ask(names: &Names, place: &Place, questions: Questions, limit: Dur
         let address = SocketAddr::new(names.find(&place.host).ok_or(Silence::Unseen)?, place.port);
         format!("http://{user}{address}{path}")
     };
-    let config =
-        Agent::config_builder().timeout_global(Some(limit)).proxy(None).max_redirects(0).http_status_as_error(false);
-    let request = new_agent(config.build()).post(url).header("host", format!("{}:{}", place.host, place.port));
-    let silence = |error| if matches!(error, Error::Timeout(_)) { Silence::Late } else { Silence::Unasked };
-    let mut response = request.header("content-type", "application/json").send(body).map_err(silence)?;
-    let date = response.headers().get("date").and_then(|date| date.to_str().ok());
-    let clock = date.and_then(|date| jiff::fmt::rfc2822::parse(date).ok()).map(|date| date.timestamp().as_second());
-    let body = response.body_mut().with_config().limit(MAX_LEN).read_to_vec().map_err(silence)?;
+    let config = Agent::config_builder()
+        .timeout_global(Some(limit))
+        .proxy(None)
+        .max_redirects(0)
+        .http_status_as_error(false);
+    let request = new_agent(config.build())
+        .post(url)
+        .header("host", format!("{}:{}", place.host, place.port));
+    let silence = |error| {
+        if matches!(error, Error::Timeout(_)) {
+            Silence::Late
+        } else {
+            Silence::Unasked
+        }
+    };
+    let mut response = request
+        .header("content-type", "application/json")
+        .send(body)
+        .map_err(silence)?;
+    let date = response
+        .headers()
+        .get("date")
+        .and_then(|date| date.to_str().ok());
+    let clock = date
+        .and_then(|date| jiff::fmt::rfc2822::parse(date).ok())
+        .map(|date| date.timestamp().as_second());
+    let body = response
+        .body_mut()
+        .with_config()
+        .limit(MAX_LEN)
+        .read_to_vec()
+        .map_err(silence)?;
     Answers::decode(methods, &body, clock).ok_or(Silence::Unasked)
 }
 
@@ -211,7 +286,12 @@ mod tests {
             "WithID",
             "Overridden",
         ];
-        assert!(METHODS.concat().iter().all(|method| reads.iter().any(|end| method.ends_with(end))));
+        assert!(
+            METHODS
+                .concat()
+                .iter()
+                .all(|method| reads.iter().any(|end| method.ends_with(end)))
+        );
     }
 
     #[test]
@@ -220,9 +300,14 @@ mod tests {
         assert_eq!(shown("http://n1:9545"), "n1:9545");
         assert_eq!(shown("https://n1"), "https://n1:443");
         assert!(
-            ["http://me:key@n1", "http://n1/key", "http://n1?key", "http://n1:1/?a=key"]
-                .iter()
-                .all(|url| shown(url) == "URL")
+            [
+                "http://me:key@n1",
+                "http://n1/key",
+                "http://n1?key",
+                "http://n1:1/?a=key"
+            ]
+            .iter()
+            .all(|url| shown(url) == "URL")
         );
         assert_eq!(Place::of_url("ws://n1"), None);
     }

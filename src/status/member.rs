@@ -17,11 +17,20 @@ pub(crate) struct Listed {
 impl Listed {
     /// Those of conductor_clusterMembership, or of `info`.
     pub(super) fn all(configuration: Option<&Value>) -> Vec<Listed> {
-        let servers = configuration.and_then(|it| it.get("servers")?.as_array()).into_iter().flatten();
+        let servers = configuration
+            .and_then(|it| it.get("servers")?.as_array())
+            .into_iter()
+            .flatten();
         let server = |it: &Value| {
             let text = |key| it.get(key).and_then(Value::as_str).map(str::to_owned);
-            let is_voter = it.get("suffrage").is_some_and(|suffrage| suffrage == 0 || suffrage == "voter");
-            Some(Listed { id: text("id")?, address: text("addr").or_else(|| text("address"))?, is_voter })
+            let is_voter = it
+                .get("suffrage")
+                .is_some_and(|suffrage| suffrage == 0 || suffrage == "voter");
+            Some(Listed {
+                id: text("id")?,
+                address: text("addr").or_else(|| text("address"))?,
+                is_voter,
+            })
         };
         servers.filter_map(server).collect()
     }
@@ -57,13 +66,25 @@ impl Member {
     /// The servers, of which some have a `known` RPC. Each other one is deployed like the first of these: its two ports have the same
     /// distance. An answer proves that, and silence proves nothing.
     pub(super) fn all(servers: &[Listed], known: impl Fn(&str) -> Option<Place>) -> Vec<Member> {
-        let distance = servers.iter().find_map(|it| Some(known(&it.id)?.port.wrapping_sub(it.place().1)));
+        let distance = servers
+            .iter()
+            .find_map(|it| Some(known(&it.id)?.port.wrapping_sub(it.place().1)));
         let member = |it: &Listed| {
             let (host, port) = it.place();
-            let rpc =
-                known(&it.id).unwrap_or_else(|| Place::new(host, port.wrapping_add(distance.unwrap_or_default())));
+            let rpc = known(&it.id).unwrap_or_else(|| {
+                Place::new(host, port.wrapping_add(distance.unwrap_or_default()))
+            });
             let (answer, passed, reason, lacks, could_lead) = (None, None, None, None, None);
-            Member { listed: it.clone(), rpc, answer, passed, reason, is_down: false, lacks, could_lead }
+            Member {
+                listed: it.clone(),
+                rpc,
+                answer,
+                passed,
+                reason,
+                is_down: false,
+                lacks,
+                could_lead,
+            }
         };
         servers.iter().map(member).collect()
     }
@@ -96,20 +117,37 @@ impl Member {
     ) {
         let is_ours = |answer: &Answers| {
             let theirs = Listed::all(answer.get("conductor_clusterMembership"));
-            let [one, other] =
-                [&theirs, members].map(|all| BTreeSet::from_iter(all.iter().map(|it| (&it.id, &it.address))));
-            let differing: BTreeSet<&String> = one.symmetric_difference(&other).map(|(id, _)| *id).collect();
+            let [one, other] = [&theirs, members]
+                .map(|all| BTreeSet::from_iter(all.iter().map(|it| (&it.id, &it.address))));
+            let differing: BTreeSet<&String> = one
+                .symmetric_difference(&other)
+                .map(|(id, _)| *id)
+                .collect();
             // A leader knows who it is.
-            let is_other =
-                answer.is("conductor_leader") == Some(true) && answer.leader().is_some_and(|id| id != self.id());
+            let is_other = answer.is("conductor_leader") == Some(true)
+                && answer.leader().is_some_and(|id| id != self.id());
             !theirs.is_empty() && differing.len() < 2 && !is_other
         };
-        let answer = answer.and_then(|it| if is_ours(&it) { Ok(it) } else { Err(Silence::Stranger) });
-        let passed = if answer.is_ok() { passed } else { Err(Silence::Stranger) };
+        let answer = answer.and_then(|it| {
+            if is_ours(&it) {
+                Ok(it)
+            } else {
+                Err(Silence::Stranger)
+            }
+        });
+        let passed = if answer.is_ok() {
+            passed
+        } else {
+            Err(Silence::Stranger)
+        };
         self.reason = answer.as_ref().err().or(passed.as_ref().err()).copied();
         (self.answer, self.passed) = (answer.ok(), passed.ok());
         self.is_down = self.answer.is_none() && is_open == Some(false);
-        let lacks = |method| self.passed.as_ref().is_some_and(|passed| passed.lacks(method));
+        let lacks = |method| {
+            self.passed
+                .as_ref()
+                .is_some_and(|passed| passed.lacks(method))
+        };
         self.lacks = match () {
             () if lacks("optimism_syncStatus") => Some("op-node"),
             () if lacks("eth_getBlockByNumber") => Some("execution client"),
@@ -117,7 +155,9 @@ impl Member {
         };
         let is_hindered = self.is_down
             || self.lacks.is_some()
-            || ["conductor_paused", "conductor_stopped"].iter().any(|method| self.is(method) == Some(true));
+            || ["conductor_paused", "conductor_stopped"]
+                .iter()
+                .any(|method| self.is(method) == Some(true));
         self.could_lead = match self.is("conductor_sequencerHealthy") {
             _ if is_hindered => Some(false),
             Some(true) => self.passed.is_some().then_some(true),

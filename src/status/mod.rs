@@ -53,7 +53,12 @@ pub(crate) struct Limits {
 impl Default for Limits {
     fn default() -> Limits {
         let [each, patient, takeover, files] = [500, 1000, 5000, 5000].map(Duration::from_millis);
-        Limits { each, patient, takeover, files }
+        Limits {
+            each,
+            patient,
+            takeover,
+            files,
+        }
     }
 }
 
@@ -123,25 +128,53 @@ struct Probe {
 }
 
 impl Probe {
-    const UNKNOWN: Probe =
-        Probe { is_raft_port_open: None, conductor: Err(Silence::Unasked), proxied: Err(Silence::Unasked) };
+    const UNKNOWN: Probe = Probe {
+        is_raft_port_open: None,
+        conductor: Err(Silence::Unasked),
+        proxied: Err(Silence::Unasked),
+    };
 }
 
 impl Local {
     /// Asks an op-conductor of this machine for the members, else its files.
     pub(crate) fn new(it: Conductor, limits: Limits) -> Local {
-        let mut local = Local { it, servers: Vec::new(), has_volume: true, is_full: false, newest: None };
+        let mut local = Local {
+            it,
+            servers: Vec::new(),
+            has_volume: true,
+            is_full: false,
+            newest: None,
+        };
         if matches!(local.it.stage, Stage::Runs | Stage::Hidden) {
             let names = Names::of(&local.it.root, limits.each);
             let (host, port) = &local.it.rpc;
-            if let Ok(told) = ask(&names, &Place::new(host, *port), Questions::Conductor, limits.patient) {
+            if let Ok(told) = ask(
+                &names,
+                &Place::new(host, *port),
+                Questions::Conductor,
+                limits.patient,
+            ) {
                 local.servers = Listed::all(told.get("conductor_clusterMembership"));
             }
         }
-        if let Some(dir) = local.it.dir.as_deref().filter(|_| local.it.stage == Stage::Runs) {
-            let free = tell("stat", &[OsStr::new("-fc%a"), dir.as_os_str()], limits.files);
+        if let Some(dir) = local
+            .it
+            .dir
+            .as_deref()
+            .filter(|_| local.it.stage == Stage::Runs)
+        {
+            let free = tell(
+                "stat",
+                &[OsStr::new("-fc%a"), dir.as_os_str()],
+                limits.files,
+            );
             local.has_volume = free != Err(Mute::Hangs);
-            local.is_full = free.is_ok_and(|blocks| blocks.trim().parse().is_ok_and(|blocks: u64| blocks < FEW_BLOCKS));
+            local.is_full = free.is_ok_and(|blocks| {
+                blocks
+                    .trim()
+                    .parse()
+                    .is_ok_and(|blocks: u64| blocks < FEW_BLOCKS)
+            });
         }
         if local.servers.is_empty() {
             local.read_files(limits);
@@ -151,13 +184,18 @@ impl Local {
 
     /// Members and newest block of its files, which it may write meanwhile.
     fn read_files(&mut self, limits: Limits) {
-        let Some(dir) = self.it.dir.as_deref().filter(|_| self.has_volume) else { return };
+        let Some(dir) = self.it.dir.as_deref().filter(|_| self.has_volume) else {
+            return;
+        };
         match info(dir, limits) {
             Err(Mute::Hangs) => self.has_volume = false,
             Err(Mute::Failed) => {}
             Ok(state) => {
                 // The log of one that is down lacks what the others confirmed since.
-                self.newest = self.it.pid.map(|_| state.pointer("/unsafe_head/number").and_then(Value::as_u64));
+                self.newest = self
+                    .it
+                    .pid
+                    .map(|_| state.pointer("/unsafe_head/number").and_then(Value::as_u64));
                 if self.servers.is_empty() {
                     self.servers = Listed::all(state.get("configuration"));
                 }
@@ -169,20 +207,42 @@ impl Local {
 /// What `info` says of a server's directory. Another process reads it, since a dead disk holds up who does.
 pub(crate) fn info(dir: &Path, limits: Limits) -> Result<Value, Mute> {
     let words = ["info", "--format", "json", "--state-dir"].map(OsStr::new);
-    let text = tell("/proc/self/exe", &[&words[..], &[dir.as_os_str()]].concat(), limits.files)?;
+    let text = tell(
+        "/proc/self/exe",
+        &[&words[..], &[dir.as_os_str()]].concat(),
+        limits.files,
+    )?;
     let mut state: Value = serde_json::from_str(&text).map_err(|_| Mute::Failed)?;
-    state.pointer_mut("/nodes/0").map(Value::take).ok_or(Mute::Failed)
+    state
+        .pointer_mut("/nodes/0")
+        .map(Value::take)
+        .ok_or(Mute::Failed)
 }
 
 impl Live {
     /// Looks at the cluster of these op-conductors, which are of this machine and of one network.
     pub(crate) fn of_machine(here: Vec<Local>, limits: Limits) -> Live {
-        let names = here.first().map(|first| Names::of(&first.it.root, limits.each)).unwrap_or_default();
-        let servers =
-            here.iter().map(|it| &it.servers).find(|servers| !servers.is_empty()).cloned().unwrap_or_default();
+        let names = here
+            .first()
+            .map(|first| Names::of(&first.it.root, limits.each))
+            .unwrap_or_default();
+        let servers = here
+            .iter()
+            .map(|it| &it.servers)
+            .find(|servers| !servers.is_empty())
+            .cloned()
+            .unwrap_or_default();
         let own = |id: &str| at(&here, id).map(|local| Place::new(&local.it.rpc.0, local.it.rpc.1));
         let members = Member::all(&servers, own);
-        Live { here, members, names, limits, is_among_them: true, ..Live::default() }.seen()
+        Live {
+            here,
+            members,
+            names,
+            limits,
+            is_among_them: true,
+            ..Live::default()
+        }
+        .seen()
     }
 
     /// Looks from elsewhere at the cluster of the op-conductor at `url`.
@@ -194,10 +254,14 @@ impl Live {
             return Err(Silence::Unasked);
         }
         // No answer says whose it is, except the leader's: who was asked is known by its machine.
-        let leader = told.leader().filter(|_| told.is("conductor_leader") == Some(true));
+        let leader = told
+            .leader()
+            .filter(|_| told.is("conductor_leader") == Some(true));
         let machine = names.find(&url.host);
-        let there: Vec<&Listed> =
-            servers.iter().filter(|it| machine.is_some() && names.find(it.place().0) == machine).collect();
+        let there: Vec<&Listed> = servers
+            .iter()
+            .filter(|it| machine.is_some() && names.find(it.place().0) == machine)
+            .collect();
         let asked = match there.as_slice() {
             [one] => Some(*one),
             _ => servers.iter().find(|it| Some(it.id.as_str()) == leader),
@@ -205,18 +269,37 @@ impl Live {
         // Behind another name, ports may be other ones too.
         let asked = asked.ok_or(Silence::Unknown)?;
         let members = Member::all(&servers, |id| (id == asked.id).then(|| url.clone()));
-        Ok(Live { members, names, limits, ..Live::default() }.seen())
+        Ok(Live {
+            members,
+            names,
+            limits,
+            ..Live::default()
+        }
+        .seen())
     }
 
     /// The same with what all answer, watched for as long as is needed.
     fn seen(self) -> Live {
-        let (limits, mut live) = (self.limits, Live { block_seconds: BLOCK_SECONDS, ..self });
+        let (limits, mut live) = (
+            self.limits,
+            Live {
+                block_seconds: BLOCK_SECONDS,
+                ..self
+            },
+        );
         live.look(limits.each);
-        if !live.is_young || live.members.iter().any(|it| it.could_lead != Some(true) && !it.is_down) {
+        if !live.is_young
+            || live
+                .members
+                .iter()
+                .any(|it| it.could_lead != Some(true) && !it.is_down)
+        {
             live.watch();
         }
         if live.goes_on != Some(true) {
-            live.here.iter_mut().for_each(|local| local.read_files(limits));
+            live.here
+                .iter_mut()
+                .for_each(|local| local.read_files(limits));
             // After raft's log: a block that raft had before, and that no client has now, is lost.
             live.look(limits.patient);
         }
@@ -245,9 +328,14 @@ impl Live {
     /// The RPC of the leader, if it answers, and the report has no error against it.
     pub(crate) fn leader_apart(&self, report: &Report) -> Option<String> {
         let is_unfit = |id| {
-            report.findings.iter().any(|it| it.severity == Severity::Error && it.place.node.as_deref() == Some(id))
+            report
+                .findings
+                .iter()
+                .any(|it| it.severity == Severity::Error && it.place.node.as_deref() == Some(id))
         };
-        let leader = self.answers().find(|it| self.leader.as_deref() == Some(it.id()) && !is_unfit(it.id()));
+        let leader = self
+            .answers()
+            .find(|it| self.leader.as_deref() == Some(it.id()) && !is_unfit(it.id()));
         leader.map(|it| it.rpc.to_string())
     }
 
@@ -266,12 +354,20 @@ impl Live {
         self.nodes = node_answers.unwrap_or_default();
         for (member, probe) in self.members.iter_mut().zip(probes) {
             let probe = probe.unwrap_or(Probe::UNKNOWN);
-            member.hear(probe.is_raft_port_open, probe.conductor, probe.proxied, &listed);
+            member.hear(
+                probe.is_raft_port_open,
+                probe.conductor,
+                probe.proxied,
+                &listed,
+            );
         }
         // Those of this machine, and the leader's, to which its op-conductor passes questions on.
         for member in &self.members {
             if let Some(passed) = &member.passed {
-                self.nodes.entry(member.id().to_owned()).or_default().extend(passed);
+                self.nodes
+                    .entry(member.id().to_owned())
+                    .or_default()
+                    .extend(passed);
             }
         }
         self.find_leader();
@@ -286,7 +382,10 @@ impl Live {
             let answers = ask(&self.names, &url, Questions::Node, limit).ok()?;
             Some((local.it.id.clone(), answers))
         });
-        responses.into_iter().filter_map(|response| response.ok().flatten()).collect()
+        responses
+            .into_iter()
+            .filter_map(|response| response.ok().flatten())
+            .collect()
     }
 
     /// Checks the Raft port of a member and queries its op-conductor, concurrently.
@@ -301,43 +400,83 @@ impl Live {
             },
         );
         Probe {
-            is_raft_port_open: if self.is_among_them { is_open.unwrap_or_default() } else { None },
+            is_raft_port_open: if self.is_among_them {
+                is_open.unwrap_or_default()
+            } else {
+                None
+            },
             conductor: conductor.unwrap_or(Err(Silence::Unasked)),
             proxied,
         }
     }
 
     fn find_leader(&mut self) {
-        let leads =
-            |it: &&Member| it.is("conductor_leader") == Some(true) && it.is("conductor_leaderOverridden") != Some(true);
+        let leads = |it: &&Member| {
+            it.is("conductor_leader") == Some(true)
+                && it.is("conductor_leaderOverridden") != Some(true)
+        };
         // Followers go on naming a dead leader until they have elected another one.
         let is_alive = |id: &&str| self.members.iter().any(|it| it.id() == *id && !it.is_down);
-        let named: Vec<&str> = self.answers().filter_map(|it| it.answer.as_ref()?.leader()).filter(is_alive).collect();
+        let named: Vec<&str> = self
+            .answers()
+            .filter_map(|it| it.answer.as_ref()?.leader())
+            .filter(is_alive)
+            .collect();
         let leader = match self.answers().filter(leads).collect::<Vec<_>>()[..] {
             [one] => Some(one.id()),
-            [] => named.iter().copied().max_by_key(|id| named.iter().filter(|other| *other == id).count()),
+            [] => named
+                .iter()
+                .copied()
+                .max_by_key(|id| named.iter().filter(|other| *other == id).count()),
             _ => None,
         };
         self.leader = leader.map(str::to_owned);
-        self.sequences = self.leader.as_ref().and_then(|id| self.nodes.get(id)?.is("admin_sequencerActive"));
+        self.sequences = self
+            .leader
+            .as_ref()
+            .and_then(|id| self.nodes.get(id)?.is("admin_sequencerActive"));
     }
 
     fn find_head(&mut self) {
         let head = |node: &Answers| {
             let block = node.get("optimism_syncStatus")?.get("unsafe_l2")?;
             let timestamp = block.get("timestamp")?.as_i64()?;
-            let (number, hash) = (block.get("number")?.as_u64()?, block.get("hash")?.as_str()?.to_owned());
-            Some(Head { number, hash, timestamp, clock: node.clock.unwrap_or(timestamp) })
+            let (number, hash) = (
+                block.get("number")?.as_u64()?,
+                block.get("hash")?.as_str()?.to_owned(),
+            );
+            Some(Head {
+                number,
+                hash,
+                timestamp,
+                clock: node.clock.unwrap_or(timestamp),
+            })
         };
-        let heads: BTreeMap<&String, Head> =
-            self.nodes.iter().filter_map(|(id, node)| Some((id, head(node)?))).collect();
-        let newest = heads.iter().max_by_key(|(id, head)| (head.number, Some(**id) == self.leader.as_ref()));
+        let heads: BTreeMap<&String, Head> = self
+            .nodes
+            .iter()
+            .filter_map(|(id, node)| Some((id, head(node)?)))
+            .collect();
+        let newest = heads
+            .iter()
+            .max_by_key(|(id, head)| (head.number, Some(**id) == self.leader.as_ref()));
         let newest = newest.map(|(_, head)| head.clone());
-        let configs: Vec<&Value> = self.nodes.values().filter_map(|node| node.get("optimism_rollupConfig")).collect();
-        self.block_seconds = configs.iter().find_map(|it| it.get("block_time")?.as_u64()).unwrap_or(self.block_seconds);
-        let chain =
-            self.here.iter().find_map(|local| local.it.chain.as_deref()).filter(|chain| chain.starts_with("0x"));
-        let is_other = |it: &&Value| it.pointer("/genesis/l2/hash").and_then(Value::as_str) != chain;
+        let configs: Vec<&Value> = self
+            .nodes
+            .values()
+            .filter_map(|node| node.get("optimism_rollupConfig"))
+            .collect();
+        self.block_seconds = configs
+            .iter()
+            .find_map(|it| it.get("block_time")?.as_u64())
+            .unwrap_or(self.block_seconds);
+        let chain = self
+            .here
+            .iter()
+            .find_map(|local| local.it.chain.as_deref())
+            .filter(|chain| chain.starts_with("0x"));
+        let is_other =
+            |it: &&Value| it.pointer("/genesis/l2/hash").and_then(Value::as_str) != chain;
         self.is_foreign = chain.is_some() && configs.iter().any(is_other);
         // An op-node that answers for the first time may just be ahead of the others: that is no newer block.
         for (id, head) in &heads {
@@ -349,36 +488,55 @@ impl Live {
             }
         }
         let first = self.first.values().max();
-        self.rises = newest.as_ref().is_some_and(|head| Some(&head.number) > first);
+        self.rises = newest
+            .as_ref()
+            .is_some_and(|head| Some(&head.number) > first);
         self.watched = self.since.get_or_insert_with(Instant::now).elapsed();
         // By the clock of the server that makes the blocks: that of this machine may be wrong.
-        let made =
-            self.leader.as_ref().and_then(|id| heads.get(id)).map(|head| head.clock.saturating_sub(head.timestamp));
-        let is_young =
-            |age: i64| age == -1 || u64::try_from(age).is_ok_and(|age| age <= self.block_seconds.saturating_add(1));
+        let made = self
+            .leader
+            .as_ref()
+            .and_then(|id| heads.get(id))
+            .map(|head| head.clock.saturating_sub(head.timestamp));
+        let is_young = |age: i64| {
+            age == -1
+                || u64::try_from(age).is_ok_and(|age| age <= self.block_seconds.saturating_add(1))
+        };
         self.is_young = self.sequences == Some(true) && made.is_some_and(is_young);
         // If the leader's op-node was never heard, or those who are silent could have a leader, blocks may be made that don't arrive here.
         let is_seen = match &self.leader {
             Some(leader) => self.first.contains_key(leader),
             None => self.voters().filter(|it| it.is_silent()).count() < self.quorum(),
         };
-        self.stands =
-            newest.is_some() && !self.rises && is_seen && self.watched > Duration::from_secs(self.block_seconds);
+        self.stands = newest.is_some()
+            && !self.rises
+            && is_seen
+            && self.watched > Duration::from_secs(self.block_seconds);
         self.head = newest;
     }
 
     /// Looks until a newer block comes and somebody leads; else for longer than a block and a takeover need.
     fn watch(&mut self) {
         loop {
-            let block = self.head.as_ref().map_or(0, |_| self.block_seconds.saturating_add(1));
+            let block = self
+                .head
+                .as_ref()
+                .map_or(0, |_| self.block_seconds.saturating_add(1));
             let block = Duration::from_secs(block);
-            let takeover = if self.age < RECENT_SECONDS { self.limits.takeover } else { Duration::ZERO };
+            let takeover = if self.age < RECENT_SECONDS {
+                self.limits.takeover
+            } else {
+                Duration::ZERO
+            };
             if self.watched > block.max(takeover) {
                 return;
             }
             sleep(PAUSE);
             self.look(self.limits.patient);
-            if (self.is_young || self.rises) && self.leader.is_some() && self.sequences != Some(false) {
+            if (self.is_young || self.rises)
+                && self.leader.is_some()
+                && self.sequences != Some(false)
+            {
                 return;
             }
         }
@@ -386,7 +544,8 @@ impl Live {
 
     fn conclude(&mut self) {
         let age = |head: &Head| {
-            (head.clock.saturating_sub(head.timestamp)).max(i64::try_from(self.watched.as_secs()).unwrap_or(i64::MAX))
+            (head.clock.saturating_sub(head.timestamp))
+                .max(i64::try_from(self.watched.as_secs()).unwrap_or(i64::MAX))
         };
         self.age = self.head.as_ref().map(age).unwrap_or_default();
         // Old blocks that rise may just be an op-node that catches up with a dead chain.
@@ -398,11 +557,14 @@ impl Live {
         };
         // The leader doesn't make them, or there can't be one.
         let can_lead = self.voters().filter(|it| !it.is_down).count() >= self.quorum();
-        self.is_elsewhere =
-            self.goes_on == Some(true) && !self.members.is_empty() && (self.sequences == Some(false) || !can_lead);
+        self.is_elsewhere = self.goes_on == Some(true)
+            && !self.members.is_empty()
+            && (self.sequences == Some(false) || !can_lead);
     }
 }
 
 fn at<'a>(here: &'a [Local], id: &str) -> Option<&'a Local> {
-    here.iter().filter(|local| local.it.id == id).min_by_key(|local| local.it.stage != Stage::Runs)
+    here.iter()
+        .filter(|local| local.it.id == id)
+        .min_by_key(|local| local.it.stage != Stage::Runs)
 }

@@ -29,8 +29,15 @@ impl Names {
     /// Those of a process whose file system begins at `root`.
     pub(super) fn of(root: &Path, limit: Duration) -> Names {
         // It may be on a disk that hangs.
-        let read = |name: &str| tell("cat", &[OsStr::new(&root.join("etc").join(name))], limit).unwrap_or_default();
-        Names { hosts: read("hosts"), resolv: read("resolv.conf"), limit, found: Mutex::default() }
+        let read = |name: &str| {
+            tell("cat", &[OsStr::new(&root.join("etc").join(name))], limit).unwrap_or_default()
+        };
+        Names {
+            hosts: read("hosts"),
+            resolv: read("resolv.conf"),
+            limit,
+            found: Mutex::default(),
+        }
     }
 
     /// The address of a name; none if it has none, or if that isn't known in time.
@@ -38,10 +45,18 @@ impl Names {
         if let Ok(address) = name.trim_matches(['[', ']']).parse() {
             return Some(address);
         }
-        let known = self.found.lock().unwrap_or_else(PoisonError::into_inner).get(name).copied();
+        let known = self
+            .found
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(name)
+            .copied();
         known.unwrap_or_else(|| {
             let found = self.in_hosts(name).or_else(|| self.asked(name));
-            self.found.lock().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), found);
+            self.found
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .insert(name.to_owned(), found);
             found
         })
     }
@@ -50,29 +65,53 @@ impl Names {
         self.hosts.lines().find_map(|line| {
             let mut words = line.split('#').next()?.split_whitespace();
             let address = words.next()?.parse().ok()?;
-            words.any(|word| word.eq_ignore_ascii_case(name)).then_some(address)
+            words
+                .any(|word| word.eq_ignore_ascii_case(name))
+                .then_some(address)
         })
     }
 
     /// Asks the first name server for the name, with the domains of `search` after it and without. (resolv.conf(5))
     fn asked(&self, name: &str) -> Option<IpAddr> {
         let lines = || self.resolv.lines().map(str::trim);
-        let server: IpAddr =
-            lines().find_map(|line| line.strip_prefix("nameserver")).unwrap_or("127.0.0.1").trim().parse().ok()?;
-        let dots = lines()
-            .find_map(|line| line.strip_prefix("options")?.split("ndots:").nth(1)?.split(' ').next()?.parse().ok());
-        let domains =
-            lines().filter_map(|line| line.strip_prefix("search")).next_back().unwrap_or_default().split_whitespace();
+        let server: IpAddr = lines()
+            .find_map(|line| line.strip_prefix("nameserver"))
+            .unwrap_or("127.0.0.1")
+            .trim()
+            .parse()
+            .ok()?;
+        let dots = lines().find_map(|line| {
+            line.strip_prefix("options")?
+                .split("ndots:")
+                .nth(1)?
+                .split(' ')
+                .next()?
+                .parse()
+                .ok()
+        });
+        let domains = lines()
+            .filter_map(|line| line.strip_prefix("search"))
+            .next_back()
+            .unwrap_or_default()
+            .split_whitespace();
         let mut names: Vec<String> = domains.map(|domain| format!("{name}.{domain}")).collect();
         let is_whole = name.matches('.').count() >= dots.unwrap_or(1);
         names.insert(if is_whole { 0 } else { names.len() }, name.to_owned());
-        let ask = |name: &String, kind| look_up(name, kind, (server, 53).into(), self.limit).ok()?;
-        names.iter().find_map(|name| ask(name, A).or_else(|| ask(name, AAAA)))
+        let ask =
+            |name: &String, kind| look_up(name, kind, (server, 53).into(), self.limit).ok()?;
+        names
+            .iter()
+            .find_map(|name| ask(name, A).or_else(|| ask(name, AAAA)))
     }
 }
 
 /// The first address of this kind that a name server has for a name.
-fn look_up(name: &str, kind: u16, server: SocketAddr, limit: Duration) -> io::Result<Option<IpAddr>> {
+fn look_up(
+    name: &str,
+    kind: u16,
+    server: SocketAddr,
+    limit: Duration,
+) -> io::Result<Option<IpAddr>> {
     let labels = name.trim_end_matches('.').split('.').flat_map(|label| {
         let len = u8::try_from(label.len()).unwrap_or(u8::MAX);
         [len].into_iter().chain(label.bytes())
@@ -81,7 +120,11 @@ fn look_up(name: &str, kind: u16, server: SocketAddr, limit: Duration) -> io::Re
     // One question, to be followed up: recursion desired.
     let mut question = vec![id[2], id[3], 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
     question.extend(labels.chain([0]).chain(kind.to_be_bytes()).chain([0, 1]));
-    let socket = UdpSocket::bind(if server.is_ipv6() { "[::]:0" } else { "0.0.0.0:0" })?;
+    let socket = UdpSocket::bind(if server.is_ipv6() {
+        "[::]:0"
+    } else {
+        "0.0.0.0:0"
+    })?;
     socket.set_read_timeout(Some(limit.max(Duration::from_millis(1))))?;
     socket.connect(server)?;
     socket.send(&question)?;
@@ -106,8 +149,12 @@ fn address(mut records: &[u8], kind: u16) -> Option<IpAddr> {
         let len = usize::from(u16::from_be_bytes([*records.get(8)?, *records.get(9)?]));
         let data = records.get(10..10 + len)?;
         let address = match kind {
-            A => <[u8; 4]>::try_from(data).ok().map(|bytes| Ipv4Addr::from(bytes).into()),
-            _ => <[u8; 16]>::try_from(data).ok().map(|bytes| Ipv6Addr::from(bytes).into()),
+            A => <[u8; 4]>::try_from(data)
+                .ok()
+                .map(|bytes| Ipv4Addr::from(bytes).into()),
+            _ => <[u8; 16]>::try_from(data)
+                .ok()
+                .map(|bytes| Ipv6Addr::from(bytes).into()),
         };
         if let Some(address) = address.filter(|_| found == kind) {
             return Some(address);
@@ -126,7 +173,11 @@ mod tests {
     fn a_name_is_looked_up_with_the_files_of_that_op_conductor() {
         let root = tempfile::tempdir().unwrap();
         std::fs::create_dir(root.path().join("etc")).unwrap();
-        std::fs::write(root.path().join("etc/hosts"), "# n1\n10.0.0.1 other N1 # n2\n").unwrap();
+        std::fs::write(
+            root.path().join("etc/hosts"),
+            "# n1\n10.0.0.1 other N1 # n2\n",
+        )
+        .unwrap();
         let names = Names::of(root.path(), Duration::from_secs(600));
         assert_eq!(names.in_hosts("n1"), "10.0.0.1".parse().ok());
         assert_eq!(names.in_hosts("n2"), None);
@@ -140,13 +191,22 @@ mod tests {
         let answering = thread::spawn(move || {
             let mut question = [0; 512];
             let (len, from) = server.recv_from(&mut question).unwrap();
-            assert!(question[..len].windows(6).any(|part| part == b"\x02n1\x01x\0"));
+            assert!(
+                question[..len]
+                    .windows(6)
+                    .any(|part| part == b"\x02n1\x01x\0")
+            );
             // Another name for it, and then the address of that.
             let records =
                 b"\xc0\x0c\0\x05\0\x01\0\0\0\x01\0\x02\xc0\x0c\x01a\0\0\x01\0\x01\0\0\0\x01\0\x04\x0a\0\0\x07";
-            server.send_to(&[&question[..len], records].concat(), from).unwrap();
+            server
+                .send_to(&[&question[..len], records].concat(), from)
+                .unwrap();
         });
-        assert_eq!(look_up("n1.x", A, at, Duration::from_secs(600)).unwrap(), "10.0.0.7".parse().ok());
+        assert_eq!(
+            look_up("n1.x", A, at, Duration::from_secs(600)).unwrap(),
+            "10.0.0.7".parse().ok()
+        );
         answering.join().unwrap();
         assert_eq!(address(b"\xc0", A), None);
     }

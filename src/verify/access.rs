@@ -42,7 +42,10 @@ impl User {
 
     /// The owner of a file or a directory.
     fn owning(metadata: &Metadata) -> User {
-        User { uid: metadata.uid(), gids: vec![metadata.gid()] }
+        User {
+            uid: metadata.uid(),
+            gids: vec![metadata.gid()],
+        }
     }
 
     /// As `chown` takes it.
@@ -53,16 +56,25 @@ impl User {
 
 /// Checks modes and owners in a server's directory, on the assumption that op-conductor runs as its owner.
 pub(super) fn check(node: &Node) -> Vec<Finding> {
-    let Ok(directory) = node.path.metadata() else { return Vec::new() };
+    let Ok(directory) = node.path.metadata() else {
+        return Vec::new();
+    };
     let owner = User::owning(&directory);
-    let who = format!("op-conductor running as the directory's owner ({})", owner.owner());
+    let who = format!(
+        "op-conductor running as the directory's owner ({})",
+        owner.owner()
+    );
     closed_to(&owner, node, Severity::Warning, &who)
 }
 
 /// The owner of a server's directory, as whom op-conductor runs if nothing else is known. Root's own directories say nothing about
 /// that.
 pub(crate) fn owner_of(node: &Node) -> Option<User> {
-    let directory = node.path.metadata().ok().filter(|directory| directory.uid() != 0)?;
+    let directory = node
+        .path
+        .metadata()
+        .ok()
+        .filter(|directory| directory.uid() != 0)?;
     Some(User::owning(&directory))
 }
 
@@ -71,7 +83,11 @@ pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
     let who = format!("op-conductor running as {}", user.owner());
     let mut found = closed_to(user, node, Severity::Error, &who);
     let real = node.path.canonicalize().unwrap_or_default();
-    let closed = |above: &&Path| above.metadata().is_ok_and(|metadata| !user.may(WAY, &metadata));
+    let closed = |above: &&Path| {
+        above
+            .metadata()
+            .is_ok_and(|metadata| !user.may(WAY, &metadata))
+    };
     if let Some(above) = real.ancestors().skip(1).find(closed) {
         let message = format!(
             "{who} cannot open the state because it cannot enter {}. This does not apply if a container mounts the \
@@ -80,7 +96,11 @@ pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
         );
         let hint = "unless op-conductor runs in a container, make its user the owner of that directory, or run `chmod o+x` \
              on the directory";
-        found.push(Finding::warning(FindingId::FilesNotAccessible, message).in_node(&node.id).hint(hint));
+        found.push(
+            Finding::warning(FindingId::FilesNotAccessible, message)
+                .in_node(&node.id)
+                .hint(hint),
+        );
     }
     found
 }
@@ -88,7 +108,12 @@ pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
 /// Compares the owner of the server's files with that of the directory around it: who restores as root may leave files that
 /// op-conductor can't open. Root's own directories say nothing about who it runs as.
 pub(super) fn against_parent(node: &Node) -> Option<Finding> {
-    let above = node.path.join("..").metadata().ok().filter(|above| above.uid() != 0)?;
+    let above = node
+        .path
+        .join("..")
+        .metadata()
+        .ok()
+        .filter(|above| above.uid() != 0)?;
     let user = User::owning(&above);
     let name = [LOG_FILE, STABLE_FILE].into_iter().find(|name| {
         let metadata = node.path.join(name).metadata();
@@ -102,24 +127,49 @@ pub(super) fn against_parent(node: &Node) -> Option<Finding> {
         metadata.mode() & 0o777,
         user.owner()
     );
-    let hint =
-        format!("pass op-conductor's user with --user, or run `chown -R {}` on the server's directory", user.owner());
-    Some(Finding::warning(FindingId::FilesNotAccessible, message).in_node(&node.id).in_file(name).hint(hint))
+    let hint = format!(
+        "pass op-conductor's user with --user, or run `chown -R {}` on the server's directory",
+        user.owner()
+    );
+    Some(
+        Finding::warning(FindingId::FilesNotAccessible, message)
+            .in_node(&node.id)
+            .in_file(name)
+            .hint(hint),
+    )
 }
 
 fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Finding> {
     let mut found = Vec::new();
-    let needed = [("", DIRECTORY), (LOG_FILE, FILE), (STABLE_FILE, FILE), (SNAPSHOTS_DIR, DIRECTORY)];
-    let needed = needed.map(|(name, needed)| (name.to_owned(), needed)).into_iter().chain(of_snapshot(node));
+    let needed = [
+        ("", DIRECTORY),
+        (LOG_FILE, FILE),
+        (STABLE_FILE, FILE),
+        (SNAPSHOTS_DIR, DIRECTORY),
+    ];
+    let needed = needed
+        .map(|(name, needed)| (name.to_owned(), needed))
+        .into_iter()
+        .chain(of_snapshot(node));
     for (name, needed) in needed {
         // Missing files are reported elsewhere.
-        let Ok(metadata) = node.path.join(&name).metadata() else { continue };
+        let Ok(metadata) = node.path.join(&name).metadata() else {
+            continue;
+        };
         if user.may(needed, &metadata) {
             continue;
         }
         let owner = User::owning(&metadata).owner();
-        let subject = if metadata.is_dir() { "directory" } else { "file" };
-        let purpose = if needed & 0o2 == 0 { "" } else { " for writing" };
+        let subject = if metadata.is_dir() {
+            "directory"
+        } else {
+            "file"
+        };
+        let purpose = if needed & 0o2 == 0 {
+            ""
+        } else {
+            " for writing"
+        };
         let message = format!(
             "{who} cannot open this {subject}{purpose}, because it has mode {:04o} and owner {owner}",
             metadata.mode() & 0o777
@@ -129,19 +179,31 @@ fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Fin
              pass that user to chown",
             user.owner()
         );
-        let finding =
-            Finding::with_severity(FindingId::FilesNotAccessible, severity, message).in_node(&node.id).hint(hint);
-        found.push(if name.is_empty() { finding } else { finding.in_file(&name) });
+        let finding = Finding::with_severity(FindingId::FilesNotAccessible, severity, message)
+            .in_node(&node.id)
+            .hint(hint);
+        found.push(if name.is_empty() {
+            finding
+        } else {
+            finding.in_file(&name)
+        });
     }
     found
 }
 
 /// The newest snapshot and its files. raft passes over one that it can't read, and then lacks the entries before its log.
 fn of_snapshot(node: &Node) -> Vec<(String, u32)> {
-    let Some(newest) = node.snapshots.listed.first() else { return Vec::new() };
+    let Some(newest) = node.snapshots.listed.first() else {
+        return Vec::new();
+    };
     let place = format!("{SNAPSHOTS_DIR}/{}", newest.directory);
     [("", READ | WAY), (META_FILE, READ), (STATE_FILE, READ)]
-        .map(|(name, needed)| (format!("{place}/{name}").trim_end_matches('/').to_owned(), needed))
+        .map(|(name, needed)| {
+            (
+                format!("{place}/{name}").trim_end_matches('/').to_owned(),
+                needed,
+            )
+        })
         .into()
 }
 
@@ -163,7 +225,12 @@ mod tests {
         let log = dir.path().join(LOG_FILE);
         File::create(&log).unwrap();
         let node = look(dir.path());
-        let messages = || check(&node).into_iter().map(|found| found.message).collect::<Vec<_>>();
+        let messages = || {
+            check(&node)
+                .into_iter()
+                .map(|found| found.message)
+                .collect::<Vec<_>>()
+        };
         // Root can write to any file, so the directory must belong to another user.
         if fs::metadata(&log).unwrap().uid() == 0 {
             chown(dir.path(), Some(1000), Some(1000)).unwrap();
@@ -190,8 +257,13 @@ mod tests {
         assert!(check(&node).is_empty(), "root can write to any file");
 
         chown(dir.path(), Some(1000), Some(1000)).unwrap();
-        let [finding] = &check(&node)[..] else { panic!("expected one finding") };
-        assert_eq!((finding.id, finding.place.file.as_deref()), ("NODE-007", Some(LOG_FILE)));
+        let [finding] = &check(&node)[..] else {
+            panic!("expected one finding")
+        };
+        assert_eq!(
+            (finding.id, finding.place.file.as_deref()),
+            ("NODE-007", Some(LOG_FILE))
+        );
         for fact in ["0644", " 0:0", "1000:1000"] {
             assert!(finding.message.contains(fact), "{}", finding.message);
         }
@@ -204,15 +276,34 @@ mod tests {
         File::create(&log).unwrap();
         fs::set_permissions(dir.path(), Permissions::from_mode(0o777)).unwrap();
         fs::set_permissions(&log, Permissions::from_mode(0o460)).unwrap();
-        let (uid, gid) = (fs::metadata(&log).unwrap().uid(), fs::metadata(&log).unwrap().gid());
+        let (uid, gid) = (
+            fs::metadata(&log).unwrap().uid(),
+            fs::metadata(&log).unwrap().gid(),
+        );
         let node = look(dir.path());
         let severities = |uid, gids: &[u32]| {
-            let found = check_for(&User { uid, gids: gids.to_vec() }, &node);
-            found.into_iter().map(|finding| finding.severity).collect::<Vec<_>>()
+            let found = check_for(
+                &User {
+                    uid,
+                    gids: gids.to_vec(),
+                },
+                &node,
+            );
+            found
+                .into_iter()
+                .map(|finding| finding.severity)
+                .collect::<Vec<_>>()
         };
         assert_eq!(severities(uid + 1, &[gid + 1]), [Severity::Error]);
         assert_eq!(severities(uid + 1, &[gid + 1, gid]), []);
         // The owner's own bits count for the owner, not those of the group.
-        assert_eq!(severities(uid, &[gid]), if uid == 0 { vec![] } else { vec![Severity::Error] });
+        assert_eq!(
+            severities(uid, &[gid]),
+            if uid == 0 {
+                vec![]
+            } else {
+                vec![Severity::Error]
+            }
+        );
     }
 }

@@ -20,7 +20,12 @@ pub(super) fn check(node: &Node) -> Option<Finding> {
          no leader was ever elected on this state";
     let hint = "generate the state of all servers again. If the other servers already have a leader, remove and re-add this \
          server instead";
-    Some(Finding::error(FindingId::EarlyGoToolState, message).in_node(&node.id).in_file(LOG_FILE).hint(hint))
+    Some(
+        Finding::error(FindingId::EarlyGoToolState, message)
+            .in_node(&node.id)
+            .in_file(LOG_FILE)
+            .hint(hint),
+    )
 }
 
 /// Returns the members that the Go tool meant to write.
@@ -40,7 +45,9 @@ fn read_only_entry(node: &Node) -> Option<Vec<u8>> {
         return None;
     }
     let entry = read_committed(&node.path.join(LOG_FILE), |database| {
-        let (Some(conf), Some(logs)) = (database.bucket(CONF_BUCKET)?, database.bucket(LOGS_BUCKET)?) else {
+        let (Some(conf), Some(logs)) =
+            (database.bucket(CONF_BUCKET)?, database.bucket(LOGS_BUCKET)?)
+        else {
             return Ok(None);
         };
         if conf.get(MARKER_KEY)?.is_none() {
@@ -57,7 +64,11 @@ fn decode_legacy_servers(mut bytes: &[u8]) -> Option<Configuration> {
     while let Some((&suffrage, rest)) = bytes.split_first() {
         let (id, rest) = split_string(rest)?;
         let (address, rest) = split_string(rest)?;
-        servers.push(Server { suffrage: Suffrage::from_byte(suffrage), id, address });
+        servers.push(Server {
+            suffrage: Suffrage::from_byte(suffrage),
+            id,
+            address,
+        });
         bytes = rest;
     }
     Some(servers.into_iter().collect())

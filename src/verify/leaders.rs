@@ -14,10 +14,14 @@ use crate::state::dir::{LOG_FILE, STABLE_FILE};
 pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
     for Elected { id, term, newest } in elected(nodes) {
         let is_short = |node: &&Node| {
-            let is_current = node.known_stable().is_some_and(|stable| stable.term() == term);
+            let is_current = node
+                .known_stable()
+                .is_some_and(|stable| stable.term() == term);
             node.id == id && node.known_log().is_some() && is_current && node.last().1 < term
         };
-        let Some(node) = nodes.iter().find(is_short) else { continue };
+        let Some(node) = nodes.iter().find(is_short) else {
+            continue;
+        };
         let message = format!(
             "this server was the leader of term {term}, and server {} has entry {} of that term, but this log ends at entry \
              {} of term {}. A leader stores each entry before it replicates it, so this log is outdated",
@@ -28,14 +32,25 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
         );
         let hint = "if this directory is a copy, copy it again with `backup`. Otherwise, remove and re-add the server";
         findings.push(
-            Finding::error(FindingId::LeaderEntryMissing, message).in_node(&node.id).in_file(LOG_FILE).hint(hint),
+            Finding::error(FindingId::LeaderEntryMissing, message)
+                .in_node(&node.id)
+                .in_file(LOG_FILE)
+                .hint(hint),
         );
     }
 }
 
 /// Reports servers that can lead while another one leads, each elected by its own members.
 pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
-    for [Rival { id, voters, members }, newest] in rivals(nodes) {
+    for [
+        Rival {
+            id,
+            voters,
+            members,
+        },
+        newest,
+    ] in rivals(nodes)
+    {
         let message = format!(
             "the servers form two clusters that can each elect a leader. This server can win with the votes of {0} \
              (configuration at index {members}), and {2} can win with the votes of {1} (configuration at index {3})",
@@ -44,16 +59,31 @@ pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
             newest.id,
             newest.members
         );
-        findings.push(Finding::error(FindingId::ConfigurationsDiffer, message).in_node(&id).at_index(members.0));
+        findings.push(
+            Finding::error(FindingId::ConfigurationsDiffer, message)
+                .in_node(&id)
+                .at_index(members.0),
+        );
     }
 }
 
 /// Reports votes for an address that means another machine on each server. Voters can't tell two such candidates apart, and vote for
 /// both. (hashicorp/raft raft.go requestVote)
-pub(super) fn votes_for_own_machine(nodes: &[Node], members: &Configuration, findings: &mut Vec<Finding>) {
-    let is_member = |address: &str| members.servers.iter().any(|server| server.address == address);
+pub(super) fn votes_for_own_machine(
+    nodes: &[Node],
+    members: &Configuration,
+    findings: &mut Vec<Finding>,
+) {
+    let is_member = |address: &str| {
+        members
+            .servers
+            .iter()
+            .any(|server| server.address == address)
+    };
     for node in nodes.iter().filter(|_| members.voters().count() > 1) {
-        let Some((term, address)) = node.known_stable().and_then(StableState::vote) else { continue };
+        let Some((term, address)) = node.known_stable().and_then(StableState::vote) else {
+            continue;
+        };
         if is_member(&address) || !is_own_machine(&address) {
             continue;
         }
@@ -78,10 +108,22 @@ pub(super) fn votes_for_own_machine(nodes: &[Node], members: &Configuration, fin
 /// replication.go setupAppendEntries)
 pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
     let Some(newest) = ahead(nodes) else { return };
-    let Some(position) = nodes.iter().position(|node| node.id == newest.id) else { return };
-    for (node, history) in nodes.iter().zip(histories).filter(|(node, _)| node.id != newest.id) {
-        let first = |node: &Node| node.known_log().and_then(|log| log.first).map(|(index, _)| index);
-        let (Some(mine), Some(theirs)) = (first(node), first(newest)) else { continue };
+    let Some(position) = nodes.iter().position(|node| node.id == newest.id) else {
+        return;
+    };
+    for (node, history) in nodes
+        .iter()
+        .zip(histories)
+        .filter(|(node, _)| node.id != newest.id)
+    {
+        let first = |node: &Node| {
+            node.known_log()
+                .and_then(|log| log.first)
+                .map(|(index, _)| index)
+        };
+        let (Some(mine), Some(theirs)) = (first(node), first(newest)) else {
+            continue;
+        };
         let matched = histories[position].matched(newest, history, node);
         if mine > Index(1) && matched < mine && theirs.0 <= matched.0.saturating_add(1) {
             let message = format!(

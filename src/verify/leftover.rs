@@ -16,12 +16,23 @@ const MIN_BLOCKS_BEHIND: u64 = 2;
 /// The storage directory then holds one live server, and the others run on their own hosts.
 /// `histories` has one element for each of `nodes`.
 pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
-    let Some(newest) = ahead(nodes) else { return Vec::new() };
-    let Some((_, history)) = nodes.iter().zip(histories).find(|(node, _)| node.id == newest.id) else {
+    let Some(newest) = ahead(nodes) else {
         return Vec::new();
     };
-    let members = newest.members().map(|at| at.configuration).unwrap_or_default();
-    let has_absent_voters = members.voters().any(|voter| nodes.iter().all(|node| node.id != voter.id));
+    let Some((_, history)) = nodes
+        .iter()
+        .zip(histories)
+        .find(|(node, _)| node.id == newest.id)
+    else {
+        return Vec::new();
+    };
+    let members = newest
+        .members()
+        .map(|at| at.configuration)
+        .unwrap_or_default();
+    let has_absent_voters = members
+        .voters()
+        .any(|voter| nodes.iter().all(|node| node.id != voter.id));
     if !has_absent_voters {
         return Vec::new();
     }
@@ -41,8 +52,15 @@ pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
              It may be a leftover copy from a cloned disk",
             newest.id
         );
-        let hint = format!("if {} runs on another host, move this directory away and do not start it", node.id);
-        findings.push(Finding::warning(FindingId::LeftoverCopy, message).in_node(&node.id).hint(hint));
+        let hint = format!(
+            "if {} runs on another host, move this directory away and do not start it",
+            node.id
+        );
+        findings.push(
+            Finding::warning(FindingId::LeftoverCopy, message)
+                .in_node(&node.id)
+                .hint(hint),
+        );
     }
     findings
 }
@@ -50,7 +68,9 @@ pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
 /// Returns how far the unsafe head of `node` is below that of `newest`, or 0 if either is unknown.
 fn blocks_behind(node: &Node, newest: &Node) -> u64 {
     match (node.head, newest.head) {
-        (Some(own), Some(newest)) if node.has_run() => newest.head.number.saturating_sub(own.head.number),
+        (Some(own), Some(newest)) if node.has_run() => {
+            newest.head.number.saturating_sub(own.head.number)
+        }
         _ => 0,
     }
 }
@@ -58,7 +78,9 @@ fn blocks_behind(node: &Node, newest: &Node) -> u64 {
 /// Returns whether `newest` was added, or removed and re-added, after the last entry of `older`.
 fn joined_after(newest: &Node, history: &History, older: &Node) -> bool {
     let last_index: Index = older.last().0;
-    let is_unknown = older.members().is_some_and(|at| at.configuration.server(&newest.id).is_none());
+    let is_unknown = older
+        .members()
+        .is_some_and(|at| at.configuration.server(&newest.id).is_none());
     let was_removed = history
         .configurations()
         .iter()

@@ -45,7 +45,10 @@ impl Digest {
 fn different_blocks(digests: &[Digest]) -> BTreeSet<u64> {
     let mut known: BTreeMap<u64, u64> = BTreeMap::new();
     let blocks = digests.iter().flat_map(|digest| &digest.blocks);
-    blocks.filter(|(block, sum)| *known.entry(**block).or_insert(**sum) != **sum).map(|(block, _)| *block).collect()
+    blocks
+        .filter(|(block, sum)| *known.entry(**block).or_insert(**sum) != **sum)
+        .map(|(block, _)| *block)
+        .collect()
 }
 
 /// Two servers whose entries of one index and term differ.
@@ -67,7 +70,12 @@ struct Known {
 }
 
 /// Compares the entries of a block, and the term that the entry after it has before it.
-fn compare(nodes: &[Node], histories: &[History], block: u64, different: &mut Vec<Difference>) -> Result<(), Error> {
+fn compare(
+    nodes: &[Node],
+    histories: &[History],
+    block: u64,
+    different: &mut Vec<Difference>,
+) -> Result<(), Error> {
     let (start, end) = (block * BLOCK, (block * BLOCK).saturating_add(BLOCK));
     let mut known: HashMap<(u64, u64), Known> = HashMap::new();
     for (node, state) in nodes.iter().enumerate() {
@@ -93,14 +101,30 @@ fn compare(nodes: &[Node], histories: &[History], block: u64, different: &mut Ve
             if index < start {
                 continue;
             }
-            let before = previous.filter(|(last, _)| last.checked_add(1) == Some(index)).map(|(_, term)| term);
+            let before = previous
+                .filter(|(last, _)| last.checked_add(1) == Some(index))
+                .map(|(_, term)| term);
             let content = content(&log, state);
-            let known = known.entry((index, term)).or_insert(Known { content, before, node });
-            let differs = known.content != content || matches!((known.before, before), (Some(a), Some(b)) if a != b);
+            let known = known.entry((index, term)).or_insert(Known {
+                content,
+                before,
+                node,
+            });
+            let differs = known.content != content
+                || matches!((known.before, before), (Some(a), Some(b)) if a != b);
             known.before = known.before.or(before);
-            let joined = || joined_at((&nodes[known.node], &histories[known.node]), (state, &histories[node]));
+            let joined = || {
+                joined_at(
+                    (&nodes[known.node], &histories[known.node]),
+                    (state, &histories[node]),
+                )
+            };
             if differs && joined().is_none_or(|from| from.0 <= index) {
-                different.push(Difference { index, term, nodes: (known.node, node) });
+                different.push(Difference {
+                    index,
+                    term,
+                    nodes: (known.node, node),
+                });
             }
         }
     }
@@ -131,19 +155,37 @@ pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Er
     }
     different.truncate(MOST);
     let mut known = HashSet::new();
-    let odd = different.into_iter().flat_map(|difference| odd_ones(nodes, histories, difference));
-    Ok(odd.filter(|odd| known.insert((odd.index, odd.term, odd.node))).collect())
+    let odd = different
+        .into_iter()
+        .flat_map(|difference| odd_ones(nodes, histories, difference));
+    Ok(odd
+        .filter(|odd| known.insert((odd.index, odd.term, odd.node)))
+        .collect())
 }
 
 /// Returns every difference of the logs as a finding.
-pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
-    for Odd { node, usual, index, term, .. } in find(logs)? {
+pub(super) fn check(
+    logs @ (nodes, ..): Logs<'_>,
+    findings: &mut Vec<Finding>,
+) -> Result<(), Error> {
+    for Odd {
+        node,
+        usual,
+        index,
+        term,
+        ..
+    } in find(logs)?
+    {
         let message = format!(
             "the log diverges from the log of server {} at this entry of term {term}, or at the entry before it. Raft will not detect \
              this, because it compares only the index and the term",
             nodes[usual].id
         );
-        findings.push(Finding::error(FindingId::LogsDiverge, message).in_node(&nodes[node].id).at_index(index));
+        findings.push(
+            Finding::error(FindingId::LogsDiverge, message)
+                .in_node(&nodes[node].id)
+                .at_index(index),
+        );
     }
     Ok(())
 }
@@ -151,8 +193,15 @@ pub(super) fn check(logs @ (nodes, ..): Logs<'_>, findings: &mut Vec<Finding>) -
 /// Returns the servers that differ from the others in the entry of `difference`, or else in the term
 /// of the entry before it.
 fn odd_ones(nodes: &[Node], histories: &[History], difference: Difference) -> Vec<Odd> {
-    let Difference { index, term, nodes: (first, second) } = difference;
-    let mut values: Vec<Option<u64>> = nodes.iter().map(|node| content_at(node, index, term)).collect();
+    let Difference {
+        index,
+        term,
+        nodes: (first, second),
+    } = difference;
+    let mut values: Vec<Option<u64>> = nodes
+        .iter()
+        .map(|node| content_at(node, index, term))
+        .collect();
     if values[first] == values[second] {
         for (value, history) in values.iter_mut().zip(histories) {
             let previous_term = history.term_at(Index(index.saturating_sub(1)));
@@ -161,16 +210,40 @@ fn odd_ones(nodes: &[Node], histories: &[History], difference: Difference) -> Ve
     }
     if values[first].is_none() || values[second].is_none() || values[first] == values[second] {
         // The difference cannot be read again, as when a running server has replaced the entry.
-        return vec![Odd { node: second, usual: first, index, term, is_overruled: false }];
+        return vec![Odd {
+            node: second,
+            usual: first,
+            index,
+            term,
+            is_overruled: false,
+        }];
     }
 
-    let holders: Vec<usize> = (0..nodes.len()).filter(|&position| values[position].is_some()).collect();
-    let claims: Vec<(&Node, Option<u64>)> =
-        holders.iter().map(|&position| (&nodes[position], values[position])).collect();
-    let Some(usual) = reference(&claims).map(|claim| holders[claim]) else { return Vec::new() };
-    let odd: Vec<usize> = holders.iter().copied().filter(|&position| values[position] != values[usual]).collect();
+    let holders: Vec<usize> = (0..nodes.len())
+        .filter(|&position| values[position].is_some())
+        .collect();
+    let claims: Vec<(&Node, Option<u64>)> = holders
+        .iter()
+        .map(|&position| (&nodes[position], values[position]))
+        .collect();
+    let Some(usual) = reference(&claims).map(|claim| holders[claim]) else {
+        return Vec::new();
+    };
+    let odd: Vec<usize> = holders
+        .iter()
+        .copied()
+        .filter(|&position| values[position] != values[usual])
+        .collect();
     let is_overruled = odd.len() * 2 < holders.len();
-    odd.into_iter().map(|node| Odd { node, usual, index, term, is_overruled }).collect()
+    odd.into_iter()
+        .map(|node| Odd {
+            node,
+            usual,
+            index,
+            term,
+            is_overruled,
+        })
+        .collect()
 }
 
 /// A hash of what the entry says, when the server has it in this term.
@@ -193,7 +266,11 @@ fn content(log: &Log<'_>, node: &Node) -> u64 {
         _ => false,
     };
     if is_end && log.appended_at.is_zero() {
-        return hash(&Log { kind: LogType::Noop, data: None, ..log.clone() });
+        return hash(&Log {
+            kind: LogType::Noop,
+            data: None,
+            ..log.clone()
+        });
     }
     hash(log)
 }

@@ -18,6 +18,11 @@ pub(super) fn reference<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<usize> {
     }
     (0..claims.len()).max_by_key(|&position| {
         let (node, value) = &claims[position];
-        (counts.get(value).copied(), !has_errors(node), rank(node), Reverse(&node.id))
+        (
+            counts.get(value).copied(),
+            !has_errors(node),
+            rank(node),
+            Reverse(&node.id),
+        )
     })
 }

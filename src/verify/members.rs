@@ -16,13 +16,21 @@ pub fn compare_members(file: &MembersFile, nodes: &[Node]) -> Result<Vec<Finding
     let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let expected = file.list_of(&ids)?;
     // A server that has lost its snapshots may know no members: that isn't another list.
-    let nodes: Vec<(&Node, ConfigurationAt)> = nodes.iter().filter_map(|node| Some((node, node.members()?))).collect();
-    let found: Vec<Vec<Finding>> = nodes.iter().map(|(_, at)| differences(at, &expected.servers)).collect();
+    let nodes: Vec<(&Node, ConfigurationAt)> = nodes
+        .iter()
+        .filter_map(|node| Some((node, node.members()?)))
+        .collect();
+    let found: Vec<Vec<Finding>> = nodes
+        .iter()
+        .map(|(_, at)| differences(at, &expected.servers))
+        .collect();
     if found.windows(2).all(|pair| pair[0] == pair[1]) {
         return Ok(found.into_iter().next().unwrap_or_default());
     }
     let named = |((node, _), list): (&(&Node, ConfigurationAt), Vec<Finding>)| {
-        list.into_iter().map(|finding| finding.in_node(&node.id)).collect::<Vec<_>>()
+        list.into_iter()
+            .map(|finding| finding.in_node(&node.id))
+            .collect::<Vec<_>>()
     };
     Ok(nodes.iter().zip(found).flat_map(named).collect())
 }
@@ -52,8 +60,16 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
          or conductor_removeServer on the leader";
     let mut found = Vec::new();
     let mut add = |id, message: String| found.push(Finding::error(id, message).hint(hint));
-    let members: HashMap<&str, &Server> = servers.iter().map(|server| (server.id.as_str(), server.as_ref())).collect();
-    for Server { id, address, suffrage } in expected.iter().map(Arc::as_ref) {
+    let members: HashMap<&str, &Server> = servers
+        .iter()
+        .map(|server| (server.id.as_str(), server.as_ref()))
+        .collect();
+    for Server {
+        id,
+        address,
+        suffrage,
+    } in expected.iter().map(Arc::as_ref)
+    {
         match members.get(id.as_str()) {
             None => add(
                 FindingId::ExpectedMemberMissing,
@@ -63,22 +79,37 @@ fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
                 ),
             ),
             Some(found) => {
-                if found.address != *address && canonical_address(&found.address) != canonical_address(address) {
-                    let message =
-                        format!("server {id} has the address {}, but the expected address is {address}", found.address);
+                if found.address != *address
+                    && canonical_address(&found.address) != canonical_address(address)
+                {
+                    let message = format!(
+                        "server {id} has the address {}, but the expected address is {address}",
+                        found.address
+                    );
                     add(FindingId::UnexpectedAddress, message);
                 }
                 if found.suffrage != *suffrage {
                     add(
                         FindingId::UnexpectedSuffrage,
-                        format!("server {id} is a {}, but is expected to be a {suffrage}", found.suffrage),
+                        format!(
+                            "server {id} is a {}, but is expected to be a {suffrage}",
+                            found.suffrage
+                        ),
                     );
                 }
             }
         }
     }
     let expected: HashSet<&str> = expected.iter().map(|server| server.id.as_str()).collect();
-    for Server { id, address, suffrage } in servers.iter().map(Arc::as_ref).filter(|it| !expected.contains(&*it.id)) {
+    for Server {
+        id,
+        address,
+        suffrage,
+    } in servers
+        .iter()
+        .map(Arc::as_ref)
+        .filter(|it| !expected.contains(&*it.id))
+    {
         add(
             FindingId::UnexpectedMember,
             format!(

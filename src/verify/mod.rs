@@ -95,13 +95,23 @@ impl Report {
     /// One of findings alone, where no server was looked at.
     pub(crate) fn of_findings(findings: Vec<Finding>) -> Report {
         let outlook = Outlook::of(&[], &[], &[], &findings);
-        Report { nodes: Vec::new(), findings, winners: None, courses: Vec::new(), release: None, outlook }
+        Report {
+            nodes: Vec::new(),
+            findings,
+            winners: None,
+            courses: Vec::new(),
+            release: None,
+            outlook,
+        }
     }
 
     /// Adds findings; the worst stay first.
     pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
         self.findings.extend(findings);
-        self.outlook.has_errors |= self.findings.iter().any(|finding| finding.severity == Severity::Error);
+        self.outlook.has_errors |= self
+            .findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Error);
         worst_first(&mut self.findings);
     }
 
@@ -176,15 +186,23 @@ impl Report {
 
     /// Compares the head with the latest blocks of execution clients.
     pub fn compare_clients(&mut self, clients: &[Client]) {
-        let members = self.members().map(|at| at.configuration).unwrap_or_default();
+        let members = self
+            .members()
+            .map(|at| at.configuration)
+            .unwrap_or_default();
         let is_leader = |id: &String| match &self.outlook.lead {
             Lead::One(ids) => ids.contains(id),
             _ => members.voters().any(|voter| voter.id == *id),
         };
         let can_lead = |client: &Client| client.server.as_ref().is_none_or(is_leader);
         // Beside one server alone, a client ahead of it may have what the others confirmed while this one was down.
-        let head = self.outlook.sequence.head().filter(|_| self.outlook.is_of_one && members.voters().count() > 1);
-        let is_ahead = |client: &&Client| head.is_some_and(|head| client.latest.number > head.number);
+        let head = self
+            .outlook
+            .sequence
+            .head()
+            .filter(|_| self.outlook.is_of_one && members.voters().count() > 1);
+        let is_ahead =
+            |client: &&Client| head.is_some_and(|head| client.latest.number > head.number);
         let (ahead, clients): (Vec<&Client>, Vec<&Client>) = clients.iter().partition(is_ahead);
         // A client is at its own server's block, with which that can lead, too.
         let own = |client: &Client| {
@@ -192,21 +210,35 @@ impl Report {
             Some(self.nodes.iter().find(|node| node.id == *id)?.head?.head)
         };
         let at_head = |client: &Client| match (own(client), self.outlook.sequence.head()) {
-            (Some(own), Some(latest)) if own.sequences_on(&client.latest) => Client { latest, ..client.clone() },
+            (Some(own), Some(latest)) if own.sequences_on(&client.latest) => Client {
+                latest,
+                ..client.clone()
+            },
             _ => client.clone(),
         };
         let clients: Vec<Client> = clients.into_iter().map(at_head).collect();
         let clients = clients.as_slice();
-        let mut found: Vec<Finding> =
-            ahead.into_iter().filter_map(|client| Some(outlook::ahead_of_one(&head?, client))).collect();
-        self.outlook.sequence = self.outlook.sequence.clone().with_clients(clients, can_lead);
+        let mut found: Vec<Finding> = ahead
+            .into_iter()
+            .filter_map(|client| Some(outlook::ahead_of_one(&head?, client)))
+            .collect();
+        self.outlook.sequence = self
+            .outlook
+            .sequence
+            .clone()
+            .with_clients(clients, can_lead);
         self.outlook.set_clients(clients);
         if !matches!(self.outlook.sequence, Sequence::WentBack { .. }) {
-            self.findings.retain(|finding| !finding.is(FindingId::ChainReorged));
+            self.findings
+                .retain(|finding| !finding.is(FindingId::ChainReorged));
         }
         // Its hint says to ask the clients, which is done.
-        let is_asked = |finding: &&mut Finding| finding.is(FindingId::ChainReorged) && !clients.is_empty();
-        self.findings.iter_mut().filter(is_asked).for_each(|finding| finding.hint = None);
+        let is_asked =
+            |finding: &&mut Finding| finding.is(FindingId::ChainReorged) && !clients.is_empty();
+        self.findings
+            .iter_mut()
+            .filter(is_asked)
+            .for_each(|finding| finding.hint = None);
         found.extend(self.outlook.sequence.findings(clients, &self.nodes));
         self.add(found);
     }
@@ -214,8 +246,13 @@ impl Report {
     /// Returns a server whose log has the blocks that the execution clients lack, and the number of
     /// the first missing block. The log of a server with an error is not used.
     pub(crate) fn blocks_for_clients(&self) -> Option<(&Node, u64)> {
-        let Sequence::Apart { clients, .. } = &self.outlook.sequence else { return None };
-        let lowest = clients.iter().map(|client| client.latest).min_by_key(|latest| latest.number)?;
+        let Sequence::Apart { clients, .. } = &self.outlook.sequence else {
+            return None;
+        };
+        let lowest = clients
+            .iter()
+            .map(|client| client.latest)
+            .min_by_key(|latest| latest.number)?;
         let faulty = advice::faulty_servers(self);
         let source = cluster::ahead(self.nodes.iter().filter(|node| !faulty.contains(&node.id)))?;
         if outlook::is_in_log(std::slice::from_ref(source), &lowest) != Some(true) {
@@ -231,14 +268,27 @@ impl Report {
 
     /// Number of findings of each severity.
     pub fn counts(&self) -> Counts {
-        let count = |severity| self.findings.iter().filter(|finding| finding.severity == severity).count();
-        Counts { errors: count(Severity::Error), warnings: count(Severity::Warning), notes: count(Severity::Note) }
+        let count = |severity| {
+            self.findings
+                .iter()
+                .filter(|finding| finding.severity == severity)
+                .count()
+        };
+        Counts {
+            errors: count(Severity::Error),
+            warnings: count(Severity::Warning),
+            notes: count(Severity::Note),
+        }
     }
 }
 
 /// Verifies the server's directory `path`, or all servers' directories in it; with a release, also whether that release
 /// can read the payloads.
-pub fn verify(path: &Path, release: Option<Release>, progress: &dyn Progress) -> Result<Report, Error> {
+pub fn verify(
+    path: &Path,
+    release: Option<Release>,
+    progress: &dyn Progress,
+) -> Result<Report, Error> {
     verify_all(&[path], release, progress)
 }
 
@@ -249,11 +299,20 @@ pub fn verify_all(
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
     let find = |path: &'_ Path| Ok((path.to_owned(), Servers::find_any(path)?));
-    let found = paths.iter().map(|path| find(path.as_ref())).collect::<Result<Vec<_>, Error>>()?;
+    let found = paths
+        .iter()
+        .map(|path| find(path.as_ref()))
+        .collect::<Result<Vec<_>, Error>>()?;
     let mut report = verify_servers(&found, Depth::Structure, false, release, progress)?;
     // Beside leftover copies, the newest server is as alone as on any host of a running cluster.
-    let has_leftovers = report.findings.iter().any(|finding| finding.is(FindingId::LeftoverCopy));
-    report.add(quorum::too_few(&report.kin(), report.outlook.is_of_one || has_leftovers));
+    let has_leftovers = report
+        .findings
+        .iter()
+        .any(|finding| finding.is(FindingId::LeftoverCopy));
+    report.add(quorum::too_few(
+        &report.kin(),
+        report.outlook.is_of_one || has_leftovers,
+    ));
     report.add(identity::bootstrapped(&report.nodes));
     Ok(report)
 }
@@ -265,7 +324,13 @@ pub(crate) fn verify_to(
     release: Option<Release>,
     progress: &dyn Progress,
 ) -> Result<Report, Error> {
-    verify_servers(&[(path.to_owned(), Servers::find_any(path)?)], depth, true, release, progress)
+    verify_servers(
+        &[(path.to_owned(), Servers::find_any(path)?)],
+        depth,
+        true,
+        release,
+        progress,
+    )
 }
 
 /// Doubts about servers as witnesses of what was committed.
@@ -282,7 +347,10 @@ pub(crate) struct Doubts {
 pub(crate) fn doubtful(dirs: &[StateDir]) -> Result<Doubts, Error> {
     let looked = Looked::at(dirs, Depth::Content, &())?;
     if let Some(Finding { message, place, .. }) = looked.of_other_clusters()?.into_iter().next() {
-        return Ok(Doubts { stranger: place.node.map(|id| (id, message)), set_back: Vec::new() });
+        return Ok(Doubts {
+            stranger: place.node.map(|id| (id, message)),
+            set_back: Vec::new(),
+        });
     }
     let nodes = &looked.nodes;
     let mut findings = Vec::new();
@@ -290,19 +358,39 @@ pub(crate) fn doubtful(dirs: &[StateDir]) -> Result<Doubts, Error> {
     let mut doubts = Vec::new();
     for odd in log_matching::find(looked.logs())? {
         // Unless most agree, it can't be told which of them is the cluster's.
-        let doubted = if odd.is_overruled { &nodes[odd.node..=odd.node] } else { &nodes[..] };
-        doubts.extend(doubted.iter().map(|node| doubt(node, "the servers' logs conflict (CLUSTER-001)")));
+        let doubted = if odd.is_overruled {
+            &nodes[odd.node..=odd.node]
+        } else {
+            &nodes[..]
+        };
+        doubts.extend(
+            doubted
+                .iter()
+                .map(|node| doubt(node, "the servers' logs conflict (CLUSTER-001)")),
+        );
     }
     identity::copies(nodes, &mut findings);
-    let copies: HashSet<&str> = findings.iter().filter_map(|finding| finding.place.node.as_deref()).collect();
-    let copies = nodes.iter().filter(|node| copies.contains(node.id.as_str()));
-    doubts
-        .extend(copies.map(|node| doubt(node, "its directory appears to be a copy of another server's (CLUSTER-019)")));
+    let copies: HashSet<&str> = findings
+        .iter()
+        .filter_map(|finding| finding.place.node.as_deref())
+        .collect();
+    let copies = nodes
+        .iter()
+        .filter(|node| copies.contains(node.id.as_str()));
+    doubts.extend(copies.map(|node| {
+        doubt(
+            node,
+            "its directory appears to be a copy of another server's (CLUSTER-019)",
+        )
+    }));
     if let Some(id) = looked.quorums().check(&mut Vec::new()) {
         let reason = format!("it lacks entries or a term that a majority may have had ({id})");
         doubts.extend(cluster::behind(nodes).map(|node| doubt(node, &reason)));
     }
-    Ok(Doubts { stranger: None, set_back: doubts })
+    Ok(Doubts {
+        stranger: None,
+        set_back: doubts,
+    })
 }
 
 fn verify_servers(
@@ -315,26 +403,48 @@ fn verify_servers(
     for (path, servers) in found {
         // A first call may have been interrupted before anything was in its place.
         if servers.dirs().is_empty() && !directories::is_pending(path) {
-            return Err(Error::NoState { path: path.to_owned() });
+            return Err(Error::NoState {
+                path: path.to_owned(),
+            });
         }
     }
-    let mut dirs: Vec<StateDir> = found.iter().flat_map(|(_, servers)| servers.dirs()).cloned().collect();
+    let mut dirs: Vec<StateDir> = found
+        .iter()
+        .flat_map(|(_, servers)| servers.dirs())
+        .cloned()
+        .collect();
     // The order of the arguments must not decide which of two equal servers is reported.
     dirs.sort_by(|a, b| a.id().cmp(b.id()));
     for dir in &dirs {
-        progress.expect(dir.log_path().metadata().map_or(0, |metadata| metadata.len()));
+        progress.expect(
+            dir.log_path()
+                .metadata()
+                .map_or(0, |metadata| metadata.len()),
+        );
     }
-    let are_copies = are_copies || dirs.iter().any(|dir| is_backup(durable::parent(dir.path())));
+    let are_copies = are_copies
+        || dirs
+            .iter()
+            .any(|dir| is_backup(durable::parent(dir.path())));
     let (looked, mut between) = steady_look(&dirs, depth, are_copies, progress)?;
     let of_snapshots = looked.snapshots(&strangers(&between));
-    let Looked { nodes, histories, mut findings, .. } = looked;
+    let Looked {
+        nodes,
+        histories,
+        mut findings,
+        ..
+    } = looked;
     findings.extend(nodes.iter().flat_map(|node| node.findings.iter().cloned()));
     let kin = of_one_cluster(&nodes, &between);
     let members = members_of(kin.iter().copied());
     for (_, servers) in found {
         directories::unmounted(servers, &nodes, &members, &mut between);
     }
-    findings.extend(cluster::even_voters(&members).into_iter().chain(forked::shared_addresses(&nodes, &kin)));
+    findings.extend(
+        cluster::even_voters(&members)
+            .into_iter()
+            .chain(forked::shared_addresses(&nodes, &kin)),
+    );
     identity::check_ids(&nodes, &members, &mut findings);
     outlook::check_addresses(&members, &kin, &mut findings);
     leaders::votes_for_own_machine(&nodes, &members, &mut findings);
@@ -350,7 +460,11 @@ fn verify_servers(
     drop(histories);
     let winners = (nodes.len() > 1).then(|| outlook.lead.candidates());
     // Who has its log in another store may win, for all that is known.
-    let is_elsewhere = |node: &Node| node.findings.iter().any(|finding| finding.is(FindingId::UnsupportedStore));
+    let is_elsewhere = |node: &Node| {
+        node.findings
+            .iter()
+            .any(|finding| finding.is(FindingId::UnsupportedStore))
+    };
     if nodes.len() > 1 && outlook.lead == Lead::Nobody && !nodes.iter().any(is_elsewhere) {
         let message = "the cluster cannot elect a leader and commit entries. It needs a voter with an up-to-date log, and a \
              quorum of reachable voters that can start and append entries";
@@ -358,13 +472,16 @@ fn verify_servers(
     }
     findings.extend(between);
     heads::check(&nodes, release, &mut findings);
-    for finding in findings
-        .iter()
-        .filter(|finding| finding.is(FindingId::PayloadUnreadableByRelease) && finding.place.file.is_some())
-    {
+    for finding in findings.iter().filter(|finding| {
+        finding.is(FindingId::PayloadUnreadableByRelease) && finding.place.file.is_some()
+    }) {
         outlook.block_start(finding.place.node.as_slice(), finding);
     }
-    if let Some(head) = outlook.sequence.head().filter(|head| release.is_some_and(|it| !it.can_read(head.version))) {
+    if let Some(head) = outlook
+        .sequence
+        .head()
+        .filter(|head| release.is_some_and(|it| !it.can_read(head.version)))
+    {
         outlook.sequence = Sequence::Unread { head };
     }
     outlook::check_first_snapshot(&nodes, &mut findings);
@@ -382,7 +499,14 @@ fn verify_servers(
         described::check(path, servers, (&nodes, winners.as_deref()), &mut findings)?;
     }
     deduplicate(&mut findings);
-    let mut report = Report { nodes, findings: Vec::new(), winners, courses, release, outlook };
+    let mut report = Report {
+        nodes,
+        findings: Vec::new(),
+        winners,
+        courses,
+        release,
+        outlook,
+    };
     report.update_election();
     report.add(findings);
     Ok(report)
@@ -391,5 +515,7 @@ fn verify_servers(
 /// Keeps one of several findings that say the same about the cluster.
 fn deduplicate(findings: &mut Vec<Finding>) {
     let mut seen = HashSet::new();
-    findings.retain(|finding| finding.place.node.is_some() || seen.insert((finding.id, finding.message.clone())));
+    findings.retain(|finding| {
+        finding.place.node.is_some() || seen.insert((finding.id, finding.message.clone()))
+    });
 }

@@ -31,8 +31,16 @@ pub(crate) struct Objection {
 impl Objection {
     /// Returns an objection that concerns `servers`. If that is one server, the finding names it.
     fn new(servers: &[String], finding: Finding, volume_fault: Option<VolumeFault>) -> Objection {
-        let finding = if let [only] = servers { finding.in_node(only) } else { finding };
-        Objection { servers: servers.to_vec(), finding, volume_fault }
+        let finding = if let [only] = servers {
+            finding.in_node(only)
+        } else {
+            finding
+        };
+        Objection {
+            servers: servers.to_vec(),
+            finding,
+            volume_fault,
+        }
     }
 
     /// Returns whether the objection is a volume that is mounted read-only.
@@ -43,7 +51,11 @@ impl Objection {
 
 /// Returns what is wrong with a volume that lacks writable space.
 fn volume_fault(volume: &Volume) -> VolumeFault {
-    if volume.is_read_only { VolumeFault::ReadOnly } else { VolumeFault::Full }
+    if volume.is_read_only {
+        VolumeFault::ReadOnly
+    } else {
+        VolumeFault::Full
+    }
 }
 
 /// The machine on which servers will start.
@@ -75,22 +87,41 @@ impl Site {
     /// Fails if a directory can't be looked at.
     pub fn here(nodes: &[Node], user: Option<User>) -> Result<Site, IoError> {
         let volume = |node: &Node| Ok((node.id.clone(), Volume::of(&node.path)?));
-        let kernel = rustix::system::uname().release().to_string_lossy().into_owned();
-        Ok(Site { kernel, user, volumes: nodes.iter().map(volume).collect::<Result<_, _>>()? })
+        let kernel = rustix::system::uname()
+            .release()
+            .to_string_lossy()
+            .into_owned();
+        Ok(Site {
+            kernel,
+            user,
+            volumes: nodes.iter().map(volume).collect::<Result<_, _>>()?,
+        })
     }
 
     /// The volumes, each with the servers of `nodes` that are on it.
     pub fn forecast(&self, nodes: &[Node]) -> Vec<VolumeForecast> {
         let mut found: Vec<VolumeForecast> = Vec::new();
         for node in nodes {
-            let Some(volume) = self.volumes.get(&node.id) else { continue };
+            let Some(volume) = self.volumes.get(&node.id) else {
+                continue;
+            };
             let growth = node.growth();
-            match found.iter_mut().find(|known| known.volume.device == volume.device) {
+            match found
+                .iter_mut()
+                .find(|known| known.volume.device == volume.device)
+            {
                 Some(known) => {
                     known.nodes.push(node.id.clone());
-                    known.growth = [known.growth, growth].into_iter().flatten().reduce(Growth::plus);
+                    known.growth = [known.growth, growth]
+                        .into_iter()
+                        .flatten()
+                        .reduce(Growth::plus);
                 }
-                None => found.push(VolumeForecast { volume: volume.clone(), nodes: vec![node.id.clone()], growth }),
+                None => found.push(VolumeForecast {
+                    volume: volume.clone(),
+                    nodes: vec![node.id.clone()],
+                    growth,
+                }),
             }
         }
         found
@@ -100,11 +131,18 @@ impl Site {
     fn objections(&self, nodes: &[Node]) -> Vec<Objection> {
         let mut objections = Vec::new();
         for forecast in self.forecast(nodes) {
-            let VolumeForecast { volume, nodes: servers, .. } = &forecast;
+            let VolumeForecast {
+                volume,
+                nodes: servers,
+                ..
+            } = &forecast;
             if let Some(finding) = room(&forecast) {
                 objections.push(Objection::new(servers, finding, Some(volume_fault(volume))));
             }
-            for finding in [file_system(volume), fast_commits(volume, &self.kernel)].into_iter().flatten() {
+            for finding in [file_system(volume), fast_commits(volume, &self.kernel)]
+                .into_iter()
+                .flatten()
+            {
                 objections.push(Objection::new(servers, finding, None));
             }
         }
@@ -117,7 +155,11 @@ impl Site {
                 Some(user) => access::check_for(&user, node),
                 None => access::against_parent(node).into_iter().collect(),
             };
-            objections.extend(inaccessible.into_iter().map(|finding| Objection::new(servers, finding, None)));
+            objections.extend(
+                inaccessible
+                    .into_iter()
+                    .map(|finding| Objection::new(servers, finding, None)),
+            );
         }
         objections
     }
@@ -127,7 +169,8 @@ impl Report {
     /// Adds what speaks against a start of these servers on `site`.
     pub fn preflight(&mut self, site: &Site) {
         // The owners of the directories are judged again, as those who start it.
-        self.findings.retain(|finding| !finding.is(FindingId::FilesNotAccessible));
+        self.findings
+            .retain(|finding| !finding.is(FindingId::FilesNotAccessible));
         self.add_objections(site.objections(&self.nodes));
     }
 
@@ -136,7 +179,9 @@ impl Report {
     /// An objection for which `applies` is false, as for a copy, becomes a note if it is about a
     /// volume, and is dropped otherwise.
     pub(crate) fn check_start(&mut self, user: Option<User>, applies: impl Fn(&Objection) -> bool) {
-        let Ok(site) = Site::here(&self.nodes, user) else { return };
+        let Ok(site) = Site::here(&self.nodes, user) else {
+            return;
+        };
         let mut kept = Vec::new();
         for mut objection in site.objections(&self.nodes) {
             if objection.finding.severity != Severity::Error {
@@ -144,7 +189,9 @@ impl Report {
             }
             if applies(&objection) {
                 let place = &objection.finding.place;
-                self.findings.retain(|known| !(known.is(FindingId::FilesNotAccessible) && known.place == *place));
+                self.findings.retain(|known| {
+                    !(known.is(FindingId::FilesNotAccessible) && known.place == *place)
+                });
                 kept.push(objection);
             } else if objection.volume_fault.is_some() {
                 objection.finding.id = FindingId::CopyNotWritable.code();
@@ -157,11 +204,18 @@ impl Report {
 
     /// Adds the findings, and updates the forecast for the servers that an error keeps from starting.
     fn add_objections(&mut self, objections: Vec<Objection>) {
-        for Objection { servers, finding, volume_fault } in &objections {
+        for Objection {
+            servers,
+            finding,
+            volume_fault,
+        } in &objections
+        {
             if finding.severity == Severity::Error {
                 self.outlook.block_start(servers, finding);
             }
-            self.outlook.volume_faults.extend(finding.kind().zip(*volume_fault));
+            self.outlook
+                .volume_faults
+                .extend(finding.kind().zip(*volume_fault));
         }
         self.update_election();
         self.add(objections.into_iter().map(|objection| objection.finding));
@@ -187,10 +241,20 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
             volume.free
         );
         // bbolt takes the free pages of a file first.
-        let free = volume.free.saturating_add(growth.map_or(0, |growth| growth.free_bytes));
-        return finding(if free < NEXT_WRITES { Severity::Error } else { Severity::Warning }, message);
+        let free = volume
+            .free
+            .saturating_add(growth.map_or(0, |growth| growth.free_bytes));
+        return finding(
+            if free < NEXT_WRITES {
+                Severity::Error
+            } else {
+                Severity::Warning
+            },
+            message,
+        );
     }
-    let growth = growth.filter(|growth| growth.bytes_to_come > volume.free.saturating_add(growth.free_bytes))?;
+    let growth = growth
+        .filter(|growth| growth.bytes_to_come > volume.free.saturating_add(growth.free_bytes))?;
     let hours = growth.hours_to_fill(volume.free)?;
     let message = format!(
         "the volume will be full in {hours} hours. It has {} bytes free, and the Raft logs grow by {} bytes per hour \
@@ -204,8 +268,17 @@ fn room(forecast: &VolumeForecast) -> Option<Finding> {
 /// another volume, by a mount or a symbolic link, can be written to.
 fn check_parts(node: &Node) -> Vec<(Finding, VolumeFault)> {
     let mut faults = Vec::new();
-    let snapshot_len = node.snapshots.listed.first().map_or(0, |newest| newest.size).max(NEXT_WRITES);
-    for (name, needed) in [(LOG_FILE, STEP), (STABLE_FILE, NEXT_WRITES), (SNAPSHOTS_DIR, snapshot_len)] {
+    let snapshot_len = node
+        .snapshots
+        .listed
+        .first()
+        .map_or(0, |newest| newest.size)
+        .max(NEXT_WRITES);
+    for (name, needed) in [
+        (LOG_FILE, STEP),
+        (STABLE_FILE, NEXT_WRITES),
+        (SNAPSHOTS_DIR, snapshot_len),
+    ] {
         let path = node.path.join(name);
         if device_of(&path) != device_of(&node.path)
             && let Ok(volume) = Volume::of(&path)
@@ -216,7 +289,11 @@ fn check_parts(node: &Node) -> Vec<(Finding, VolumeFault)> {
     }
     // raft tries its rights in snapshots/ with a new file. (hashicorp/raft file_snapshot.go testPermissions)
     let snapshots = node.path.join(SNAPSHOTS_DIR);
-    let directory = if snapshots.is_dir() { &snapshots } else { &node.path };
+    let directory = if snapshots.is_dir() {
+        &snapshots
+    } else {
+        &node.path
+    };
     if let Some(finding) = free_files(directory).and_then(room_for_files) {
         faults.push((finding, VolumeFault::Full));
     }
@@ -230,7 +307,10 @@ fn device_of(path: &Path) -> Option<u64> {
 /// Whether this many new files are enough.
 fn room_for_files(count: u64) -> Option<Finding> {
     let (severity, what) = match count {
-        0 => (Severity::Error, "Raft cannot create files and does not start (\"permissions test failed\")"),
+        0 => (
+            Severity::Error,
+            "Raft cannot create files and does not start (\"permissions test failed\")",
+        ),
         1..FILES_OF_SNAPSHOT => (Severity::Warning, "Raft cannot write its next snapshot"),
         _ => return None,
     };
@@ -252,15 +332,26 @@ fn room_of_part(name: &str, volume: &Volume, needed: u64) -> Option<Finding> {
         return None;
     }
     let (severity, what) = match name {
-        SNAPSHOTS_DIR => {
-            (Severity::Warning, "The next snapshot will not fit, and without snapshots the log keeps growing")
-        }
+        SNAPSHOTS_DIR => (
+            Severity::Warning,
+            "The next snapshot will not fit, and without snapshots the log keeps growing",
+        ),
         _ if volume.free < NEXT_WRITES => (Severity::Error, "Raft panics if the disk is full"),
-        _ => (Severity::Warning, "bbolt grows a file by up to 16 MiB at a time, and Raft panics if the disk is full"),
+        _ => (
+            Severity::Warning,
+            "bbolt grows a file by up to 16 MiB at a time, and Raft panics if the disk is full",
+        ),
     };
-    let message = format!("this path is on a separate volume that has only {} bytes free. {what}", volume.free);
+    let message = format!(
+        "this path is on a separate volume that has only {} bytes free. {what}",
+        volume.free
+    );
     let hint = "enlarge the volume, or delete unrelated files from it";
-    Some(Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message).in_file(name).hint(hint))
+    Some(
+        Finding::with_severity(FindingId::VolumeFullOrReadOnly, severity, message)
+            .in_file(name)
+            .hint(hint),
+    )
 }
 
 /// The known objection to a database on a kind of file system.
@@ -269,16 +360,19 @@ fn objection(kind: &str) -> Option<(Severity, &'static str)> {
          database, and committed entries could be lost";
     Some(match kind {
         // bbolt #102, boltdb #459, #592
-        "9p" | "vboxsf" | "prl_fs" | "fuse.vmhgfs-fuse" | "jffs2" => {
-            (Severity::Warning, "where bbolt's memory mapping fails with \"invalid argument\" or returns stale data")
-        }
+        "9p" | "vboxsf" | "prl_fs" | "fuse.vmhgfs-fuse" | "jffs2" => (
+            Severity::Warning,
+            "where bbolt's memory mapping fails with \"invalid argument\" or returns stale data",
+        ),
         // docker/for-mac #6690, #7494
         "virtiofs" | "fakeowner" | "fuse.grpcfuse" | "fuse.osxfs" | "osxfs" => (
             Severity::Warning,
             "which shares files between a virtual machine and its host, and is known to return stale data",
         ),
         // bbolt #257, boltdb #690
-        "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" => (Severity::Warning, network),
+        "nfs" | "nfs4" | "cifs" | "smb3" | "smbfs" | "afs" | "ncpfs" => {
+            (Severity::Warning, network)
+        }
         "tmpfs" | "ramfs" => (
             Severity::Warning,
             "which is held in memory, so the server loses its votes and entries when the host restarts",
@@ -298,8 +392,12 @@ fn file_system(volume: &Volume) -> Option<Finding> {
     let (severity, why) = objection(kind)?;
     let hint = "store the state on a dedicated ext4 or XFS volume on a local disk or block device";
     Some(
-        Finding::with_severity(FindingId::UnsuitableFileSystem, severity, format!("the file system is {kind}, {why}"))
-            .hint(hint),
+        Finding::with_severity(
+            FindingId::UnsuitableFileSystem,
+            severity,
+            format!("the file system is {kind}, {why}"),
+        )
+        .hint(hint),
     )
 }
 
@@ -312,13 +410,17 @@ fn fast_commits(volume: &Volume, kernel: &str) -> Option<Finding> {
     }
     let (severity, whether) = match volume.has_fast_commits {
         Some(_) => (Severity::Warning, "This volume has fast_commit enabled"),
-        None => (Severity::Note, "Run `tune2fs -l` to see whether this volume has fast_commit enabled"),
+        None => (
+            Severity::Note,
+            "Run `tune2fs -l` to see whether this volume has fast_commit enabled",
+        ),
     };
     let message = format!(
         "Linux {kernel} can lose flushed data in a power failure if ext4 uses fast_commit, unless your distribution \
          has backported the fix. {whether}"
     );
-    let hint = "update the kernel to 5.10.94, 5.15.27, 5.17 or later, or disable fast_commit with tune2fs";
+    let hint =
+        "update the kernel to 5.10.94, 5.15.27, 5.17 or later, or disable fast_commit with tune2fs";
     Some(Finding::with_severity(FindingId::UnsafeKernel, severity, message).hint(hint))
 }
 
@@ -337,19 +439,39 @@ mod tests {
 
     #[test]
     fn a_volume_without_inodes_lets_raft_not_start() {
-        let severities = [0, 2, 3].map(|count| room_for_files(count).map(|finding| finding.severity));
-        assert_eq!(severities, [Some(Severity::Error), Some(Severity::Warning), None]);
+        let severities =
+            [0, 2, 3].map(|count| room_for_files(count).map(|finding| finding.severity));
+        assert_eq!(
+            severities,
+            [Some(Severity::Error), Some(Severity::Warning), None]
+        );
     }
 
     #[test]
     fn a_part_with_a_volume_of_its_own_is_judged_by_that() {
-        let volume =
-            |free, is_read_only| Volume { device: 1, file_system: None, free, is_read_only, has_fast_commits: None };
-        let severity = |name, volume: &Volume| room_of_part(name, volume, STEP).map(|finding| finding.severity);
-        assert_eq!(severity(SNAPSHOTS_DIR, &volume(1 << 40, true)), Some(Severity::Error));
-        assert_eq!(severity(SNAPSHOTS_DIR, &volume(0, false)), Some(Severity::Warning));
+        let volume = |free, is_read_only| Volume {
+            device: 1,
+            file_system: None,
+            free,
+            is_read_only,
+            has_fast_commits: None,
+        };
+        let severity = |name, volume: &Volume| {
+            room_of_part(name, volume, STEP).map(|finding| finding.severity)
+        };
+        assert_eq!(
+            severity(SNAPSHOTS_DIR, &volume(1 << 40, true)),
+            Some(Severity::Error)
+        );
+        assert_eq!(
+            severity(SNAPSHOTS_DIR, &volume(0, false)),
+            Some(Severity::Warning)
+        );
         assert_eq!(severity(LOG_FILE, &volume(0, false)), Some(Severity::Error));
-        assert_eq!(severity(LOG_FILE, &volume(STEP - 1, false)), Some(Severity::Warning));
+        assert_eq!(
+            severity(LOG_FILE, &volume(STEP - 1, false)),
+            Some(Severity::Warning)
+        );
         assert_eq!(severity(LOG_FILE, &volume(STEP, false)), None);
     }
 }

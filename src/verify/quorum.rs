@@ -27,17 +27,28 @@ const HAVE_NOT: [&str; 2] = ["does not have it", "do not have it"];
 pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
     let newest = knowing(nodes.iter().copied())?;
     let at = newest.members()?;
-    let (here, voters) = (usable(nodes.iter().copied(), &at.configuration), at.configuration.voters().count());
+    let (here, voters) = (
+        usable(nodes.iter().copied(), &at.configuration),
+        at.configuration.voters().count(),
+    );
     let quorum = at.configuration.quorum();
     // Who was added by the last entry has had no time to receive any.
     let is_voter = |node: &&&Node| at.configuration.voters().any(|voter| voter.id == node.id);
-    let empty = nodes.iter().filter(is_voter).filter(|node| node.is_empty()).map(|node| node.id.as_str());
+    let empty = nodes
+        .iter()
+        .filter(is_voter)
+        .filter(|node| node.is_empty())
+        .map(|node| node.id.as_str());
     let empty: Vec<&str> = empty.collect();
     let are_new = at.index == newest.last().0;
     if here.len() + if are_new { empty.len() } else { 0 } >= quorum || voters == 0 {
         return None;
     }
-    let names = if here.is_empty() { String::new() } else { format!(" ({})", here.join(", ")) };
+    let names = if here.is_empty() {
+        String::new()
+    } else {
+        format!(" ({})", here.join(", "))
+    };
     let others = match empty.as_slice() {
         [] => "No leader can be elected without the other voters, which may have more committed entries".to_owned(),
         _ => format!(
@@ -54,17 +65,27 @@ pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
     );
     // A voter that was added since the log began may have got nothing yet, and others may lead with those that are here.
     let was_there = |id: &&str| {
-        newest.log.first_configuration.as_ref().is_none_or(|first| first.configuration.server(id).is_some())
+        newest
+            .log
+            .first_configuration
+            .as_ref()
+            .is_none_or(|first| first.configuration.server(id).is_some())
     };
-    let may_be_new = !empty.is_empty() && !empty.iter().any(was_there) && voters - empty.len() >= quorum;
+    let may_be_new =
+        !empty.is_empty() && !empty.iter().any(was_there) && voters - empty.len() >= quorum;
     // Or the cluster may run without the servers that are here.
-    let others_can_lead = !here.is_empty() && (may_be_new || empty.is_empty() && voters - here.len() >= quorum);
+    let others_can_lead =
+        !here.is_empty() && (may_be_new || empty.is_empty() && voters - here.len() >= quorum);
     let severity = match is_one || !nodes.iter().any(|node| node.has_run()) {
         true => Severity::Note,
         false if others_can_lead => Severity::Warning,
         false => Severity::Error,
     };
-    Some(Finding::with_severity(FindingId::QuorumNotPresent, severity, message))
+    Some(Finding::with_severity(
+        FindingId::QuorumNotPresent,
+        severity,
+        message,
+    ))
 }
 
 /// All servers with what their logs say.
@@ -83,12 +104,16 @@ impl<'a> Quorums<'a> {
         if !self.nodes.iter().any(Node::has_run) {
             return None;
         }
-        let found = self.terms().or_else(|| self.snapshots()).or_else(|| self.configurations());
+        let found = self
+            .terms()
+            .or_else(|| self.snapshots())
+            .or_else(|| self.configurations());
         let found = found.or_else(|| self.received(&at));
         let found = found.or_else(|| self.blocks(&at).filter(|_| !self.are_copies));
         let is_quorum = || usable(self.nodes, &at.configuration).len() >= at.configuration.quorum();
-        let (finding, is_set_back) =
-            found.map(|it| (it, true)).or_else(|| is_quorum().then(|| self.end_of_log(&at))?)?;
+        let (finding, is_set_back) = found
+            .map(|it| (it, true))
+            .or_else(|| is_quorum().then(|| self.end_of_log(&at))?)?;
         let id = finding.id;
         findings.push(finding);
         is_set_back.then_some(id)
@@ -105,18 +130,32 @@ impl<'a> Quorums<'a> {
             let (index, term) = node.known_log().and(history.last_elected())?;
             Some((term, index, node, history))
         };
-        let (term, index, holder, history) = self.pairs().filter_map(elected).max_by_key(|(term, ..)| *term)?;
+        let (term, index, holder, history) = self
+            .pairs()
+            .filter_map(elected)
+            .max_by_key(|(term, ..)| *term)?;
         // The members of that election: the last before the first entry of the term that is known.
-        let before = history.configurations().iter().rev().find(|at| at.index < index);
+        let before = history
+            .configurations()
+            .iter()
+            .rev()
+            .find(|at| at.index < index);
         let configuration = match before {
             Some(at) => &at.configuration,
             None => &holder.snapshots.listed.first()?.configuration,
         };
         let forgot = |node: &&Node| node.seen_term().is_some_and(|seen| seen < term);
         let behind = self.voters_that(configuration, |node, _| forgot(&node));
-        let proof =
-            format!("server {} has entries of term {term}, so a majority must have reached that term", holder.id);
-        self.set_back(&[configuration], &behind, &proof, ["has an earlier term", "have an earlier term"])
+        let proof = format!(
+            "server {} has entries of term {term}, so a majority must have reached that term",
+            holder.id
+        );
+        self.set_back(
+            &[configuration],
+            &behind,
+            &proof,
+            ["has an earlier term", "have an earlier term"],
+        )
     }
 
     /// A snapshot ends with a committed entry.
@@ -125,13 +164,27 @@ impl<'a> Quorums<'a> {
         // makes that of its own log, so those that end earlier can elect a leader without the rest. (hashicorp/raft api.go
         // RecoverCluster)
         let newest = |(node, history): (&'a Node, &'a History)| {
-            Some((node.snapshots.listed.first().filter(|_| !node.is_recovered())?, node, history))
+            Some((
+                node.snapshots
+                    .listed
+                    .first()
+                    .filter(|_| !node.is_recovered())?,
+                node,
+                history,
+            ))
         };
-        let (meta, holder, history) =
-            self.pairs().filter_map(newest).max_by_key(|(meta, ..)| (meta.term, meta.index))?;
+        let (meta, holder, history) = self
+            .pairs()
+            .filter_map(newest)
+            .max_by_key(|(meta, ..)| (meta.term, meta.index))?;
         // The entry was committed by these members, or by the next ones.
-        let next = history.configurations().iter().find(|at| at.index > meta.index).map(|at| at.configuration.as_ref());
-        let configurations: Vec<&Configuration> = [&meta.configuration].into_iter().chain(next).collect();
+        let next = history
+            .configurations()
+            .iter()
+            .find(|at| at.index > meta.index)
+            .map(|at| at.configuration.as_ref());
+        let configurations: Vec<&Configuration> =
+            [&meta.configuration].into_iter().chain(next).collect();
         let behind = self.without_entry(&meta.configuration, meta.index, meta.term);
         let SnapshotMeta { index, term, .. } = meta;
         let proof = format!(
@@ -147,20 +200,33 @@ impl<'a> Quorums<'a> {
             let (committed, last) = node.known_log().and(history.committed_members())?;
             Some((committed, last, node))
         };
-        let (committed, last, holder) = self.pairs().filter_map(changed).max_by_key(|(_, last, _)| last.term)?;
-        let ConfigurationAt { index, term, configuration } = committed;
+        let (committed, last, holder) = self
+            .pairs()
+            .filter_map(changed)
+            .max_by_key(|(_, last, _)| last.term)?;
+        let ConfigurationAt {
+            index,
+            term,
+            configuration,
+        } = committed;
         let proof = format!(
             "server {} has a membership change at index {}, so a majority must have stored entry {index} of term {term}",
             holder.id, last.index
         );
-        self.set_back(&[configuration], &self.without_entry(configuration, *index, *term), &proof, HAVE_NOT)
+        self.set_back(
+            &[configuration],
+            &self.without_entry(configuration, *index, *term),
+            &proof,
+            HAVE_NOT,
+        )
     }
 
     /// A leader stores an entry before it sends it, so what a nonvoter has received was on a voter. (hashicorp/raft raft.go
     /// dispatchLogs)
     fn received(&self, at: &ConfigurationAt) -> Option<Finding> {
         let (holder, history) = self.pairs().max_by_key(|(node, _)| rank(node))?;
-        let is_voter = |at: &ConfigurationAt| at.configuration.voters().any(|voter| voter.id == holder.id);
+        let is_voter =
+            |at: &ConfigurationAt| at.configuration.voters().any(|voter| voter.id == holder.id);
         // Who was a voter may have led, and appended more than it sent.
         if is_voter(at)
             || history.configurations().iter().any(is_voter)
@@ -168,7 +234,8 @@ impl<'a> Quorums<'a> {
         {
             return None;
         }
-        let lacks = |node: &Node, _: &History| node.known_log().is_some() && rank(node) < rank(holder);
+        let lacks =
+            |node: &Node, _: &History| node.known_log().is_some() && rank(node) < rank(holder);
         let behind = self.voters_that(&at.configuration, lacks);
         if behind.len() < at.configuration.voters().count() {
             return None;
@@ -184,18 +251,43 @@ impl<'a> Quorums<'a> {
     /// A leader gets a block only after the one before is confirmed.
     fn blocks(&self, at: &ConfigurationAt) -> Option<Finding> {
         let (holder, history) = self.pairs().max_by_key(|(node, _)| rank(node))?;
-        let (first, _) = self.beyond_quorum(at, holder).filter(|_| holder.known_log().is_some())?;
+        let (first, _) = self
+            .beyond_quorum(at, holder)
+            .filter(|_| holder.known_log().is_some())?;
         // The last copy of running servers has the blocks that were made since the first, also when it was restored.
         appended_over(holder, first).filter(|seconds| *seconds > LONGEST_LEASE.as_secs())?;
-        let Successive { first, last, confirmed: (index, term) } = Successive::from(holder, first)?;
+        let Successive {
+            first,
+            last,
+            confirmed: (index, term),
+        } = Successive::from(holder, first)?;
         // The majority was one of the members of that time, or of the next ones.
-        let members = || history.configurations().iter().map(|at| (at.index, at.configuration.as_ref()));
-        let of_snapshot = holder.snapshots.listed.first().map(|meta| (meta.configuration_index, &meta.configuration));
-        let then = of_snapshot.into_iter().chain(members()).filter(|(at, _)| *at <= index).max_by_key(|(at, _)| *at);
+        let members = || {
+            history
+                .configurations()
+                .iter()
+                .map(|at| (at.index, at.configuration.as_ref()))
+        };
+        let of_snapshot = holder
+            .snapshots
+            .listed
+            .first()
+            .map(|meta| (meta.configuration_index, &meta.configuration));
+        let then = of_snapshot
+            .into_iter()
+            .chain(members())
+            .filter(|(at, _)| *at <= index)
+            .max_by_key(|(at, _)| *at);
         let next = members().filter(|(at, _)| *at > index);
-        let configurations: Vec<&Configuration> = then.into_iter().chain(next).map(|(_, members)| members).collect();
-        let behind: BTreeSet<&str> =
-            configurations.iter().flat_map(|members| self.without_entry(members, index, term)).collect();
+        let configurations: Vec<&Configuration> = then
+            .into_iter()
+            .chain(next)
+            .map(|(_, members)| members)
+            .collect();
+        let behind: BTreeSet<&str> = configurations
+            .iter()
+            .flat_map(|members| self.without_entry(members, index, term))
+            .collect();
         let proof = format!(
             "server {} has blocks {first} to {last}, and a block is built only after its parent is committed, so a majority \
              must have stored entry {index} of term {term}",
@@ -212,13 +304,32 @@ impl<'a> Quorums<'a> {
         let matched = |id: &str| {
             let (node, other) = self.pairs().find(|(node, _)| node.id == id)?;
             node.known_log()?;
-            Some((node.id.as_str(), if node.id == holder.id { last } else { history.matched(holder, other, node) }))
+            Some((
+                node.id.as_str(),
+                if node.id == holder.id {
+                    last
+                } else {
+                    history.matched(holder, other, node)
+                },
+            ))
         };
-        let matched: Vec<Option<(&str, Index)>> = at.configuration.voters().map(|voter| matched(&voter.id)).collect();
-        let mut found: Vec<Index> = matched.iter().map(|it| it.map_or(Index(0), |(_, index)| index)).collect();
+        let matched: Vec<Option<(&str, Index)>> = at
+            .configuration
+            .voters()
+            .map(|voter| matched(&voter.id))
+            .collect();
+        let mut found: Vec<Index> = matched
+            .iter()
+            .map(|it| it.map_or(Index(0), |(_, index)| index))
+            .collect();
         found.sort_unstable_by(|a, b| b.cmp(a));
         let on_quorum = *found.get(at.configuration.quorum().checked_sub(1)?)?;
-        let lacking = matched.into_iter().flatten().filter(|(_, index)| *index < last).map(|(id, _)| id).collect();
+        let lacking = matched
+            .into_iter()
+            .flatten()
+            .filter(|(_, index)| *index < last)
+            .map(|(id, _)| id)
+            .collect();
         (on_quorum < last).then_some((Index(on_quorum.0 + 1), lacking))
     }
 
@@ -229,7 +340,8 @@ impl<'a> Quorums<'a> {
     fn end_of_log(&self, at: &ConfigurationAt) -> Option<(Finding, bool)> {
         // What only others have was never on a quorum, and they can't lead.
         let is_voter = |node: &&Node| at.configuration.voters().any(|voter| voter.id == node.id);
-        let holder = ahead(self.nodes.iter().filter(is_voter)).filter(|node| node.known_log().is_some())?;
+        let holder =
+            ahead(self.nodes.iter().filter(is_voter)).filter(|node| node.known_log().is_some())?;
         let (first, lacking) = self.beyond_quorum(at, holder)?;
         let (last, _) = holder.last();
         let seconds = appended_over(holder, first)?;
@@ -252,23 +364,40 @@ impl<'a> Quorums<'a> {
                 list(&lacking, "was", "were")
             );
         }
-        let finding =
-            Finding::warning(FindingId::LogEndUnderReplicated, message).in_node(&holder.id).at_indexes(first.0, last.0);
+        let finding = Finding::warning(FindingId::LogEndUnderReplicated, message)
+            .in_node(&holder.id)
+            .at_indexes(first.0, last.0);
         Some((finding, took_long))
     }
 
     /// Voters of `configuration` that are here and lack the entry.
-    fn without_entry(&self, configuration: &Configuration, index: Index, term: Term) -> Vec<&'a str> {
+    fn without_entry(
+        &self,
+        configuration: &Configuration,
+        index: Index,
+        term: Term,
+    ) -> Vec<&'a str> {
         self.voters_that(configuration, |node, history| {
             node.known_log().is_some() && !has_entry(node, history, index, term)
         })
     }
 
-    fn voters_that(&self, configuration: &Configuration, test: impl Fn(&Node, &History) -> bool) -> Vec<&'a str> {
-        let voters: BTreeSet<&str> = configuration.voters().map(|voter| voter.id.as_str()).collect();
-        let is_one =
-            |(node, history): &(&'a Node, &'a History)| voters.contains(node.id.as_str()) && test(node, history);
-        self.pairs().filter(is_one).map(|(node, _)| node.id.as_str()).collect()
+    fn voters_that(
+        &self,
+        configuration: &Configuration,
+        test: impl Fn(&Node, &History) -> bool,
+    ) -> Vec<&'a str> {
+        let voters: BTreeSet<&str> = configuration
+            .voters()
+            .map(|voter| voter.id.as_str())
+            .collect();
+        let is_one = |(node, history): &(&'a Node, &'a History)| {
+            voters.contains(node.id.as_str()) && test(node, history)
+        };
+        self.pairs()
+            .filter(is_one)
+            .map(|(node, _)| node.id.as_str())
+            .collect()
     }
 
     /// The finding, when by each of the configurations too many servers are `behind` for a majority of the others.
@@ -281,7 +410,10 @@ impl<'a> Quorums<'a> {
     ) -> Option<Finding> {
         let contradicts = |configuration: &&Configuration| {
             let voters = configuration.voters().count();
-            let behind = configuration.voters().filter(|voter| behind.contains(&voter.id.as_str())).count();
+            let behind = configuration
+                .voters()
+                .filter(|voter| behind.contains(&voter.id.as_str()))
+                .count();
             behind > voters - configuration.quorum().min(voters)
         };
         let message = format!(
@@ -297,9 +429,20 @@ impl<'a> Quorums<'a> {
 /// Seconds between the times at which a leader appended the entry `first` and the last one; none for entries that no
 /// leader appended.
 fn appended_over(node: &Node, first: Index) -> Option<u64> {
-    let mut times = walk(Entries::open(&node.path, first).ok(), |log| log.appended_at.timestamp());
+    let mut times = walk(Entries::open(&node.path, first).ok(), |log| {
+        log.appended_at.timestamp()
+    });
     let began = times.next()??;
-    Some(times.flatten().last().unwrap_or(began).duration_since(began).as_secs().try_into().unwrap_or_default())
+    Some(
+        times
+            .flatten()
+            .last()
+            .unwrap_or(began)
+            .duration_since(began)
+            .as_secs()
+            .try_into()
+            .unwrap_or_default(),
+    )
 }
 
 /// The servers, and what they do: `one` of a single server, `several` of others.

@@ -27,20 +27,38 @@ impl<'a> Proof<'a> {
     ) -> Proof<'a> {
         let known = term.max(vote.map(|(term, _)| term).unwrap_or_default());
         let candidate = |(term, address): (Term, &str)| {
-            let candidate = members?.servers.iter().find(|server| server.address == address)?;
+            let candidate = members?
+                .servers
+                .iter()
+                .find(|server| server.address == address)?;
             Some((term, candidate.id.clone()))
         };
-        Proof { id, term: known, vote: vote.filter(|_| !is_planned).and_then(candidate) }
+        Proof {
+            id,
+            term: known,
+            vote: vote.filter(|_| !is_planned).and_then(candidate),
+        }
     }
 
     /// Of a server's directory, when its stable store can be read.
     pub(super) fn of(node: &'a Node) -> Option<Proof<'a>> {
         let stable = node.known_stable()?;
         let planned = node.planned_term();
-        let (vote, members) = (stable.vote().filter(|_| planned.is_none()), node.latest_configuration());
-        let vote = vote.as_ref().map(|(term, address)| (*term, address.as_str()));
+        let (vote, members) = (
+            stable.vote().filter(|_| planned.is_none()),
+            node.latest_configuration(),
+        );
+        let vote = vote
+            .as_ref()
+            .map(|(term, address)| (*term, address.as_str()));
         let members = members.as_ref().map(|at| at.configuration.as_ref());
-        Some(Proof::new(&node.id, planned.unwrap_or(stable.term()), vote, members, node.is_planned()))
+        Some(Proof::new(
+            &node.id,
+            planned.unwrap_or(stable.term()),
+            vote,
+            members,
+            node.is_planned(),
+        ))
     }
 }
 
@@ -56,8 +74,14 @@ pub(crate) struct Votes<'a> {
 impl<'a> Votes<'a> {
     pub(crate) fn of(proofs: &[Proof<'a>]) -> Votes<'a> {
         let mut received: HashMap<String, Vec<(Term, &str)>> = HashMap::new();
-        for (proof, (term, candidate)) in proofs.iter().filter_map(|proof| Some((proof, proof.vote.as_ref()?))) {
-            received.entry(candidate.clone()).or_default().push((*term, proof.id));
+        for (proof, (term, candidate)) in proofs
+            .iter()
+            .filter_map(|proof| Some((proof, proof.vote.as_ref()?)))
+        {
+            received
+                .entry(candidate.clone())
+                .or_default()
+                .push((*term, proof.id));
         }
         // A candidate votes for itself. Who got votes and gave its own to another was not the one at its address, so the votes of that
         // term say nothing about anybody.
@@ -71,16 +95,23 @@ impl<'a> Votes<'a> {
         let was_candidate = |id: &str, term| {
             let own = proofs.iter().find(|proof| proof.id == id);
             own.is_none_or(|own| {
-                own.vote.as_ref().is_some_and(|(of, candidate)| (*of, candidate.as_str()) == (term, id))
+                own.vote
+                    .as_ref()
+                    .is_some_and(|(of, candidate)| (*of, candidate.as_str()) == (term, id))
             })
         };
-        let taken = received.iter().flat_map(|(id, votes)| votes.iter().map(|(term, _)| (id.clone(), *term)));
-        let taken =
-            taken.filter(|(id, term)| mixed_up.contains(term) && Some(*term) == last && !was_candidate(id, *term));
+        let taken = received
+            .iter()
+            .flat_map(|(id, votes)| votes.iter().map(|(term, _)| (id.clone(), *term)));
+        let taken = taken.filter(|(id, term)| {
+            mixed_up.contains(term) && Some(*term) == last && !was_candidate(id, *term)
+        });
         let mut taken: Vec<(String, Term)> = taken.collect();
         taken.sort();
         taken.dedup();
-        received.values_mut().for_each(|votes| votes.retain(|(term, _)| !mixed_up.contains(term)));
+        received
+            .values_mut()
+            .for_each(|votes| votes.retain(|(term, _)| !mixed_up.contains(term)));
         Votes { received, taken }
     }
 
@@ -88,7 +119,18 @@ impl<'a> Votes<'a> {
     /// votes, so it has forgotten this one. (hashicorp/raft raft.go electSelf, setCurrentTerm)
     pub(crate) fn forgotten(&self, id: &str, known: Term) -> Option<(Term, Vec<&'a str>)> {
         let votes = self.received.get(id)?;
-        let latest = votes.iter().map(|(term, _)| *term).max().filter(|term| *term > known)?;
-        Some((latest, votes.iter().filter(|(term, _)| *term == latest).map(|(_, voter)| *voter).collect()))
+        let latest = votes
+            .iter()
+            .map(|(term, _)| *term)
+            .max()
+            .filter(|term| *term > known)?;
+        Some((
+            latest,
+            votes
+                .iter()
+                .filter(|(term, _)| *term == latest)
+                .map(|(_, voter)| *voter)
+                .collect(),
+        ))
     }
 }

@@ -52,9 +52,15 @@ fn check_severities(output: &Output) {
     if let Ok(value) = serde_json::from_slice(&output.stdout) {
         walk(&value);
     }
-    for line in [&output.stdout, &output.stderr].into_iter().flat_map(|text| text.split(|byte| *byte == b'\n')) {
+    for line in [&output.stdout, &output.stderr]
+        .into_iter()
+        .flat_map(|text| text.split(|byte| *byte == b'\n'))
+    {
         let text = String::from_utf8_lossy(line);
-        let headline = text.trim_start().split_once("]:").and_then(|(start, _)| start.split_once('['));
+        let headline = text
+            .trim_start()
+            .split_once("]:")
+            .and_then(|(start, _)| start.split_once('['));
         if let Some((severity @ ("error" | "warning" | "note"), id)) = headline {
             judge_severity(severity, id);
         }
@@ -63,19 +69,27 @@ fn check_severities(output: &Output) {
 
 /// In a plan, what refuses is an error, and what was allowed is none.
 fn judge_guards(plan: &Map<String, Value>) {
-    let (Some(Value::Array(refused_by)), Some(Value::Array(findings))) = (plan.get("refused_by"), plan.get("findings"))
+    let (Some(Value::Array(refused_by)), Some(Value::Array(findings))) =
+        (plan.get("refused_by"), plan.get("findings"))
     else {
         return;
     };
     for finding in findings {
-        let is_guard = finding["id"].as_str().is_some_and(|id| id.starts_with("GUARD-"));
-        assert!(!is_guard || refused_by.contains(&finding["id"]) == (finding["severity"] == "error"), "{finding:#}");
+        let is_guard = finding["id"]
+            .as_str()
+            .is_some_and(|id| id.starts_with("GUARD-"));
+        assert!(
+            !is_guard || refused_by.contains(&finding["id"]) == (finding["severity"] == "error"),
+            "{finding:#}"
+        );
     }
 }
 
 /// Fails unless docs/reference/error-codes.md gives this severity to findings of this id.
 pub(crate) fn judge_severity(severity: &str, id: &str) {
-    let Some(known) = explain::find(id) else { return };
+    let Some(known) = explain::find(id) else {
+        return;
+    };
     assert!(
         known.allows(severity) || known.severity == "the worst of them",
         "{id}: {severity}, documented: {}",
@@ -86,6 +100,10 @@ pub(crate) fn judge_severity(severity: &str, id: &str) {
 /// Exit code, stdout and stderr, as a person sees them.
 pub(crate) fn shown(output: &Output) -> String {
     let text = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).unwrap();
-    let (code, stdout, stderr) = (output.status.code().unwrap(), text(&output.stdout), text(&output.stderr));
+    let (code, stdout, stderr) = (
+        output.status.code().unwrap(),
+        text(&output.stdout),
+        text(&output.stderr),
+    );
     format!("exit {code}\n-- stdout\n{stdout}-- stderr\n{stderr}")
 }

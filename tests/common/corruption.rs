@@ -13,9 +13,20 @@ const LEAF_FLAG: u8 = 2;
 
 /// Returns an encoded no-op entry of term 2. A few of these fill a page.
 pub(crate) fn noop_entry(index: u64) -> Vec<u8> {
-    let log = Log::new(Index(index), Term(2), LogType::Noop, Some(vec![7; 500].into()));
+    let log = Log::new(
+        Index(index),
+        Term(2),
+        LogType::Noop,
+        Some(vec![7; 500].into()),
+    );
     let mut value = Vec::new();
-    encode_log(&Log { appended_at: AppendedAt::from_unix(1_700_000_000, 0), ..log }, &mut value);
+    encode_log(
+        &Log {
+            appended_at: AppendedAt::from_unix(1_700_000_000, 0),
+            ..log
+        },
+        &mut value,
+    );
     value
 }
 
@@ -42,7 +53,11 @@ pub(crate) enum LogPage {
 /// Lowers the element count of a page by one, which hides its last element.
 pub(crate) fn lower_element_count(path: &Path, target: LogPage) {
     let mut bytes = fs::read(path).unwrap();
-    let flag = if matches!(target, LogPage::Branch) { BRANCH_FLAG } else { LEAF_FLAG };
+    let flag = if matches!(target, LogPage::Branch) {
+        BRANCH_FLAG
+    } else {
+        LEAF_FLAG
+    };
     let mut pages: Vec<&mut [u8]> = Vec::new();
     for (id, page) in (0_u64..).zip(bytes.chunks_mut(PAGE_SIZE)) {
         if page[..8] == id.to_le_bytes() && page[8] == flag {
@@ -62,7 +77,9 @@ pub(crate) fn lower_element_count(path: &Path, target: LogPage) {
 pub(crate) fn corrupt_block(path: &Path, payload: &[u8]) {
     const STATE_ROOT_OFFSET: usize = 32 + 60;
     let mut bytes = fs::read(path).unwrap();
-    let starts: Vec<usize> = (0..bytes.len()).filter(|start| bytes[*start..].starts_with(payload)).collect();
+    let starts: Vec<usize> = (0..bytes.len())
+        .filter(|start| bytes[*start..].starts_with(payload))
+        .collect();
     assert!(!starts.is_empty(), "the block is not in {}", path.display());
     for start in starts {
         bytes[start + STATE_ROOT_OFFSET] ^= 1;

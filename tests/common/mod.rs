@@ -1,6 +1,10 @@
 //! What the tests share: the oracle's programs, and numbers that look random but are the same in every run.
 #![allow(dead_code, reason = "each test binary uses its part")]
-#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
+#![allow(
+    clippy::unwrap_used,
+    clippy::panic,
+    reason = "a test fails by panicking"
+)]
 
 pub(crate) mod command;
 pub(crate) mod corruption;
@@ -36,14 +40,22 @@ impl<F: Fn(u64) + Sync> Progress for Watching<F> {
 pub(crate) fn processor_time() -> Duration {
     static START: LazyLock<Instant> = LazyLock::new(Instant::now);
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
-    let used = text.split(' ').next().and_then(|nanoseconds| nanoseconds.parse().ok());
+    let used = text
+        .split(' ')
+        .next()
+        .and_then(|nanoseconds| nanoseconds.parse().ok());
     used.map_or_else(|| START.elapsed(), Duration::from_nanos)
 }
 
 /// The oracle built against raft `version`, by oracle/build.sh.
 pub(crate) fn oracle(version: &str) -> PathBuf {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("oracle/bin/oracle-raft-{version}"));
-    assert!(path.is_file(), "{} is missing: run oracle/build.sh {version} (needs Go)", path.display());
+    let path =
+        PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("oracle/bin/oracle-raft-{version}"));
+    assert!(
+        path.is_file(),
+        "{} is missing: run oracle/build.sh {version} (needs Go)",
+        path.display()
+    );
     path
 }
 
@@ -84,15 +96,22 @@ pub(crate) fn put_closed_file(path: &Path) {
 /// A new directory. It is in memory where there is room: the tests would wait for thousands of fsyncs otherwise.
 pub(crate) fn temp_dir() -> TempDir {
     const ROOM: u64 = 1 << 30;
-    let shared = rustix::fs::statvfs("/dev/shm").is_ok_and(|stat| stat.f_bavail * stat.f_frsize > ROOM);
-    let made = if shared { tempfile::tempdir_in("/dev/shm") } else { tempfile::tempdir() };
+    let shared =
+        rustix::fs::statvfs("/dev/shm").is_ok_and(|stat| stat.f_bavail * stat.f_frsize > ROOM);
+    let made = if shared {
+        tempfile::tempdir_in("/dev/shm")
+    } else {
+        tempfile::tempdir()
+    };
     made.or_else(|_| tempfile::tempdir()).unwrap()
 }
 
 /// A number from the environment, for longer runs.
 pub(crate) fn number(name: &str, default: u64) -> u64 {
     match std::env::var(name) {
-        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{name}={text}: expected a number")),
+        Ok(text) => text
+            .parse()
+            .unwrap_or_else(|_| panic!("{name}={text}: expected a number")),
         Err(_) => default,
     }
 }
@@ -113,9 +132,20 @@ pub(crate) fn ask(verb: &[&str], version: &str, lines: &[String]) -> Vec<Value> 
     let text = lines.join("\n");
     let writer = std::thread::spawn(move || stdin.write_all(text.as_bytes()));
     let output = child.wait_with_output().unwrap();
-    writer.join().unwrap().expect("the oracle reads all of its input");
-    assert!(output.status.success(), "oracle {verb:?}: {}", output.status);
-    String::from_utf8(output.stdout).unwrap().lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+    writer
+        .join()
+        .unwrap()
+        .expect("the oracle reads all of its input");
+    assert!(
+        output.status.success(),
+        "oracle {verb:?}: {}",
+        output.status
+    );
+    String::from_utf8(output.stdout)
+        .unwrap()
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap())
+        .collect()
 }
 
 /// Clusters of real raft at a time: more only wait for each other on two cores. One of op-conductor takes two of them.
@@ -126,10 +156,16 @@ pub(crate) static SLOTS: tokio::sync::Semaphore = tokio::sync::Semaphore::const_
 #[cfg(feature = "gate")]
 pub(crate) fn nothing_left(name: &str) {
     let by_name = format!("name=^/?{name}");
-    for list in [&["ps", "-aq", "--filter", &by_name][..], &["network", "ls", "-q", "--filter", &by_name]] {
+    for list in [
+        &["ps", "-aq", "--filter", &by_name][..],
+        &["network", "ls", "-q", "--filter", &by_name],
+    ] {
         let left = Command::new("docker").args(list).output().unwrap();
         let text = String::from_utf8_lossy(&left.stdout);
-        assert!(left.status.success() && text.is_empty(), "docker {list:?} left: {text}");
+        assert!(
+            left.status.success() && text.is_empty(),
+            "docker {list:?} left: {text}"
+        );
     }
 }
 
@@ -138,5 +174,8 @@ pub(crate) fn nothing_left(name: &str) {
 pub(crate) fn image_of_the_oracle() -> String {
     use op_conductor_init::gate::{Image, Target};
     let runtime = tokio::runtime::Runtime::new().unwrap();
-    runtime.block_on(Image::of(&Target::Raft("1.7.3"), &|_| ())).unwrap().name
+    runtime
+        .block_on(Image::of(&Target::Raft("1.7.3"), &|_| ()))
+        .unwrap()
+        .name
 }

@@ -48,15 +48,31 @@ impl Sequence {
                     random.bytes(len)
                 };
                 keys.push(key.clone());
-                let most = if random.below(8) == 0 { 200 << 10 } else { 3000 };
+                let most = if random.below(8) == 0 {
+                    200 << 10
+                } else {
+                    3000
+                };
                 let len = random.skewed(most).min(MOST_BYTES - bytes);
                 bytes += len;
-                Put { key, len, seed: random.next() }
+                Put {
+                    key,
+                    len,
+                    seed: random.next(),
+                }
             });
             let puts = puts.collect();
-            Transaction { reopen: random.below(5) == 0, bucket: ["logs", "conf"][bucket], puts }
+            Transaction {
+                reopen: random.below(5) == 0,
+                bucket: ["logs", "conf"][bucket],
+                puts,
+            }
         });
-        Sequence { seed, page_size, transactions: transactions.collect() }
+        Sequence {
+            seed,
+            page_size,
+            transactions: transactions.collect(),
+        }
     }
 
     /// Sequences at the edges: a leaf that fills its page to the last byte, and its half, and files that grow by a page with each
@@ -64,16 +80,29 @@ impl Sequence {
     pub(crate) fn edges() -> Vec<Sequence> {
         let sequence = |seed, lens: Vec<Vec<usize>>| {
             let mut keys = 0_u64..;
-            let mut put = |len| Put { key: keys.next().unwrap().to_be_bytes().to_vec(), len, seed: seed + len as u64 };
+            let mut put = |len| Put {
+                key: keys.next().unwrap().to_be_bytes().to_vec(),
+                len,
+                seed: seed + len as u64,
+            };
             let transaction = |lens: Vec<usize>| {
                 let puts = lens.into_iter().map(&mut put).collect();
-                Transaction { reopen: false, bucket: "logs", puts }
+                Transaction {
+                    reopen: false,
+                    bucket: "logs",
+                    puts,
+                }
             };
-            Sequence { seed, page_size: 4096, transactions: lens.into_iter().map(transaction).collect() }
+            Sequence {
+                seed,
+                page_size: 4096,
+                transactions: lens.into_iter().map(transaction).collect(),
+            }
         };
         // An element and a key take 24 bytes, and the page's header 16.
         let full = sequence(1 << 32, vec![vec![476, 476, 492, 492, 488, 488, 488, 488]]);
-        let growing = (1..70).map(|count| sequence((1 << 32) + count as u64, vec![vec![3000]; count]));
+        let growing =
+            (1..70).map(|count| sequence((1 << 32) + count as u64, vec![vec![3000]; count]));
         [full].into_iter().chain(growing).collect()
     }
 
@@ -93,7 +122,12 @@ impl Sequence {
             }
             let mut tx = db.begin().unwrap();
             for put in &transaction.puts {
-                tx.put(transaction.bucket.as_bytes(), &put.key, &SplitMix(put.seed).bytes(put.len)).unwrap();
+                tx.put(
+                    transaction.bucket.as_bytes(),
+                    &put.key,
+                    &SplitMix(put.seed).bytes(put.len),
+                )
+                .unwrap();
             }
             tx.commit().unwrap();
         }

@@ -17,13 +17,18 @@ use op_conductor_init::raft::{AppendedAt, Index, LOGS_BUCKET, Log, LogType, Term
 use super::{command, temp_dir};
 
 pub(crate) const V3: &[u8] = include_bytes!("../vectors/payload/v3.ssz");
-pub(crate) const V3_FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
+pub(crate) const V3_FILE: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 
 /// Runs the built command in `dir`, without variables from outside: its exit code, stdout and stderr.
 pub(crate) fn run_in(dir: &Path, args: &[&str]) -> (i32, String, String) {
     let output = command::run(dir, args);
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    (output.status.code().unwrap(), text(&output.stdout), text(&output.stderr))
+    (
+        output.status.code().unwrap(),
+        text(&output.stdout),
+        text(&output.stderr),
+    )
 }
 
 /// The same where that doesn't matter.
@@ -38,8 +43,21 @@ pub(crate) type Tree = BTreeMap<String, Vec<u8>>;
 pub(crate) fn generated(flags: &[&str]) -> Tree {
     let dir = temp_dir();
     let nodes = "a.example:50050,b.example:50050,c.example:50050";
-    let usual = ["generate", "--nodes", nodes, "--server-ids", "a,b,c", "--initial-leader", "a"];
-    let (code, _, stderr) = run(&[&usual[..], &["--output-dir", dir.path().to_str().unwrap()], flags].concat());
+    let usual = [
+        "generate",
+        "--nodes",
+        nodes,
+        "--server-ids",
+        "a,b,c",
+        "--initial-leader",
+        "a",
+    ];
+    let (code, _, stderr) = run(&[
+        &usual[..],
+        &["--output-dir", dir.path().to_str().unwrap()],
+        flags,
+    ]
+    .concat());
     assert_eq!(code, 0, "{stderr}");
     tree(dir.path())
 }
@@ -58,7 +76,8 @@ pub(crate) fn snapshot(node: &Path, index: u64, term: u64) {
     fs::create_dir_all(&directory).unwrap();
     fs::write(directory.join("state.bin"), V3).unwrap();
     let crc = BASE64_STANDARD.encode(Crc::<u64>::new(&CRC_64_XZ).checksum(V3).to_be_bytes());
-    let server = |id: &str| format!(r#"{{"Suffrage":0,"ID":"{id}","Address":"{id}.example:50050"}}"#);
+    let server =
+        |id: &str| format!(r#"{{"Suffrage":0,"ID":"{id}","Address":"{id}.example:50050"}}"#);
     let servers = ["a", "b", "c"].map(server).join(",");
     let mut peers = vec![0x93];
     for id in ["a", "b", "c"] {
@@ -76,9 +95,19 @@ pub(crate) fn snapshot(node: &Path, index: u64, term: u64) {
 
 /// Adds an entry to a log, as a leader's.
 pub(crate) fn append(path: &Path, index: u64, term: u64, kind: LogType, data: Option<&[u8]>) {
-    let (index, term, appended_at) = (Index(index), Term(term), AppendedAt::from_unix(1_700_000_000, 0));
+    let (index, term, appended_at) = (
+        Index(index),
+        Term(term),
+        AppendedAt::from_unix(1_700_000_000, 0),
+    );
     let mut value = Vec::new();
-    encode_log(&Log { appended_at, ..Log::new(index, term, kind, data.map(Into::into)) }, &mut value);
+    encode_log(
+        &Log {
+            appended_at,
+            ..Log::new(index, term, kind, data.map(Into::into))
+        },
+        &mut value,
+    );
     put(path, LOGS_BUCKET, &index.to_key(), &value);
 }
 
@@ -95,7 +124,12 @@ pub(crate) fn tree(root: &Path) -> Tree {
     fn walk(root: &Path, directory: &Path, found: &mut Tree) {
         for entry in fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
-            let name = path.strip_prefix(root).unwrap().to_str().unwrap().to_owned();
+            let name = path
+                .strip_prefix(root)
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .to_owned();
             if path.is_dir() {
                 found.insert(name + "/", Vec::new());
                 walk(root, &path, found);

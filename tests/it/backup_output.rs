@@ -17,7 +17,11 @@ fn output_of(dir: &Path, command: &str) -> String {
 }
 
 fn result_word(dir: &Path, command: &str) -> String {
-    output_of(dir, command).split(':').next().unwrap().to_owned()
+    output_of(dir, command)
+        .split(':')
+        .next()
+        .unwrap()
+        .to_owned()
 }
 
 fn generate_with_head(dir: &Path) {
@@ -45,9 +49,11 @@ fn backup_and_restore_of_generated_state_are_ok_without_warnings_or_next_steps()
 
 #[test]
 fn backups_verify_and_verify_print_the_same_result_word() {
-    for (has_head, source, expected) in
-        [(true, "state", "OK"), (false, "state", "WARNING"), (true, "state/a state/b", "INCOMPLETE")]
-    {
+    for (has_head, source, expected) in [
+        (true, "state", "OK"),
+        (false, "state", "WARNING"),
+        (true, "state/a state/b", "INCOMPLETE"),
+    ] {
         let dir = temp_dir();
         if has_head {
             generate_with_head(dir.path());
@@ -55,8 +61,16 @@ fn backups_verify_and_verify_print_the_same_result_word() {
             output_of(dir.path(), GENERATE);
         }
         output_of(dir.path(), &format!("backup {source} backups"));
-        let name = fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().file_name();
-        let of_backup = result_word(dir.path(), &format!("backups verify backups/{}", name.display()));
+        let name = fs::read_dir(dir.path().join("backups"))
+            .unwrap()
+            .next()
+            .unwrap()
+            .unwrap()
+            .file_name();
+        let of_backup = result_word(
+            dir.path(),
+            &format!("backups verify backups/{}", name.display()),
+        );
         let of_state = result_word(dir.path(), &format!("verify {source}"));
         assert_eq!([of_backup, of_state], [expected; 2], "{source}");
     }

@@ -32,8 +32,18 @@ fn with_corrupt_block(cluster: Cluster) -> Cluster {
 
 /// Returns a cluster that has an error but no corruption: the others cannot reach `c`.
 fn cluster_with_unreachable_member(head: usize) -> Cluster {
-    let members = members_at(&[("a", "a.example:50050"), ("b", "b.example:50050"), ("c", "0.0.0.0:50050")]);
-    alike(&[vec![(2, (LogType::Configuration, members))], blocks(head - 100)].concat())
+    let members = members_at(&[
+        ("a", "a.example:50050"),
+        ("b", "b.example:50050"),
+        ("c", "0.0.0.0:50050"),
+    ]);
+    alike(
+        &[
+            vec![(2, (LogType::Configuration, members))],
+            blocks(head - 100),
+        ]
+        .concat(),
+    )
 }
 
 /// A working directory with a directory `backups` in it.
@@ -50,7 +60,11 @@ impl Backups {
     fn run(&self, command: &str) -> (i32, Value, String) {
         let args: Vec<&str> = command.split(' ').chain(["--format", "json"]).collect();
         let (code, stdout, stderr) = run_in(self.dir.path(), &args);
-        (code, serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{command}: {stderr}")), stderr)
+        (
+            code,
+            serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{command}: {stderr}")),
+            stderr,
+        )
     }
 
     /// Backs up a cluster, and returns the relative path of the backup.
@@ -87,12 +101,19 @@ fn name(backup: &str) -> &str {
 }
 
 fn has_finding(findings: &Value, id: &str) -> bool {
-    findings.as_array().unwrap().iter().any(|finding| finding["id"] == id)
+    findings
+        .as_array()
+        .unwrap()
+        .iter()
+        .any(|finding| finding["id"] == id)
 }
 
 #[test]
 fn prune_keeps_the_newest_backup_that_passes_verification() {
-    for failing in [with_corrupt_block(cluster_at(102)), cluster_with_unreachable_member(102)] {
+    for failing in [
+        with_corrupt_block(cluster_at(102)),
+        cluster_with_unreachable_member(102),
+    ] {
         let backups = Backups::new();
         // Backups of server `a` alone belong to one set, whatever the address of `c` is.
         let oldest = backups.add_directory(&cluster_at(100).0.path().join("a"));
@@ -130,9 +151,13 @@ fn prune_keeps_the_intact_backup_if_all_share_a_cluster_error() {
 #[test]
 fn backup_reports_a_block_with_a_wrong_hash() {
     let cluster = with_corrupt_block(cluster_at(101));
-    let (code, made, stderr) = Backups::new().run(&format!("backup {} backups", cluster.0.path().display()));
+    let (code, made, stderr) =
+        Backups::new().run(&format!("backup {} backups", cluster.0.path().display()));
     assert_eq!(code, 0, "{stderr}");
-    assert!(has_finding(&made["findings"], "PAY-001") && stderr.contains("warning"), "{made:#}\n{stderr}");
+    assert!(
+        has_finding(&made["findings"], "PAY-001") && stderr.contains("warning"),
+        "{made:#}\n{stderr}"
+    );
 }
 
 #[test]
@@ -151,7 +176,11 @@ fn restore_reports_a_backup_whose_date_is_corrupt_as_skipped() {
     fs::write(manifest, content.to_string()).unwrap();
 
     let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!((code, &output["plan"]["backup"]), (0, &json!(intact)), "{stderr}");
+    assert_eq!(
+        (code, &output["plan"]["backup"]),
+        (0, &json!(intact)),
+        "{stderr}"
+    );
     assert_eq!(output["skipped"].as_array().unwrap().len(), 1, "{output:#}");
 }
 
@@ -164,16 +193,35 @@ fn restore_skips_corrupt_backups_and_reports_the_blocks_lost() {
     backups.break_checksum(&wrong_checksum);
 
     let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!((code, &output["plan"]["backup"]), (0, &json!(intact)), "{stderr}");
+    assert_eq!(
+        (code, &output["plan"]["backup"]),
+        (0, &json!(intact)),
+        "{stderr}"
+    );
     assert_form("restore", &output);
     let skipped: Vec<Value> = output["skipped"]
         .as_array()
         .unwrap()
         .iter()
-        .map(|skipped| json!([skipped["backup"], skipped["finding"], skipped["blocks_lost"]]))
+        .map(|skipped| {
+            json!([
+                skipped["backup"],
+                skipped["finding"],
+                skipped["blocks_lost"]
+            ])
+        })
         .collect();
-    assert_eq!(skipped, [json!([wrong_checksum, "BACKUP-002", 7]), json!([wrong_hash, "PAY-001", 3])]);
-    assert!(stderr.contains(&wrong_checksum) && stderr.contains(&wrong_hash), "{stderr}");
+    assert_eq!(
+        skipped,
+        [
+            json!([wrong_checksum, "BACKUP-002", 7]),
+            json!([wrong_hash, "PAY-001", 3])
+        ]
+    );
+    assert!(
+        stderr.contains(&wrong_checksum) && stderr.contains(&wrong_hash),
+        "{stderr}"
+    );
     assert_eq!(backups.run("verify new").0, 0);
 }
 
@@ -183,8 +231,15 @@ fn restore_takes_the_newest_backup_with_a_warning_if_all_have_a_wrong_hash() {
     backups.add(&with_corrupt_block(cluster_at(100)));
     let newest = backups.add(&with_corrupt_block(cluster_at(101)));
     let (code, output, stderr) = backups.run("restore backups new --force");
-    assert_eq!((code, &output["plan"]["backup"], &output["skipped"]), (0, &json!(newest), &json!([])), "{stderr}");
-    assert!(has_finding(&output["plan"]["findings"], "PAY-001") && stderr.contains("PAY-001"), "{stderr}");
+    assert_eq!(
+        (code, &output["plan"]["backup"], &output["skipped"]),
+        (0, &json!(newest), &json!([])),
+        "{stderr}"
+    );
+    assert!(
+        has_finding(&output["plan"]["findings"], "PAY-001") && stderr.contains("PAY-001"),
+        "{stderr}"
+    );
 }
 
 #[test]
@@ -193,7 +248,10 @@ fn restore_does_not_skip_a_backup_for_a_cluster_error() {
     backups.add(&cluster_with_unreachable_member(100));
     let newest = backups.add(&cluster_with_unreachable_member(101));
     let (_, output, _) = backups.run("restore backups new --dry-run");
-    assert_eq!((&output["plan"]["backup"], &output["skipped"]), (&json!(newest), &json!([])));
+    assert_eq!(
+        (&output["plan"]["backup"], &output["skipped"]),
+        (&json!(newest), &json!([]))
+    );
 }
 
 #[test]
@@ -231,7 +289,10 @@ fn restore_of_one_server_reports_a_newer_backup_without_a_readable_manifest() {
     let (_, output, _) = backups.run("restore backups new --node a --dry-run");
     assert_eq!(output["plan"]["backup"], intact);
     assert_eq!(
-        (&output["skipped"][0]["backup"], &output["skipped"][0]["blocks_lost"]),
+        (
+            &output["skipped"][0]["backup"],
+            &output["skipped"][0]["blocks_lost"]
+        ),
         (&json!(truncated), &Value::Null)
     );
 }
@@ -243,7 +304,10 @@ fn recover_plan_reports_the_backup_that_it_skips() {
     let corrupt = backups.add(&cluster_at(105));
     backups.break_checksum(&corrupt);
     let (_, _, stderr) = backups.run("recover plan backups --output plan.json");
-    assert!(stderr.contains(&corrupt) && stderr.contains("BACKUP-002"), "{stderr}");
+    assert!(
+        stderr.contains(&corrupt) && stderr.contains("BACKUP-002"),
+        "{stderr}"
+    );
 }
 
 #[test]
@@ -256,10 +320,17 @@ fn checksum_list_may_be_written_by_another_tool() {
     for (hash, file) in original.lines().map(|line| line.split_once("  ").unwrap()) {
         rewritten += &format!("{} *{file}\r\n", hash.to_uppercase());
     }
-    let utf16: Vec<u8> = rewritten.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let utf16: Vec<u8> = rewritten
+        .encode_utf16()
+        .flat_map(u16::to_le_bytes)
+        .collect();
     let wrong_name = rewritten.replace("raft-log", "RAFT-LOG");
 
-    for (sums, status) in [(rewritten.as_bytes(), 0), (&utf16, 0), (wrong_name.as_bytes(), 1)] {
+    for (sums, status) in [
+        (rewritten.as_bytes(), 0),
+        (&utf16, 0),
+        (wrong_name.as_bytes(), 1),
+    ] {
         fs::write(&path, sums).unwrap();
         assert_eq!(backups.run(&format!("backups verify {backup}")).0, status);
     }

@@ -24,8 +24,10 @@ fn temp() -> TempDir {
 }
 
 fn names(dir: &Path) -> Vec<String> {
-    let mut names: Vec<String> =
-        fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+    let mut names: Vec<String> = fs::read_dir(dir)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+        .collect();
     names.sort();
     names
 }
@@ -40,7 +42,12 @@ fn help_names_the_verbs_and_the_exit_status() {
     let help = shown(&run(temp().path(), &["--help"])).replace("Test upgrades:\n", "");
     assert!(help.contains("\n  gate  "));
     let lines = help.lines().filter(|line| !line.starts_with("  gate  "));
-    assert_snapshot!(lines.collect::<Vec<_>>().join("\n").replace("\n\n\n", "\n\n"));
+    assert_snapshot!(
+        lines
+            .collect::<Vec<_>>()
+            .join("\n")
+            .replace("\n\n\n", "\n\n")
+    );
 }
 
 #[test]
@@ -53,9 +60,15 @@ fn a_generated_cluster_is_told_with_its_next_steps() {
     let dir = temp();
     assert_snapshot!(shown(&generate(dir.path(), &["--network", "mainnet"])));
     assert_eq!(names(dir.path()), ["raft-state"]);
-    assert_eq!(names(&dir.path().join("raft-state")), ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]);
+    assert_eq!(
+        names(&dir.path().join("raft-state")),
+        ["cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]
+    );
     for id in ["sequencer-1", "sequencer-2", "sequencer-3"] {
-        assert_eq!(names(&dir.path().join("raft-state").join(id)), ["raft-log.db", "raft-stable.db"]);
+        assert_eq!(
+            names(&dir.path().join("raft-state").join(id)),
+            ["raft-log.db", "raft-stable.db"]
+        );
     }
 }
 
@@ -68,30 +81,48 @@ fn an_open_election_promises_no_leader() {
 fn only_writes_one_directory_and_says_when_that_is_sound() {
     let dir = temp();
     assert_snapshot!(shown(&generate(dir.path(), &["--only", "sequencer-2"])));
-    assert_eq!(names(&dir.path().join("raft-state")), ["cluster.json", "sequencer-2"]);
+    assert_eq!(
+        names(&dir.path().join("raft-state")),
+        ["cluster.json", "sequencer-2"]
+    );
 }
 
 #[test]
 fn a_dry_run_shows_the_plan_and_writes_nothing() {
     let dir = temp();
-    assert_snapshot!(shown(&generate(dir.path(), &["--dry-run", "--nonvoters", "sequencer-2"])));
+    assert_snapshot!(shown(&generate(
+        dir.path(),
+        &["--dry-run", "--nonvoters", "sequencer-2"]
+    )));
     assert_eq!(names(dir.path()), Vec::<String>::new());
 }
 
 #[test]
 fn a_dry_run_of_an_open_election_explains_its_term() {
-    assert_snapshot!(shown(&generate(temp().path(), &["--dry-run", "--election", "open", "--initial-term", "7"])));
+    assert_snapshot!(shown(&generate(
+        temp().path(),
+        &["--dry-run", "--election", "open", "--initial-term", "7"]
+    )));
 }
 
 #[test]
 fn json_has_the_whole_plan() {
-    let output = shown(&generate(temp().path(), &["--format", "json", "--only", "sequencer-1"]));
+    let output = shown(&generate(
+        temp().path(),
+        &["--format", "json", "--only", "sequencer-1"],
+    ));
     assert_snapshot!(output.replace(env!("CARGO_PKG_VERSION"), "VERSION"));
 }
 
 #[test]
 fn text_is_at_most_80_columns_wide() {
-    for args in [&["--dry-run"][..], &[], &["--help"], &["--only", "sequencer-1"], &["-h"]] {
+    for args in [
+        &["--dry-run"][..],
+        &[],
+        &["--help"],
+        &["--only", "sequencer-1"],
+        &["-h"],
+    ] {
         let output = generate(temp().path(), args);
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(!text.is_empty());
@@ -125,7 +156,11 @@ fn a_description_that_cannot_be_read_is_not_called_other_state() {
     std::os::unix::fs::symlink("cluster.json", dir.path().join("raft-state/cluster.json")).unwrap();
     let output = generate(dir.path(), &[]);
     assert_eq!(output.status.code(), Some(2));
-    assert!(stderr(&output).contains("./raft-state/cluster.json: "), "{}", stderr(&output));
+    assert!(
+        stderr(&output).contains("./raft-state/cluster.json: "),
+        "{}",
+        stderr(&output)
+    );
 }
 
 #[test]
@@ -136,12 +171,26 @@ fn force_keeps_what_it_replaces_and_leaves_the_rest() {
     fs::create_dir(state.join("sequencer-9")).unwrap();
     let output = generate(dir.path(), &["--force", "--initial-term", "5"]);
     let note = stderr(&output);
-    assert!(note.starts_with("note: ") && note.contains("sequencer-9") && note.lines().count() == 1, "{note}");
+    assert!(
+        note.starts_with("note: ") && note.contains("sequencer-9") && note.lines().count() == 1,
+        "{note}"
+    );
     let answer = String::from_utf8(output.stdout).unwrap();
-    let replaced = answer.lines().last().unwrap().strip_prefix("  op-conductor-init restore ./raft-state/").unwrap();
+    let replaced = answer
+        .lines()
+        .last()
+        .unwrap()
+        .strip_prefix("  op-conductor-init restore ./raft-state/")
+        .unwrap();
     assert_eq!(
         names(&state.join(replaced)),
-        [".replacement.json", "cluster.json", "sequencer-1", "sequencer-2", "sequencer-3"]
+        [
+            ".replacement.json",
+            "cluster.json",
+            "sequencer-1",
+            "sequencer-2",
+            "sequencer-3"
+        ]
     );
 }
 
@@ -151,7 +200,10 @@ fn a_running_node_is_named_and_nothing_is_replaced() {
     generate(dir.path(), &[]);
     let log = File::open(dir.path().join("raft-state/sequencer-2/raft-log.db")).unwrap();
     log.lock().unwrap();
-    let output = generate(dir.path(), &["--force", "--initial-term", "5", "--lock-timeout", "60ms"]);
+    let output = generate(
+        dir.path(),
+        &["--force", "--initial-term", "5", "--lock-timeout", "60ms"],
+    );
     assert_snapshot!(shown(&output));
     assert_eq!(names(&dir.path().join("raft-state")).len(), 4);
 }
@@ -167,7 +219,15 @@ fn another_command_on_the_directory_is_waited_for() {
 
 #[test]
 fn all_that_is_wrong_with_a_cluster_is_told_at_once() {
-    let args = ["generate", "--nodes", "a:0,a", "--server-ids", "x,../y,X", "--initial-leader", "z"];
+    let args = [
+        "generate",
+        "--nodes",
+        "a:0,a",
+        "--server-ids",
+        "x,../y,X",
+        "--initial-leader",
+        "z",
+    ];
     let dir = temp();
     assert_snapshot!(shown(&run(dir.path(), &args)));
     assert_eq!(names(dir.path()), Vec::<String>::new());
@@ -179,7 +239,11 @@ fn an_unknown_server_in_only_is_wrong_usage() {
     for dry_run in ["--dry-run=false", "--dry-run"] {
         let output = generate(dir.path(), &["--only", "sequencer-4", dry_run]);
         assert_eq!(output.status.code(), Some(2));
-        assert!(stderr(&output).starts_with("error: --only: \"sequencer-4\""), "{}", stderr(&output));
+        assert!(
+            stderr(&output).starts_with("error: --only: \"sequencer-4\""),
+            "{}",
+            stderr(&output)
+        );
     }
     assert_eq!(names(dir.path()), Vec::<String>::new());
 }
@@ -240,7 +304,8 @@ fn variables_set_flags() {
         ("GENERATE_DRY_RUN", "false"),
     ];
     let mut command = command(dir.path(), &["generate"]);
-    let command = command.envs(variables.map(|(name, value)| (format!("OP_CONDUCTOR_INIT_{name}"), value)));
+    let command =
+        command.envs(variables.map(|(name, value)| (format!("OP_CONDUCTOR_INIT_{name}"), value)));
     let output = command.output().unwrap();
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(answer["cluster"]["network"], "mainnet");
@@ -251,11 +316,19 @@ fn variables_set_flags() {
     assert_eq!(answer["nodes"][1]["change"], "skipped");
     assert_eq!(names(dir.path()), ["out"]);
 
-    let command = command.env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "1").env("OP_CONDUCTOR_INIT_OWNER", "x");
+    let command = command
+        .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "1")
+        .env("OP_CONDUCTOR_INIT_OWNER", "x");
     let wrong = stderr(&command.output().unwrap());
     assert!(wrong.contains("--owner"), "{wrong}");
-    assert!(wrong.contains("\nnote: ") && wrong.contains("OP_CONDUCTOR_INIT_OWNER"), "{wrong}");
-    let output = command.env("OP_CONDUCTOR_INIT_OWNER", "1:1").output().unwrap();
+    assert!(
+        wrong.contains("\nnote: ") && wrong.contains("OP_CONDUCTOR_INIT_OWNER"),
+        "{wrong}"
+    );
+    let output = command
+        .env("OP_CONDUCTOR_INIT_OWNER", "1:1")
+        .output()
+        .unwrap();
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(answer["dry_run"], true);
 }
@@ -264,7 +337,10 @@ fn variables_set_flags() {
 fn a_variable_that_no_flag_has_is_reported() {
     let dir = temp();
     let mut command = command(dir.path(), &["explain", "BOLT-001"]);
-    let output = command.env("OP_CONDUCTOR_INIT_STATEDIR", "x").output().unwrap();
+    let output = command
+        .env("OP_CONDUCTOR_INIT_STATEDIR", "x")
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(0));
     assert_snapshot!(stderr(&output));
 }
@@ -273,7 +349,15 @@ fn a_variable_that_no_flag_has_is_reported() {
 fn an_empty_variable_is_unset() {
     let dir = temp();
     let mut command = command(dir.path(), &[&["generate"], &THREE[..]].concat());
-    for name in ["GENERATE_NONVOTERS", "INITIAL_TERM", "OUTPUT_DIR", "FORCE", "GENERATE_DRY_RUN", "FORMAT", "NODES"] {
+    for name in [
+        "GENERATE_NONVOTERS",
+        "INITIAL_TERM",
+        "OUTPUT_DIR",
+        "FORCE",
+        "GENERATE_DRY_RUN",
+        "FORMAT",
+        "NODES",
+    ] {
         command.env(format!("OP_CONDUCTOR_INIT_{name}"), "");
     }
     let output = command.output().unwrap();
@@ -284,16 +368,35 @@ fn an_empty_variable_is_unset() {
 #[test]
 fn a_flag_goes_before_its_variable() {
     let dir = temp();
-    let mut command = command(dir.path(), &[&["generate"], &THREE[..], &["--dry-run=false"]].concat());
-    assert!(command.env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "true").output().unwrap().status.success());
+    let mut command = command(
+        dir.path(),
+        &[&["generate"], &THREE[..], &["--dry-run=false"]].concat(),
+    );
+    assert!(
+        command
+            .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", "true")
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
     assert_eq!(names(dir.path()), ["raft-state"]);
 }
 
 #[test]
 fn scripts_of_the_go_tool_go_on_working() {
     let dir = temp();
-    let logs = ["--log.level=debug", "--log.format", "json", "--log.color", "--log.pid=true"];
-    let output = run(dir.path(), &[&["raft", "generate"], &THREE[..], &logs].concat());
+    let logs = [
+        "--log.level=debug",
+        "--log.format",
+        "json",
+        "--log.color",
+        "--log.pid=true",
+    ];
+    let output = run(
+        dir.path(),
+        &[&["raft", "generate"], &THREE[..], &logs].concat(),
+    );
     assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
     assert_eq!(names(dir.path()), ["raft-state"]);
 }
@@ -303,7 +406,9 @@ fn modes_do_not_depend_on_the_umask() {
     for umask in ["077", "000"] {
         let dir = temp();
         let state = cluster(dir.path());
-        ["a", "b", "c"].iter().for_each(|id| snapshot(&state.join(id), 2, 1));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| snapshot(&state.join(id), 2, 1));
         let script = format!(
             "umask {umask}; set -e; chmod -R u=rwX,go=rX state/*/snapshots
             $0 generate {} --output-dir generated
@@ -324,9 +429,20 @@ fn modes_do_not_depend_on_the_umask() {
             .unwrap();
         assert!(output.status.success(), "{}", stderr(&output));
         // The servers are alike.
-        let is_first = |path: &String| !["state/", "/b/", "/c/", "-2/", "-3/"].iter().any(|other| path.contains(other));
+        let is_first = |path: &String| {
+            !["state/", "/b/", "/c/", "-2/", "-3/"]
+                .iter()
+                .any(|other| path.contains(other))
+        };
         let mode = |path: String| format!("{:04o} {path}\n", mode(&dir.path().join(&path)));
-        assert_snapshot!("modes", tree(dir.path()).into_keys().filter(is_first).map(mode).collect::<String>());
+        assert_snapshot!(
+            "modes",
+            tree(dir.path())
+                .into_keys()
+                .filter(is_first)
+                .map(mode)
+                .collect::<String>()
+        );
     }
 }
 
@@ -337,10 +453,19 @@ fn an_owner_gets_directories_and_files() {
     let owner = format!("{}:{}", me.uid(), me.gid());
     assert!(generate(dir.path(), &["--owner", &owner]).status.success());
     // Root may give files away; anybody else is told so, and nothing stays.
-    let output = generate(dir.path(), &["--owner", "12345:54321", "--output-dir", "theirs"]);
+    let output = generate(
+        dir.path(),
+        &["--owner", "12345:54321", "--output-dir", "theirs"],
+    );
     let theirs = dir.path().join("theirs");
     if me.uid() == 0 {
-        for path in ["", "sequencer-1", "sequencer-1/raft-log.db", "sequencer-1/raft-stable.db", "cluster.json"] {
+        for path in [
+            "",
+            "sequencer-1",
+            "sequencer-1/raft-log.db",
+            "sequencer-1/raft-stable.db",
+            "cluster.json",
+        ] {
             let metadata = fs::metadata(theirs.join(path)).unwrap();
             assert_eq!((metadata.uid(), metadata.gid()), (12345, 54321), "{path}");
         }
@@ -388,10 +513,30 @@ fn an_interrupted_replacement_is_judged_as_if_finished_and_left_by_a_refusal() {
 fn init_containers_may_start_at_once_on_a_shared_volume() {
     let dir = temp();
     let ids = ["sequencer-1", "sequencer-2", "sequencer-3"];
-    let args =
-        |id| [&["generate"], &THREE[..], &["--output-dir", "a/b/c", "--lock-timeout", "30s", "--only", id]].concat();
-    let children: Vec<_> =
-        ids.iter().map(|id| command(dir.path(), &args(id)).stdout(Stdio::null()).spawn().unwrap()).collect();
+    let args = |id| {
+        [
+            &["generate"],
+            &THREE[..],
+            &[
+                "--output-dir",
+                "a/b/c",
+                "--lock-timeout",
+                "30s",
+                "--only",
+                id,
+            ],
+        ]
+        .concat()
+    };
+    let children: Vec<_> = ids
+        .iter()
+        .map(|id| {
+            command(dir.path(), &args(id))
+                .stdout(Stdio::null())
+                .spawn()
+                .unwrap()
+        })
+        .collect();
     for mut child in children {
         assert!(child.wait().unwrap().success());
     }
@@ -403,18 +548,44 @@ fn init_containers_may_start_at_once_on_a_shared_volume() {
 fn a_quiet_call_that_fails_says_its_errors_and_its_verdict() {
     let dir = temp();
     generate(dir.path(), &[]);
-    assert!(run(dir.path(), &["backup", "-q", "raft-state", "backups"]).status.success());
-    let backup = std::fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().path();
+    assert!(
+        run(dir.path(), &["backup", "-q", "raft-state", "backups"])
+            .status
+            .success()
+    );
+    let backup = std::fs::read_dir(dir.path().join("backups"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
     for state in [&dir.path().join("raft-state"), &backup] {
         std::fs::write(state.join("sequencer-2/raft-log.db"), "no database").unwrap();
     }
     let backup = format!("backups verify {}", backup.display());
-    for line in ["verify raft-state", "verify raft-state --format json", &backup] {
-        let output = run(dir.path(), &line.split(' ').chain(["-q"]).collect::<Vec<_>>());
+    for line in [
+        "verify raft-state",
+        "verify raft-state --format json",
+        &backup,
+    ] {
+        let output = run(
+            dir.path(),
+            &line.split(' ').chain(["-q"]).collect::<Vec<_>>(),
+        );
         let said = stderr(&output);
-        assert!(output.status.code() == Some(1) && output.stdout.is_empty(), "{line}: {}", shown(&output));
-        assert!(said.contains("error[") && said.contains("FAILED: "), "{line}: {said}");
-        assert!(!said.contains("warning[") && !said.contains("sequencer-3  "), "{line}: {said}");
+        assert!(
+            output.status.code() == Some(1) && output.stdout.is_empty(),
+            "{line}: {}",
+            shown(&output)
+        );
+        assert!(
+            said.contains("error[") && said.contains("FAILED: "),
+            "{line}: {said}"
+        );
+        assert!(
+            !said.contains("warning[") && !said.contains("sequencer-3  "),
+            "{line}: {said}"
+        );
     }
 }
 
@@ -423,10 +594,19 @@ fn the_short_help_of_each_command_is_one_screen() {
     let dir = temp();
     let verbs = "generate,handover,verify,explain,recover,recover plan,recover apply,backup,backups,backups prune,restore,info,log,log search,salvage,compact,snapshot,pages,gate,";
     for verb in verbs.split(',') {
-        let output = run(dir.path(), &verb.split_whitespace().chain(["-h"]).collect::<Vec<_>>());
+        let output = run(
+            dir.path(),
+            &verb.split_whitespace().chain(["-h"]).collect::<Vec<_>>(),
+        );
         let text = String::from_utf8(output.stdout).unwrap();
-        assert!(output.status.success() && text.contains("Usage: op-conductor-init"), "{verb}: {text}");
-        assert!(text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80), "{verb}: {text}");
+        assert!(
+            output.status.success() && text.contains("Usage: op-conductor-init"),
+            "{verb}: {text}"
+        );
+        assert!(
+            text.lines().count() < 24 && text.lines().all(|line| line.chars().count() <= 80),
+            "{verb}: {text}"
+        );
     }
 }
 
@@ -436,31 +616,57 @@ fn quiet_leaves_the_exit_status_and_errors() {
     let output = generate(dir.path(), &["--quiet", "--nonvoters", "sequencer-3"]);
     assert_eq!(shown(&output), "exit 0\n-- stdout\n-- stderr\n");
     for verb in ["verify", "info", "log stats"] {
-        let words: Vec<&str> = verb.split(' ').chain(["-q", "--state-dir", "raft-state/sequencer-1"]).collect();
-        assert_eq!(shown(&run(dir.path(), &words)), "exit 0\n-- stdout\n-- stderr\n", "{verb}");
+        let words: Vec<&str> = verb
+            .split(' ')
+            .chain(["-q", "--state-dir", "raft-state/sequencer-1"])
+            .collect();
+        assert_eq!(
+            shown(&run(dir.path(), &words)),
+            "exit 0\n-- stdout\n-- stderr\n",
+            "{verb}"
+        );
     }
     let failed = run(dir.path(), &["verify", "-q", "--state-dir", "nowhere"]);
     assert_eq!(failed.status.code(), Some(2));
-    assert!(stderr(&failed).starts_with("error: "), "{}", stderr(&failed));
+    assert!(
+        stderr(&failed).starts_with("error: "),
+        "{}",
+        stderr(&failed)
+    );
 }
 
 #[test]
 fn a_report_does_not_go_where_the_answer_goes() {
     let dir = temp();
     generate(dir.path(), &[]);
-    let output = run(dir.path(), &["verify", "--state-dir", "raft-state", "--junit", "-"]);
+    let output = run(
+        dir.path(),
+        &["verify", "--state-dir", "raft-state", "--junit", "-"],
+    );
     assert_eq!(output.status.code(), Some(2));
-    assert!(stderr(&output).contains("'-' for '--junit"), "{}", stderr(&output));
+    assert!(
+        stderr(&output).contains("'-' for '--junit"),
+        "{}",
+        stderr(&output)
+    );
 }
 
 #[cfg(not(feature = "gate"))]
 #[test]
 fn a_build_without_the_gate_says_how_to_get_it() {
     let help = run(temp().path(), &["gate", "--help"]);
-    assert!(String::from_utf8(help.stdout).unwrap().contains("cargo install --path . --features gate"));
+    assert!(
+        String::from_utf8(help.stdout)
+            .unwrap()
+            .contains("cargo install --path . --features gate")
+    );
     let called = run(temp().path(), &["gate", "--state-dir", "x"]);
     assert_eq!(called.status.code(), Some(2));
-    assert!(stderr(&called).contains("--features gate"), "{}", stderr(&called));
+    assert!(
+        stderr(&called).contains("--features gate"),
+        "{}",
+        stderr(&called)
+    );
 }
 
 #[test]
@@ -477,7 +683,10 @@ fn the_verdict_says_what_the_exit_status_says() {
     let dir = temp();
     generate(dir.path(), &[]);
     for (level, code, words) in [("error", 0, "WARNING: "), ("warning", 1, "FAILED: ")] {
-        let output = run(dir.path(), &["verify", "--state-dir", "raft-state", "--fail-on", level]);
+        let output = run(
+            dir.path(),
+            &["verify", "--state-dir", "raft-state", "--fail-on", level],
+        );
         assert_eq!(output.status.code(), Some(code));
         let text = String::from_utf8(output.stdout).unwrap();
         assert!(text.starts_with(words), "{text}");
@@ -487,8 +696,14 @@ fn the_verdict_says_what_the_exit_status_says() {
 #[test]
 fn help_of_each_command_has_examples_and_the_exit_status() {
     let dir = temp();
-    let verbs = ["generate", "info", "verify", "explain", "log", "pages", "snapshot", "compact", "backup", "backups"];
-    for verb in verbs.iter().chain(&["restore", "recover", "completions", "man"]) {
+    let verbs = [
+        "generate", "info", "verify", "explain", "log", "pages", "snapshot", "compact", "backup",
+        "backups",
+    ];
+    for verb in verbs
+        .iter()
+        .chain(&["restore", "recover", "completions", "man"])
+    {
         let help = String::from_utf8(run(dir.path(), &[verb, "--help"]).stdout).unwrap();
         for part in ["Examples:", "[env: OP_CONDUCTOR_INIT_", "\nExit status"] {
             assert!(help.contains(part), "{verb} --help has no {part:?}");
@@ -498,7 +713,10 @@ fn help_of_each_command_has_examples_and_the_exit_status() {
 
 #[test]
 fn a_command_of_op_cdtr_is_answered_to_programs_too() {
-    let output = run(temp().path(), &["raft", "edit", "unsafehead", "--format", "json"]);
+    let output = run(
+        temp().path(),
+        &["raft", "edit", "unsafehead", "--format", "json"],
+    );
     assert_eq!(output.status.code(), Some(2));
     let answer: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(answer["error"]["exit_status"], 2);
@@ -520,7 +738,11 @@ fn a_lock_that_is_released_in_time_is_taken() {
     log.lock().unwrap();
     let more = ["--force", "--initial-term", "5", "--lock-timeout", "30s"];
     let mut waiting = command(dir.path(), &[&["generate"], &THREE[..], &more].concat());
-    let mut child = waiting.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
+    let mut child = waiting
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
+        .unwrap();
     std::thread::sleep(std::time::Duration::from_millis(300));
     assert!(child.try_wait().unwrap().is_none(), "it waits");
     drop(log);
@@ -545,8 +767,20 @@ fn booleans_take_true_false_1_and_0() {
     for (value, is_written) in [("true", false), ("1", false), ("false", true), ("0", true)] {
         let dir = temp();
         let mut command = command(dir.path(), &[&["generate"], &THREE[..]].concat());
-        let output = command.env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", value).output().unwrap();
-        assert_eq!(output.status.code(), Some(0), "{value}: {}", stderr(&output));
-        assert_eq!(dir.path().join("raft-state").exists(), is_written, "{value}");
+        let output = command
+            .env("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN", value)
+            .output()
+            .unwrap();
+        assert_eq!(
+            output.status.code(),
+            Some(0),
+            "{value}: {}",
+            stderr(&output)
+        );
+        assert_eq!(
+            dir.path().join("raft-state").exists(),
+            is_written,
+            "{value}"
+        );
     }
 }

@@ -28,7 +28,12 @@ fn client_at(block: &'static str) -> String {
 pub(crate) fn client_with(blocks: Vec<Value>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
-    std::thread::spawn(move || listener.incoming().flatten().for_each(|stream| answer(stream, &blocks)));
+    std::thread::spawn(move || {
+        listener
+            .incoming()
+            .flatten()
+            .for_each(|stream| answer(stream, &blocks))
+    });
     url
 }
 
@@ -38,17 +43,29 @@ fn answer(mut stream: TcpStream, blocks: &[Value]) {
         let len = stream.read(&mut buffer).unwrap();
         assert!(len > 0, "the request ends early");
         request.extend_from_slice(&buffer[..len]);
-        let body = request.windows(4).position(|bytes| bytes == b"\r\n\r\n").map(|at| &request[at + 4..]);
+        let body = request
+            .windows(4)
+            .position(|bytes| bytes == b"\r\n\r\n")
+            .map(|at| &request[at + 4..]);
         if let Some(question) = body.and_then(|body| serde_json::from_slice(body).ok()) {
             break question;
         }
     };
     let asked = &question["params"][0];
-    let is_asked_for = |block: &&Value| asked == "latest" || [&block["number"], &block["hash"]].contains(&asked);
-    let result = blocks.iter().find(is_asked_for).cloned().unwrap_or_default();
+    let is_asked_for =
+        |block: &&Value| asked == "latest" || [&block["number"], &block["hash"]].contains(&asked);
+    let result = blocks
+        .iter()
+        .find(is_asked_for)
+        .cloned()
+        .unwrap_or_default();
     let body = json!({"jsonrpc": "2.0", "id": question["id"], "result": result}).to_string();
     let length = body.len();
-    write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}").unwrap();
+    write!(
+        stream,
+        "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
+    )
+    .unwrap();
 }
 
 /// A cluster that has run, and whose head is the child of block 101; and a backup of it.
@@ -68,14 +85,33 @@ fn left() -> Left {
         append(&log, 3, 4, LogType::Noop, None);
         append(&log, 4, 1005, LogType::Noop, None);
         append(&log, 5, 1005, LogType::Command, Some(&block_102));
-        put(&state.join(id).join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &1005_u64.to_be_bytes());
+        put(
+            &state.join(id).join(STABLE_FILE),
+            CONF_BUCKET,
+            CURRENT_TERM.as_bytes(),
+            &1005_u64.to_be_bytes(),
+        );
     }
     let backups = dir.path().join("backups");
-    let (code, _, stderr) =
-        run(&["backup", "--state-dir", state.to_str().unwrap(), "--backup-dir", backups.to_str().unwrap()]);
+    let (code, _, stderr) = run(&[
+        "backup",
+        "--state-dir",
+        state.to_str().unwrap(),
+        "--backup-dir",
+        backups.to_str().unwrap(),
+    ]);
     assert_eq!(code, 0, "{stderr}");
-    let backup = fs::read_dir(&backups).unwrap().next().unwrap().unwrap().path();
-    Left { _dir: dir, state, backup }
+    let backup = fs::read_dir(&backups)
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    Left {
+        _dir: dir,
+        state,
+        backup,
+    }
 }
 
 /// The head's parent, another block of the same number, and the parent's own parent.
@@ -86,9 +122,21 @@ fn a_client_at_the_number_before_the_head_must_have_its_parent() {
     let left = left();
     for (block, fits) in CLIENTS {
         let url = client_at(block);
-        let args = ["recover", "plan", left.state.to_str().unwrap(), "--head", "highest", "--execution-rpc", &url];
+        let args = [
+            "recover",
+            "plan",
+            left.state.to_str().unwrap(),
+            "--head",
+            "highest",
+            "--execution-rpc",
+            &url,
+        ];
         let (code, stdout, stderr) = run(&args);
-        assert_eq!((code == 0, stdout.contains("RECOVER-007")), (fits, !fits), "{stdout}{stderr}");
+        assert_eq!(
+            (code == 0, stdout.contains("RECOVER-007")),
+            (fits, !fits),
+            "{stdout}{stderr}"
+        );
     }
 }
 
@@ -99,8 +147,18 @@ fn restore_compares_the_client_with_the_restored_head_before_anything_changes() 
     let (backup, state) = (left.backup.to_str().unwrap(), left.state.to_str().unwrap());
     for (block, fits) in CLIENTS {
         let url = client_at(block);
-        let args = ["restore", "--backup-dir", backup, "--state-dir", state, "--force", "--execution-rpc", &url];
-        let (code, stdout, stderr) = run(&[&args[..], if fits { &["--dry-run"] } else { &[] }].concat());
+        let args = [
+            "restore",
+            "--backup-dir",
+            backup,
+            "--state-dir",
+            state,
+            "--force",
+            "--execution-rpc",
+            &url,
+        ];
+        let (code, stdout, stderr) =
+            run(&[&args[..], if fits { &["--dry-run"] } else { &[] }].concat());
         assert_eq!(code, i32::from(!fits), "{stdout}{stderr}");
         let says = stderr.contains(&format!("verify {state} --execution-rpc"));
         assert_eq!(says, !fits, "{stderr}");
@@ -115,20 +173,59 @@ fn verify_tells_whose_client_a_new_leader_would_not_sequence_on() {
     for (block, fits) in CLIENTS {
         let (of_a, sound) = (format!("a={}", client_at(block)), client_at(BLOCK_101));
         // Beside a client that fits, another one matters only when its server leads.
-        for (others, code, how) in [(vec![], 1, "client_elsewhere"), (vec!["--execution-rpc", &sound], 0, "on_block")] {
-            let arguments = ["verify", "--state-dir", state, "--format", "json", "--execution-rpc", &of_a];
+        for (others, code, how) in [
+            (vec![], 1, "client_elsewhere"),
+            (vec!["--execution-rpc", &sound], 0, "on_block"),
+        ] {
+            let arguments = [
+                "verify",
+                "--state-dir",
+                state,
+                "--format",
+                "json",
+                "--execution-rpc",
+                &of_a,
+            ];
             let (status, stdout, stderr) = run(&[&arguments[..], &others].concat());
-            let report: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
-            let found = report["findings"].as_array().unwrap().iter().filter(|finding| finding["id"] == "PAY-010");
-            let servers: Vec<_> = found.map(|finding| finding["place"]["node"].as_str()).collect();
-            assert_eq!((status, servers), if fits { (0, vec![]) } else { (code, vec![Some("a")]) }, "{report:#}");
-            assert_eq!(report["outlook"]["sequence"]["how"], if fits { "on_block" } else { how });
+            let report: Value =
+                serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
+            let found = report["findings"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .filter(|finding| finding["id"] == "PAY-010");
+            let servers: Vec<_> = found
+                .map(|finding| finding["place"]["node"].as_str())
+                .collect();
+            assert_eq!(
+                (status, servers),
+                if fits {
+                    (0, vec![])
+                } else {
+                    (code, vec![Some("a")])
+                },
+                "{report:#}"
+            );
+            assert_eq!(
+                report["outlook"]["sequence"]["how"],
+                if fits { "on_block" } else { how }
+            );
             if fits {
-                assert_eq!(report["what_to_do"]["steps"], json!([]), "the client was already queried");
+                assert_eq!(
+                    report["what_to_do"]["steps"],
+                    json!([]),
+                    "the client was already queried"
+                );
             }
         }
     }
-    let (code, ..) = run(&["verify", "--state-dir", state, "--execution-rpc", "http://127.0.0.1:1"]);
+    let (code, ..) = run(&[
+        "verify",
+        "--state-dir",
+        state,
+        "--execution-rpc",
+        "http://127.0.0.1:1",
+    ]);
     assert_eq!(code, 2, "a client that doesn't answer says nothing");
 }
 
@@ -142,19 +239,57 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
     let third = second.child().unwrap();
     for id in ["a", "b", "c"] {
         for (index, block) in (3..).zip([&first, &second, &third]) {
-            append(&state.join(id).join(LOG_FILE), index, 5, LogType::Command, Some(&block.encode()));
+            append(
+                &state.join(id).join(LOG_FILE),
+                index,
+                5,
+                LogType::Command,
+                Some(&block.encode()),
+            );
         }
-        put(&state.join(id).join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &5_u64.to_be_bytes());
+        put(
+            &state.join(id).join(STABLE_FILE),
+            CONF_BUCKET,
+            CURRENT_TERM.as_bytes(),
+            &5_u64.to_be_bytes(),
+        );
     }
     let state = state.to_str().unwrap();
-    for (block, guard) in [(BLOCK_101, "log 4 --payload"), (OTHER_101, first.head().hash.to_string().as_str())] {
+    for (block, guard) in [
+        (BLOCK_101, "log 4 --payload"),
+        (OTHER_101, first.head().hash.to_string().as_str()),
+    ] {
         let url = client_at(block);
-        let (_, stdout, _) = run(&["verify", "--state-dir", state, "--format", "json", "--execution-rpc", &url]);
+        let (_, stdout, _) = run(&[
+            "verify",
+            "--state-dir",
+            state,
+            "--format",
+            "json",
+            "--execution-rpc",
+            &url,
+        ]);
         let report: Value = serde_json::from_str(&stdout).unwrap();
-        let mismatch =
-            report["findings"].as_array().unwrap().iter().find(|finding| finding["id"] == "PAY-010").unwrap();
-        assert_eq!(mismatch["hint"].as_str().unwrap().contains("recover plan"), block == OTHER_101, "{stdout}");
-        let (code, stdout, stderr) = run(&["recover", "plan", state, "--format", "json", "--execution-rpc", &url]);
+        let mismatch = report["findings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|finding| finding["id"] == "PAY-010")
+            .unwrap();
+        assert_eq!(
+            mismatch["hint"].as_str().unwrap().contains("recover plan"),
+            block == OTHER_101,
+            "{stdout}"
+        );
+        let (code, stdout, stderr) = run(&[
+            "recover",
+            "plan",
+            state,
+            "--format",
+            "json",
+            "--execution-rpc",
+            &url,
+        ]);
         assert!(code == 1 && stdout.contains(guard), "{stdout}{stderr}");
         assert_eq!(
             stderr.contains("--allow"),
@@ -170,13 +305,31 @@ fn a_client_ahead_of_one_server_alone_is_a_note() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     let client = client_at(BLOCK_101);
-    for (state, severity, how) in [(state.join("a"), "note", "on_block"), (state, "error", "client_elsewhere")] {
+    for (state, severity, how) in [
+        (state.join("a"), "note", "on_block"),
+        (state, "error", "client_elsewhere"),
+    ] {
         let state = state.to_str().unwrap();
-        let (_, stdout, stderr) =
-            run(&["verify", "--state-dir", state, "--format", "json", "--execution-rpc", &client]);
+        let (_, stdout, stderr) = run(&[
+            "verify",
+            "--state-dir",
+            state,
+            "--format",
+            "json",
+            "--execution-rpc",
+            &client,
+        ]);
         let report: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
-        let found = report["findings"].as_array().unwrap().iter().find(|finding| finding["id"] == "PAY-010").unwrap();
-        assert_eq!((&found["severity"], &report["outlook"]["sequence"]["how"]), (&severity.into(), &how.into()));
+        let found = report["findings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|finding| finding["id"] == "PAY-010")
+            .unwrap();
+        assert_eq!(
+            (&found["severity"], &report["outlook"]["sequence"]["how"]),
+            (&severity.into(), &how.into())
+        );
     }
 }
 
@@ -185,10 +338,21 @@ fn a_client_ahead_of_one_server_alone_is_a_note() {
 fn a_backup_is_planned_from_where_the_client_is() {
     let left = left();
     let other: Value = serde_json::from_str(OTHER_101).unwrap();
-    for (block, number, hash) in [(BLOCK_101, 102, None), (OTHER_101, 101, Some(&other["hash"]))] {
+    for (block, number, hash) in [
+        (BLOCK_101, 102, None),
+        (OTHER_101, 101, Some(&other["hash"])),
+    ] {
         let url = client_at(block);
         let allow = "RECOVER-001,RECOVER-002,RECOVER-003";
-        let args = ["recover", "plan", left.backup.to_str().unwrap(), "--execution-rpc", &url, "--allow", allow];
+        let args = [
+            "recover",
+            "plan",
+            left.backup.to_str().unwrap(),
+            "--execution-rpc",
+            &url,
+            "--allow",
+            allow,
+        ];
         let (code, stdout, stderr) = run(&[&args[..], &["--format", "json"]].concat());
         assert_eq!(code, 0, "{stdout}{stderr}");
         let answer: Value = serde_json::from_str(&stdout).unwrap();

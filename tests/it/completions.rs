@@ -9,16 +9,43 @@ use crate::common::temp_dir;
 
 /// What is typed, and what must be among the words that the shell offers.
 const TYPED: [(&str, &[&str]); 10] = [
-    ("op-conductor-init ", &["generate", "verify", "log", "backups", "gate"]),
-    ("op-conductor-init verify --", &["--state-dir", "--expect", "--fail-on", "--format"]),
-    ("op-conductor-init explain GUARD-0", &["GUARD-001", "GUARD-012"]),
-    ("op-conductor-init verify --for v0.9.", &["v0.9.3", "v0.9.4"]),
-    ("op-conductor-init restore backups state --node ", &["a", "b"]),
-    ("op-conductor-init recover apply plan.json --state-dir state --only ", &["a", "b"]),
+    (
+        "op-conductor-init ",
+        &["generate", "verify", "log", "backups", "gate"],
+    ),
+    (
+        "op-conductor-init verify --",
+        &["--state-dir", "--expect", "--fail-on", "--format"],
+    ),
+    (
+        "op-conductor-init explain GUARD-0",
+        &["GUARD-001", "GUARD-012"],
+    ),
+    (
+        "op-conductor-init verify --for v0.9.",
+        &["v0.9.3", "v0.9.4"],
+    ),
+    (
+        "op-conductor-init restore backups state --node ",
+        &["a", "b"],
+    ),
+    (
+        "op-conductor-init recover apply plan.json --state-dir state --only ",
+        &["a", "b"],
+    ),
     ("op-conductor-init backups ", &["list", "verify", "prune"]),
-    ("op-conductor-init backups prune --", &["--keep", "--dry-run"]),
-    ("op-conductor-init log export --", &["--state-dir", "--payloads"]),
-    ("op-conductor-init pages raft-log.db show --", &["--hex", "--redact", "--format"]),
+    (
+        "op-conductor-init backups prune --",
+        &["--keep", "--dry-run"],
+    ),
+    (
+        "op-conductor-init log export --",
+        &["--state-dir", "--payloads"],
+    ),
+    (
+        "op-conductor-init pages raft-log.db show --",
+        &["--hex", "--redact", "--format"],
+    ),
 ];
 
 /// Sees what `shell` offers for each line. `script` gets the file with the completions and then the lines, and prints a NUL
@@ -29,14 +56,41 @@ fn check(shell: &str, script: &mut Command) {
     assert!(output.status.success());
     let file = dir.path().join("_op-conductor-init");
     fs::write(&file, &output.stdout).unwrap();
-    let flags = ["--nodes", "a:1,b:1", "--server-ids", "a,b", "--initial-leader", "a", "--output-dir", "state"];
-    assert!(run(dir.path(), &[&["generate"], &flags[..]].concat()).status.success());
-    assert!(run(dir.path(), &["backup", "state", "backups"]).status.success());
+    let flags = [
+        "--nodes",
+        "a:1,b:1",
+        "--server-ids",
+        "a,b",
+        "--initial-leader",
+        "a",
+        "--output-dir",
+        "state",
+    ];
+    assert!(
+        run(dir.path(), &[&["generate"], &flags[..]].concat())
+            .status
+            .success()
+    );
+    assert!(
+        run(dir.path(), &["backup", "state", "backups"])
+            .status
+            .success()
+    );
     // An id that a shell would take for a command.
     fs::create_dir_all(dir.path().join("state/$(touch expanded)/snapshots/1")).unwrap();
-    let program = Path::new(env!("CARGO_BIN_EXE_op-conductor-init")).parent().unwrap();
-    script.current_dir(&dir).env("PATH", format!("{}:{}", program.display(), std::env::var("PATH").unwrap()));
-    let text = output_of(script.env("HOME", dir.path()).arg(&file).args(TYPED.map(|(typed, _)| typed)));
+    let program = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .parent()
+        .unwrap();
+    script.current_dir(&dir).env(
+        "PATH",
+        format!("{}:{}", program.display(), std::env::var("PATH").unwrap()),
+    );
+    let text = output_of(
+        script
+            .env("HOME", dir.path())
+            .arg(&file)
+            .args(TYPED.map(|(typed, _)| typed)),
+    );
     assert!(!dir.path().join("expanded").exists(), "{shell}");
     let offered: Vec<&str> = text.split_terminator('\0').collect();
     assert_eq!(offered.len(), TYPED.len(), "{shell}: {text:?}");
@@ -45,17 +99,24 @@ fn check(shell: &str, script: &mut Command) {
         let text = text.replace('\x1b', " \x1b");
         let words: Vec<&str> = text.split_whitespace().collect();
         for word in expected {
-            assert!(words.contains(word), "{shell}, {typed:?}: {word} is missing in {text}");
+            assert!(
+                words.contains(word),
+                "{shell}, {typed:?}: {word} is missing in {text}"
+            );
         }
-        assert!(!text.contains("--log."), "{shell}, {typed:?}: flags without effect are offered: {text}");
+        assert!(
+            !text.contains("--log."),
+            "{shell}, {typed:?}: flags without effect are offered: {text}"
+        );
     }
 }
 
 fn output_of(command: &mut Command) -> String {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stdin(Stdio::null()).output();
-    let output = output
-        .unwrap_or_else(|error| panic!("{name} must be installed (`tests/run.sh --extended` installs it): {error}"));
+    let output = output.unwrap_or_else(|error| {
+        panic!("{name} must be installed (`tests/run.sh --extended` installs it): {error}")
+    });
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
@@ -74,14 +135,21 @@ fn bash_completes_verbs_and_flags_at_any_depth() {
             printf '\0'
         done
     "#;
-    check("bash", Command::new("bash").args(["--norc", "-c", SCRIPT, "bash"]));
+    check(
+        "bash",
+        Command::new("bash").args(["--norc", "-c", SCRIPT, "bash"]),
+    );
 }
 
 #[test]
 #[ignore = "extended: needs fish"]
 fn fish_completes_verbs_and_flags_at_any_depth() {
-    const SCRIPT: &str = r"source $argv[1]; for line in $argv[2..]; complete -C $line; printf '\0'; end";
-    check("fish", Command::new("fish").args(["--no-config", "-c", SCRIPT]));
+    const SCRIPT: &str =
+        r"source $argv[1]; for line in $argv[2..]; complete -C $line; printf '\0'; end";
+    check(
+        "fish",
+        Command::new("fish").args(["--no-config", "-c", SCRIPT]),
+    );
 }
 
 #[test]
@@ -102,5 +170,10 @@ fn zsh_completes_verbs_and_flags_at_any_depth() {
             print -rn -- $out$'\0'
         done
     "#;
-    check("zsh", Command::new("zsh").env("TERM", "dumb").args(["-f", "-c", SCRIPT, "zsh"]));
+    check(
+        "zsh",
+        Command::new("zsh")
+            .env("TERM", "dumb")
+            .args(["-f", "-c", SCRIPT, "zsh"]),
+    );
 }

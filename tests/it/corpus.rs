@@ -14,12 +14,18 @@ const SOON: Duration = Duration::from_secs(if cfg!(debug_assertions) { 5 } else 
 const LONGEST: u64 = 64 << 10;
 
 fn replay(target: &str, run: fn(&[u8])) {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz/corpus").join(target);
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("fuzz/corpus")
+        .join(target);
     let mut count = 0;
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         let bytes = fs::read(&path).unwrap();
-        assert!(bytes.len() as u64 <= LONGEST, "{}: small files find as much", path.display());
+        assert!(
+            bytes.len() as u64 <= LONGEST,
+            "{}: small files find as much",
+            path.display()
+        );
         let start = processor_time();
         run(&bytes);
         let took = processor_time() - start;
@@ -40,10 +46,23 @@ macro_rules! replay {
     )+ };
 }
 
-replay!(bolt_read, bolt_check, bolt_write, bolt_live, log_entry, configuration, snapshot_meta, members, manifest);
+replay!(
+    bolt_read,
+    bolt_check,
+    bolt_write,
+    bolt_live,
+    log_entry,
+    configuration,
+    snapshot_meta,
+    members,
+    manifest
+);
 replay!(backups, restore, verify_directory, salvage);
 replay!(
-    #[cfg_attr(debug_assertions, ignore = "databases of 9 MiB take seconds each without optimization")]
+    #[cfg_attr(
+        debug_assertions,
+        ignore = "databases of 9 MiB take seconds each without optimization"
+    )]
     long_log
 );
 replay!(payload, plan_file, recover);

@@ -39,7 +39,10 @@ impl Servers {
         let dir = temp_dir();
         let state = cluster(dir.path());
         write_log(&state.join("a/raft-log.db"), entries);
-        write_log(&state.join("b/raft-log.db"), (1..=100).map(|index| (index, noop_entry(index))));
+        write_log(
+            &state.join("b/raft-log.db"),
+            (1..=100).map(|index| (index, noop_entry(index))),
+        );
         Servers { dir }
     }
 
@@ -54,7 +57,8 @@ impl Servers {
     /// Runs a command, asserts its exit status, and returns its standard output.
     #[track_caller]
     fn expect(&self, status: i32, command: &str) -> String {
-        let (code, stdout, stderr) = run_in(self.dir.path(), &command.split(' ').collect::<Vec<_>>());
+        let (code, stdout, stderr) =
+            run_in(self.dir.path(), &command.split(' ').collect::<Vec<_>>());
         assert_eq!(code, status, "{command}: {stderr}");
         stdout
     }
@@ -64,7 +68,10 @@ impl Servers {
         let before = tree(&self.dir.path().join("state"));
         for command in REWRITERS {
             self.expect(1, command);
-            assert!(tree(&self.dir.path().join("state")) == before, "{command} changed the state");
+            assert!(
+                tree(&self.dir.path().join("state")) == before,
+                "{command} changed the state"
+            );
         }
         assert!(!self.dir.path().join("copy/a").exists());
     }
@@ -96,7 +103,10 @@ fn verify_and_backup_notice_a_hidden_last_entry() {
     let servers = Servers::new(1..=100);
     lower_element_count(&servers.path("raft-log.db"), LogPage::LastLeaf);
     let (_, report) = verify(servers.dir.path(), "state/a", &[]);
-    assert!(ids(&report, "error").contains(&"BOLT-029 a".to_owned()), "{report:#}");
+    assert!(
+        ids(&report, "error").contains(&"BOLT-029 a".to_owned()),
+        "{report:#}"
+    );
     servers.expect(1, "backup state/a backups");
 }
 
@@ -104,7 +114,13 @@ fn verify_and_backup_notice_a_hidden_last_entry() {
 fn range_that_was_read_completely_succeeds_in_a_corrupt_log() {
     let servers = Servers::new(1..=100);
     lower_element_count(&servers.path("raft-log.db"), LogPage::Branch);
-    assert_eq!(servers.expect(0, "log export state/a 5..20").lines().count(), 16);
+    assert_eq!(
+        servers
+            .expect(0, "log export state/a 5..20")
+            .lines()
+            .count(),
+        16
+    );
     servers.expect(0, "log state/a 5..20");
     servers.expect(0, "log search state/a --index 7");
     servers.expect(0, "log search state/a --type noop --most 3");
@@ -126,7 +142,12 @@ fn range_that_ends_or_starts_in_a_gap_is_incomplete() {
 fn gap_that_a_snapshot_covers_is_normal() {
     let servers = Servers::with_gap();
     snapshot(&servers.path(""), 30, 2);
-    for command in ["log state/a", "log export state/a", "log stats state/a", "log diff state/a state/b"] {
+    for command in [
+        "log state/a",
+        "log export state/a",
+        "log stats state/a",
+        "log diff state/a state/b",
+    ] {
         servers.expect(0, command);
     }
     servers.expect(1, "log search state/a --type barrier");
@@ -158,8 +179,16 @@ fn cut_may_remove_a_gap_but_not_keep_a_part_of_it() {
 
 #[test]
 fn undecodable_entry_blocks_no_rewrite_and_no_range_before_it() {
-    let servers =
-        Servers::with_entries((1..=100).map(|index| (index, if index == 50 { vec![0xc1] } else { noop_entry(index) })));
+    let servers = Servers::with_entries((1..=100).map(|index| {
+        (
+            index,
+            if index == 50 {
+                vec![0xc1]
+            } else {
+                noop_entry(index)
+            },
+        )
+    }));
     for command in REWRITERS {
         servers.expect(0, command);
     }
@@ -169,16 +198,28 @@ fn undecodable_entry_blocks_no_rewrite_and_no_range_before_it() {
 
 #[test]
 fn entry_that_claims_a_later_index_does_not_end_the_output() {
-    let servers =
-        Servers::with_entries((1..=100).map(|index| (index, noop_entry(if index == 50 { 5000 } else { index }))));
-    assert_eq!(servers.expect(0, "log state/a 1..100 --format json").lines().count(), 100);
+    let servers = Servers::with_entries(
+        (1..=100).map(|index| (index, noop_entry(if index == 50 { 5000 } else { index }))),
+    );
+    assert_eq!(
+        servers
+            .expect(0, "log state/a 1..100 --format json")
+            .lines()
+            .count(),
+        100
+    );
     servers.expect(2, "log export state/a 1..100");
 }
 
 #[test]
 fn export_fails_on_an_entry_whose_key_is_not_an_index() {
     let servers = Servers::new(1..=100);
-    put(&servers.path("raft-log.db"), LOGS_BUCKET, b"short", &noop_entry(101));
+    put(
+        &servers.path("raft-log.db"),
+        LOGS_BUCKET,
+        b"short",
+        &noop_entry(101),
+    );
     servers.expect(2, "log export state/a");
 }
 
@@ -191,7 +232,10 @@ fn cut_refuses_a_copy_that_differs_from_the_original() {
     value[16 + 8] = 2;
     put(&log, b"conf", b"nested", &[value, vec![0; 2000]].concat());
     let mut bytes = fs::read(&log).unwrap();
-    let key = bytes.windows(6).position(|window| window == b"nested").unwrap();
+    let key = bytes
+        .windows(6)
+        .position(|window| window == b"nested")
+        .unwrap();
     bytes[key - 16] = 1;
     fs::write(&log, &bytes).unwrap();
 

@@ -12,15 +12,25 @@ fn only_leaf_with_a_count_of_zero_is_corrupt() {
     const ENTRY_COUNT: u64 = 4;
     let dir = temp_dir();
     let log = cluster(dir.path()).join("a/raft-log.db");
-    write_log(&log, (1..=ENTRY_COUNT).map(|index| (index, noop_entry(index))));
+    write_log(
+        &log,
+        (1..=ENTRY_COUNT).map(|index| (index, noop_entry(index))),
+    );
     for _ in 0..ENTRY_COUNT {
         lower_element_count(&log, LogPage::FirstLeaf);
     }
     let corrupt_bytes = fs::read(&log).unwrap();
 
     let (_, report) = verify(dir.path(), "state/a", &[]);
-    assert!(ids(&report, "error").contains(&"BOLT-029 a".to_owned()), "{report:#}");
-    for command in ["log export state/a", "backup state/a backups", "compact state/a --in-place --discard-replaced"] {
+    assert!(
+        ids(&report, "error").contains(&"BOLT-029 a".to_owned()),
+        "{report:#}"
+    );
+    for command in [
+        "log export state/a",
+        "backup state/a backups",
+        "compact state/a --in-place --discard-replaced",
+    ] {
         let (status, _, stderr) = run_in(dir.path(), &command.split(' ').collect::<Vec<_>>());
         assert_ne!(status, 0, "{command}: {stderr}");
     }

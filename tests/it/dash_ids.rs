@@ -13,14 +13,32 @@ const IDS: [&str; 3] = ["-q", "--force", "-h"];
 fn generate(dir: &Path) {
     let ids = format!("--server-ids={}", IDS.join(","));
     let nodes = "--nodes=a.example:50050,b.example:50050,c.example:50050";
-    let args = ["generate", &ids, nodes, "--initial-leader=-q", "--output-dir=state", "--unsafe-head", V3_FILE];
+    let args = [
+        "generate",
+        &ids,
+        nodes,
+        "--initial-leader=-q",
+        "--output-dir=state",
+        "--unsafe-head",
+        V3_FILE,
+    ];
     assert_eq!(run_in(dir, &args).0, 0);
 }
 
 /// Plans a recovery of the cluster in `dir`, and returns the printed plan.
 fn plan(dir: &Path) -> String {
-    let (status, stdout, stderr) =
-        run_in(dir, &["recover", "plan", "state", "--output", "plan.json", "--allow", "RECOVER-001"]);
+    let (status, stdout, stderr) = run_in(
+        dir,
+        &[
+            "recover",
+            "plan",
+            "state",
+            "--output",
+            "plan.json",
+            "--allow",
+            "RECOVER-001",
+        ],
+    );
     assert_eq!(status, 0, "{stdout}{stderr}");
     stdout
 }
@@ -29,7 +47,11 @@ fn plan(dir: &Path) -> String {
 fn paste(dir: &Path, command: &str) {
     let script = format!("op-conductor-init() {{ \"$0\" \"$@\"; }}\n{command}");
     let program = env!("CARGO_BIN_EXE_op-conductor-init");
-    let output = Command::new("bash").args(["-c", &script, program]).current_dir(dir).output().unwrap();
+    let output = Command::new("bash")
+        .args(["-c", &script, program])
+        .current_dir(dir)
+        .output()
+        .unwrap();
     assert!(output.status.success(), "{command}: {}", shown(&output));
 }
 
@@ -39,11 +61,20 @@ fn the_commands_of_a_recovery_plan_apply_it_to_every_server() {
     generate(dir.path());
     fs::create_dir(dir.path().join("DIR")).unwrap();
 
-    for command in plan(dir.path()).lines().filter(|line| line.contains("op-conductor-init recover apply")) {
+    for command in plan(dir.path())
+        .lines()
+        .filter(|line| line.contains("op-conductor-init recover apply"))
+    {
         paste(dir.path(), command);
     }
 
-    assert!(IDS.iter().all(|id| dir.path().join("DIR").join(id).join("raft-log.db").is_file()));
+    assert!(IDS.iter().all(|id| {
+        dir.path()
+            .join("DIR")
+            .join(id)
+            .join("raft-log.db")
+            .is_file()
+    }));
 }
 
 #[test]
@@ -51,7 +82,10 @@ fn verify_prints_a_working_command_for_a_server_that_lacks_the_plan() {
     let dir = temp_dir();
     generate(dir.path());
     plan(dir.path());
-    paste(dir.path(), "op-conductor-init recover apply plan.json --state-dir state --only=--force");
+    paste(
+        dir.path(),
+        "op-conductor-init recover apply plan.json --state-dir state --only=--force",
+    );
     let verify = ["verify", "state", "--expect", "plan.json"];
 
     let (_, stdout, _) = run_in(dir.path(), &[&verify[..], &["--format", "json"]].concat());

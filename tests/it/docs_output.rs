@@ -29,7 +29,11 @@ const BLOCK_101: &str = include_str!("../vectors/payload/v4.block.json");
 const PAGE_SIZE: usize = 4096;
 
 /// The placeholder for each format of timestamp that the program prints.
-const SAMPLE_TIMES: [&str; 3] = ["20260131-235959", "2026-01-31 23:59:59", "2026-01-31T23:59:59Z"];
+const SAMPLE_TIMES: [&str; 3] = [
+    "20260131-235959",
+    "2026-01-31 23:59:59",
+    "2026-01-31T23:59:59Z",
+];
 
 /// The commands of an `sh` block, and the output that the document shows for them.
 struct Example {
@@ -40,16 +44,25 @@ struct Example {
 
 /// Returns the examples of a Markdown document, in order.
 fn parse_examples(lines: &[&str]) -> Vec<Example> {
-    let fences: Vec<usize> = (0..lines.len()).filter(|index| lines[*index].trim_start().starts_with("```")).collect();
+    let fences: Vec<usize> = (0..lines.len())
+        .filter(|index| lines[*index].trim_start().starts_with("```"))
+        .collect();
     let mut examples: Vec<Example> = Vec::new();
     for fence_pair in fences.chunks_exact(2) {
         let content = fence_pair[0] + 1..fence_pair[1];
         match lines[fence_pair[0]].trim() {
-            "```sh" => examples.push(Example { commands: lines[content].join("\n"), output_lines: None }),
+            "```sh" => examples.push(Example {
+                commands: lines[content].join("\n"),
+                output_lines: None,
+            }),
             "```text" => {
                 // A `text` block before the first command is a diagram.
                 if let Some(example) = examples.last_mut() {
-                    assert!(example.output_lines.is_none(), "two outputs follow the command {}", example.commands);
+                    assert!(
+                        example.output_lines.is_none(),
+                        "two outputs follow the command {}",
+                        example.commands
+                    );
                     example.output_lines = Some(content);
                 }
             }
@@ -62,10 +75,13 @@ fn parse_examples(lines: &[&str]) -> Vec<Example> {
 /// Returns whether `text` starts with a timestamp that differs from `sample` only in its digits.
 fn starts_with_time(text: &str, sample: &str) -> bool {
     text.len() >= sample.len()
-        && text.bytes().zip(sample.bytes()).all(|(byte, expected)| match expected {
-            b'0'..=b'9' => byte.is_ascii_digit(),
-            _ => byte == expected,
-        })
+        && text
+            .bytes()
+            .zip(sample.bytes())
+            .all(|(byte, expected)| match expected {
+                b'0'..=b'9' => byte.is_ascii_digit(),
+                _ => byte == expected,
+            })
 }
 
 /// Replaces each timestamp with the sample of the same format.
@@ -73,7 +89,10 @@ fn mask_times(text: &str) -> String {
     let mut masked = String::new();
     let mut rest = text;
     while let Some(character) = rest.chars().next() {
-        if let Some(sample) = SAMPLE_TIMES.iter().find(|sample| starts_with_time(rest, sample)) {
+        if let Some(sample) = SAMPLE_TIMES
+            .iter()
+            .find(|sample| starts_with_time(rest, sample))
+        {
             masked.push_str(sample);
             rest = &rest[sample.len()..];
         } else {
@@ -110,7 +129,12 @@ impl Document {
     fn open(path: &'static str) -> Document {
         let text = fs::read_to_string(path).unwrap();
         let examples = parse_examples(&text.lines().collect::<Vec<_>>());
-        Document { path, text, remaining: examples.into_iter(), corrections: Vec::new() }
+        Document {
+            path,
+            text,
+            remaining: examples.into_iter(),
+            corrections: Vec::new(),
+        }
     }
 
     /// Returns the next example whose commands contain `fragment`. Only examples without output may be skipped.
@@ -119,7 +143,12 @@ impl Document {
             if example.commands.contains(fragment) {
                 return example;
             }
-            assert!(example.output_lines.is_none(), "{}: no test runs {}", self.path, example.commands);
+            assert!(
+                example.output_lines.is_none(),
+                "{}: no test runs {}",
+                self.path,
+                example.commands
+            );
         }
         panic!("{}: no further command contains {fragment:?}", self.path);
     }
@@ -129,7 +158,11 @@ impl Document {
     fn run(&mut self, host: &Host, fragment: &str, expected_status: i32) {
         let example = self.next_example(fragment);
         let (status, output) = host.run_shell(&example.commands);
-        assert_eq!(status, expected_status, "{}: {}\n{output}", self.path, example.commands);
+        assert_eq!(
+            status, expected_status,
+            "{}: {}\n{output}",
+            self.path, example.commands
+        );
 
         if let Some(range) = example.output_lines {
             let documented = self.text.lines().collect::<Vec<_>>()[range.clone()].join("\n");
@@ -144,7 +177,12 @@ impl Document {
     #[track_caller]
     fn finish(self) {
         for example in self.remaining {
-            assert!(example.output_lines.is_none(), "{}: no test runs {}", self.path, example.commands);
+            assert!(
+                example.output_lines.is_none(),
+                "{}: no test runs {}",
+                self.path,
+                example.commands
+            );
         }
         let Some((first_range, first_output)) = self.corrections.first() else {
             return;
@@ -173,7 +211,10 @@ struct Host {
 impl Host {
     /// Creates an empty host whose execution client is at block 101.
     fn new() -> Host {
-        Host { dir: temp_dir(), client_url: client_with(vec![serde_json::from_str(BLOCK_101).unwrap()]) }
+        Host {
+            dir: temp_dir(),
+            client_url: client_with(vec![serde_json::from_str(BLOCK_101).unwrap()]),
+        }
     }
 
     /// Creates a host whose `raft-state` holds three stopped servers that have elected a leader at block 100.
@@ -183,13 +224,25 @@ impl Host {
         let host = Host::new();
         let nodes = "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050";
         let ids = SERVERS.join(",");
-        let cluster = ["--nodes", nodes, "--server-ids", &ids, "--initial-leader", SERVERS[0]];
+        let cluster = [
+            "--nodes",
+            nodes,
+            "--server-ids",
+            &ids,
+            "--initial-leader",
+            SERVERS[0],
+        ];
         host.prepare(&[&["generate", "--unsafe-head", V3_FILE], &cluster[..]].concat());
         for id in SERVERS {
             let server = host.path("raft-state").join(id);
             append(&server.join(LOG_FILE), 3, 4, LogType::Noop, None);
             append(&server.join(LOG_FILE), 4, LEADER_TERM, LogType::Noop, None);
-            put(&server.join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &LEADER_TERM.to_be_bytes());
+            put(
+                &server.join(STABLE_FILE),
+                CONF_BUCKET,
+                CURRENT_TERM.as_bytes(),
+                &LEADER_TERM.to_be_bytes(),
+            );
         }
         host
     }
@@ -209,22 +262,41 @@ impl Host {
     fn run_shell(&self, commands: &str) -> (i32, String) {
         let script = commands.replace("cargo run --", "op-conductor-init");
         let script = script.replace(DOCUMENTED_CLIENT_URL, &self.client_url);
-        let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init")).parent().unwrap();
+        let program_dir = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+            .parent()
+            .unwrap();
         let terminal = tempfile::NamedTempFile::new().unwrap();
         let stdout = terminal.reopen().unwrap();
         let stderr = stdout.try_clone().unwrap();
 
         let mut shell = Command::new("sh");
         shell.args(["-ec", &script]).current_dir(self.dir.path());
-        shell.env_clear().env("PATH", format!("{}:{}", program_dir.display(), std::env::var("PATH").unwrap()));
-        let status = shell.stdin(Stdio::null()).stdout(stdout).stderr(stderr).status().unwrap();
+        shell.env_clear().env(
+            "PATH",
+            format!(
+                "{}:{}",
+                program_dir.display(),
+                std::env::var("PATH").unwrap()
+            ),
+        );
+        let status = shell
+            .stdin(Stdio::null())
+            .stdout(stdout)
+            .stderr(stderr)
+            .status()
+            .unwrap();
 
-        let output = fs::read_to_string(terminal.path()).unwrap().replace(&self.client_url, DOCUMENTED_CLIENT_URL);
+        let output = fs::read_to_string(terminal.path())
+            .unwrap()
+            .replace(&self.client_url, DOCUMENTED_CLIENT_URL);
         (status.code().unwrap(), mask_times(output.trim_end()))
     }
 
     fn open_log(&self, id: &str) -> File {
-        OpenOptions::new().write(true).open(self.path("raft-state").join(id).join(LOG_FILE)).unwrap()
+        OpenOptions::new()
+            .write(true)
+            .open(self.path("raft-state").join(id).join(LOG_FILE))
+            .unwrap()
     }
 
     /// Overwrites the header of the freelist page that the current transaction of a server's log refers to.
@@ -234,9 +306,13 @@ impl Host {
 
         let bytes = fs::read(self.path("raft-state").join(id).join(LOG_FILE)).unwrap();
         let meta_pages = bytes.chunks(PAGE_SIZE).take(2);
-        let meta = meta_pages.max_by_key(|page| read_u64(page, TRANSACTION_ID_OFFSET)).unwrap();
+        let meta = meta_pages
+            .max_by_key(|page| read_u64(page, TRANSACTION_ID_OFFSET))
+            .unwrap();
         let freelist_offset = read_u64(meta, FREELIST_OFFSET) * u64::try_from(PAGE_SIZE).unwrap();
-        self.open_log(id).write_all_at(&[0; 16], freelist_offset).unwrap();
+        self.open_log(id)
+            .write_all_at(&[0; 16], freelist_offset)
+            .unwrap();
     }
 }
 
@@ -248,7 +324,11 @@ fn read_u64(page: &[u8], offset: usize) -> u64 {
 fn readme_shows_the_output_of_the_quick_start() {
     let host = Host::new();
     fs::create_dir(host.path("examples")).unwrap();
-    fs::copy("examples/sample-block.json", host.path("examples/sample-block.json")).unwrap();
+    fs::copy(
+        "examples/sample-block.json",
+        host.path("examples/sample-block.json"),
+    )
+    .unwrap();
 
     let mut readme = Document::open("README.md");
     readme.run(&host, "cargo run -- generate", 0);
@@ -289,7 +369,11 @@ fn disaster_recovery_runbook_shows_the_output_of_its_commands() {
     for id in &SERVERS[1..] {
         fs::remove_dir_all(host.path("raft-state").join(id)).unwrap();
     }
-    assert_eq!(host.run_shell("mkdir survivors; cp -Rp raft-state/sequencer-1 survivors").0, 0);
+    assert_eq!(
+        host.run_shell("mkdir survivors; cp -Rp raft-state/sequencer-1 survivors")
+            .0,
+        0
+    );
     runbook.run(&host, "recover plan survivors", 1);
     runbook.run(&host, "--allow", 0);
     runbook.run(&host, "recover apply", 0);
@@ -320,7 +404,15 @@ fn chain_halted_runbook_shows_no_unchecked_output() {
 fn inspection_guide_shows_the_output_of_verify() {
     let host = Host::new();
     let nodes = "seq-1.example:50050,seq-2.example:50050,seq-3.example:50050";
-    host.prepare(&["generate", "--nodes", nodes, "--server-ids", &SERVERS.join(","), "--initial-leader", SERVERS[0]]);
+    host.prepare(&[
+        "generate",
+        "--nodes",
+        nodes,
+        "--server-ids",
+        &SERVERS.join(","),
+        "--initial-leader",
+        SERVERS[0],
+    ]);
 
     let mut guide = Document::open("docs/guides/inspecting-state.md");
     guide.run(&host, "op-conductor-init verify", 0);
@@ -330,7 +422,10 @@ fn inspection_guide_shows_the_output_of_verify() {
 #[test]
 fn ellipsis_omits_only_the_paragraphs_after_the_documented_ones() {
     let output = "OK\n\ntable\n\nsteps";
-    assert_eq!(expected_block("OK\n\ntable\n...", output), "OK\n\ntable\n...");
+    assert_eq!(
+        expected_block("OK\n\ntable\n...", output),
+        "OK\n\ntable\n..."
+    );
     assert_eq!(expected_block("FAILED\n...", output), "OK\n...");
     assert_eq!(expected_block("OK", output), output);
     assert_eq!(expected_block("OK\n...", "OK"), "OK");
@@ -339,5 +434,8 @@ fn ellipsis_omits_only_the_paragraphs_after_the_documented_ones() {
 #[test]
 fn only_timestamps_are_masked() {
     let masked = mask_times("block 20271224 in .replaced-20271224-080910 at 2027-12-24 08:09:10");
-    assert_eq!(masked, "block 20271224 in .replaced-20260131-235959 at 2026-01-31 23:59:59");
+    assert_eq!(
+        masked,
+        "block 20271224 in .replaced-20260131-235959 at 2026-01-31 23:59:59"
+    );
 }

@@ -9,7 +9,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::verify::{Advice, Cause};
 use serde_json::{Value, json};
 
-use crate::cases::{actions, command_of, commands, first_step_is_a_check_of, starts, typed_report, verify};
+use crate::cases::{
+    actions, command_of, commands, first_step_is_a_check_of, starts, typed_report, verify,
+};
 use crate::common::state::{append, cluster, run_in};
 use crate::common::temp_dir;
 use crate::quorum::{ABC, Cluster, block, noop};
@@ -21,15 +23,29 @@ fn advice(dir: &Path, flags: &[&str]) -> (i32, Vec<String>) {
     let report: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
     let word = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let steps = report["what_to_do"]["steps"].as_array().unwrap().iter();
-    let steps =
-        steps.map(|step| format!("{} {}", word(&step["text"]), command_of(step).unwrap_or_default()).trim().to_owned());
-    (code, [word(&report["what_to_do"]["situation"])].into_iter().chain(steps).collect())
+    let steps = steps.map(|step| {
+        format!(
+            "{} {}",
+            word(&step["text"]),
+            command_of(step).unwrap_or_default()
+        )
+        .trim()
+        .to_owned()
+    });
+    (
+        code,
+        [word(&report["what_to_do"]["situation"])]
+            .into_iter()
+            .chain(steps)
+            .collect(),
+    )
 }
 
 fn ran(term: u64, more: &[(u64, (LogType, Vec<u8>))]) -> Cluster {
     let it = Cluster::new();
     let entries = [&[(2, noop()), (2, block(100))], more].concat();
-    ABC.iter().for_each(|id| _ = it.server(id, term, ABC, &entries));
+    ABC.iter()
+        .for_each(|id| _ = it.server(id, term, ABC, &entries));
     it
 }
 
@@ -48,12 +64,20 @@ fn copy(from: &Path, to: &Path) {
 fn copies_are_suspected_before_servers() {
     type Change = fn(&Path);
     let cases: [(bool, Change); 5] = [
-        (true, |dir| ABC.iter().for_each(|id| fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap())),
         (true, |dir| {
-            for path in ABC.iter().flat_map(|id| [LOG_FILE, STABLE_FILE].map(|name| dir.join(id).join(name))) {
+            ABC.iter()
+                .for_each(|id| fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap())
+        }),
+        (true, |dir| {
+            for path in ABC
+                .iter()
+                .flat_map(|id| [LOG_FILE, STABLE_FILE].map(|name| dir.join(id).join(name)))
+            {
                 let bytes = fs::read(&path).unwrap();
-                let mut packed =
-                    flate2::write::GzEncoder::new(File::create(path).unwrap(), flate2::Compression::fast());
+                let mut packed = flate2::write::GzEncoder::new(
+                    File::create(path).unwrap(),
+                    flate2::Compression::fast(),
+                );
                 packed.write_all(&bytes).unwrap();
                 packed.finish().unwrap();
             }
@@ -61,7 +85,12 @@ fn copies_are_suspected_before_servers() {
         (true, |dir| {
             let path = dir.join("a").join(LOG_FILE);
             let len = path.metadata().unwrap().len();
-            File::options().write(true).open(path).unwrap().set_len(len / 2).unwrap();
+            File::options()
+                .write(true)
+                .open(path)
+                .unwrap()
+                .set_len(len / 2)
+                .unwrap();
         }),
         (false, |dir| {
             let later = ran(3, &[(3, noop())]);
@@ -72,10 +101,18 @@ fn copies_are_suspected_before_servers() {
         (false, |dir| {
             let later = ran(3, &[(3, noop())]);
             for id in ABC {
-                fs::copy(later.0.path().join(id).join(STABLE_FILE), dir.join(id).join(STABLE_FILE)).unwrap();
+                fs::copy(
+                    later.0.path().join(id).join(STABLE_FILE),
+                    dir.join(id).join(STABLE_FILE),
+                )
+                .unwrap();
             }
             for id in ["b", "c"] {
-                fs::copy(later.0.path().join(id).join(LOG_FILE), dir.join(id).join(LOG_FILE)).unwrap();
+                fs::copy(
+                    later.0.path().join(id).join(LOG_FILE),
+                    dir.join(id).join(LOG_FILE),
+                )
+                .unwrap();
             }
         }),
     ];
@@ -85,11 +122,20 @@ fn copies_are_suspected_before_servers() {
         let (code, steps) = advice(it.0.path(), &[]);
         let (_, report) = verify(it.0.path(), ".", &[]);
         let cause = typed_report(it.0.path()).causes().remove(0);
-        assert!(code == 1 && ABC.iter().any(|id| first_step_is_a_check_of(&report, id)), "{number}: {steps:#?}");
+        assert!(
+            code == 1 && ABC.iter().any(|id| first_step_is_a_check_of(&report, id)),
+            "{number}: {steps:#?}"
+        );
         if is_partial {
-            assert!(matches!(cause, Cause::CopiedInPart { .. }), "{number}: {cause:?}");
+            assert!(
+                matches!(cause, Cause::CopiedInPart { .. }),
+                "{number}: {cause:?}"
+            );
         } else {
-            assert!(matches!(cause, Cause::CopiedWhileRunning { .. }), "{number}: {cause:?}");
+            assert!(
+                matches!(cause, Cause::CopiedWhileRunning { .. }),
+                "{number}: {cause:?}"
+            );
         }
     }
 }
@@ -102,9 +148,20 @@ fn generated_directories_of_servers_that_run_elsewhere_are_unused() {
         append(&state.join("a").join(LOG_FILE), index, 4, kind, None);
     }
     let (code, report) = verify(&state, ".", &[]);
-    assert!(code == 1 && ["b", "c"].iter().all(|id| first_step_is_a_check_of(&report, id)), "{report:#}");
-    assert!(matches!(typed_report(&state).causes()[0], Cause::RunElsewhere { .. }));
-    ["b", "c"].iter().for_each(|id| fs::remove_dir_all(state.join(id)).unwrap());
+    assert!(
+        code == 1
+            && ["b", "c"]
+                .iter()
+                .all(|id| first_step_is_a_check_of(&report, id)),
+        "{report:#}"
+    );
+    assert!(matches!(
+        typed_report(&state).causes()[0],
+        Cause::RunElsewhere { .. }
+    ));
+    ["b", "c"]
+        .iter()
+        .for_each(|id| fs::remove_dir_all(state.join(id)).unwrap());
     assert_eq!(advice(&state, &[]).0, 0);
 }
 
@@ -114,18 +171,29 @@ fn the_named_leader_may_be_on_its_machine_already() {
     let state = cluster(dir.path());
     fs::remove_dir_all(state.join("a")).unwrap();
     let (code, steps) = advice(&state, &[]);
-    assert!(code == 0 && steps.len() == 2 && steps[1].contains("--initial-leader"), "{steps:#?}");
+    assert!(
+        code == 0 && steps.len() == 2 && steps[1].contains("--initial-leader"),
+        "{steps:#?}"
+    );
 }
 
 #[test]
 fn copies_with_other_names_get_those_of_their_servers() {
     let it = ran(2, &[]);
     let (code, steps) = {
-        ABC.iter().for_each(|id| fs::rename(it.0.path().join(id), it.0.path().join(format!("host-{id}"))).unwrap());
+        ABC.iter().for_each(|id| {
+            fs::rename(it.0.path().join(id), it.0.path().join(format!("host-{id}"))).unwrap()
+        });
         advice(it.0.path(), &[])
     };
-    assert!(code == 1 && steps[1].ends_with("mv ./host-a ./a"), "{steps:#?}");
-    assert!(steps.iter().all(|step| !step.contains("recover plan")), "{steps:#?}");
+    assert!(
+        code == 1 && steps[1].ends_with("mv ./host-a ./a"),
+        "{steps:#?}"
+    );
+    assert!(
+        steps.iter().all(|step| !step.contains("recover plan")),
+        "{steps:#?}"
+    );
 }
 
 #[test]
@@ -140,35 +208,85 @@ fn a_backup_that_was_restored_half_renamed_is_restored_again_on_all() {
         assert_eq!(code, 0, "{stderr}");
     };
     run(&["backup", "--state-dir", "state", "--backup-dir", "backups"]);
-    let backup = fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().path();
-    let renamed = ABC.iter().map(|id| format!("{id}.example:50050={id}.stage:50050")).collect::<Vec<_>>().join(",");
+    let backup = fs::read_dir(dir.path().join("backups"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
+    let renamed = ABC
+        .iter()
+        .map(|id| format!("{id}.example:50050={id}.stage:50050"))
+        .collect::<Vec<_>>()
+        .join(",");
     let backup = backup.to_str().unwrap();
-    run(&["restore", "--backup-dir", backup, "--state-dir", "stage", "--force", "--rename-address", &renamed]);
+    run(&[
+        "restore",
+        "--backup-dir",
+        backup,
+        "--state-dir",
+        "stage",
+        "--force",
+        "--rename-address",
+        &renamed,
+    ]);
     fs::remove_dir_all(state.join("a")).unwrap();
     copy(&dir.path().join("stage/a"), &state.join("a"));
     let (code, steps) = advice(&state, &[]);
-    assert!(code == 1 && steps[1].contains("--rename-address"), "{steps:#?}");
+    assert!(
+        code == 1 && steps[1].contains("--rename-address"),
+        "{steps:#?}"
+    );
     assert_eq!(steps.len(), 3, "{steps:#?}");
     // Where the others have gone on, that disk is of another site, and they keep what they have.
-    ["b", "c"].iter().for_each(|id| append(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None));
+    ["b", "c"]
+        .iter()
+        .for_each(|id| append(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None));
     let (code, report) = verify(&state, ".", &[]);
-    assert_eq!((code, commands(&report), starts(&report)), (1, vec!["mv ./a ./.a-old"], json!([["b", "c"], ["a"]])));
+    assert_eq!(
+        (code, commands(&report), starts(&report)),
+        (1, vec!["mv ./a ./.a-old"], json!([["b", "c"], ["a"]]))
+    );
 }
 
 #[test]
 fn a_damaged_backup_says_nothing_of_its_servers() {
     let dir = temp_dir();
     let state = cluster(dir.path());
-    let args = ["backup", "--state-dir", state.to_str().unwrap(), "--backup-dir", "backups"];
+    let args = [
+        "backup",
+        "--state-dir",
+        state.to_str().unwrap(),
+        "--backup-dir",
+        "backups",
+    ];
     assert_eq!(run_in(dir.path(), &args).0, 0);
-    let backup = fs::read_dir(dir.path().join("backups")).unwrap().next().unwrap().unwrap().path();
+    let backup = fs::read_dir(dir.path().join("backups"))
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
     let log = backup.join("b").join(LOG_FILE);
     fs::set_permissions(&log, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
-    File::options().write(true).open(&log).unwrap().set_len(8192).unwrap();
+    File::options()
+        .write(true)
+        .open(&log)
+        .unwrap()
+        .set_len(8192)
+        .unwrap();
     let (code, steps) = advice(&backup, &[]);
-    assert_eq!((code, typed_report(&backup).advice()), (1, Advice::BackUpAgain));
+    assert_eq!(
+        (code, typed_report(&backup).advice()),
+        (1, Advice::BackUpAgain)
+    );
     assert!(steps[1].contains("backups verify"), "{steps:#?}");
-    assert!(steps.iter().all(|step| !step.contains("mv ") && !step.contains("recover")), "{steps:#?}");
+    assert!(
+        steps
+            .iter()
+            .all(|step| !step.contains("mv ") && !step.contains("recover")),
+        "{steps:#?}"
+    );
 }
 
 #[test]
@@ -176,7 +294,10 @@ fn a_storage_directory_with_the_name_of_its_server_is_sound_and_state_beside_it_
     let it = ran(2, &[]);
     copy(&it.0.path().join("a"), &it.0.path().join("data/a/a"));
     let nested = |state_dir: &str| {
-        let (_, stdout, _) = run_in(it.0.path(), &["verify", "--state-dir", state_dir, "--format", "json"]);
+        let (_, stdout, _) = run_in(
+            it.0.path(),
+            &["verify", "--state-dir", state_dir, "--format", "json"],
+        );
         stdout.contains("NODE-023")
     };
     assert!(!nested("data/a"));
@@ -187,10 +308,22 @@ fn a_storage_directory_with_the_name_of_its_server_is_sound_and_state_beside_it_
 #[test]
 fn clusters_of_one_server_each_are_joined_to_one_that_stays() {
     let it = Cluster::new();
-    ABC.iter().for_each(|id| _ = it.server(id, 2, &[id], &[(2, noop()), (2, block(100))]));
+    ABC.iter()
+        .for_each(|id| _ = it.server(id, 2, &[id], &[(2, noop()), (2, block(100))]));
     let (code, report) = verify(it.0.path(), ".", &[]);
-    assert_eq!((code, commands(&report)), (1, vec!["mv ./b ./.b-old", "mv ./c ./.c-old"]));
+    assert_eq!(
+        (code, commands(&report)),
+        (1, vec!["mv ./b ./.b-old", "mv ./c ./.c-old"])
+    );
     assert_eq!(starts(&report), json!([["a"], ["b"], ["c"]]));
-    assert_eq!(actions(&report).filter(|action| action["rpc"]["method"] == "conductor_addServerAsVoter").count(), 2);
-    assert!(actions(&report).all(|action| action["command"].is_null() || action["condition"].is_string()));
+    assert_eq!(
+        actions(&report)
+            .filter(|action| action["rpc"]["method"] == "conductor_addServerAsVoter")
+            .count(),
+        2
+    );
+    assert!(
+        actions(&report)
+            .all(|action| action["command"].is_null() || action["condition"].is_string())
+    );
 }

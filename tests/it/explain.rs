@@ -21,14 +21,20 @@ fn find_symptoms(query: &str) -> Vec<Value> {
     let output = run(repository(), &["explain", query, "--format", "json"]);
     assert_eq!(output.status.code(), Some(0), "{query}");
     let json: Value = serde_json::from_slice(&output.stdout).unwrap();
-    json["symptoms"].as_array().unwrap_or_else(|| panic!("{query}: {json}")).clone()
+    json["symptoms"]
+        .as_array()
+        .unwrap_or_else(|| panic!("{query}: {json}"))
+        .clone()
 }
 
 /// Asserts that each query finds exactly one entry, which has the given title.
 fn assert_titles(cases: &[(&str, &str)]) {
     for (query, title) in cases {
         let found = find_symptoms(query);
-        let titles: Vec<_> = found.iter().map(|symptom| symptom["phrases"][0].as_str().unwrap()).collect();
+        let titles: Vec<_> = found
+            .iter()
+            .map(|symptom| symptom["phrases"][0].as_str().unwrap())
+            .collect();
         assert_eq!(titles, [*title], "{query}");
     }
 }
@@ -62,33 +68,75 @@ fn log_lines_find_their_cause() {
             r#"raft-net: failed to decode incoming command: error="unknown rpc type 71""#,
             "failed to decode incoming command",
         ),
-        (r#"msg="safe head is not progressing as expected""#, "safe head is not progressing as expected"),
-        (r#"msg="unsafe head is not progressing as expected""#, "unsafe head is not progressing as expected"),
-        ("payload has bad block hash: 0x11, actual block hash is: 0x22", "payload has bad block hash"),
-        ("failed to find an active sequencer, tried following urls: []", "failed to find an active sequencer"),
-        ("dial tcp: address http://10.9.0.2:50050: too many colons in address", "missing port in address"),
-        (r#"{"error":{"code":-32000,"message":"node is not the leader"}}"#, "node is not the leader"),
-        ("leadership transfer timeout", "failed to transfer leadership"),
-        ("found duplicate address in configuration: 10.9.0.2:50050", "found duplicate address in configuration"),
+        (
+            r#"msg="safe head is not progressing as expected""#,
+            "safe head is not progressing as expected",
+        ),
+        (
+            r#"msg="unsafe head is not progressing as expected""#,
+            "unsafe head is not progressing as expected",
+        ),
+        (
+            "payload has bad block hash: 0x11, actual block hash is: 0x22",
+            "payload has bad block hash",
+        ),
+        (
+            "failed to find an active sequencer, tried following urls: []",
+            "failed to find an active sequencer",
+        ),
+        (
+            "dial tcp: address http://10.9.0.2:50050: too many colons in address",
+            "missing port in address",
+        ),
+        (
+            r#"{"error":{"code":-32000,"message":"node is not the leader"}}"#,
+            "node is not the leader",
+        ),
+        (
+            "leadership transfer timeout",
+            "failed to transfer leadership",
+        ),
+        (
+            "found duplicate address in configuration: 10.9.0.2:50050",
+            "found duplicate address in configuration",
+        ),
     ]);
 }
 
 #[test]
 fn missing_port_is_explained_before_name_resolution() {
     let line = r#"failed to resolve advertised TCP address "seq-1": address seq-1: missing port in address"#;
-    assert_eq!(find_symptoms(line)[0]["phrases"][0], "missing port in address");
+    assert_eq!(
+        find_symptoms(line)[0]["phrases"][0],
+        "missing port in address"
+    );
 }
 
 #[test]
 fn incidents_point_to_the_commands_and_codes_for_them() {
-    for query in ["chain halted", "no leader", "split brain", "conductor paused", "sequencer down"] {
+    for query in [
+        "chain halted",
+        "no leader",
+        "split brain",
+        "conductor paused",
+        "sequencer down",
+    ] {
         let check = find_symptoms(query)[0]["look"].to_string();
-        assert!(check.contains("op-conductor-init status"), "{query}: {check}");
+        assert!(
+            check.contains("op-conductor-init status"),
+            "{query}: {check}"
+        );
     }
     let panic = explain_text("panic: page 77 already freed");
-    assert!(panic.contains("op-conductor-init verify") && panic.contains("op-conductor-init salvage"), "{panic}");
+    assert!(
+        panic.contains("op-conductor-init verify") && panic.contains("op-conductor-init salvage"),
+        "{panic}"
+    );
     let mismatch = explain_text("previous log term mis-match");
-    assert!(mismatch.contains("SNAP-011") && mismatch.contains("CLUSTER-026"), "{mismatch}");
+    assert!(
+        mismatch.contains("SNAP-011") && mismatch.contains("CLUSTER-026"),
+        "{mismatch}"
+    );
 }
 
 #[test]
@@ -103,7 +151,10 @@ fn topics_point_only_to_their_guide() {
         ("exit code", "docs/reference/cli.md"),
     ] {
         assert_eq!(find_symptoms(query).len(), 1, "{query}");
-        assert!(explain_text(query).contains(&format!("({guide})")), "{query}");
+        assert!(
+            explain_text(query).contains(&format!("({guide})")),
+            "{query}"
+        );
     }
 }
 
@@ -117,8 +168,17 @@ fn check_name_that_is_also_a_topic_shows_both_and_keeps_its_json() {
 
 #[test]
 fn unrelated_text_finds_nothing() {
-    for query in ["xyzzy", "the", "tall", "could not install the printer driver today"] {
-        assert_eq!(run(repository(), &["explain", query]).status.code(), Some(2), "{query}");
+    for query in [
+        "xyzzy",
+        "the",
+        "tall",
+        "could not install the printer driver today",
+    ] {
+        assert_eq!(
+            run(repository(), &["explain", query]).status.code(),
+            Some(2),
+            "{query}"
+        );
     }
 }
 
@@ -126,14 +186,23 @@ fn unrelated_text_finds_nothing() {
 fn every_entry_is_plain_text_that_fits_the_terminal_and_names_existing_documents() {
     let ids: Vec<_> = explain::all().iter().map(|finding| finding.id).collect();
     let mut text = explain_text("") + &explain_text(&ids.join(" "));
-    let titles: Vec<_> = symptoms::all().iter().map(|symptom| symptom.phrases[0]).collect();
+    let titles: Vec<_> = symptoms::all()
+        .iter()
+        .map(|symptom| symptom.phrases[0])
+        .collect();
     text += &explain_text(&titles.join("; "));
 
     for line in text.lines() {
-        assert!(!line.contains("](") && !line.contains("**") && !line.contains("../"), "{line}");
+        assert!(
+            !line.contains("](") && !line.contains("**") && !line.contains("../"),
+            "{line}"
+        );
         let is_command = line.starts_with("  ") || line.starts_with('`');
         assert!(is_command || line.chars().count() <= 80, "{line}");
-        for path in line.split(['(', ')']).filter(|part| part.starts_with("docs/")) {
+        for path in line
+            .split(['(', ')'])
+            .filter(|part| part.starts_with("docs/"))
+        {
             assert!(repository().join(path).is_file(), "{path}");
         }
     }

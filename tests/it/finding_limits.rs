@@ -15,7 +15,10 @@ const UNDECODABLE: [u8; 1] = [0xc1];
 /// Returns a directory in which server `state/a` has the entries 1 to 499 that `entry` returns.
 fn server_with(entry: impl Fn(u64) -> Vec<u8>) -> TempDir {
     let dir = temp_dir();
-    write_log(&cluster(dir.path()).join("a/raft-log.db"), (1..500).map(|index| (index, entry(index))));
+    write_log(
+        &cluster(dir.path()).join("a/raft-log.db"),
+        (1..500).map(|index| (index, entry(index))),
+    );
     dir
 }
 
@@ -51,8 +54,13 @@ fn errors_of_one_kind_do_not_hide_another_kind_in_any_format() {
     });
     for format in ["text", "json", "github"] {
         let (_, stdout, _) = run_in(dir.path(), &["verify", "state/a", "--format", format]);
-        let mut lines = stdout.lines().filter(|line| format != "github" || line.starts_with("::error"));
-        assert!(lines.any(|line| line.contains("RAFT-003")), "{format}: {stdout}");
+        let mut lines = stdout
+            .lines()
+            .filter(|line| format != "github" || line.starts_with("::error"));
+        assert!(
+            lines.any(|line| line.contains("RAFT-003")),
+            "{format}: {stdout}"
+        );
     }
 }
 
@@ -61,10 +69,17 @@ fn gaps_that_a_snapshot_covers_do_not_hide_a_later_gap() {
     let dir = temp_dir();
     let server = cluster(dir.path()).join("a");
     let indexes = (1..500).step_by(2).chain([500, 501, 503]);
-    write_log(&server.join("raft-log.db"), indexes.map(|index| (index, noop_entry(index))));
+    write_log(
+        &server.join("raft-log.db"),
+        indexes.map(|index| (index, noop_entry(index))),
+    );
     snapshot(&server, 500, 2);
     let (_, report) = verify(dir.path(), "state/a", &[]);
-    assert!(errors(&report).contains(&"RAFT-005 a".to_owned()), "{:?}", errors(&report));
+    assert!(
+        errors(&report).contains(&"RAFT-005 a".to_owned()),
+        "{:?}",
+        errors(&report)
+    );
 }
 
 #[test]
@@ -88,8 +103,14 @@ fn page_problems_of_one_kind_do_not_hide_another_kind() {
     }
     fs::write(&log, bytes).unwrap();
 
-    for command in [&["verify", "state/a"][..], &["salvage", "state/a", "--output-dir", "saved"]] {
+    for command in [
+        &["verify", "state/a"][..],
+        &["salvage", "state/a", "--output-dir", "saved"],
+    ] {
         let (_, stdout, stderr) = run_in(dir.path(), &[command, &["--format", "json"]].concat());
-        assert!(stdout.contains("BOLT-022") && stdout.contains("BOLT-016"), "{command:?}: {stderr}");
+        assert!(
+            stdout.contains("BOLT-022") && stdout.contains("BOLT-016"),
+            "{command:?}: {stderr}"
+        );
     }
 }

@@ -14,8 +14,8 @@ use op_conductor_init::bolt::{BulkWriter, Db};
 use op_conductor_init::payload::Envelope;
 use op_conductor_init::raft::codec::{encode_configuration, encode_log};
 use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, Log,
-    LogType, Server, Suffrage, Term,
+    AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LAST_VOTE_CAND, LAST_VOTE_TERM,
+    LOGS_BUCKET, Log, LogType, Server, Suffrage, Term,
 };
 use op_conductor_init::report::explain;
 use op_conductor_init::state::SALVAGE_FILE;
@@ -41,7 +41,10 @@ fn run(args: &[&str]) -> Value {
 }
 
 fn generate(dir: &Path, ids: &str, leader: &str) {
-    let nodes: Vec<String> = ids.split(',').map(|id| format!("{id}.example:50050")).collect();
+    let nodes: Vec<String> = ids
+        .split(',')
+        .map(|id| format!("{id}.example:50050"))
+        .collect();
     let dir = dir.to_str().unwrap();
     let nodes = nodes.join(",");
     run(&[
@@ -73,8 +76,16 @@ impl Cluster {
 
     /// Puts a pair into one of the stores of `id`.
     fn put(&self, id: &str, file: &str, key: &[u8], value: &[u8]) {
-        let bucket = if file == LOG_FILE { LOGS_BUCKET } else { CONF_BUCKET };
-        let file = File::options().read(true).write(true).open(self.node(id).join(file)).unwrap();
+        let bucket = if file == LOG_FILE {
+            LOGS_BUCKET
+        } else {
+            CONF_BUCKET
+        };
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .open(self.node(id).join(file))
+            .unwrap();
         let mut db = Db::open(file).unwrap();
         let mut tx = db.begin().unwrap();
         tx.put(bucket, key, value).unwrap();
@@ -91,13 +102,16 @@ impl Cluster {
     }
 
     fn runs_on(&self, ids: &[&str]) {
-        ids.iter().for_each(|id| self.log(id, 2, &dated(entry(2, 4, LogType::Noop, b""))));
+        ids.iter()
+            .for_each(|id| self.log(id, 2, &dated(entry(2, 4, LogType::Noop, b""))));
     }
 
     /// As releases up to 0.3.0 generated it: the leader's last entry is a noop, and all start in its term.
     fn earlier(&self) {
         self.log("a", 2, &entry(2, 4, LogType::Noop, b""));
-        ["a", "b", "c"].iter().for_each(|id| self.vote(id, 4, "a.example:50050"));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| self.vote(id, 4, "a.example:50050"));
     }
 
     fn stable(&self, id: &str, key: &str, value: &[u8]) {
@@ -106,7 +120,9 @@ impl Cluster {
 
     /// A vote of `id` for the candidate with this address, in its current term.
     fn vote(&self, id: &str, term: u64, address: &str) {
-        [CURRENT_TERM, LAST_VOTE_TERM].iter().for_each(|key| self.stable(id, key, &term.to_be_bytes()));
+        [CURRENT_TERM, LAST_VOTE_TERM]
+            .iter()
+            .for_each(|key| self.stable(id, key, &term.to_be_bytes()));
         self.stable(id, LAST_VOTE_CAND, address.as_bytes());
     }
 
@@ -116,10 +132,17 @@ impl Cluster {
     }
 
     fn rewrite_of(&self, id: &str, file: &str, bucket: &[u8], pairs: &[(Vec<u8>, Vec<u8>)]) {
-        let file = File::options().read(true).write(true).truncate(true).open(self.node(id).join(file)).unwrap();
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .truncate(true)
+            .open(self.node(id).join(file))
+            .unwrap();
         let mut writer = BulkWriter::new(file, 4096).unwrap();
         let mut bulk = writer.bucket(bucket, 0).unwrap();
-        pairs.iter().for_each(|(key, value)| bulk.push(key, value).unwrap());
+        pairs
+            .iter()
+            .for_each(|(key, value)| bulk.push(key, value).unwrap());
         bulk.finish().unwrap();
         writer.finish().unwrap();
     }
@@ -128,9 +151,14 @@ impl Cluster {
     fn snapshot(&self, change: impl Fn(&str) -> String, state: &[u8]) -> PathBuf {
         let directory = self.node("a").join("snapshots/1-1-9");
         fs::create_dir_all(&directory).unwrap();
-        let checksum = crc::Crc::<u64>::new(&crc::CRC_64_XZ).checksum(V3).to_be_bytes();
+        let checksum = crc::Crc::<u64>::new(&crc::CRC_64_XZ)
+            .checksum(V3)
+            .to_be_bytes();
         let base64 = base64::prelude::BASE64_STANDARD;
-        let (crc, peers) = (base64.encode(checksum), base64.encode(b"\x91\xaaaddress-01"));
+        let (crc, peers) = (
+            base64.encode(checksum),
+            base64.encode(b"\x91\xaaaddress-01"),
+        );
         let meta = format!(
             r#"{{"Version":1,"ID":"1-1-9","Index":1,"Term":1,"Peers":"{peers}","Configuration":{{"Servers":[{{"Suffrage":0,"ID":"a","Address":"address-01"}}]}},"ConfigurationIndex":1,"Size":{},"CRC":"{crc}"}}"#,
             V3.len()
@@ -163,7 +191,12 @@ fn command(index: u64, data: &[u8]) -> Log<'static> {
 
 fn members(ids: &[&str]) -> Vec<u8> {
     let addresses: Vec<String> = ids.iter().map(|id| format!("{id}.example:50050")).collect();
-    members_at(&ids.iter().copied().zip(addresses.iter().map(String::as_str)).collect::<Vec<_>>())
+    members_at(
+        &ids.iter()
+            .copied()
+            .zip(addresses.iter().map(String::as_str))
+            .collect::<Vec<_>>(),
+    )
 }
 
 pub(crate) fn members_at(members: &[(&str, &str)]) -> Vec<u8> {
@@ -173,13 +206,19 @@ pub(crate) fn members_at(members: &[(&str, &str)]) -> Vec<u8> {
         address: (*address).to_owned(),
     };
     let mut bytes = Vec::new();
-    encode_configuration(&Configuration::from_iter(members.iter().map(server)), &mut bytes);
+    encode_configuration(
+        &Configuration::from_iter(members.iter().map(server)),
+        &mut bytes,
+    );
     bytes
 }
 
 /// The same as a leader appends it.
 fn dated(log: Log<'static>) -> Log<'static> {
-    Log { appended_at: AppendedAt::from_unix(1_700_000_000, 0), ..log }
+    Log {
+        appended_at: AppendedAt::from_unix(1_700_000_000, 0),
+        ..log
+    }
 }
 
 pub(crate) fn changed(payload: &[u8], at: usize, bytes: &[u8]) -> Vec<u8> {
@@ -195,7 +234,10 @@ fn same(meta: &str) -> String {
 /// With the members of the cluster.
 fn ours(meta: &str) -> String {
     let server = |id| format!(r#"{{"Suffrage":0,"ID":"{id}","Address":"{id}.example:50050"}}"#);
-    meta.replace(r#"{"Suffrage":0,"ID":"a","Address":"address-01"}"#, &["a", "b", "c"].map(server).join(","))
+    meta.replace(
+        r#"{"Suffrage":0,"ID":"a","Address":"address-01"}"#,
+        &["a", "b", "c"].map(server).join(","),
+    )
 }
 
 /// An id, flags of verify, and what is done to a fresh cluster.
@@ -205,18 +247,34 @@ const EXPECT: &[&str] = &["--expect", "expected.json"];
 
 const CASES: &[Case] = &[
     ("RAFT-001", &[], |it| it.put("a", LOG_FILE, b"abc", b"")),
-    ("RAFT-002", &[], |it| it.put("a", LOG_FILE, &Index(3).to_key(), b"x")),
+    ("RAFT-002", &[], |it| {
+        it.put("a", LOG_FILE, &Index(3).to_key(), b"x")
+    }),
     ("RAFT-003", &[], |it| it.log("a", 3, &command(7, V3))),
-    ("RAFT-004", &[], |it| it.log("a", 0, &entry(0, 1, LogType::Noop, b""))),
+    ("RAFT-004", &[], |it| {
+        it.log("a", 0, &entry(0, 1, LogType::Noop, b""))
+    }),
     ("RAFT-005", &[], |it| it.log("a", 9, &command(9, V3))),
     ("RAFT-005", &[], |it| {
         it.snapshot(|meta| meta.replace("\"Index\":1,", "\"Index\":8,"), V3);
         it.log("a", 9, &command(9, V3));
     }),
-    ("RAFT-006", &[], |it| it.log("a", 3, &entry(3, 1, LogType::Noop, b""))),
-    ("RAFT-007", &[], |it| it.log("a", 3, &entry(3, 4, LogType::Unknown(9), b""))),
-    ("RAFT-008", &[], |it| it.log("a", 3, &entry(3, 4, LogType::Configuration, b"x"))),
-    ("RAFT-009", &[], |it| it.log("a", 3, &entry(3, 4, LogType::Configuration, &members(&["a", "a"])))),
+    ("RAFT-006", &[], |it| {
+        it.log("a", 3, &entry(3, 1, LogType::Noop, b""))
+    }),
+    ("RAFT-007", &[], |it| {
+        it.log("a", 3, &entry(3, 4, LogType::Unknown(9), b""))
+    }),
+    ("RAFT-008", &[], |it| {
+        it.log("a", 3, &entry(3, 4, LogType::Configuration, b"x"))
+    }),
+    ("RAFT-009", &[], |it| {
+        it.log(
+            "a",
+            3,
+            &entry(3, 4, LogType::Configuration, &members(&["a", "a"])),
+        )
+    }),
     ("RAFT-010", &[], |it| {
         // The type 1 as a byte of its own.
         let mut value = encoded(&entry(3, 4, LogType::Noop, b""));
@@ -224,11 +282,16 @@ const CASES: &[Case] = &[
         value.extend([0xcc, last]);
         it.put("a", LOG_FILE, &Index(3).to_key(), &value);
     }),
-    ("RAFT-011", &[], |it| it.stable("a", CURRENT_TERM, &1_u64.to_be_bytes())),
-    ("RAFT-012", &[], |it| it.stable("a", LAST_VOTE_TERM, &1099_u64.to_be_bytes())),
+    ("RAFT-011", &[], |it| {
+        it.stable("a", CURRENT_TERM, &1_u64.to_be_bytes())
+    }),
+    ("RAFT-012", &[], |it| {
+        it.stable("a", LAST_VOTE_TERM, &1099_u64.to_be_bytes())
+    }),
     ("RAFT-013", &[], |it| {
         let term = 4_u64.to_be_bytes().to_vec();
-        let pairs = [CURRENT_TERM, LAST_VOTE_TERM].map(|key| (key.as_bytes().to_vec(), term.clone()));
+        let pairs =
+            [CURRENT_TERM, LAST_VOTE_TERM].map(|key| (key.as_bytes().to_vec(), term.clone()));
         it.rewrite(STABLE_FILE, CONF_BUCKET, &pairs);
     }),
     ("RAFT-014", &[], |it| it.stable("a", "Other", b"x")),
@@ -237,26 +300,58 @@ const CASES: &[Case] = &[
         it.rewrite(LOG_FILE, LOGS_BUCKET, &[pair]);
     }),
     ("RAFT-016", &[], |it| it.stable("a", CURRENT_TERM, b"7")),
-    ("RAFT-018", &[], |it| it.stable("a", CURRENT_TERM, &u64::MAX.to_be_bytes())),
+    ("RAFT-018", &[], |it| {
+        it.stable("a", CURRENT_TERM, &u64::MAX.to_be_bytes())
+    }),
     ("RAFT-017", &[], |it| {
         // The flags of the last element of the top level, which is `logs`.
         let path = it.node("a").join(LOG_FILE);
         let mut bytes = fs::read(&path).unwrap();
-        let root = usize::try_from(op_conductor_init::bolt::Reader::open(bytes.as_slice()).unwrap().meta().root.root.0);
+        let root = usize::try_from(
+            op_conductor_init::bolt::Reader::open(bytes.as_slice())
+                .unwrap()
+                .meta()
+                .root
+                .root
+                .0,
+        );
         bytes[root.unwrap() * 4096 + 16 + 16] = 0;
         fs::write(path, bytes).unwrap();
     }),
-    ("SNAP-001", &[], |it| fs::create_dir_all(it.node("a").join("snapshots/1-1-1")).unwrap()),
-    ("SNAP-002", &[], |it| fs::remove_file(it.snapshot(same, V3).join("state.bin")).unwrap()),
-    ("SNAP-003", &[], |it| drop(it.snapshot(same, &changed(V3, 600, b"\xff\xff")))),
-    ("SNAP-004", &[], |it| drop(it.snapshot(|meta| meta.replace("\"Size\":", "\"Size\":1"), V3))),
-    ("SNAP-005", &[], |it| drop(it.snapshot(|meta| meta.replace("1-1-9", "1-1-8"), V3))),
-    ("SNAP-006", &[], |it| drop(it.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3))),
-    ("SNAP-007", &[], |it| drop(it.snapshot(|meta| meta.replace("\"Suffrage\":0", "\"Suffrage\":1"), V3))),
-    ("SNAP-008", &[], |it| drop(it.snapshot(|meta| meta.replace("ionIndex\":1", "ionIndex\":2"), V3))),
-    ("SNAP-009", &[], |it| drop(it.snapshot(|meta| meta.replace("\"Address\":\"address", "\"Address\":\"other"), V3))),
+    ("SNAP-001", &[], |it| {
+        fs::create_dir_all(it.node("a").join("snapshots/1-1-1")).unwrap()
+    }),
+    ("SNAP-002", &[], |it| {
+        fs::remove_file(it.snapshot(same, V3).join("state.bin")).unwrap()
+    }),
+    ("SNAP-003", &[], |it| {
+        drop(it.snapshot(same, &changed(V3, 600, b"\xff\xff")))
+    }),
+    ("SNAP-004", &[], |it| {
+        drop(it.snapshot(|meta| meta.replace("\"Size\":", "\"Size\":1"), V3))
+    }),
+    ("SNAP-005", &[], |it| {
+        drop(it.snapshot(|meta| meta.replace("1-1-9", "1-1-8"), V3))
+    }),
+    ("SNAP-006", &[], |it| {
+        drop(it.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3))
+    }),
+    ("SNAP-007", &[], |it| {
+        drop(it.snapshot(|meta| meta.replace("\"Suffrage\":0", "\"Suffrage\":1"), V3))
+    }),
+    ("SNAP-008", &[], |it| {
+        drop(it.snapshot(|meta| meta.replace("ionIndex\":1", "ionIndex\":2"), V3))
+    }),
+    ("SNAP-009", &[], |it| {
+        drop(it.snapshot(
+            |meta| meta.replace("\"Address\":\"address", "\"Address\":\"other"),
+            V3,
+        ))
+    }),
     ("SNAP-010", &[], |it| drop(it.snapshot(same, b""))),
-    ("SNAP-011", &[], |it| drop(it.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3))),
+    ("SNAP-011", &[], |it| {
+        drop(it.snapshot(|meta| meta.replace("\"Term\":1", "\"Term\":2"), V3))
+    }),
     ("SNAP-012", &[], |it| drop(it.snapshot(same, V3))),
     ("SNAP-013", &[], |it| {
         it.log("a", 3, &command(3, V3));
@@ -282,7 +377,9 @@ const CASES: &[Case] = &[
         let old = it.snapshot(|meta| meta.replace("1-1-9", name), V3);
         fs::rename(&old, old.with_file_name(name)).unwrap();
     }),
-    ("PAY-001", &[], |it| it.log("a", 3, &command(3, &changed(V3, 40, b"changed")))),
+    ("PAY-001", &[], |it| {
+        it.log("a", 3, &command(3, &changed(V3, 40, b"changed")))
+    }),
     ("PAY-002", &[], |_| ()),
     ("PAY-003", &[], |it| it.log("a", 3, &command(3, b"x"))),
     ("PAY-004", &[], |it| {
@@ -293,12 +390,18 @@ const CASES: &[Case] = &[
         it.log("a", 3, &command(3, V4));
         it.log("a", 4, &command(4, V3));
     }),
-    ("PAY-005", &["--for", "v0.1.0-rc.1"], |it| it.log("a", 3, &command(3, V4))),
+    ("PAY-005", &["--for", "v0.1.0-rc.1"], |it| {
+        it.log("a", 3, &command(3, V4))
+    }),
     ("PAY-006", &[], |it| it.log("a", 3, &command(3, V3_ISTHMUS))),
     ("PAY-007", &[], |it| {
         let number = u64::from_le_bytes(V3[NUMBER..NUMBER + 8].try_into().unwrap());
         it.log("a", 3, &command(3, V3));
-        it.log("a", 4, &command(4, &changed(V3, NUMBER, &(number + 1).to_le_bytes())));
+        it.log(
+            "a",
+            4,
+            &command(4, &changed(V3, NUMBER, &(number + 1).to_le_bytes())),
+        );
     }),
     ("PAY-008", &[], |it| {
         it.log("a", 3, &command(3, V3));
@@ -310,8 +413,12 @@ const CASES: &[Case] = &[
         fs::create_dir_all(&unfinished).unwrap();
         fs::write(unfinished.join("state.bin"), "").unwrap();
     }),
-    ("NODE-001", &[], |it| fs::remove_file(it.node("a").join(STABLE_FILE)).unwrap()),
-    ("NODE-002", &[], |it| fs::rename(it.node("a"), it.node("d")).unwrap()),
+    ("NODE-001", &[], |it| {
+        fs::remove_file(it.node("a").join(STABLE_FILE)).unwrap()
+    }),
+    ("NODE-002", &[], |it| {
+        fs::rename(it.node("a"), it.node("d")).unwrap()
+    }),
     ("NODE-003", &[], |it| it.rewrite(LOG_FILE, b"other", &[])),
     ("NODE-004", &[], |it| {
         let stage = it.node(".op-conductor-init-x");
@@ -319,7 +426,9 @@ const CASES: &[Case] = &[
         let journal = r#"{"version":1,"replaced":".replaced-1","entries":[{"name":"a","new":{"inode":1,"file_count":1,"total_len":0,"written_ns":null},"old":null}]}"#;
         fs::write(stage.join("journal.json"), journal).unwrap();
     }),
-    ("NODE-005", &[], |it| fs::create_dir(it.node(".op-conductor-init-x")).unwrap()),
+    ("NODE-005", &[], |it| {
+        fs::create_dir(it.node(".op-conductor-init-x")).unwrap()
+    }),
     ("NODE-007", &[], |it| {
         let (directory, log) = (it.node("a"), it.node("a").join(LOG_FILE));
         // What belongs to root is closed to nobody.
@@ -328,12 +437,24 @@ const CASES: &[Case] = &[
         }
         fs::set_permissions(log, Permissions::from_mode(0o400)).unwrap();
     }),
-    ("NODE-008", EXPECT, |it| expect(it, r#"{"id": "d", "address": "d.example:50050"}"#)),
-    ("NODE-009", EXPECT, |it| expect(it, r#"{"id": "b", "address": "b.example:50050"}"#)),
-    ("NODE-010", EXPECT, |it| expect(it, r#"{"id": "b", "address": "b.internal:50050"}"#)),
-    ("NODE-011", EXPECT, |it| expect(it, r#"{"id": "b", "address": "b.example:50050", "non_voter": true}"#)),
+    ("NODE-008", EXPECT, |it| {
+        expect(it, r#"{"id": "d", "address": "d.example:50050"}"#)
+    }),
+    ("NODE-009", EXPECT, |it| {
+        expect(it, r#"{"id": "b", "address": "b.example:50050"}"#)
+    }),
+    ("NODE-010", EXPECT, |it| {
+        expect(it, r#"{"id": "b", "address": "b.internal:50050"}"#)
+    }),
+    ("NODE-011", EXPECT, |it| {
+        expect(
+            it,
+            r#"{"id": "b", "address": "b.example:50050", "non_voter": true}"#,
+        )
+    }),
     ("NODE-012", &[], |it| {
-        let [log, stable, other] = [LOG_FILE, STABLE_FILE, "other"].map(|name| it.node("a").join(name));
+        let [log, stable, other] =
+            [LOG_FILE, STABLE_FILE, "other"].map(|name| it.node("a").join(name));
         fs::rename(&log, &other).unwrap();
         fs::rename(&stable, &log).unwrap();
         fs::rename(other, stable).unwrap();
@@ -352,7 +473,8 @@ const CASES: &[Case] = &[
     }),
     ("NODE-014", &[], |it| it.rewrite(LOG_FILE, LOGS_BUCKET, &[])),
     ("NODE-018", &[], |it| {
-        let mark = r#"{"format_version": 1, "nothing_lost": false, "doubts": ["a page is missing"]}"#;
+        let mark =
+            r#"{"format_version": 1, "nothing_lost": false, "doubts": ["a page is missing"]}"#;
         fs::write(it.node("a").join(SALVAGE_FILE), mark).unwrap();
     }),
     ("NODE-019", &[], |it| {
@@ -360,9 +482,20 @@ const CASES: &[Case] = &[
         fs::remove_file(&log).unwrap();
         put_closed_file(&log);
     }),
-    ("NODE-020", &[], |it| fs::write(it.node("a").join(LOG_FILE), "a page that says where the file is\n").unwrap()),
+    ("NODE-020", &[], |it| {
+        fs::write(
+            it.node("a").join(LOG_FILE),
+            "a page that says where the file is\n",
+        )
+        .unwrap()
+    }),
     ("NODE-021", &[], |it| {
-        File::options().write(true).open(it.node("a").join(LOG_FILE)).unwrap().set_len(8 << 40).unwrap();
+        File::options()
+            .write(true)
+            .open(it.node("a").join(LOG_FILE))
+            .unwrap()
+            .set_len(8 << 40)
+            .unwrap();
     }),
     ("NODE-022", &[], |it| {
         fs::create_dir(it.node("a").join("raft-wal")).unwrap();
@@ -370,13 +503,19 @@ const CASES: &[Case] = &[
     }),
     ("NODE-023", &[], |it| {
         fs::create_dir(it.node("a").join("a")).unwrap();
-        fs::copy(it.node("a").join(LOG_FILE), it.node("a").join("a").join(LOG_FILE)).unwrap();
+        fs::copy(
+            it.node("a").join(LOG_FILE),
+            it.node("a").join("a").join(LOG_FILE),
+        )
+        .unwrap();
     }),
     ("NODE-024", &[], |it| {
         fs::remove_file(it.node("a").join(LOG_FILE)).unwrap();
         fs::create_dir(it.node("a").join(LOG_FILE)).unwrap();
     }),
-    ("NODE-025", &[], |it| fs::write(it.node("a").join("peers.json"), "[]").unwrap()),
+    ("NODE-025", &[], |it| {
+        fs::write(it.node("a").join("peers.json"), "[]").unwrap()
+    }),
     ("NODE-026", &[], |it| {
         fs::copy(it.node("a").join(LOG_FILE), it.0.path().join(LOG_FILE)).unwrap();
     }),
@@ -390,18 +529,27 @@ const CASES: &[Case] = &[
     }),
     ("NODE-034", &[], |it| {
         let store = File::create(it.node("a").join("state.redb")).unwrap();
-        store.set_len(4096).and_then(|()| store.set_modified(SystemTime::now() + Duration::from_hours(25))).unwrap();
+        store
+            .set_len(4096)
+            .and_then(|()| store.set_modified(SystemTime::now() + Duration::from_hours(25)))
+            .unwrap();
     }),
     ("NODE-029", &[], |it| {
         fs::create_dir(it.node("a").join("raft-wal")).unwrap();
         let store = File::create(it.node("a").join("raft-wal/wal-meta.db")).unwrap();
-        store.set_modified(SystemTime::now() - Duration::from_hours(1000)).unwrap();
+        store
+            .set_modified(SystemTime::now() - Duration::from_hours(1000))
+            .unwrap();
     }),
     ("NODE-030", &[], |it| {
         let kept = ".replaced-20260131-235959/a";
         fs::create_dir_all(it.node(kept)).unwrap();
-        [LOG_FILE, STABLE_FILE].iter().for_each(|name| _ = fs::copy(it.node("a").join(name), it.node(kept).join(name)));
-        ["a", "b", "c"].iter().for_each(|id| it.log(id, 2, &dated(command(2, V3))));
+        [LOG_FILE, STABLE_FILE]
+            .iter()
+            .for_each(|name| _ = fs::copy(it.node("a").join(name), it.node(kept).join(name)));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| it.log(id, 2, &dated(command(2, V3))));
         let next = Envelope::decode(V3).unwrap().child().unwrap().encode();
         it.log(kept, 2, &command(2, &next));
     }),
@@ -413,7 +561,8 @@ const CASES: &[Case] = &[
             tx.create_bucket_if_not_exists(bucket).unwrap();
         }
         tx.put(LOGS_BUCKET, &Index(1).to_key(), &as_noop).unwrap();
-        tx.put(CONF_BUCKET, b"FirstIndex", &Index(1).to_key()).unwrap();
+        tx.put(CONF_BUCKET, b"FirstIndex", &Index(1).to_key())
+            .unwrap();
         tx.commit().unwrap();
         fs::write(cluster.node("a").join(LOG_FILE), db.into_storage()).unwrap();
     }),
@@ -428,20 +577,37 @@ const CASES: &[Case] = &[
         fs::rename(other.path().join("b"), it.node("b")).unwrap();
     }),
     ("CLUSTER-003", &[], |it| {
-        it.log("a", 3, &Log { appended_at: AppendedAt::from_unix(1, 0), ..entry(3, 4, LogType::Noop, b"") });
+        it.log(
+            "a",
+            3,
+            &Log {
+                appended_at: AppendedAt::from_unix(1, 0),
+                ..entry(3, 4, LogType::Noop, b"")
+            },
+        );
     }),
-    ("CLUSTER-004", &[], |it| fs::remove_dir_all(it.node("c")).unwrap()),
+    ("CLUSTER-004", &[], |it| {
+        fs::remove_dir_all(it.node("c")).unwrap()
+    }),
     ("CLUSTER-005", &[], |it| {
         for (id, others) in [("a", ["b", "c"]), ("b", ["a", "c"]), ("c", ["a", "b"])] {
-            it.log(id, 3, &entry(3, 4, LogType::Configuration, &members(&others)));
+            it.log(
+                id,
+                3,
+                &entry(3, 4, LogType::Configuration, &members(&others)),
+            );
         }
     }),
     ("CLUSTER-006", &[], |it| {
         fs::remove_dir_all(it.0.path()).unwrap();
         generate(it.0.path(), "a,b,c,d", "a");
     }),
-    ("CLUSTER-007", &[], |it| it.cluster_file(|text| text.replace("b.example", "d.example"))),
-    ("CLUSTER-008", &[], |it| it.cluster_file(|text| text.replace("\"leader\": \"a\"", "\"leader\": \"b\""))),
+    ("CLUSTER-007", &[], |it| {
+        it.cluster_file(|text| text.replace("b.example", "d.example"))
+    }),
+    ("CLUSTER-008", &[], |it| {
+        it.cluster_file(|text| text.replace("\"leader\": \"a\"", "\"leader\": \"b\""))
+    }),
     ("CLUSTER-009", &[], |it| it.cluster_file(|_| "{".to_owned())),
     ("CLUSTER-010", &[], |it| {
         it.runs();
@@ -454,13 +620,20 @@ const CASES: &[Case] = &[
         it.log("b", 3, &command(3, &changed(V3, HASH, b"another")));
     }),
     ("CLUSTER-012", &[], |it| {
-        let directory = it.snapshot(|meta| ours(meta).replace("\"CRC\":\"", "\"CRC\":\"AAAA"), V3);
+        let directory = it.snapshot(
+            |meta| ours(meta).replace("\"CRC\":\"", "\"CRC\":\"AAAA"),
+            V3,
+        );
         let other = it.node("b").join("snapshots");
         fs::create_dir_all(&other).unwrap();
         fs::rename(directory, other.join("1-1-9")).unwrap();
         it.snapshot(ours, V3);
     }),
-    ("CLUSTER-013", &[], |it| ["b", "c"].iter().for_each(|id| fs::remove_dir_all(it.node(id)).unwrap())),
+    ("CLUSTER-013", &[], |it| {
+        ["b", "c"]
+            .iter()
+            .for_each(|id| fs::remove_dir_all(it.node(id)).unwrap())
+    }),
     ("CLUSTER-014", &[], |it| {
         it.log("a", 3, &dated(entry(3, 9, LogType::Noop, b"")));
         it.stable("a", CURRENT_TERM, &9_u64.to_be_bytes());
@@ -471,20 +644,37 @@ const CASES: &[Case] = &[
     }),
     ("CLUSTER-016", &[], |it| {
         it.runs();
-        ["a", "b"]
-            .iter()
-            .for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &members(&["a", "b"])))));
+        ["a", "b"].iter().for_each(|id| {
+            it.log(
+                id,
+                3,
+                &dated(entry(3, 4, LogType::Configuration, &members(&["a", "b"]))),
+            )
+        });
     }),
     ("CLUSTER-017", &[], |it| {
         it.runs();
-        let moved = members_at(&[("a", "a.example:50050"), ("b", "b.example:50050"), ("c", "c.new:50050")]);
-        ["a", "b"].iter().for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &moved))));
+        let moved = members_at(&[
+            ("a", "a.example:50050"),
+            ("b", "b.example:50050"),
+            ("c", "c.new:50050"),
+        ]);
+        ["a", "b"]
+            .iter()
+            .for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &moved))));
     }),
     ("CLUSTER-018", &[], |it| {
         it.runs();
-        it.snapshot(|meta| ours(meta).replace("\"Index\":1,\"Term\":1", "\"Index\":2,\"Term\":4"), V3);
+        it.snapshot(
+            |meta| ours(meta).replace("\"Index\":1,\"Term\":1", "\"Index\":2,\"Term\":4"),
+            V3,
+        );
         let alone = encoded(&dated(entry(3, 4, LogType::Noop, b"")));
-        it.rewrite(LOG_FILE, LOGS_BUCKET, &[(Index(3).to_key().to_vec(), alone)]);
+        it.rewrite(
+            LOG_FILE,
+            LOGS_BUCKET,
+            &[(Index(3).to_key().to_vec(), alone)],
+        );
         it.log("b", 3, &dated(entry(3, 5, LogType::Noop, b"")));
     }),
     ("CLUSTER-019", &[], |it| {
@@ -492,38 +682,67 @@ const CASES: &[Case] = &[
     }),
     ("CLUSTER-020", &[], |it| {
         it.runs();
-        let wrong = members_at(&[("a", "a.example:50050"), ("b", "b.example:50050"), ("c", "http://c.example:50050")]);
-        ["a", "b", "c"].iter().for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &wrong))));
+        let wrong = members_at(&[
+            ("a", "a.example:50050"),
+            ("b", "b.example:50050"),
+            ("c", "http://c.example:50050"),
+        ]);
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &wrong))));
     }),
     ("CLUSTER-021", &[], |it| {
         it.runs();
-        let moved = members_at(&[("a", "a.example:8547"), ("b", "b.example:50050"), ("c", "c.example:50050")]);
-        ["a", "b", "c"].iter().for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &moved))));
+        let moved = members_at(&[
+            ("a", "a.example:8547"),
+            ("b", "b.example:50050"),
+            ("c", "c.example:50050"),
+        ]);
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| it.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &moved))));
     }),
     ("CLUSTER-022", &[], |it| {
         it.runs();
         let led = |index| dated(entry(index, 5, LogType::Noop, b""));
         ["b", "c"].iter().for_each(|id| it.log(id, 3, &led(3)));
-        ["a", "b", "c"].iter().for_each(|id| it.vote(id, 5, "a.example:50050"));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| it.vote(id, 5, "a.example:50050"));
     }),
     ("CLUSTER-023", &[], |it| {
         it.runs();
         it.vote("a", 5, "127.0.1.1:50050");
     }),
     ("CLUSTER-024", &[], |it| {
-        it.log("a", 1, &entry(1, 1, LogType::Configuration, &members(&["a"])));
+        it.log(
+            "a",
+            1,
+            &entry(1, 1, LogType::Configuration, &members(&["a"])),
+        );
         it.log("a", 2, &entry(2, 4, LogType::Noop, b""));
         it.log("a", 3, &dated(entry(3, 5, LogType::Noop, b"")));
     }),
     ("CLUSTER-025", &[], |it| {
         it.earlier();
-        ["a", "b", "c"].iter().for_each(|id| it.log(id, 3, &dated(entry(3, 5, LogType::Noop, b""))));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| it.log(id, 3, &dated(entry(3, 5, LogType::Noop, b""))));
     }),
     ("CLUSTER-027", &[], |cluster| {
         cluster.runs();
         fs::remove_dir_all(cluster.node("c")).unwrap();
         for id in ["a", "b"] {
-            cluster.log(id, 3, &dated(entry(3, 4, LogType::Configuration, &members(&["a", "b", "c", "d"]))));
+            cluster.log(
+                id,
+                3,
+                &dated(entry(
+                    3,
+                    4,
+                    LogType::Configuration,
+                    &members(&["a", "b", "c", "d"]),
+                )),
+            );
         }
     }),
     ("CLUSTER-028", &[], |cluster| {
@@ -533,12 +752,23 @@ const CASES: &[Case] = &[
         for id in ["a", "d"] {
             cluster.log(id, 3, &dated(command(3, V3)));
         }
-        cluster.log("d", 4, &dated(entry(4, 4, LogType::Configuration, &members(&["a", "b", "c", "d"]))));
+        cluster.log(
+            "d",
+            4,
+            &dated(entry(
+                4,
+                4,
+                LogType::Configuration,
+                &members(&["a", "b", "c", "d"]),
+            )),
+        );
         let block_102 = Envelope::decode(V4).unwrap().child().unwrap().encode();
         cluster.log("d", 5, &dated(command(5, V4)));
         cluster.log("d", 6, &dated(command(6, &block_102)));
     }),
-    ("REPORT-001", &[], |it| (5..305).for_each(|at| it.log("a", at * 2, &entry(at * 2, 4, LogType::Noop, b"")))),
+    ("REPORT-001", &[], |it| {
+        (5..305).for_each(|at| it.log("a", at * 2, &entry(at * 2, 4, LogType::Noop, b"")))
+    }),
 ];
 
 /// Writes a list of members with `a` and one more.
@@ -550,26 +780,53 @@ fn expect(cluster: &Cluster, more: &str) {
 fn verify(cluster: &Cluster, flags: &[&str]) -> Value {
     let dir = cluster.0.path().to_str().unwrap();
     let expected = cluster.0.path().join("expected.json");
-    let flags = flags.iter().map(|flag| if *flag == "expected.json" { expected.to_str().unwrap() } else { flag });
-    run(&["verify", "--state-dir", dir, "--format", "json"].into_iter().chain(flags).collect::<Vec<_>>())
+    let flags = flags.iter().map(|flag| {
+        if *flag == "expected.json" {
+            expected.to_str().unwrap()
+        } else {
+            flag
+        }
+    });
+    run(&["verify", "--state-dir", dir, "--format", "json"]
+        .into_iter()
+        .chain(flags)
+        .collect::<Vec<_>>())
 }
 
 fn ids(report: &Value) -> BTreeSet<&str> {
-    report["findings"].as_array().unwrap().iter().map(|finding| finding["id"].as_str().unwrap()).collect()
+    report["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|finding| finding["id"].as_str().unwrap())
+        .collect()
 }
 
 /// What a report says, a finding a line: the first three of each id, and without the missing head that is usual here.
 fn told(report: &Value, cluster: &Cluster) -> String {
-    let word = |found: &Value| found.as_str().map_or_else(|| found.to_string(), str::to_owned);
+    let word = |found: &Value| {
+        found
+            .as_str()
+            .map_or_else(|| found.to_string(), str::to_owned)
+    };
     let mut lines: BTreeMap<String, Vec<String>> = BTreeMap::new();
     // Room on volumes is the machine's.
     let is_told = |finding: &&Value| finding["id"] != "PAY-002" && finding["id"] != "NODE-033";
-    for finding in report["findings"].as_array().unwrap().iter().filter(is_told) {
-        let [severity, id, place, message] = ["severity", "id", "place", "message"].map(|field| word(&finding[field]));
+    for finding in report["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(is_told)
+    {
+        let [severity, id, place, message] =
+            ["severity", "id", "place", "message"].map(|field| word(&finding[field]));
         let line = format!("    {severity} {id} {place}: {message}\n");
         lines.entry(id).or_default().push(line);
     }
-    let few: String = lines.into_values().flat_map(|lines| lines.into_iter().take(3)).collect();
+    let few: String = lines
+        .into_values()
+        .flat_map(|lines| lines.into_iter().take(3))
+        .collect();
     few.replace(cluster.0.path().to_str().unwrap(), "state")
 }
 
@@ -584,13 +841,20 @@ fn each_finding_happens() {
         change(&cluster);
         let report = verify(&cluster, flags);
         assert!(ids(&report).contains(id), "{id}: {report:#}");
-        let errors: Vec<String> = validator.iter_errors(&report).map(|error| error.to_string()).collect();
+        let errors: Vec<String> = validator
+            .iter_errors(&report)
+            .map(|error| error.to_string())
+            .collect();
         assert_eq!(errors, [""; 0], "{id}: {report:#}");
         // Whose files they are depends on who tests.
         if *id != "NODE-007" {
             text += &format!("{id}\n{}", told(&report, &cluster));
         }
-        assert!(ids(&verify(&cluster, &[*flags, &["--ignore", id]].concat())).iter().all(|found| found != id));
+        assert!(
+            ids(&verify(&cluster, &[*flags, &["--ignore", id]].concat()))
+                .iter()
+                .all(|found| found != id)
+        );
     }
     insta::assert_snapshot!(text);
 }
@@ -606,20 +870,38 @@ fn the_outlook_and_what_to_do_fit_a_screen() {
     let root = usize::from(log[32 + 4096 * usize::from(log[64] < log[4096 + 64])]);
     log[root * 4096 + 8] ^= 1;
     fs::write(&path, log).unwrap();
-    let (code, text, _) = run_in(cluster.0.path(), &["verify", "--state-dir", ".", "--ignore", "PAY-002"]);
+    let (code, text, _) = run_in(
+        cluster.0.path(),
+        &["verify", "--state-dir", ".", "--ignore", "PAY-002"],
+    );
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains("BOLT-016") && text.contains("conductor_removeServer"), "{text}");
-    let on_screen = text.lines().skip_while(|line| !line.starts_with("Quorum:")).count();
-    assert!((1..=24).contains(&on_screen) && text.lines().all(|line| line.len() <= 80), "{text}");
+    assert!(
+        text.contains("BOLT-016") && text.contains("conductor_removeServer"),
+        "{text}"
+    );
+    let on_screen = text
+        .lines()
+        .skip_while(|line| !line.starts_with("Quorum:"))
+        .count();
+    assert!(
+        (1..=24).contains(&on_screen) && text.lines().all(|line| line.len() <= 80),
+        "{text}"
+    );
 }
 
 /// The findings of this id.
 fn of_id<'a>(report: &'a Value, id: &'a str) -> impl Iterator<Item = &'a Value> {
-    report["findings"].as_array().unwrap().iter().filter(move |finding| finding["id"] == id)
+    report["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(move |finding| finding["id"] == id)
 }
 
 fn severities(report: &Value, id: &str) -> Vec<String> {
-    of_id(report, id).map(|finding| finding["severity"].as_str().unwrap().to_owned()).collect()
+    of_id(report, id)
+        .map(|finding| finding["severity"].as_str().unwrap().to_owned())
+        .collect()
 }
 
 /// Long enough for several threads, each of which reads a part.
@@ -632,13 +914,26 @@ fn a_difference_at_the_end_of_long_logs_is_found_where_it_is() {
             1 => entry(1, 1, LogType::Configuration, &members),
             _ => dated(command(index, &[u8::from(id == "a" && index == 990); 6000])),
         };
-        let pairs: Vec<_> = (1..=1000).map(|index| (Index(index).to_key().to_vec(), encoded(&log(index)))).collect();
+        let pairs: Vec<_> = (1..=1000)
+            .map(|index| (Index(index).to_key().to_vec(), encoded(&log(index))))
+            .collect();
         cluster.rewrite_of(id, LOG_FILE, LOGS_BUCKET, &pairs);
     }
     let report = verify(&cluster, &[]);
     let found = of_id(&report, "CLUSTER-001");
-    let places: Vec<_> = found.map(|it| (it["place"]["node"].as_str(), it["place"]["first_index"].as_u64())).collect();
-    assert_eq!(places, [(Some("a"), Some(990))], "the two that agree are right");
+    let places: Vec<_> = found
+        .map(|it| {
+            (
+                it["place"]["node"].as_str(),
+                it["place"]["first_index"].as_u64(),
+            )
+        })
+        .collect();
+    assert_eq!(
+        places,
+        [(Some("a"), Some(990))],
+        "the two that agree are right"
+    );
 }
 
 /// `a` was generated anew by this release, in a cluster that an earlier one generated: raft takes the two entries for one.
@@ -646,9 +941,17 @@ fn a_difference_at_the_end_of_long_logs_is_found_where_it_is() {
 fn the_members_once_more_are_no_difference_to_a_noop_that_was_generated() {
     let found = |again: &[&str]| {
         let cluster = Cluster::new();
-        cluster.log("a", 2, &entry(2, 4, LogType::Configuration, &members(again)));
-        ["b", "c"].iter().for_each(|id| cluster.log(id, 2, &entry(2, 4, LogType::Noop, b"")));
-        ["a", "b", "c"].iter().for_each(|id| cluster.log(id, 3, &dated(entry(3, 5, LogType::Noop, b""))));
+        cluster.log(
+            "a",
+            2,
+            &entry(2, 4, LogType::Configuration, &members(again)),
+        );
+        ["b", "c"]
+            .iter()
+            .for_each(|id| cluster.log(id, 2, &entry(2, 4, LogType::Noop, b"")));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| cluster.log(id, 3, &dated(entry(3, 5, LogType::Noop, b""))));
         severities(&verify(&cluster, &[]), "CLUSTER-001").len()
     };
     assert_eq!((found(&["a", "b", "c"]), found(&["a", "b"])), (0, 1));
@@ -658,7 +961,16 @@ fn the_members_once_more_are_no_difference_to_a_noop_that_was_generated() {
 #[test]
 fn who_differs_from_most_is_named() {
     for (contents, expected) in [
-        (&[("a", 4, 1), ("b", 4, 2), ("c", 4, 3), ("d", 4, 3), ("e", 4, 3)][..], &["a", "b"][..]),
+        (
+            &[
+                ("a", 4, 1),
+                ("b", 4, 2),
+                ("c", 4, 3),
+                ("d", 4, 3),
+                ("e", 4, 3),
+            ][..],
+            &["a", "b"][..],
+        ),
         (&[("a", 4, 1), ("b", 4, 2), ("c", 5, 2)], &["b"]),
         (&[("a", 4, 1), ("b", 4, 2), ("c", 4, 2)], &["a"]),
     ] {
@@ -670,7 +982,9 @@ fn who_differs_from_most_is_named() {
             cluster.log(id, 3, &dated(entry(3, *term, LogType::Command, &[*byte])));
         }
         let report = verify(&cluster, &[]);
-        let nodes: Vec<&str> = of_id(&report, "CLUSTER-001").map(|it| it["place"]["node"].as_str().unwrap()).collect();
+        let nodes: Vec<&str> = of_id(&report, "CLUSTER-001")
+            .map(|it| it["place"]["node"].as_str().unwrap())
+            .collect();
         assert_eq!(nodes, expected, "{contents:?}");
     }
 }
@@ -702,11 +1016,16 @@ fn what_is_wrong_is_still_wrong_when_a_server_moves_during_the_look() {
         let moves = Watching(|_| {
             // With the last of the seven entries one server at least has been read.
             if seen.fetch_add(1, Ordering::Relaxed) == 6 && moves {
-                ["a", "b", "c"].iter().for_each(|id| cluster.stable(id, "Other", b"x"));
+                ["a", "b", "c"]
+                    .iter()
+                    .for_each(|id| cluster.stable(id, "Other", b"x"));
             }
         });
         let report = op_conductor_init::verify::verify(cluster.0.path(), None, &moves).unwrap();
-        report.findings.iter().any(|finding| finding.id == "CLUSTER-015")
+        report
+            .findings
+            .iter()
+            .any(|finding| finding.id == "CLUSTER-015")
     };
     assert!(last(false) && !last(true));
 }
@@ -723,7 +1042,12 @@ fn a_stage_without_a_server_is_reported() {
     assert_eq!(severities(&report, "NODE-005"), ["warning"]);
     assert_eq!(report["verdict"], "fine", "{report:#}");
     let steps = report["what_to_do"]["steps"].as_array().unwrap();
-    assert!(steps.iter().all(|step| step.get("command").is_none() && step.get("rpc").is_none()), "{report:#}");
+    assert!(
+        steps
+            .iter()
+            .all(|step| step.get("command").is_none() && step.get("rpc").is_none()),
+        "{report:#}"
+    );
 }
 
 /// Entries are compared in blocks of adjacent indexes.
@@ -733,12 +1057,19 @@ fn differences_far_from_each_other_are_all_found() {
     for id in ["a", "b", "c"] {
         let byte = |index| u8::from(id == "a" && [20, 4150].contains(&index));
         let log = |index| dated(entry(index, 4, LogType::Noop, &[byte(index)]));
-        let pairs: Vec<_> = (1..=4200).map(|index| (Index(index).to_key().to_vec(), encoded(&log(index)))).collect();
+        let pairs: Vec<_> = (1..=4200)
+            .map(|index| (Index(index).to_key().to_vec(), encoded(&log(index))))
+            .collect();
         cluster.rewrite_of(id, LOG_FILE, LOGS_BUCKET, &pairs);
     }
     let report = verify(&cluster, &[]);
     let found = of_id(&report, "CLUSTER-001");
-    assert_eq!(found.map(|it| it["place"]["first_index"].as_u64().unwrap()).collect::<Vec<_>>(), [20, 4150]);
+    assert_eq!(
+        found
+            .map(|it| it["place"]["first_index"].as_u64().unwrap())
+            .collect::<Vec<_>>(),
+        [20, 4150]
+    );
 }
 
 /// Nor does it vote.
@@ -760,8 +1091,14 @@ fn whether_a_release_reads_the_stores_is_known_when_all_can_be_read() {
         verify(&cluster, &["--for", "v0.9.4"])["checked_for"]["reads_stores"].clone()
     };
     assert_eq!(read(|_| ()), true);
-    assert_eq!(read(|it| it.put("a", LOG_FILE, &Index(3).to_key(), b"x")), false);
-    assert_eq!(read(|it| fs::write(it.node("a").join(LOG_FILE), b"x").unwrap()), Value::Null);
+    assert_eq!(
+        read(|it| it.put("a", LOG_FILE, &Index(3).to_key(), b"x")),
+        false
+    );
+    assert_eq!(
+        read(|it| fs::write(it.node("a").join(LOG_FILE), b"x").unwrap()),
+        Value::Null
+    );
 }
 
 /// A leader that was heard by no quorum for so long would have stepped down, but two of five voters may well have missed all that.
@@ -771,19 +1108,34 @@ fn entries_of_a_day_that_a_majority_lacks_were_not_stored_or_are_lost() {
         let cluster = Cluster(temp_dir());
         generate(cluster.0.path(), "a,b,c,d,e", "a");
         cluster.runs_on(here);
-        for id in ["a", "b", "c", "d", "e"].iter().filter(|id| !here.contains(id)) {
+        for id in ["a", "b", "c", "d", "e"]
+            .iter()
+            .filter(|id| !here.contains(id))
+        {
             fs::remove_dir_all(cluster.node(id)).unwrap();
         }
         for (index, second) in [(3, 0), (4, 86_400)] {
             let appended_at = AppendedAt::from_unix(1_700_000_000 + second, 0);
-            cluster.log("a", index, &Log { appended_at, ..entry(index, 4, LogType::Noop, b"") });
+            cluster.log(
+                "a",
+                index,
+                &Log {
+                    appended_at,
+                    ..entry(index, 4, LogType::Noop, b"")
+                },
+            );
         }
         let report = verify(&cluster, &[]);
-        let found: BTreeSet<&str> =
-            ids(&report).into_iter().filter(|id| ["CLUSTER-014", "CLUSTER-015"].contains(id)).collect();
+        let found: BTreeSet<&str> = ids(&report)
+            .into_iter()
+            .filter(|id| ["CLUSTER-014", "CLUSTER-015"].contains(id))
+            .collect();
         assert_eq!(found, BTreeSet::from(["CLUSTER-015"]), "{report:#}");
-        let message = of_id(&report, "CLUSTER-015").next().unwrap()["message"].as_str().unwrap();
-        let names_duration_and_servers = message.contains("86400") && message.contains("b, c and d");
+        let message = of_id(&report, "CLUSTER-015").next().unwrap()["message"]
+            .as_str()
+            .unwrap();
+        let names_duration_and_servers =
+            message.contains("86400") && message.contains("b, c and d");
         assert_eq!(names_duration_and_servers, here.len() == 4, "{message}");
     }
 }
@@ -802,13 +1154,28 @@ fn another_log_has_the_entry_of_a_snapshot_in_no_later_term() {
         let cluster = Cluster::new();
         cluster.runs();
         let alone = encoded(&dated(entry(3, 6, LogType::Noop, b"")));
-        cluster.rewrite(LOG_FILE, LOGS_BUCKET, &[(Index(3).to_key().to_vec(), alone)]);
-        cluster
-            .snapshot(|meta| ours(meta).replace("\"Index\":1,\"Term\":1", &format!("\"Index\":2,\"Term\":{term}")), V3);
+        cluster.rewrite(
+            LOG_FILE,
+            LOGS_BUCKET,
+            &[(Index(3).to_key().to_vec(), alone)],
+        );
+        cluster.snapshot(
+            |meta| {
+                ours(meta).replace(
+                    "\"Index\":1,\"Term\":1",
+                    &format!("\"Index\":2,\"Term\":{term}"),
+                )
+            },
+            V3,
+        );
         let report = verify(&cluster, &[]);
         // Where a quorum has confirmed the other entry, it is the state of another run.
         let found = ["SNAP-011", "CLUSTER-002"].map(|id| severities(&report, id).len());
-        assert_eq!(found.iter().sum::<usize>(), expected, "a snapshot of term {term}: {report:#}");
+        assert_eq!(
+            found.iter().sum::<usize>(),
+            expected,
+            "a snapshot of term {term}: {report:#}"
+        );
     }
 }
 
@@ -838,16 +1205,35 @@ fn same_entries_behind_different_ones_are_an_error() {
 fn another_block_in_the_snapshot_is_an_error_unless_it_can_be_of_before_the_log() {
     let number = u64::from_le_bytes(V3[NUMBER..NUMBER + 8].try_into().unwrap());
     let at_3 = |meta: &str| meta.replace("\"Index\":1,\"Term\":1", "\"Index\":3,\"Term\":4");
-    for (first, logged, expected) in [(1, number - 1, 1), (3, number - 1, 0), (3, number, 1), (3, number + 1, 1)] {
+    for (first, logged, expected) in [
+        (1, number - 1, 1),
+        (3, number - 1, 0),
+        (3, number, 1),
+        (3, number + 1, 1),
+    ] {
         let cluster = Cluster::new();
-        let entry = command(3, &changed(&changed(V3, NUMBER, &logged.to_le_bytes()), HASH, b"another"));
+        let entry = command(
+            3,
+            &changed(
+                &changed(V3, NUMBER, &logged.to_le_bytes()),
+                HASH,
+                b"another",
+            ),
+        );
         match first {
             1 => cluster.log("a", 3, &entry),
-            _ => cluster.rewrite(LOG_FILE, LOGS_BUCKET, &[(Index(3).to_key().to_vec(), encoded(&entry))]),
+            _ => cluster.rewrite(
+                LOG_FILE,
+                LOGS_BUCKET,
+                &[(Index(3).to_key().to_vec(), encoded(&entry))],
+            ),
         }
         cluster.snapshot(at_3, V3);
         let found = severities(&verify(&cluster, &[]), "SNAP-013").len();
-        assert_eq!(found, expected, "a log from {first} on with block {logged}, and {number} in the snapshot");
+        assert_eq!(
+            found, expected,
+            "a log from {first} on with block {logged}, and {number} in the snapshot"
+        );
     }
 }
 
@@ -856,9 +1242,17 @@ fn another_block_in_the_snapshot_is_an_error_unless_it_can_be_of_before_the_log(
 fn the_highest_and_the_last_block_of_the_log_are_both_right_in_a_snapshot() {
     for (state, expected) in [(V4, 0), (V3, 0), (V3_ISTHMUS, 1)] {
         let cluster = Cluster::new();
-        [(3, V4), (4, V3)].iter().for_each(|(index, block)| cluster.log("a", *index, &command(*index, block)));
-        cluster.snapshot(|meta| meta.replace("\"Index\":1,\"Term\":1", "\"Index\":4,\"Term\":4"), state);
-        assert_eq!(severities(&verify(&cluster, &[]), "SNAP-013").len(), expected);
+        [(3, V4), (4, V3)]
+            .iter()
+            .for_each(|(index, block)| cluster.log("a", *index, &command(*index, block)));
+        cluster.snapshot(
+            |meta| meta.replace("\"Index\":1,\"Term\":1", "\"Index\":4,\"Term\":4"),
+            state,
+        );
+        assert_eq!(
+            severities(&verify(&cluster, &[]), "SNAP-013").len(),
+            expected
+        );
     }
 }
 
@@ -866,8 +1260,14 @@ fn the_highest_and_the_last_block_of_the_log_are_both_right_in_a_snapshot() {
 fn a_snapshot_that_a_release_cannot_read_is_an_error() {
     let cluster = Cluster::new();
     cluster.snapshot(same, V4);
-    assert_eq!(severities(&verify(&cluster, &["--for", "v0.1.0-rc.1"]), "PAY-005"), ["error"]);
-    assert_eq!(severities(&verify(&cluster, &["--for", "v0.9.4"]), "PAY-005"), [""; 0]);
+    assert_eq!(
+        severities(&verify(&cluster, &["--for", "v0.1.0-rc.1"]), "PAY-005"),
+        ["error"]
+    );
+    assert_eq!(
+        severities(&verify(&cluster, &["--for", "v0.9.4"]), "PAY-005"),
+        [""; 0]
+    );
 }
 
 #[test]
@@ -875,10 +1275,16 @@ fn voters_are_counted_by_the_members_of_now() {
     let cluster = Cluster::new();
     let dated = |ids: &[&str]| {
         let appended_at = AppendedAt::from_unix(1_700_000_000, 0);
-        Log { appended_at, ..entry(3, 4, LogType::Configuration, &members(ids)) }
+        Log {
+            appended_at,
+            ..entry(3, 4, LogType::Configuration, &members(ids))
+        }
     };
     cluster.log("a", 3, &dated(&["a", "b", "c", "d"]));
-    assert_eq!(severities(&verify(&cluster, &[]), "CLUSTER-006"), ["warning"]);
+    assert_eq!(
+        severities(&verify(&cluster, &[]), "CLUSTER-006"),
+        ["warning"]
+    );
     cluster.log("a", 3, &dated(&["a", "b", "c"]));
     assert_eq!(severities(&verify(&cluster, &[]), "CLUSTER-006"), [""; 0]);
 }
@@ -887,13 +1293,25 @@ fn voters_are_counted_by_the_members_of_now() {
 fn a_gap_is_an_error_only_behind_the_snapshot() {
     for (snapshot, expected) in [(7, "error"), (8, "note")] {
         let cluster = Cluster::new();
-        cluster.snapshot(|meta| meta.replace("\"Index\":1,", &format!("\"Index\":{snapshot},")), V3);
+        cluster.snapshot(
+            |meta| meta.replace("\"Index\":1,", &format!("\"Index\":{snapshot},")),
+            V3,
+        );
         cluster.log("a", 9, &command(9, V3));
-        assert_eq!(severities(&verify(&cluster, &[]), "RAFT-005"), [expected], "a snapshot up to {snapshot}");
+        assert_eq!(
+            severities(&verify(&cluster, &[]), "RAFT-005"),
+            [expected],
+            "a snapshot up to {snapshot}"
+        );
         let (code, _, stderr) = run_in(cluster.0.path(), &["log", "export", "--state-dir", "a"]);
         assert_eq!(code, if expected == "error" { 2 } else { 0 }, "{stderr}");
-        let names_first_index = stderr.split(|character: char| !character.is_ascii_digit()).any(|digits| digits == "9");
-        assert!(stderr.contains("log import") && names_first_index, "{stderr}");
+        let names_first_index = stderr
+            .split(|character: char| !character.is_ascii_digit())
+            .any(|digits| digits == "9");
+        assert!(
+            stderr.contains("log import") && names_first_index,
+            "{stderr}"
+        );
     }
 }
 
@@ -908,8 +1326,11 @@ fn the_page_has_all_findings_and_no_others() {
         .chain(["PAY-010", "CLUSTER-026"].map(str::to_owned));
     let made: BTreeSet<String> = here.chain(elsewhere).collect();
     // Those of backups, restores, recoveries and salvage happen in the files of their verbs in tests/it.
-    let of_verify =
-        |id: &&str| !["BACKUP-", "GUARD-", "RECOVER-", "SALVAGE-", "CUT-"].iter().any(|family| id.starts_with(family));
+    let of_verify = |id: &&str| {
+        !["BACKUP-", "GUARD-", "RECOVER-", "SALVAGE-", "CUT-"]
+            .iter()
+            .any(|family| id.starts_with(family))
+    };
     let ids = explain::all().iter().map(|explanation| explanation.id);
     let explained: BTreeSet<String> = ids.filter(of_verify).map(str::to_owned).collect();
     assert_eq!(made, explained);
@@ -922,7 +1343,16 @@ fn a_junit_report_has_a_failure_for_each_error() {
     let directory = temp_dir();
     let file = directory.path().join("verify.xml");
     let report = verify(&cluster, &["--junit", file.to_str().unwrap()]);
-    let errors = report["findings"].as_array().unwrap().iter().filter(|finding| finding["severity"] == "error").count();
-    let written = quick_junit::Report::deserialize_from_str(&fs::read_to_string(&file).unwrap()).unwrap();
-    assert!(errors > 0 && written.failures == errors, "{errors} errors: {written:?}");
+    let errors = report["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|finding| finding["severity"] == "error")
+        .count();
+    let written =
+        quick_junit::Report::deserialize_from_str(&fs::read_to_string(&file).unwrap()).unwrap();
+    assert!(
+        errors > 0 && written.failures == errors,
+        "{errors} errors: {written:?}"
+    );
 }

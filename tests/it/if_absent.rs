@@ -28,8 +28,12 @@ const FLAGS: [&str; 7] = [
     "--initial-leader",
     "a",
 ];
-const ONE_MORE: [&str; 4] =
-    ["--nodes", "a.example:50050,b.example:50050,c.example:50050,d.example:50050", "--server-ids", "a,b,c,d"];
+const ONE_MORE: [&str; 4] = [
+    "--nodes",
+    "a.example:50050,b.example:50050,c.example:50050,d.example:50050",
+    "--server-ids",
+    "a,b,c,d",
+];
 
 /// The volume of one pod, mounted at `data`.
 struct Volume(tempfile::TempDir);
@@ -50,18 +54,39 @@ impl Volume {
     }
 
     fn generate(&self, more: &[&str]) -> (i32, String, String) {
-        run(&[&FLAGS[..], &["--output-dir", self.data().to_str().unwrap()], more].concat())
+        run(&[
+            &FLAGS[..],
+            &["--output-dir", self.data().to_str().unwrap()],
+            more,
+        ]
+        .concat())
     }
 
     /// What the init container of server `only` does. Flags in `more` take the place of those in [`FLAGS`].
     fn start(&self, only: &str, more: &[&str]) -> (i32, String) {
-        let usual = FLAGS[1..].chunks(2).filter(|flag| !more.contains(&flag[0])).flatten().copied();
+        let usual = FLAGS[1..]
+            .chunks(2)
+            .filter(|flag| !more.contains(&flag[0]))
+            .flatten()
+            .copied();
         let base: Vec<&str> = ["generate"].into_iter().chain(usual).collect();
         let data = self.data();
-        let own = ["--output-dir", data.to_str().unwrap(), "--if-absent", "--only", only];
+        let own = [
+            "--output-dir",
+            data.to_str().unwrap(),
+            "--if-absent",
+            "--only",
+            only,
+        ];
         let (code, stdout, stderr) = run(&[&base[..], &own, more].concat());
         // On one line: words are found wherever lines are broken.
-        (code, (stdout + &stderr).split_whitespace().collect::<Vec<_>>().join(" "))
+        (
+            code,
+            (stdout + &stderr)
+                .split_whitespace()
+                .collect::<Vec<_>>()
+                .join(" "),
+        )
     }
 
     /// Runs the init container, which must succeed, and returns its JSON output.
@@ -103,11 +128,31 @@ use Expected::{Generated, Left, Refused};
 type Case = (&'static str, fn(&Volume), &'static [&'static str], Expected);
 
 const CASES: &[Case] = &[
-    ("no directory", |it| fs::remove_dir(it.data()).unwrap(), &["--first-start"], Generated),
+    (
+        "no directory",
+        |it| fs::remove_dir(it.data()).unwrap(),
+        &["--first-start"],
+        Generated,
+    ),
     ("an empty volume", |_| {}, &["--first-start"], Generated),
-    ("an empty volume, and nobody says whether the cluster has run", |_| {}, &[], Refused),
-    ("a new volume with lost+found", |it| fs::create_dir(it.of("lost+found")).unwrap(), &["--first-start"], Generated),
-    ("an empty directory of the server", |it| fs::create_dir(it.of("a")).unwrap(), &["--first-start"], Generated),
+    (
+        "an empty volume, and nobody says whether the cluster has run",
+        |_| {},
+        &[],
+        Refused,
+    ),
+    (
+        "a new volume with lost+found",
+        |it| fs::create_dir(it.of("lost+found")).unwrap(),
+        &["--first-start"],
+        Generated,
+    ),
+    (
+        "an empty directory of the server",
+        |it| fs::create_dir(it.of("a")).unwrap(),
+        &["--first-start"],
+        Generated,
+    ),
     (
         "lost+found in the server's directory",
         |it| fs::create_dir_all(it.of("a/lost+found")).unwrap(),
@@ -137,7 +182,13 @@ const CASES: &[Case] = &[
         |it| {
             let other = Volume::new();
             assert_eq!(other.generate(&["--only", "a"]).0, 0);
-            interrupt(&it.data(), &[("a", &other.of("a")), ("cluster.json", &other.of("cluster.json"))]);
+            interrupt(
+                &it.data(),
+                &[
+                    ("a", &other.of("a")),
+                    ("cluster.json", &other.of("cluster.json")),
+                ],
+            );
         },
         &[],
         Generated,
@@ -148,13 +199,22 @@ const CASES: &[Case] = &[
             let other = Volume::new();
             assert_eq!(other.generate(&["--only", "a"]).0, 0);
             interrupt(&it.data(), &[("a", &other.of("a"))]);
-            fs::set_permissions(it.of(".op-conductor-init-dead"), Permissions::from_mode(0o777)).unwrap();
+            fs::set_permissions(
+                it.of(".op-conductor-init-dead"),
+                Permissions::from_mode(0o777),
+            )
+            .unwrap();
         },
         // Without it the state is opened, which refuses too.
         &["--dry-run"],
         Refused,
     ),
-    ("generated", |it| assert_eq!(it.generate(&["--only", "a"]).0, 0), &[], Left),
+    (
+        "generated",
+        |it| assert_eq!(it.generate(&["--only", "a"]).0, 0),
+        &[],
+        Left,
+    ),
     (
         "run, and beside it another server's generation was killed half-way",
         |it| {
@@ -175,7 +235,12 @@ const CASES: &[Case] = &[
     (
         "generated, and the flags have another address since",
         |it| assert_eq!(it.generate(&["--only", "a"]).0, 0),
-        &["--nodes", "a.example:50050,b.new:50050,c.example:50050", "--server-ids", "a,b,c"],
+        &[
+            "--nodes",
+            "a.example:50050,b.new:50050,c.example:50050",
+            "--server-ids",
+            "a,b,c",
+        ],
         Left,
     ),
     ("has run", |it| it.has_run_as_planned("a"), &[], Left),
@@ -185,7 +250,12 @@ const CASES: &[Case] = &[
         &["--execution-rpc", "http://127.0.0.1:1"],
         Left,
     ),
-    ("has run, and nobody answers", |it| it.has_run_as_planned("a"), &["--peer-rpc", "http://127.0.0.1:1"], Left),
+    (
+        "has run, and nobody answers",
+        |it| it.has_run_as_planned("a"),
+        &["--peer-rpc", "http://127.0.0.1:1"],
+        Left,
+    ),
     (
         "has run, with a snapshot",
         |it| {
@@ -216,15 +286,35 @@ const CASES: &[Case] = &[
         &[],
         Left,
     ),
-    ("has run, and the flags name a new server", |it| it.has_run_as_planned("a"), &ONE_MORE, Left),
+    (
+        "has run, and the flags name a new server",
+        |it| it.has_run_as_planned("a"),
+        &ONE_MORE,
+        Left,
+    ),
     (
         "has run, and its address was changed on the leader",
         |it| it.has_run_as_planned("a"),
-        &["--nodes", "a.old:50050,b.example:50050,c.example:50050", "--server-ids", "a,b,c"],
+        &[
+            "--nodes",
+            "a.old:50050,b.example:50050,c.example:50050",
+            "--server-ids",
+            "a,b,c",
+        ],
         Left,
     ),
-    ("was removed from the cluster", |it| it.has_run("a", ABC, &[(2, noop()), (2, members(&["b", "c"]))]), &[], Left),
-    ("was added later, and removed again", |it| it.has_run("a", &["b", "c"], &[(2, noop()), (2, noop())]), &[], Left),
+    (
+        "was removed from the cluster",
+        |it| it.has_run("a", ABC, &[(2, noop()), (2, members(&["b", "c"]))]),
+        &[],
+        Left,
+    ),
+    (
+        "was added later, and removed again",
+        |it| it.has_run("a", &["b", "c"], &[(2, noop()), (2, noop())]),
+        &[],
+        Left,
+    ),
     (
         "op-conductor was started on an empty directory",
         |it| {
@@ -243,7 +333,11 @@ const CASES: &[Case] = &[
     ),
     (
         "the others have run without it",
-        |it| ["b", "c"].iter().for_each(|id| it.has_run(id, &["b", "c"], &[(2, noop())])),
+        |it| {
+            ["b", "c"]
+                .iter()
+                .for_each(|id| it.has_run(id, &["b", "c"], &[(2, noop())]))
+        },
         &[],
         Left,
     ),
@@ -259,7 +353,12 @@ const CASES: &[Case] = &[
         &[],
         Left,
     ),
-    ("the volume of another server", |it| it.has_run_as_planned("b"), &[], Refused),
+    (
+        "the volume of another server",
+        |it| it.has_run_as_planned("b"),
+        &[],
+        Refused,
+    ),
     (
         "the generated state of another server",
         |it| {
@@ -269,11 +368,21 @@ const CASES: &[Case] = &[
         &[],
         Refused,
     ),
-    ("the state of another cluster", |it| it.has_run("a", &["x", "y", "z"], &[(2, noop())]), &[], Refused),
+    (
+        "the state of another cluster",
+        |it| it.has_run("a", &["x", "y", "z"], &[(2, noop())]),
+        &[],
+        Refused,
+    ),
     (
         "the state of a cluster at other addresses",
         |it| it.has_run_as_planned("a"),
-        &["--nodes", "a.other:1,b.other:1,c.other:1", "--server-ids", "a,b,c"],
+        &[
+            "--nodes",
+            "a.other:1,b.other:1,c.other:1",
+            "--server-ids",
+            "a,b,c",
+        ],
         Refused,
     ),
     (
@@ -319,7 +428,12 @@ const CASES: &[Case] = &[
         "the log is cut off",
         |it| {
             it.has_run_as_planned("a");
-            File::options().write(true).open(it.of("a/raft-log.db")).unwrap().set_len(9000).unwrap();
+            File::options()
+                .write(true)
+                .open(it.of("a/raft-log.db"))
+                .unwrap()
+                .set_len(9000)
+                .unwrap();
         },
         &[],
         Refused,
@@ -346,7 +460,12 @@ const CASES: &[Case] = &[
         &[],
         Refused,
     ),
-    ("only snapshots are left", |it| snapshot(&it.of("a"), 9, 2), &[], Refused),
+    (
+        "only snapshots are left",
+        |it| snapshot(&it.of("a"), 9, 2),
+        &[],
+        Refused,
+    ),
     (
         "a restore was killed half-way",
         |it| {
@@ -381,7 +500,12 @@ const CASES: &[Case] = &[
         &[],
         Refused,
     ),
-    ("a file has the server's name", |it| fs::write(it.of("a"), "x").unwrap(), &[], Refused),
+    (
+        "a file has the server's name",
+        |it| fs::write(it.of("a"), "x").unwrap(),
+        &[],
+        Refused,
+    ),
     (
         "other files are in the server's directory",
         |it| {
@@ -406,7 +530,11 @@ const HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v
 
 /// Files and directories, where there are any.
 fn content(path: &Path) -> std::collections::BTreeMap<String, Vec<u8>> {
-    if path.is_dir() { tree(path) } else { Default::default() }
+    if path.is_dir() {
+        tree(path)
+    } else {
+        Default::default()
+    }
 }
 
 #[test]
@@ -434,7 +562,10 @@ fn each_kind_of_state_has_its_status_and_its_advice() {
             outputs += &format!("## {name}\n{}\n\n", volume.without_path(&output));
         }
         if !is_right || output.contains("--force") || output.contains("panicked") {
-            wrong.push(format!("{name}: status {code}, {}\n{output}", if is_same { "untouched" } else { "changed" }));
+            wrong.push(format!(
+                "{name}: status {code}, {}\n{output}",
+                if is_same { "untouched" } else { "changed" }
+            ));
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
@@ -447,17 +578,28 @@ fn a_link_that_leads_nowhere_is_no_free_place() {
     let volume = Volume::new();
     symlink("../disk", volume.of("a")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
-    assert!(code != 0 && output.contains("(os error"), "{code}: {output}");
+    assert!(
+        code != 0 && output.contains("(os error"),
+        "{code}: {output}"
+    );
     assert!(volume.of("a").is_symlink() && !volume.0.path().join("disk").exists());
 }
 
 #[test]
 fn peers_that_are_not_there_are_named_at_a_first_start() {
     let volume = Volume::new();
-    let (code, output) = volume.start("a", &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"]);
-    assert!(code == 0 && volume.of("a/raft-log.db").is_file(), "{code}: {output}");
+    let (code, output) = volume.start(
+        "a",
+        &["--first-start", "--peer-state", "/nowhere/B;/nowhere/C"],
+    );
     assert!(
-        output.contains("note: --peer-state: ") && output.contains("/nowhere/B:") && output.contains("/nowhere/C:")
+        code == 0 && volume.of("a/raft-log.db").is_file(),
+        "{code}: {output}"
+    );
+    assert!(
+        output.contains("note: --peer-state: ")
+            && output.contains("/nowhere/B:")
+            && output.contains("/nowhere/C:")
     );
 }
 
@@ -466,7 +608,10 @@ fn a_server_beside_that_cannot_be_looked_at_may_have_run() {
     let volume = Volume::new();
     symlink("b", volume.of("b")).unwrap();
     let (code, output) = volume.start("a", &["--first-start"]);
-    assert!(code != 0 && output.contains("(os error"), "{code}: {output}");
+    assert!(
+        code != 0 && output.contains("(os error"),
+        "{code}: {output}"
+    );
     assert!(!volume.of("a").exists());
 }
 
@@ -483,8 +628,9 @@ fn a_server_that_runs_is_read_without_its_locks() {
 fn two_containers_at_once_generate_one_state() {
     let volume = Volume::new();
     let started: Vec<_> = std::thread::scope(|scope| {
-        let both: Vec<_> =
-            (0..4).map(|_| scope.spawn(|| volume.start("a", &["--lock-timeout", "30s", "--first-start"]))).collect();
+        let both: Vec<_> = (0..4)
+            .map(|_| scope.spawn(|| volume.start("a", &["--lock-timeout", "30s", "--first-start"])))
+            .collect();
         both.into_iter().map(|one| one.join().unwrap()).collect()
     });
     assert!(started.iter().all(|(code, _)| *code == 0), "{started:?}");
@@ -496,7 +642,10 @@ fn conductor(ids: &[&str], leaders: &[&str]) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let server = |id: &&str| format!(r#"{{"id":"{id}","addr":"{id}.example:50050","suffrage":0}}"#);
-    let members = format!(r#"{{"servers":[{}],"version":4}}"#, ids.iter().map(server).collect::<Vec<_>>().join(","));
+    let members = format!(
+        r#"{{"servers":[{}],"version":4}}"#,
+        ids.iter().map(server).collect::<Vec<_>>().join(",")
+    );
     let leader = |id: &&str| format!(r#"{{"id":"{id}","addr":"x:1","suffrage":0}}"#);
     let mut leaders: VecDeque<String> = leaders.iter().map(leader).collect();
     std::thread::spawn(move || {
@@ -509,16 +658,26 @@ fn conductor(ids: &[&str], leaders: &[&str]) -> String {
                 assert!(len > 0);
                 question.extend_from_slice(&byte[..len]);
             }
-            let asks_for = |method: &str| String::from_utf8_lossy(&question).contains(&format!("\"{method}\""));
+            let asks_for = |method: &str| {
+                String::from_utf8_lossy(&question).contains(&format!("\"{method}\""))
+            };
             let result = match asks_for("conductor_clusterMembership") {
                 true => members.clone(),
                 false if leaders.len() > 1 => leaders.pop_front().unwrap(),
                 false => leaders[0].clone(),
             };
-            assert!(result == members || asks_for("conductor_leaderWithID"), "op-conductor has no other of the two");
+            assert!(
+                result == members || asks_for("conductor_leaderWithID"),
+                "op-conductor has no other of the two"
+            );
             let body = format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#);
             let head = "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close";
-            write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+            write!(
+                stream,
+                "{head}\r\nContent-Length: {}\r\n\r\n{body}",
+                body.len()
+            )
+            .unwrap();
         }
     });
     url
@@ -528,7 +687,12 @@ fn conductor(ids: &[&str], leaders: &[&str]) -> String {
 fn members_in_another_order_and_spelling_are_the_same() {
     let volume = Volume::new();
     assert_eq!(volume.generate(&["--only", "a"]).0, 0);
-    let flags = ["--nodes", "c.example:50050,A.example.:50050,b.example:50050", "--server-ids", "c,a,b"];
+    let flags = [
+        "--nodes",
+        "c.example:50050,A.example.:50050,b.example:50050",
+        "--server-ids",
+        "c,a,b",
+    ];
     let (code, output) = volume.start("a", &flags);
     assert!(code == 0 && output.starts_with("OK: "), "{output}");
     assert_eq!(volume.start_json("a", &flags)["outcome"], "kept");
@@ -540,7 +704,10 @@ fn a_lost_volume_stays_empty_while_another_server_leads() {
     let silent = "http://127.0.0.1:1";
     for first_start in [&["--first-start"][..], &[]] {
         let volume = Volume::new();
-        let (code, output) = volume.start("a", &[&["--peer-rpc", silent, "--peer-rpc", &url], first_start].concat());
+        let (code, output) = volume.start(
+            "a",
+            &[&["--peer-rpc", silent, "--peer-rpc", &url], first_start].concat(),
+        );
         assert_eq!(code, 0, "{output}");
         assert_snapshot!("lost_volume", output.replace(&url, "URL"));
         assert!(content(&volume.data()).is_empty());
@@ -553,7 +720,11 @@ fn a_server_that_is_added_gets_no_state_and_the_call_that_adds_it() {
     for more in [&ONE_MORE[..], &[]] {
         let volume = Volume::new();
         let (code, output) = volume.start("d", &[&["--peer-rpc", &url], more].concat());
-        let address = if more.is_empty() { "<host:port>" } else { "d.example:50050" };
+        let address = if more.is_empty() {
+            "<host:port>"
+        } else {
+            "d.example:50050"
+        };
         let call = format!("\"d\", \"{address}\", 0");
         assert!(
             code == 0 && output.contains("conductor_addServerAsVoter") && output.contains(&call),
@@ -568,19 +739,37 @@ fn generated_state_of_another_server_beside_it_hinders_none() {
     let volume = Volume::new();
     assert_eq!(volume.generate(&["--only", "a"]).0, 0);
     let (code, output) = volume.start("b", &["--first-start"]);
-    assert!(code == 0 && volume.of("b").join("raft-log.db").exists(), "{code}: {output}");
+    assert!(
+        code == 0 && volume.of("b").join("raft-log.db").exists(),
+        "{code}: {output}"
+    );
 }
 
 /// Others may have come since the flags named it alone.
 #[test]
 fn the_first_of_a_cluster_is_generated_again_only_if_it_names_no_other() {
     let alone = ["--nodes", "a.example:50050", "--server-ids", "a"];
-    let others = ["--nodes", "a.example:50050,b.example:50050", "--server-ids", "a,b", "--nonvoters", "b"];
+    let others = [
+        "--nodes",
+        "a.example:50050,b.example:50050",
+        "--server-ids",
+        "a,b",
+        "--nonvoters",
+        "b",
+    ];
     let silent = ["--peer-rpc", "http://127.0.0.1:1"];
-    for (flags, code) in [(&[&alone[..], &silent].concat()[..], 1), (&others, 1), (&alone, 0)] {
+    for (flags, code) in [
+        (&[&alone[..], &silent].concat()[..], 1),
+        (&others, 1),
+        (&alone, 0),
+    ] {
         let volume = Volume::new();
         let (found, output) = volume.start("a", flags);
-        assert_eq!((found, volume.of("a").exists()), (code, code == 0), "{output}");
+        assert_eq!(
+            (found, volume.of("a").exists()),
+            (code, code == 0),
+            "{output}"
+        );
     }
 }
 
@@ -589,7 +778,10 @@ fn when_nobody_answers_the_operator_says_whether_it_is_the_first_start() {
     let volume = Volume::new();
     let peers = ["--peer-rpc", "http://127.0.0.1:1,http://127.0.0.1:2"];
     let (code, output) = volume.start("a", &peers);
-    assert!(code == 1 && output.contains("--first-start") && output.contains("recover --help"), "{output}");
+    assert!(
+        code == 1 && output.contains("--first-start") && output.contains("recover --help"),
+        "{output}"
+    );
     assert!(content(&volume.data()).is_empty());
     let (code, output) = volume.start("a", &[&peers[..], &["--first-start"]].concat());
     assert_eq!(code, 0, "{output}");
@@ -602,8 +794,20 @@ fn a_server_that_cannot_be_asked_may_be_running() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let volume = Volume::new();
-    let (code, output) = volume.start("a", &["--first-start", "--peer-rpc", "http://127.0.0.1:1", "--peer-rpc", &url]);
-    assert!(code == 1 && output.contains(&url) && output.contains("no_proxy"), "{code}: {output}");
+    let (code, output) = volume.start(
+        "a",
+        &[
+            "--first-start",
+            "--peer-rpc",
+            "http://127.0.0.1:1",
+            "--peer-rpc",
+            &url,
+        ],
+    );
+    assert!(
+        code == 1 && output.contains(&url) && output.contains("no_proxy"),
+        "{code}: {output}"
+    );
     assert!(content(&volume.data()).is_empty());
 }
 
@@ -612,7 +816,10 @@ fn peers_without_a_leader_are_those_of_a_first_start_or_are_waited_for() {
     let url = conductor(ABC, &[""]);
     let volume = Volume::new();
     let (code, output) = volume.start("a", &["--peer-rpc", &url, "--first-start"]);
-    assert!(code == 0 && volume.of("a/raft-log.db").is_file(), "{output}");
+    assert!(
+        code == 0 && volume.of("a/raft-log.db").is_file(),
+        "{output}"
+    );
     // An election goes on, and ends.
     let url = conductor(ABC, &["", "", "b"]);
     let volume = Volume::new();
@@ -622,13 +829,24 @@ fn peers_without_a_leader_are_those_of_a_first_start_or_are_waited_for() {
 #[test]
 fn the_directories_of_other_servers_say_whether_the_cluster_has_run() {
     let (volume, other) = (Volume::new(), Volume::new());
-    let peer = ["--peer-state", other.0.path().join("data").to_str().unwrap()].map(str::to_owned);
+    let peer = [
+        "--peer-state",
+        other.0.path().join("data").to_str().unwrap(),
+    ]
+    .map(str::to_owned);
     let peer = [peer[0].as_str(), peer[1].as_str()];
-    assert_eq!(volume.start("a", &peer).0, 1, "an empty directory says nothing");
+    assert_eq!(
+        volume.start("a", &peer).0,
+        1,
+        "an empty directory says nothing"
+    );
     other.has_run_as_planned("b");
     let (code, output) = volume.start("a", &[&peer[..], &["--first-start"]].concat());
     // None leads: an empty server must not be the one that completes a quorum.
-    assert!(code == 1 && output.contains(other.of("b").to_str().unwrap()), "{output}");
+    assert!(
+        code == 1 && output.contains(other.of("b").to_str().unwrap()),
+        "{output}"
+    );
     assert!(content(&volume.data()).is_empty());
 }
 
@@ -638,8 +856,14 @@ fn another_server_whose_state_cannot_be_read_may_have_run() {
     assert_eq!(other.generate(&["--only", "b"]).0, 0);
     fs::write(other.of("b/raft-log.db"), "").unwrap();
     let peers = other.data();
-    let (code, output) = volume.start("a", &["--first-start", "--peer-state", peers.to_str().unwrap()]);
-    assert!(code == 1 && output.contains(other.of("b").to_str().unwrap()), "{code}: {output}");
+    let (code, output) = volume.start(
+        "a",
+        &["--first-start", "--peer-state", peers.to_str().unwrap()],
+    );
+    assert!(
+        code == 1 && output.contains(other.of("b").to_str().unwrap()),
+        "{code}: {output}"
+    );
     assert!(content(&volume.data()).is_empty());
 }
 
@@ -649,7 +873,10 @@ fn an_id_that_is_no_name_is_not_taken_for_a_path() {
     volume.has_run_as_planned("b");
     for id in ["", "../data/b", "."] {
         let (code, output) = volume.start(id, &[]);
-        assert!(code == 2 && output.contains("--only"), "{id:?}: {code}: {output}");
+        assert!(
+            code == 2 && output.contains("--only"),
+            "{id:?}: {code}: {output}"
+        );
     }
 }
 
@@ -662,7 +889,13 @@ fn the_unit_of_systemd_generates_once_by_its_variables_alone() {
     let files = tempfile::tempdir().unwrap();
     let peers = files.path().join("peers");
     // Of a server that has ended.
-    let url = format!("http://{}", TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap());
+    let url = format!(
+        "http://{}",
+        TcpListener::bind("127.0.0.1:0")
+            .unwrap()
+            .local_addr()
+            .unwrap()
+    );
     fs::write(&peers, &url).unwrap();
     let mut text = fs::read_to_string("deploy/systemd/state.env").unwrap();
     for (name, value) in [
@@ -670,31 +903,60 @@ fn the_unit_of_systemd_generates_once_by_its_variables_alone() {
         ("UNSAFE_HEAD", HEAD),
         ("PEER_RPC", &format!("@{}", peers.display())),
     ] {
-        assert!(text.contains(&format!("\n{PREFIX}{name}='")), "a shell reads it");
+        assert!(
+            text.contains(&format!("\n{PREFIX}{name}='")),
+            "a shell reads it"
+        );
         text += &format!("{PREFIX}{name}={value}\n");
     }
     let state_env = files.path().join("state.env");
-    let line =
-        unit.lines().find_map(|line| line.strip_prefix("ExecStartPre=/bin/sh -c '")?.strip_suffix('\'')).unwrap();
+    let line = unit
+        .lines()
+        .find_map(|line| {
+            line.strip_prefix("ExecStartPre=/bin/sh -c '")?
+                .strip_suffix('\'')
+        })
+        .unwrap();
     let line = line.replace("/etc/op-conductor", files.path().to_str().unwrap());
-    let program = Path::new(env!("CARGO_BIN_EXE_op-conductor-init")).parent().unwrap();
+    let program = Path::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .parent()
+        .unwrap();
     let start = || {
         let mut command = std::process::Command::new("/bin/sh");
-        command.args(["-c", &line]).env_clear().env("PATH", program).current_dir(env!("CARGO_MANIFEST_DIR"));
+        command
+            .args(["-c", &line])
+            .env_clear()
+            .env("PATH", program)
+            .current_dir(env!("CARGO_MANIFEST_DIR"));
         command.output().unwrap()
     };
     fs::write(&state_env, &text).unwrap();
-    assert_eq!(start().status.code(), Some(1), "nobody says whether the cluster has run");
+    assert_eq!(
+        start().status.code(),
+        Some(1),
+        "nobody says whether the cluster has run"
+    );
     assert!(content(&volume.data()).is_empty());
-    fs::write(files.path().join("first-start"), format!("{PREFIX}FIRST_START=true\n")).unwrap();
-    for peers in [format!("{url};{url}"), format!("{url}, {url}"), format!("{url}$unset")] {
+    fs::write(
+        files.path().join("first-start"),
+        format!("{PREFIX}FIRST_START=true\n"),
+    )
+    .unwrap();
+    for peers in [
+        format!("{url};{url}"),
+        format!("{url}, {url}"),
+        format!("{url}$unset"),
+    ] {
         fs::write(&state_env, format!("{text}{PREFIX}PEER_RPC={peers}\n")).unwrap();
         assert!(!start().status.success(), "the shell loses peers: {peers}");
         assert!(content(&volume.data()).is_empty());
     }
     fs::write(&state_env, &text).unwrap();
     let first = start();
-    assert!(first.status.success() && volume.of("sequencer-1/raft-log.db").is_file(), "{first:?}");
+    assert!(
+        first.status.success() && volume.of("sequencer-1/raft-log.db").is_file(),
+        "{first:?}"
+    );
     let state = content(&volume.data());
     fs::remove_file(files.path().join("first-start")).unwrap();
     assert!(start().status.success());
@@ -707,8 +969,14 @@ fn op_conductor_gets_no_variable_of_this_program() {
     let read = |path: &str| fs::read_to_string(Path::new("deploy").join(path)).unwrap();
     assert!(!read("systemd/op-conductor.env").contains("\nOP_CONDUCTOR_INIT"));
     let unit = read("systemd/op-conductor.service");
-    let files: Vec<&str> = unit.lines().filter(|line| line.starts_with("Environment")).collect();
-    assert_eq!(files, ["EnvironmentFile=/etc/op-conductor/op-conductor.env"]);
+    let files: Vec<&str> = unit
+        .lines()
+        .filter(|line| line.starts_with("Environment"))
+        .collect();
+    assert_eq!(
+        files,
+        ["EnvironmentFile=/etc/op-conductor/op-conductor.env"]
+    );
     let pods = read("kubernetes/statefulset.yaml");
     let (_, container) = pods.split_once("\n      containers:").unwrap();
     assert!(!container.contains("OP_CONDUCTOR_INIT") && !container.contains("envFrom"));
@@ -724,7 +992,10 @@ fn the_leaders_generated_state_is_no_other_servers() {
     assert_snapshot!(volume.without_path(&text));
     // Not the first of the members.
     let volume = Volume::new();
-    for more in [&["--initial-leader", "b", "--first-start"][..], &["--initial-leader", "b"]] {
+    for more in [
+        &["--initial-leader", "b", "--first-start"][..],
+        &["--initial-leader", "b"],
+    ] {
         let (code, text) = volume.start("b", more);
         assert_eq!(code, 0, "{text}");
     }
@@ -736,7 +1007,10 @@ fn another_plan_is_told_until_the_server_has_run() {
     let told = |leader| {
         let (code, text) = volume.start("a", &["--initial-leader", leader]);
         assert_eq!(code, 0, "{text}");
-        assert_eq!(volume.start_json("a", &["--initial-leader", leader])["outcome"], "kept");
+        assert_eq!(
+            volume.start_json("a", &["--initial-leader", leader])["outcome"],
+            "kept"
+        );
         text.starts_with("WARNING: ") && text.contains("--first-start")
     };
     assert_eq!(volume.generate(&["--only", "a"]).0, 0);
@@ -754,6 +1028,12 @@ fn a_first_start_that_is_over_is_to_be_taken_back() {
     let command = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
     let says = || volume.start("a", &["--first-start"]).1.contains(command);
     assert!(!says(), "no server has run yet");
-    append(&volume.of("a").join("raft-log.db"), 3, 4, LogType::Noop, None);
+    append(
+        &volume.of("a").join("raft-log.db"),
+        3,
+        4,
+        LogType::Noop,
+        None,
+    );
     assert!(says());
 }

@@ -18,7 +18,10 @@ fn generate(dir: &Path, flags: &[&str]) -> String {
 fn roles(dir: &Path) -> [String; 3] {
     ["sequencer-1", "sequencer-2", "sequencer-3"].map(|id| {
         let text = shown(&run(dir, &["info", &format!("raft-state/{id}")]));
-        let role = text.lines().find_map(|line| line.strip_prefix("Role:")).unwrap();
+        let role = text
+            .lines()
+            .find_map(|line| line.strip_prefix("Role:"))
+            .unwrap();
         role.split('(').next().unwrap().trim().to_owned()
     })
 }
@@ -27,7 +30,10 @@ fn roles(dir: &Path) -> [String; 3] {
 fn generated_state_shows_the_planned_roles() {
     for (flags, expected) in [
         (&[][..], ["initial leader", "follower", "follower"]),
-        (&["--unsafe-head", V3_FILE, "--nonvoters", "sequencer-3"], ["initial leader", "follower", "nonvoter"]),
+        (
+            &["--unsafe-head", V3_FILE, "--nonvoters", "sequencer-3"],
+            ["initial leader", "follower", "nonvoter"],
+        ),
         (&["--election", "open"], ["voter", "voter", "voter"]),
     ] {
         let dir = temp_dir();
@@ -40,7 +46,13 @@ fn generated_state_shows_the_planned_roles() {
 fn used_state_has_no_initial_leader() {
     let dir = temp_dir();
     generate(dir.path(), &[]);
-    append(&dir.path().join("raft-state/sequencer-1/raft-log.db"), 3, 1005, LogType::Noop, None);
+    append(
+        &dir.path().join("raft-state/sequencer-1/raft-log.db"),
+        3,
+        1005,
+        LogType::Noop,
+        None,
+    );
     assert_eq!(roles(dir.path())[0], "voter");
 }
 

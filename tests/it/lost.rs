@@ -43,7 +43,9 @@ impl Fate {
             Generated => write_tree(&dir, &of_server(plan, id)),
             Damaged => wreck_log(it, id),
             Halved => fs::remove_file(dir.join(STABLE_FILE)).unwrap(),
-            Emptied => [LOG_FILE, STABLE_FILE].iter().for_each(|file| fs::write(dir.join(file), "").unwrap()),
+            Emptied => [LOG_FILE, STABLE_FILE]
+                .iter()
+                .for_each(|file| fs::write(dir.join(file), "").unwrap()),
         }
     }
 }
@@ -51,7 +53,9 @@ impl Fate {
 fn of_server(plan: &Tree, id: &str) -> Tree {
     let own = |path: &String| Some(Path::new(path).strip_prefix(id).ok()?.to_str()?.to_owned());
     let files = plan.iter().filter(|(path, _)| !path.ends_with('/'));
-    files.filter_map(|(path, bytes)| Some((own(path)?, bytes.clone()))).collect()
+    files
+        .filter_map(|(path, bytes)| Some((own(path)?, bytes.clone())))
+        .collect()
 }
 
 /// a and b have confirmed entries that c hasn't got yet.
@@ -70,7 +74,9 @@ fn no_advice_loses_what_a_quorum_had() {
             let it = Cluster::new();
             write_tree(it.0.path(), &before);
             let fates = [a, b, c];
-            ABC.iter().zip(fates).for_each(|(id, fate)| fate.happens(&it, id, &plan));
+            ABC.iter()
+                .zip(fates)
+                .for_each(|(id, fate)| fate.happens(&it, id, &plan));
             if fates == [Gone; 3] {
                 assert!(verify(it.0.path(), None, &()).is_err());
                 continue;
@@ -80,13 +86,33 @@ fn no_advice_loses_what_a_quorum_had() {
             let what = format!("{fates:?}: {advice:?}");
             match fates.iter().filter(|fate| **fate == Kept).count() {
                 // Whoever they elect has all.
-                2 | 3 => assert!(matches!(advice, Advice::AddAgain { .. } | Advice::ReadWarnings { .. }), "{what}"),
+                2 | 3 => assert!(
+                    matches!(
+                        advice,
+                        Advice::AddAgain { .. } | Advice::ReadWarnings { .. }
+                    ),
+                    "{what}"
+                ),
                 // The others may run elsewhere.
-                1 if report.nodes.len() == 1 => assert!(matches!(advice, Advice::Alone { .. }), "{what}"),
+                1 if report.nodes.len() == 1 => {
+                    assert!(matches!(advice, Advice::Alone { .. }), "{what}")
+                }
                 // It can lead with one that is elsewhere.
                 1 if fates.contains(&Gone)
-                    && matches!(advice, Advice::AddAgainElsewhere { .. } | Advice::AddAgainWith { .. }) => {}
-                1 => assert!(matches!(advice, Advice::Recover { newest: Some(_), .. }), "{what}"),
+                    && matches!(
+                        advice,
+                        Advice::AddAgainElsewhere { .. } | Advice::AddAgainWith { .. }
+                    ) => {}
+                1 => assert!(
+                    matches!(
+                        advice,
+                        Advice::Recover {
+                            newest: Some(_),
+                            ..
+                        }
+                    ),
+                    "{what}"
+                ),
                 _ if fates.iter().any(|fate| [Damaged, Halved].contains(fate)) => {
                     let saves = matches!(
                         advice,

@@ -16,7 +16,11 @@ fn places(report: &str, id: &str) -> Vec<String> {
     for finding in report["findings"].as_array().unwrap() {
         if finding["id"] == id {
             let place = &finding["place"];
-            places.push(format!("{}/{}", place["node"].as_str().unwrap(), place["file"].as_str().unwrap()));
+            places.push(format!(
+                "{}/{}",
+                place["node"].as_str().unwrap(),
+                place["file"].as_str().unwrap()
+            ));
         }
     }
     places
@@ -38,8 +42,16 @@ fn no_command_writes_to_a_server_that_has_its_log_elsewhere() {
         run(&words.split(' ').collect::<Vec<_>>())
     };
     let backups = text(&dir.path().join("backups"));
-    assert_eq!(call("backup --state-dir STATE --backup-dir BACKUP", &backups).0, 0);
-    let made = fs::read_dir(&backups).unwrap().next().unwrap().unwrap().path();
+    assert_eq!(
+        call("backup --state-dir STATE --backup-dir BACKUP", &backups).0,
+        0
+    );
+    let made = fs::read_dir(&backups)
+        .unwrap()
+        .next()
+        .unwrap()
+        .unwrap()
+        .path();
     fs::create_dir(state.join("b/raft-wal")).unwrap();
     fs::write(state.join("b/raft-wal/wal-meta.db"), "").unwrap();
     let before = tree(&state);
@@ -57,7 +69,10 @@ fn no_command_writes_to_a_server_that_has_its_log_elsewhere() {
         "recover collect STATE --output NEW",
     ] {
         let (code, stdout, stderr) = call(words, &text(&made));
-        assert!(code == 1 && stderr.contains("raft-wal"), "{words}: {code}\n{stdout}{stderr}");
+        assert!(
+            code == 1 && stderr.contains("raft-wal"),
+            "{words}: {code}\n{stdout}{stderr}"
+        );
         assert!(tree(&state) == before, "{words}");
     }
 }
@@ -69,17 +84,25 @@ fn a_store_that_is_left_over_is_in_nobodys_way() {
     fs::create_dir(state.join("a/raft-wal")).unwrap();
     fs::create_dir(state.join("b/raft-wal")).unwrap();
     let old = File::create(state.join("b/raft-wal/wal-meta.db")).unwrap();
-    old.set_modified(SystemTime::now() - Duration::from_hours(48)).unwrap();
+    old.set_modified(SystemTime::now() - Duration::from_hours(48))
+        .unwrap();
     let text = |path: &Path| path.to_str().unwrap().to_owned();
     let (state, backups) = (text(&state), text(&dir.path().join("backups")));
     let (code, stdout, _) = run(&["verify", "--state-dir", &state, "--format", "json"]);
-    assert_eq!((code, places(&stdout, "NODE-029")), (0, vec!["b/raft-wal".to_owned()]), "{stdout}");
+    assert_eq!(
+        (code, places(&stdout, "NODE-029")),
+        (0, vec!["b/raft-wal".to_owned()]),
+        "{stdout}"
+    );
     assert!(places(&stdout, "NODE-022").is_empty(), "{stdout}");
     let (code, _, stderr) = run(&["backup", "--state-dir", &state, "--backup-dir", &backups]);
     assert_eq!(code, 0, "{stderr}");
     let (code, _, stderr) = run(&["compact", "--state-dir", &state, "--in-place"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(Path::new(&state).join("b/raft-wal/wal-meta.db").exists(), "it is left alone");
+    assert!(
+        Path::new(&state).join("b/raft-wal/wal-meta.db").exists(),
+        "it is left alone"
+    );
 }
 
 #[test]
@@ -93,7 +116,13 @@ fn verify_says_which_store_has_the_log_and_nothing_of_the_old_one() {
     // As old as that is, it may also be damaged.
     fs::write(state.join("a/raft-log.db"), "old").unwrap();
     let before = tree(&state);
-    let (code, stdout, stderr) = run(&["verify", "--format", "json", "--state-dir", state.to_str().unwrap()]);
+    let (code, stdout, stderr) = run(&[
+        "verify",
+        "--format",
+        "json",
+        "--state-dir",
+        state.to_str().unwrap(),
+    ]);
     let report: serde_json::Value = serde_json::from_str(&stdout).unwrap();
     let errors: Vec<&str> = report["findings"]
         .as_array()
@@ -104,7 +133,9 @@ fn verify_says_which_store_has_the_log_and_nothing_of_the_old_one() {
         .collect();
     assert_eq!((code, errors), (1, vec!["NODE-022"; 3]), "{stdout}{stderr}");
     assert!(stdout.contains("hashicorp/raft-wal"), "{stdout}");
-    insta::assert_snapshot!(format!("{:#}", report["what_to_do"]).replace(dir.path().to_str().unwrap(), "DIR"));
+    insta::assert_snapshot!(
+        format!("{:#}", report["what_to_do"]).replace(dir.path().to_str().unwrap(), "DIR")
+    );
     assert!(tree(&state) == before);
 }
 
@@ -115,10 +146,17 @@ fn the_store_of_conductor_rs_is_named_and_no_backup_leaves_it_out() {
     fs::write(state.join("b/raft-store.json"), r#"{"vote":null}"#).unwrap();
     let (state, backups) = (state.to_str().unwrap(), dir.path().join("backups"));
     let (code, stdout, _) = run(&["verify", state, "--format", "json"]);
-    assert_eq!((code, places(&stdout, "NODE-022")), (1, vec!["b/raft-store.json".to_owned()]), "{stdout}");
+    assert_eq!(
+        (code, places(&stdout, "NODE-022")),
+        (1, vec!["b/raft-store.json".to_owned()]),
+        "{stdout}"
+    );
     assert!(stdout.contains("conductor-rs"), "{stdout}");
     let (code, _, stderr) = run(&["backup", state, backups.to_str().unwrap()]);
-    assert!(code == 1 && stderr.contains("raft-store.json") && !backups.exists(), "{stderr}");
+    assert!(
+        code == 1 && stderr.contains("raft-store.json") && !backups.exists(),
+        "{stderr}"
+    );
 }
 
 #[test]
@@ -132,10 +170,13 @@ fn an_unknown_file_that_is_a_day_newer_than_the_log_is_a_warning_unless_it_is_fo
         ("NOTES.txt", b"moved here in May\n"),
         ("why", b"see the ticket\n"),
     ];
-    files.iter().for_each(|(name, bytes)| fs::write(server.join(name), bytes).unwrap());
+    files
+        .iter()
+        .for_each(|(name, bytes)| fs::write(server.join(name), bytes).unwrap());
     let named_after = |hours| {
         let log = File::open(server.join("raft-log.db")).unwrap();
-        log.set_modified(SystemTime::now() - Duration::from_hours(hours)).unwrap();
+        log.set_modified(SystemTime::now() - Duration::from_hours(hours))
+            .unwrap();
         let (_, stdout, _) = run(&["verify", server.to_str().unwrap(), "--format", "json"]);
         let reported = places(&stdout, "NODE-034");
         files.map(|(name, _)| reported.contains(&format!("a/{name}")))

@@ -9,11 +9,17 @@ use crate::common::temp_dir;
 fn every_form_of_a_local_file_url_names_its_path() {
     let dir = temp_dir();
     cluster(dir.path());
-    for (number, prefix) in ["file:", "file://", "file://localhost", "FILE://"].into_iter().enumerate() {
+    for (number, prefix) in ["file:", "file://", "file://localhost", "FILE://"]
+        .into_iter()
+        .enumerate()
+    {
         let url = format!("{prefix}{}/my%20backups{number}", dir.path().display());
         let (status, _, stderr) = run_in(dir.path(), &["backup", "state", &url]);
         assert_eq!(status, 0, "{url}: {stderr}");
-        assert!(dir.path().join(format!("my backups{number}")).is_dir(), "{url}");
+        assert!(
+            dir.path().join(format!("my backups{number}")).is_dir(),
+            "{url}"
+        );
     }
     assert!(!dir.path().join("file:").exists());
 }
@@ -23,7 +29,13 @@ fn any_other_url_is_refused_and_creates_nothing() {
     let dir = temp_dir();
     cluster(dir.path());
     let before = tree(dir.path());
-    for url in ["file://host/raft", "file:raft", "s3://bucket/raft", "s3:/bucket", "https://127.0.0.1/raft"] {
+    for url in [
+        "file://host/raft",
+        "file:raft",
+        "s3://bucket/raft",
+        "s3:/bucket",
+        "https://127.0.0.1/raft",
+    ] {
         for line in [
             "backup state",
             "generate --nodes a:1 --server-ids a --initial-leader a --output-dir",
@@ -43,5 +55,8 @@ fn a_directory_that_an_earlier_release_made_from_a_url_is_used_only_by_its_local
     cluster(dir.path());
     fs::create_dir_all(dir.path().join("s3:/bucket")).unwrap();
     assert_eq!(run_in(dir.path(), &["backup", "state", "s3://bucket"]).0, 2);
-    assert_eq!(run_in(dir.path(), &["backup", "state", "./s3:/bucket"]).0, 0);
+    assert_eq!(
+        run_in(dir.path(), &["backup", "state", "./s3:/bucket"]).0,
+        0
+    );
 }

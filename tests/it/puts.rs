@@ -6,32 +6,74 @@ use ring::digest::{SHA256, digest};
 
 /// Seeds of sequences, and the SHA-256 of the files that bbolt 1.3.6 wrote for them.
 const WRITTEN: [(u64, &str); 12] = [
-    (105, "bfd59ee32aeb8c72dd1fa59a1dc31943a3e34ad5dc31e6c7654080d1aa5316ae"),
-    (109, "79f635b7b5ca7470aba71c284b5e2220842e932491f45d3c3cfe5c57c4837b70"),
-    (115, "63e06d9032ef2e3b5702dcd5f8eb2f1ea8e1580fd2a67b2a800a2b11a02d4945"),
-    (129, "0e6ab3a39548acec1764924597b213f796f9b9cc5cd8f9cf21ad720510a156aa"),
-    (149, "f58d4d676b95ff8d60328ed21cc21444d24b5456f9e8ca4dd6a8b743dcb7502e"),
-    (159, "46113630fc65ad5c4169089f13a5f94547180baa4bef6041ae98f29657361787"),
-    (189, "9aa2046c78f1855a012bea378f3b21346f5bc5001ccfb84cdf6795bf6deb0d4d"),
-    (195, "be2ffceb3c50c1ff6b4bee89760af97bc5e5d70668ce4f044624d0680249a1df"),
-    (204, "94a8e5d1bd23358a1060c6d895418e08a14fba649040e656480a8cd541aa20c0"),
-    (222, "64e0ebc9d7451ea784318680ccaf13049a50feb000c8a0e8ef7162bbb7a6f62a"),
-    (244, "414c1ac1e1775977569c1e585ba48d1e2fdab89474ef10f558a2ce1a4b4d75e4"),
-    (247, "70a4b699147e0c29d600dc417b835d69826f2ca68d2b2fd765b0334dc6f51693"),
+    (
+        105,
+        "bfd59ee32aeb8c72dd1fa59a1dc31943a3e34ad5dc31e6c7654080d1aa5316ae",
+    ),
+    (
+        109,
+        "79f635b7b5ca7470aba71c284b5e2220842e932491f45d3c3cfe5c57c4837b70",
+    ),
+    (
+        115,
+        "63e06d9032ef2e3b5702dcd5f8eb2f1ea8e1580fd2a67b2a800a2b11a02d4945",
+    ),
+    (
+        129,
+        "0e6ab3a39548acec1764924597b213f796f9b9cc5cd8f9cf21ad720510a156aa",
+    ),
+    (
+        149,
+        "f58d4d676b95ff8d60328ed21cc21444d24b5456f9e8ca4dd6a8b743dcb7502e",
+    ),
+    (
+        159,
+        "46113630fc65ad5c4169089f13a5f94547180baa4bef6041ae98f29657361787",
+    ),
+    (
+        189,
+        "9aa2046c78f1855a012bea378f3b21346f5bc5001ccfb84cdf6795bf6deb0d4d",
+    ),
+    (
+        195,
+        "be2ffceb3c50c1ff6b4bee89760af97bc5e5d70668ce4f044624d0680249a1df",
+    ),
+    (
+        204,
+        "94a8e5d1bd23358a1060c6d895418e08a14fba649040e656480a8cd541aa20c0",
+    ),
+    (
+        222,
+        "64e0ebc9d7451ea784318680ccaf13049a50feb000c8a0e8ef7162bbb7a6f62a",
+    ),
+    (
+        244,
+        "414c1ac1e1775977569c1e585ba48d1e2fdab89474ef10f558a2ce1a4b4d75e4",
+    ),
+    (
+        247,
+        "70a4b699147e0c29d600dc417b835d69826f2ca68d2b2fd765b0334dc6f51693",
+    ),
 ];
 
 #[test]
 fn the_same_puts_give_the_bytes_that_bbolt_wrote() {
     for (seed, written) in WRITTEN {
-        assert_eq!(hex(digest(&SHA256, &Sequence::random(seed).write()).as_ref()), written, "seed {seed}");
+        assert_eq!(
+            hex(digest(&SHA256, &Sequence::random(seed).write()).as_ref()),
+            written,
+            "seed {seed}"
+        );
     }
 }
 
 /// The SHA-256 of these files, one after the other.
 #[test]
 fn full_pages_and_growing_files_are_those_of_bbolt() {
-    let files: Vec<u8> =
-        Sequence::edges().iter().flat_map(|sequence| digest(&SHA256, &sequence.write()).as_ref().to_vec()).collect();
+    let files: Vec<u8> = Sequence::edges()
+        .iter()
+        .flat_map(|sequence| digest(&SHA256, &sequence.write()).as_ref().to_vec())
+        .collect();
     assert_eq!(
         hex(digest(&SHA256, &files).as_ref()),
         "857e3acb18cf4bbb7a48626b4f04b94199dd156be2278e2d2da8dc6b4e8c87d8"

@@ -79,7 +79,10 @@ fn a_valid_backup_survives_and_every_success_is_real() {
     // A program that refuses everything would satisfy both properties.
     if count >= DEFAULT_COUNT {
         for command in ["backup", "prune", "restore", "compact", "undo", "recover"] {
-            assert!(successes.iter().any(|success| success == command), "{command} never succeeded");
+            assert!(
+                successes.iter().any(|success| success == command),
+                "{command} never succeeded"
+            );
         }
     }
 }
@@ -91,7 +94,11 @@ impl Model {
         let mut model = Model {
             dir,
             random: SplitMix(seed),
-            state: State { files: Tree::new(), indexes: Vec::new(), is_corrupted: false },
+            state: State {
+                files: Tree::new(),
+                indexes: Vec::new(),
+                is_corrupted: false,
+            },
             backups: BTreeMap::new(),
             replacements: Vec::new(),
             has_run: false,
@@ -118,9 +125,18 @@ impl Model {
             16 => self.recover(),
             _ => self.plan_from_backup(),
         }
-        assert!(self.read_state() == self.state.files, "the state differs from the model");
-        assert_eq!(self.backups_on_disk(), self.backups.keys().cloned().collect::<Vec<_>>());
-        assert!(self.newest_valid_backup() >= newest_valid, "the newest valid backup {newest_valid:?} is gone");
+        assert!(
+            self.read_state() == self.state.files,
+            "the state differs from the model"
+        );
+        assert_eq!(
+            self.backups_on_disk(),
+            self.backups.keys().cloned().collect::<Vec<_>>()
+        );
+        assert!(
+            self.newest_valid_backup() >= newest_valid,
+            "the newest valid backup {newest_valid:?} is gone"
+        );
     }
 
     /// Lets the cluster run: the server with the most recent log becomes the leader and replicates new entries.
@@ -140,7 +156,13 @@ impl Model {
         for index in (last_index + 1..=last_index + entry_count).map(Index) {
             let appended_at = AppendedAt::from_unix(1_700_000_000 + self.clock, 0);
             let mut value = Vec::new();
-            encode_log(&Log { appended_at, ..Log::new(index, term, LogType::Noop, None) }, &mut value);
+            encode_log(
+                &Log {
+                    appended_at,
+                    ..Log::new(index, term, LogType::Noop, None)
+                },
+                &mut value,
+            );
             tx.put(LOGS_BUCKET, &index.to_key(), &value).unwrap();
         }
         tx.commit().unwrap();
@@ -158,7 +180,11 @@ impl Model {
         let Some(answer) = self.run(&format!("backup state backups {flag}")) else {
             assert!(self.state.is_corrupted, "the backup of intact state failed");
             // A backup of corrupt state may be kept although the command fails.
-            if let Some(name) = self.backups_on_disk().into_iter().find(|name| !self.backups.contains_key(name)) {
+            if let Some(name) = self
+                .backups_on_disk()
+                .into_iter()
+                .find(|name| !self.backups.contains_key(name))
+            {
                 self.register_backup(&self.path("backups").join(name), is_archive);
             }
             return;
@@ -166,7 +192,10 @@ impl Model {
         self.successes.push("backup".to_owned());
         let path = self.path(answer["backup"].as_str().unwrap());
         if !is_archive {
-            assert!(server_files(&path) == self.state.files, "the backup differs from the state");
+            assert!(
+                server_files(&path) == self.state.files,
+                "the backup differs from the state"
+            );
         }
         self.register_backup(&path, is_archive);
     }
@@ -175,11 +204,26 @@ impl Model {
     fn register_backup(&mut self, path: &Path, is_archive: bool) {
         self.clock += 1;
         let extension = if is_archive { ".tar.zst" } else { "" };
-        let name = format!("raft-backup-20200101-00{:02}{:02}{extension}", self.clock / 60, self.clock % 60);
+        let name = format!(
+            "raft-backup-20200101-00{:02}{:02}{extension}",
+            self.clock / 60,
+            self.clock % 60
+        );
         fs::rename(path, self.path("backups").join(&name)).unwrap();
-        let is_valid = self.run(&format!("backups verify backups/{name}")).is_some();
-        assert!(is_valid || self.state.is_corrupted, "the backup of intact state is invalid");
-        self.backups.insert(name, Backup { state: self.state.clone(), is_valid });
+        let is_valid = self
+            .run(&format!("backups verify backups/{name}"))
+            .is_some();
+        assert!(
+            is_valid || self.state.is_corrupted,
+            "the backup of intact state is invalid"
+        );
+        self.backups.insert(
+            name,
+            Backup {
+                state: self.state.clone(),
+                is_valid,
+            },
+        );
     }
 
     fn corrupt_state(&mut self) {
@@ -203,12 +247,17 @@ impl Model {
     }
 
     fn corrupt_backup(&mut self) {
-        let Some(name) = self.random_backup() else { return };
+        let Some(name) = self.random_backup() else {
+            return;
+        };
         let mut path = self.path("backups").join(&name);
         if path.is_dir() {
             path.push(["a/raft-log.db", "b/raft-stable.db", "manifest.json"][self.random.index(3)]);
         }
-        println!("  {} is corrupted", path.strip_prefix(self.dir.path()).unwrap().display());
+        println!(
+            "  {} is corrupted",
+            path.strip_prefix(self.dir.path()).unwrap().display()
+        );
         let mut bytes = fs::read(&path).unwrap();
         let offset = self.random.index(bytes.len() / 2 + 1);
         if self.random.below(2) == 0 && offset < bytes.len() {
@@ -217,18 +266,28 @@ impl Model {
             bytes.truncate(offset);
         }
         fs::write(&path, bytes).unwrap();
-        let is_valid = self.run(&format!("backups verify backups/{name}")).is_some();
+        let is_valid = self
+            .run(&format!("backups verify backups/{name}"))
+            .is_some();
         // A compressed stream has a few bits that do not affect its content.
-        assert!(!is_valid || name.ends_with(".tar.zst"), "the corruption was not detected");
+        assert!(
+            !is_valid || name.ends_with(".tar.zst"),
+            "the corruption was not detected"
+        );
         self.backups.get_mut(&name).unwrap().is_valid = is_valid;
     }
 
     fn prune(&mut self) {
         let keep = 1 + self.random.below(2);
-        let Some(answer) = self.run(&format!("backups prune backups --keep {keep}")) else { return };
+        let Some(answer) = self.run(&format!("backups prune backups --keep {keep}")) else {
+            return;
+        };
         self.successes.push("prune".to_owned());
         for name in answer["pruned"]["removed"].as_array().unwrap() {
-            assert!(self.backups.remove(name.as_str().unwrap()).is_some(), "{name} did not exist");
+            assert!(
+                self.backups.remove(name.as_str().unwrap()).is_some(),
+                "{name} did not exist"
+            );
         }
     }
 
@@ -237,46 +296,86 @@ impl Model {
         let flags = if allows_rollback { ALLOW_ROLLBACK } else { "" };
         let newest_valid = self.newest_valid_backup();
         let Some(answer) = self.run(&format!("restore backups state --force {flags}")) else {
-            assert!(!allows_rollback || newest_valid.is_none(), "{newest_valid:?} was not restored");
+            assert!(
+                !allows_rollback || newest_valid.is_none(),
+                "{newest_valid:?} was not restored"
+            );
             return;
         };
         self.successes.push("restore".to_owned());
-        let name = answer["plan"]["backup"].as_str().unwrap().rsplit('/').next().unwrap();
+        let name = answer["plan"]["backup"]
+            .as_str()
+            .unwrap()
+            .rsplit('/')
+            .next()
+            .unwrap();
         if let Some(newest_valid) = newest_valid {
             assert_eq!(name, newest_valid);
         }
         let restored = self.backups[name].state.clone();
         if !allows_rollback && !self.state.is_corrupted {
-            assert!(restored.indexes[0].last() >= self.state.indexes[0].last(), "entries were lost without --allow");
+            assert!(
+                restored.indexes[0].last() >= self.state.indexes[0].last(),
+                "entries were lost without --allow"
+            );
         }
         self.accept_replacement(&answer, restored);
     }
 
     fn compact(&mut self) {
-        let flag = if self.random.below(4) == 0 { "--discard-replaced" } else { "" };
+        let flag = if self.random.below(4) == 0 {
+            "--discard-replaced"
+        } else {
+            ""
+        };
         let entries_before = SERVERS.map(|id| read_entries(&self.log_path(id)));
         let Some(answer) = self.run(&format!("compact state --in-place {flag}")) else {
-            assert!(self.state.is_corrupted, "the compaction of intact state failed");
+            assert!(
+                self.state.is_corrupted,
+                "the compaction of intact state failed"
+            );
             return;
         };
         self.successes.push("compact".to_owned());
-        assert!(SERVERS.map(|id| read_entries(&self.log_path(id))) == entries_before, "entries have changed");
-        assert_eq!(self.read_indexes(), self.state.indexes, "entries that corruption had hidden are now lost");
+        assert!(
+            SERVERS.map(|id| read_entries(&self.log_path(id))) == entries_before,
+            "entries have changed"
+        );
+        assert_eq!(
+            self.read_indexes(),
+            self.state.indexes,
+            "entries that corruption had hidden are now lost"
+        );
         assert_eq!(answer["replaced"].is_null(), !flag.is_empty());
-        let compacted = State { files: self.read_state(), ..self.state.clone() };
+        let compacted = State {
+            files: self.read_state(),
+            ..self.state.clone()
+        };
         self.accept_replacement(&answer, compacted);
     }
 
     fn undo(&mut self) {
-        let Some(last) = self.replacements.len().checked_sub(1) else { return };
-        let position = if self.random.below(3) == 0 { self.random.index(last + 1) } else { last };
+        let Some(last) = self.replacements.len().checked_sub(1) else {
+            return;
+        };
+        let position = if self.random.below(3) == 0 {
+            self.random.index(last + 1)
+        } else {
+            last
+        };
         let replacement = &self.replacements[position];
         let is_unchanged = replacement.after == self.state.files;
         let Some(answer) = self.run(&format!("restore {} --force", replacement.path)) else {
-            assert!(!is_unchanged || self.state.is_corrupted, "the undo of an unchanged state was refused");
+            assert!(
+                !is_unchanged || self.state.is_corrupted,
+                "the undo of an unchanged state was refused"
+            );
             return;
         };
-        assert!(is_unchanged || !self.has_run, "the undo dropped entries that were appended since");
+        assert!(
+            is_unchanged || !self.has_run,
+            "the undo dropped entries that were appended since"
+        );
         let old = replacement.before.clone();
         self.successes.push("undo".to_owned());
         self.accept_replacement(&answer, old);
@@ -290,39 +389,75 @@ impl Model {
             self.clock += 1;
             let leader = SERVERS[(first + offset) % SERVERS.len()];
             let plan = format!("plan-{}.json", self.clock);
-            if self.run(&format!("recover plan state --initial-leader {leader} --output {plan}")).is_some() {
+            if self
+                .run(&format!(
+                    "recover plan state --initial-leader {leader} --output {plan}"
+                ))
+                .is_some()
+            {
                 plans.push((plan, leader));
             }
         }
         for (plan, leader) in plans {
-            let Some(answer) = self.run(&format!("recover apply {plan} state")) else { continue };
+            let Some(answer) = self.run(&format!("recover apply {plan} state")) else {
+                continue;
+            };
             self.successes.push("recover".to_owned());
-            assert_eq!(self.most_recent_server().id, leader, "another server would win the election");
-            assert!(self.run(&format!("verify state --expect {plan}")).is_some(), "the recovered state is invalid");
-            let recovered = State { files: self.read_state(), indexes: self.read_indexes(), is_corrupted: false };
+            assert_eq!(
+                self.most_recent_server().id,
+                leader,
+                "another server would win the election"
+            );
+            assert!(
+                self.run(&format!("verify state --expect {plan}")).is_some(),
+                "the recovered state is invalid"
+            );
+            let recovered = State {
+                files: self.read_state(),
+                indexes: self.read_indexes(),
+                is_corrupted: false,
+            };
             self.accept_replacement(&answer, recovered);
         }
     }
 
     /// The servers may have committed more since a backup, so a plan from one needs an explicit override.
     fn plan_from_backup(&mut self) {
-        let Some(name) = self.random_backup() else { return };
+        let Some(name) = self.random_backup() else {
+            return;
+        };
         let backup = format!("backups/{name}");
         let inputs = if self.path(&backup).is_dir() && self.random.below(2) == 0 {
             SERVERS.map(|id| format!("{backup}/{id}")).join(" ")
         } else {
             backup
         };
-        assert!(self.run(&format!("recover plan {inputs}")).is_none(), "a backup counted as evidence");
+        assert!(
+            self.run(&format!("recover plan {inputs}")).is_none(),
+            "a backup counted as evidence"
+        );
     }
 
     /// Runs a command, and returns its JSON output if it exits 0.
     fn run(&self, command: &str) -> Option<Value> {
-        let arguments: Vec<&str> = command.split_whitespace().chain(["--format", "json"]).collect();
+        let arguments: Vec<&str> = command
+            .split_whitespace()
+            .chain(["--format", "json"])
+            .collect();
         let (code, stdout, stderr) = run_in(self.dir.path(), &arguments);
-        println!("  {command}: exit {code} {}", stderr.lines().find(|line| line.starts_with("error")).unwrap_or(""));
+        println!(
+            "  {command}: exit {code} {}",
+            stderr
+                .lines()
+                .find(|line| line.starts_with("error"))
+                .unwrap_or("")
+        );
         assert!((0..=2).contains(&code), "{stderr}");
-        if code == 0 { Some(serde_json::from_str(&stdout).unwrap()) } else { None }
+        if code == 0 {
+            Some(serde_json::from_str(&stdout).unwrap())
+        } else {
+            None
+        }
     }
 
     /// Makes `new` the expected state, and remembers the `.replaced-*` directory that a command reported.
@@ -332,12 +467,20 @@ impl Model {
         self.has_run = false;
         if let Some(path) = answer["replaced"].as_str() {
             assert!(self.path(path).is_dir(), "{path} does not exist");
-            self.replacements.push(Replacement { path: path.to_owned(), before, after });
+            self.replacements.push(Replacement {
+                path: path.to_owned(),
+                before,
+                after,
+            });
         }
     }
 
     fn accept_intact_state(&mut self) {
-        self.state = State { files: self.read_state(), indexes: self.read_indexes(), is_corrupted: false };
+        self.state = State {
+            files: self.read_state(),
+            indexes: self.read_indexes(),
+            is_corrupted: false,
+        };
     }
 
     fn path(&self, path: &str) -> PathBuf {
@@ -353,24 +496,43 @@ impl Model {
     }
 
     fn read_indexes(&self) -> Vec<Vec<u64>> {
-        SERVERS.iter().map(|id| read_entries(&self.log_path(id)).unwrap().into_keys().collect()).collect()
+        SERVERS
+            .iter()
+            .map(|id| {
+                read_entries(&self.log_path(id))
+                    .unwrap()
+                    .into_keys()
+                    .collect()
+            })
+            .collect()
     }
 
     /// Returns the server whose log ends with the highest term and index.
     fn most_recent_server(&self) -> Node {
-        let nodes = SERVERS.map(|id| Node::look(&StateDir::new(self.path("state").join(id)), Depth::Content).unwrap());
-        nodes.into_iter().max_by_key(|node| (node.last().1, node.last().0)).unwrap()
+        let nodes = SERVERS.map(|id| {
+            Node::look(&StateDir::new(self.path("state").join(id)), Depth::Content).unwrap()
+        });
+        nodes
+            .into_iter()
+            .max_by_key(|node| (node.last().1, node.last().0))
+            .unwrap()
     }
 
     fn backups_on_disk(&self) -> Vec<String> {
         let entries = fs::read_dir(self.path("backups")).unwrap();
-        let mut names: Vec<String> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        let mut names: Vec<String> = entries
+            .map(|entry| entry.unwrap().file_name().into_string().unwrap())
+            .collect();
         names.sort();
         names
     }
 
     fn newest_valid_backup(&self) -> Option<String> {
-        self.backups.iter().rev().find(|(_, backup)| backup.is_valid).map(|(name, _)| name.clone())
+        self.backups
+            .iter()
+            .rev()
+            .find(|(_, backup)| backup.is_valid)
+            .map(|(name, _)| name.clone())
     }
 
     /// Picks a backup, and prefers the newer ones.
@@ -384,7 +546,11 @@ impl Model {
 fn server_files(root: &Path) -> Tree {
     let mut files = Tree::new();
     for id in SERVERS {
-        files.extend(tree(&root.join(id)).into_iter().map(|(path, bytes)| (format!("{id}/{path}"), bytes)));
+        files.extend(
+            tree(&root.join(id))
+                .into_iter()
+                .map(|(path, bytes)| (format!("{id}/{path}"), bytes)),
+        );
     }
     files
 }
@@ -396,7 +562,10 @@ fn read_entries(path: &Path) -> Option<BTreeMap<u64, Vec<u8>>> {
     let mut cursor = bucket.cursor();
     let mut entries = BTreeMap::new();
     while let Some(entry) = cursor.next().ok()? {
-        entries.insert(u64::from_be_bytes(entry.key.try_into().ok()?), entry.value.to_vec());
+        entries.insert(
+            u64::from_be_bytes(entry.key.try_into().ok()?),
+            entry.value.to_vec(),
+        );
     }
     Some(entries)
 }
@@ -414,9 +583,18 @@ fn corrupt_blocks(log: &mut [u8]) {
 /// Lowers the element count of the leaf pages that hold index 20, which leaves a gap in a log that continues after them.
 fn hide_entries(log: &mut [u8]) {
     const LEAF_FLAGS: [u8; 2] = [2, 0];
-    let Some(last_index) = Reader::open(log.to_vec()).ok().and_then(|reader| last_key(&reader)) else { return };
+    let Some(last_index) = Reader::open(log.to_vec())
+        .ok()
+        .and_then(|reader| last_key(&reader))
+    else {
+        return;
+    };
     for page in log.chunks_exact_mut(PAGE_LEN) {
-        if page[8..10] == LEAF_FLAGS && page[10] > 1 && has_key(page, 20) && !has_key(page, last_index) {
+        if page[8..10] == LEAF_FLAGS
+            && page[10] > 1
+            && has_key(page, 20)
+            && !has_key(page, last_index)
+        {
             page[10] -= 1;
         }
     }
@@ -424,10 +602,13 @@ fn hide_entries(log: &mut [u8]) {
 
 fn last_key(reader: &Reader<Vec<u8>>) -> Option<u64> {
     let bucket = reader.bucket(LOGS_BUCKET).ok()??;
-    Some(u64::from_be_bytes(bucket.cursor().last().ok()??.key.try_into().ok()?))
+    Some(u64::from_be_bytes(
+        bucket.cursor().last().ok()??.key.try_into().ok()?,
+    ))
 }
 
 /// Returns whether a page holds the key `index`, followed by the map that encodes an entry.
 fn has_key(page: &[u8], index: u64) -> bool {
-    page.windows(9).any(|window| window[..8] == index.to_be_bytes() && window[8] & 0xf0 == 0x80)
+    page.windows(9)
+        .any(|window| window[..8] == index.to_be_bytes() && window[8] & 0xf0 == 0x80)
 }

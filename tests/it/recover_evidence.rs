@@ -40,14 +40,20 @@ impl Workspace {
     }
 
     fn set_stable(&self, id: &str, key: &str, value: &[u8]) {
-        put(&self.path("state").join(id).join(STABLE_FILE), CONF_BUCKET, key.as_bytes(), value);
+        put(
+            &self.path("state").join(id).join(STABLE_FILE),
+            CONF_BUCKET,
+            key.as_bytes(),
+            value,
+        );
     }
 
     /// Runs a command line, and returns its exit status and JSON output.
     fn run(&self, line: &str) -> (i32, Value) {
         let args: Vec<&str> = line.split(' ').chain(["--format", "json"]).collect();
         let (status, stdout, stderr) = run_in(self.dir.path(), &args);
-        let output = serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{line}: {error}: {stderr}"));
+        let output = serde_json::from_str(&stdout)
+            .unwrap_or_else(|error| panic!("{line}: {error}: {stderr}"));
         (status, output)
     }
 
@@ -61,14 +67,21 @@ impl Workspace {
     /// Backs up `state`, and renames the backup to `saved` so that its name is no clue.
     fn back_up(&self) {
         self.succeed("backup state backups");
-        fs::rename(self.path(&self.entry_in("backups", "raft-backup-")), self.path("saved")).unwrap();
+        fs::rename(
+            self.path(&self.entry_in("backups", "raft-backup-")),
+            self.path("saved"),
+        )
+        .unwrap();
     }
 
     /// Returns the relative path of the entry in `directory` whose name has this prefix.
     fn entry_in(&self, directory: &str, prefix: &str) -> String {
         let entries = fs::read_dir(self.path(directory)).unwrap();
         let mut names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-        format!("{directory}/{}", names.find(|name| name.starts_with(prefix)).unwrap())
+        format!(
+            "{directory}/{}",
+            names.find(|name| name.starts_with(prefix)).unwrap()
+        )
     }
 
     fn read_json(&self, name: &str) -> Value {
@@ -84,9 +97,17 @@ impl Workspace {
     fn assert_only_copies(&self, inputs: &str) {
         let (status, output) = self.run(&format!("recover plan {inputs}"));
         let coverage = &output["plan"]["coverage"];
-        assert_eq!((status, &coverage["covered"], &coverage["counted"]), (1, &json!(false), &json!([])), "{inputs}");
+        assert_eq!(
+            (status, &coverage["covered"], &coverage["counted"]),
+            (1, &json!(false), &json!([])),
+            "{inputs}"
+        );
         assert_eq!(output["refused_by"][0], "RECOVER-001", "{inputs}");
-        assert_eq!(values(&output["plan"]["inputs"], "origin")[0], "backup", "{inputs}");
+        assert_eq!(
+            values(&output["plan"]["inputs"], "origin")[0],
+            "backup",
+            "{inputs}"
+        );
     }
 
     /// Asserts that neither `recover apply` nor `verify --expect` takes any server's state for that of `plan`.
@@ -98,9 +119,15 @@ impl Workspace {
             assert_eq!(status, 1, "{plan}, {id}: {output:#}");
             let (status, output) = self.run(&format!("verify state/{id} --expect {plan}"));
             let ids = values(&output["findings"], "id");
-            assert!(status == 1 && ids.contains(&"RECOVER-009"), "{plan}, {id}: {ids:?}");
+            assert!(
+                status == 1 && ids.contains(&"RECOVER-009"),
+                "{plan}, {id}: {ids:?}"
+            );
         }
-        assert!(tree(&self.path("state")) == before, "{plan}: a refusal changes nothing");
+        assert!(
+            tree(&self.path("state")) == before,
+            "{plan}: a refusal changes nothing"
+        );
     }
 
     /// Changes the applied state as the first election does: all servers vote for `leader` and get its entries.
@@ -114,14 +141,23 @@ impl Workspace {
             append(&log, index + 3, planned_term + 1, LogType::Noop, None);
             self.set_stable(id, CURRENT_TERM, &(planned_term + 1).to_be_bytes());
             self.set_stable(id, LAST_VOTE_TERM, &(planned_term + 1).to_be_bytes());
-            self.set_stable(id, LAST_VOTE_CAND, format!("{leader}.example:50050").as_bytes());
+            self.set_stable(
+                id,
+                LAST_VOTE_CAND,
+                format!("{leader}.example:50050").as_bytes(),
+            );
         }
     }
 }
 
 /// Returns the string that each object of a JSON array has under `key`.
 fn values<'a>(array: &'a Value, key: &str) -> Vec<&'a str> {
-    array.as_array().unwrap().iter().map(|object| object[key].as_str().unwrap()).collect()
+    array
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|object| object[key].as_str().unwrap())
+        .collect()
 }
 
 #[test]
@@ -130,7 +166,10 @@ fn servers_inside_a_backup_do_not_count() {
     workspace.back_up();
     workspace.assert_only_copies("saved/a saved/b saved/c saved/manifest.json saved/SHA256SUMS");
     workspace.assert_only_copies("saved/a/raft-log.db saved/a/../b saved/c/.");
-    assert_eq!(workspace.succeed("recover plan state")["plan"]["coverage"]["covered"], true);
+    assert_eq!(
+        workspace.succeed("recover plan state")["plan"]["coverage"]["covered"],
+        true
+    );
 }
 
 #[test]
@@ -170,16 +209,27 @@ fn a_backup_with_a_broken_manifest_does_not_count() {
     workspace.assert_only_copies("saved");
 
     fs::remove_file(&manifest).unwrap();
-    fs::rename(workspace.path("saved"), workspace.path("raft-backup-20260131-235959")).unwrap();
+    fs::rename(
+        workspace.path("saved"),
+        workspace.path("raft-backup-20260131-235959"),
+    )
+    .unwrap();
     workspace.assert_only_copies("raft-backup-20260131-235959");
 }
 
 #[test]
 fn an_unrelated_manifest_or_checksum_list_does_not_make_a_backup() {
-    for (name, content) in [("manifest.json", r#"{"name": "ticket"}"#), ("SHA256SUMS", "00  a/raft-log.db\n")] {
+    for (name, content) in [
+        ("manifest.json", r#"{"name": "ticket"}"#),
+        ("SHA256SUMS", "00  a/raft-log.db\n"),
+    ] {
         let workspace = Workspace::new();
         fs::write(workspace.path("state").join(name), content).unwrap();
-        assert_eq!(workspace.succeed("recover plan state")["plan"]["coverage"]["covered"], true, "{name}");
+        assert_eq!(
+            workspace.succeed("recover plan state")["plan"]["coverage"]["covered"],
+            true,
+            "{name}"
+        );
     }
 }
 
@@ -187,8 +237,11 @@ fn an_unrelated_manifest_or_checksum_list_does_not_make_a_backup() {
 fn an_unpacked_archive_does_not_count() {
     let workspace = Workspace::new();
     workspace.succeed("backup state backups --archive");
-    let archive = fs::File::open(workspace.path(&workspace.entry_in("backups", "raft-backup-"))).unwrap();
-    tar::Archive::new(zstd::Decoder::new(archive).unwrap()).unpack(workspace.path("unpacked")).unwrap();
+    let archive =
+        fs::File::open(workspace.path(&workspace.entry_in("backups", "raft-backup-"))).unwrap();
+    tar::Archive::new(zstd::Decoder::new(archive).unwrap())
+        .unpack(workspace.path("unpacked"))
+        .unwrap();
     let backup = workspace.entry_in("unpacked", "raft-backup-");
     workspace.assert_only_copies(&format!("{backup}/a {backup}/b"));
 }
@@ -196,8 +249,15 @@ fn an_unpacked_archive_does_not_count() {
 #[test]
 fn servers_inside_a_backup_of_the_go_tool_do_not_count() {
     let workspace = Workspace::new();
-    write_tree(&workspace.path("saved/raft"), &tree(&workspace.path("state")));
-    fs::write(workspace.path("saved/backup-metadata.txt"), "Source directory: /data\n").unwrap();
+    write_tree(
+        &workspace.path("saved/raft"),
+        &tree(&workspace.path("state")),
+    );
+    fs::write(
+        workspace.path("saved/backup-metadata.txt"),
+        "Source directory: /data\n",
+    )
+    .unwrap();
     workspace.assert_only_copies("saved/raft");
     workspace.assert_only_copies("saved/raft/a saved/raft/b");
 }
@@ -240,22 +300,37 @@ fn facts_collected_from_copies_do_not_count() {
 
     workspace.succeed("recover collect state --output state.json");
     let output = workspace.succeed("recover plan state.json");
-    assert_eq!((&output["plan"]["coverage"]["covered"], &output["findings"]), (&json!(true), &json!([])));
+    assert_eq!(
+        (&output["plan"]["coverage"]["covered"], &output["findings"]),
+        (&json!(true), &json!([]))
+    );
 }
 
 #[test]
 fn a_changed_backup_is_detected_however_it_is_passed() {
     let workspace = Workspace::new();
     workspace.back_up();
-    put(&workspace.path("saved/a").join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &1006_u64.to_be_bytes());
+    put(
+        &workspace.path("saved/a").join(STABLE_FILE),
+        CONF_BUCKET,
+        CURRENT_TERM.as_bytes(),
+        &1006_u64.to_be_bytes(),
+    );
     workspace.succeed("recover collect saved --output facts.json");
     for inputs in ["saved", "saved/a saved/b saved/c", "facts.json"] {
         let (_, output) = workspace.run(&format!("recover plan {inputs}"));
         let mut damage = Vec::new();
         for input in output["plan"]["inputs"].as_array().unwrap() {
-            damage.push((input["id"].as_str().unwrap(), values(&input["damage"], "id")));
+            damage.push((
+                input["id"].as_str().unwrap(),
+                values(&input["damage"], "id"),
+            ));
         }
-        assert_eq!(damage, [("a", vec!["BACKUP-002"]), ("b", vec![]), ("c", vec![])], "{inputs}");
+        assert_eq!(
+            damage,
+            [("a", vec!["BACKUP-002"]), ("b", vec![]), ("c", vec![])],
+            "{inputs}"
+        );
     }
 }
 
@@ -265,14 +340,21 @@ fn facts_without_an_origin_count_with_a_warning() {
     let workspace = Workspace::new();
     workspace.succeed("recover collect state/b --output b.json");
     let mut facts = workspace.read_json("b.json");
-    facts["servers"][0].as_object_mut().unwrap().remove("origin");
+    facts["servers"][0]
+        .as_object_mut()
+        .unwrap()
+        .remove("origin");
     workspace.write_json("b.json", &facts);
 
     let output = workspace.succeed("recover plan state/a b.json");
     assert_eq!(output["plan"]["coverage"]["counted"], json!(["a", "b"]));
     assert_eq!(values(&output["findings"], "id"), ["RECOVER-015"]);
     let output = workspace.succeed("recover plan state/a b.json state/c");
-    assert_eq!(output["findings"], json!([]), "a and c are a quorum without b");
+    assert_eq!(
+        output["findings"],
+        json!([]),
+        "a and c are a quorum without b"
+    );
 }
 
 #[test]
@@ -281,7 +363,9 @@ fn a_second_plan_from_the_same_facts_is_not_taken_for_applied() {
     fs::copy(V3_FILE, workspace.path("head.ssz")).unwrap();
     workspace.succeed("recover plan state --initial-leader a --output first.json");
     workspace.succeed("recover plan state --initial-leader b --output leader.json");
-    workspace.succeed("recover plan state --unsafe-head head.ssz --allow RECOVER-003 --output head.json");
+    workspace.succeed(
+        "recover plan state --unsafe-head head.ssz --allow RECOVER-003 --output head.json",
+    );
     workspace.succeed("recover plan state --set c=new.example:50050 --output address.json");
     workspace.succeed("recover apply first.json state");
     let others = ["leader.json", "head.json", "address.json"];
@@ -317,7 +401,9 @@ fn applied_state_that_was_corrupted_is_not_taken_for_applied() {
     workspace.succeed("recover apply plan.json state");
     fs::write(workspace.path("state/a").join(LOG_FILE), "").unwrap();
     fs::remove_file(workspace.path("state/b").join(LOG_FILE)).unwrap();
-    let head = workspace.path(&workspace.entry_in("state/c/snapshots", "")).join("state.bin");
+    let head = workspace
+        .path(&workspace.entry_in("state/c/snapshots", ""))
+        .join("state.bin");
     let mut bytes = fs::read(&head).unwrap();
     bytes[100] ^= 1;
     fs::write(head, bytes).unwrap();
@@ -325,7 +411,15 @@ fn applied_state_that_was_corrupted_is_not_taken_for_applied() {
 }
 
 /// Keys of stored plans and facts whose values are text for people.
-const PROSE_KEYS: [&str; 7] = ["entries", "message", "reason", "sentence", "set_back", "source", "uncounted"];
+const PROSE_KEYS: [&str; 7] = [
+    "entries",
+    "message",
+    "reason",
+    "sentence",
+    "set_back",
+    "source",
+    "uncounted",
+];
 
 /// Replaces all prose in a document with `wording`, and returns the number of replaced strings.
 fn reword(document: &mut Value, key: &str, wording: &str) -> usize {
@@ -334,15 +428,24 @@ fn reword(document: &mut Value, key: &str, wording: &str) -> usize {
             wording.clone_into(text);
             1
         }
-        Value::Array(items) => items.iter_mut().map(|item| reword(item, key, wording)).sum(),
-        Value::Object(fields) => fields.iter_mut().map(|(key, value)| reword(value, key, wording)).sum(),
+        Value::Array(items) => items
+            .iter_mut()
+            .map(|item| reword(item, key, wording))
+            .sum(),
+        Value::Object(fields) => fields
+            .iter_mut()
+            .map(|(key, value)| reword(value, key, wording))
+            .sum(),
         _ => 0,
     }
 }
 
 /// Returns the files of all servers below `root`, without replaced state.
 fn server_files(root: &Path) -> Vec<(String, Vec<u8>)> {
-    tree(root).into_iter().filter(|(path, _)| !path.starts_with('.')).collect()
+    tree(root)
+        .into_iter()
+        .filter(|(path, _)| !path.starts_with('.'))
+        .collect()
 }
 
 #[test]
@@ -368,9 +471,18 @@ fn a_plan_applies_after_all_its_prose_is_rewritten() {
 fn facts_give_the_same_plan_after_all_their_prose_is_rewritten() {
     let workspace = Workspace::new();
     // The log of b has a gap, and c lacks a term that its replaced state had.
-    append(&workspace.path("state/b").join(LOG_FILE), 9, 1005, LogType::Noop, None);
+    append(
+        &workspace.path("state/b").join(LOG_FILE),
+        9,
+        1005,
+        LogType::Noop,
+        None,
+    );
     workspace.set_stable("c", CURRENT_TERM, &1006_u64.to_be_bytes());
-    write_tree(&workspace.path("state/.replaced-20260131-235959/c"), &tree(&workspace.path("state/c")));
+    write_tree(
+        &workspace.path("state/.replaced-20260131-235959/c"),
+        &tree(&workspace.path("state/c")),
+    );
     workspace.set_stable("c", CURRENT_TERM, &1005_u64.to_be_bytes());
     workspace.succeed("recover collect state --output facts.json");
     fs::copy(workspace.path("facts.json"), workspace.path("other.json")).unwrap();

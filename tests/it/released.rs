@@ -16,6 +16,7 @@ use crate::handover::World;
 
 #[path = "../released/conductor.rs"]
 mod conductor;
+#[rustfmt::skip]
 #[path = "../released/library/mod.rs"]
 #[allow(deprecated, unreachable_pub, reason = "they are as their users wrote them")]
 mod library;
@@ -26,22 +27,43 @@ fn programs_for_the_library_of_each_release_compile_and_run() {
         main().unwrap_or_else(|error| panic!("{path}: {error}"));
     }
     let library = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/library");
-    let files = tree(&library).into_keys().filter(|path| path.contains('/') && path.ends_with(".rs"));
+    let files = tree(&library)
+        .into_keys()
+        .filter(|path| path.contains('/') && path.ends_with(".rs"));
     let known = library::PROGRAMS.map(|(path, _)| path);
-    assert_eq!(files.filter(|path| !known.contains(&path.as_str())).collect::<Vec<_>>(), [""; 0], "not in mod.rs");
+    assert_eq!(
+        files
+            .filter(|path| !known.contains(&path.as_str()))
+            .collect::<Vec<_>>(),
+        [""; 0],
+        "not in mod.rs"
+    );
 }
 
 #[test]
 fn what_was_made_for_each_release_works() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released");
     let files = tree(&directory).into_keys();
-    let versions: Vec<String> = files.filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned())).collect();
+    let versions: Vec<String> = files
+        .filter_map(|name| Some(name.strip_suffix(".commands")?.to_owned()))
+        .collect();
     assert!(versions.len() >= 2, "{versions:?}");
     let broken: Vec<String> = thread::scope(|scope| {
-        let played: Vec<_> = versions.iter().map(|version| scope.spawn(|| play(version))).collect();
-        played.into_iter().flat_map(|played| played.join().unwrap()).collect()
+        let played: Vec<_> = versions
+            .iter()
+            .map(|version| scope.spawn(|| play(version)))
+            .collect();
+        played
+            .into_iter()
+            .flat_map(|played| played.join().unwrap())
+            .collect()
     });
-    assert!(broken.is_empty(), "{} promises are broken:\n{}", broken.len(), broken.join("\n"));
+    assert!(
+        broken.is_empty(),
+        "{} promises are broken:\n{}",
+        broken.len(),
+        broken.join("\n")
+    );
 }
 
 /// The fixtures cannot run `gate`, because it needs Docker. This test checks at least that its arguments are still parsed.
@@ -53,13 +75,21 @@ fn gate_accepts_the_flags_added_in_0_4_0() {
     let output = parse_command(TODAY, dir.path(), released).output().unwrap();
     assert_eq!(output.status.code(), Some(0), "{output:?}");
 
-    let output = parse_command(TODAY, dir.path(), "gate --no-such-flag --help").output().unwrap();
-    assert_eq!(output.status.code(), Some(2), "`--help` must not hide an unknown flag");
+    let output = parse_command(TODAY, dir.path(), "gate --no-such-flag --help")
+        .output()
+        .unwrap();
+    assert_eq!(
+        output.status.code(),
+        Some(2),
+        "`--help` must not hide an unknown flag"
+    );
 }
 
 const TODAY: &str = env!("CARGO_BIN_EXE_op-conductor-init");
 /// Keys whose values programs compare with words.
-const WORDS: [&str; 9] = ["change", "election", "kind", "outcome", "role", "severity", "suffrage", "type", "verdict"];
+const WORDS: [&str; 9] = [
+    "change", "election", "kind", "outcome", "role", "severity", "suffrage", "type", "verdict",
+];
 
 /// What a line of commands did.
 #[derive(PartialEq)]
@@ -81,9 +111,15 @@ fn play(version: &str) -> Vec<String> {
         record(&commands, &stored, program);
     }
     let text = fs::read_to_string(commands).unwrap();
-    let lines: Vec<&str> = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).collect();
+    let lines: Vec<&str> = text
+        .lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .collect();
     let groups = lines.chunk_by(|_, next| next.starts_with('='));
-    groups.flat_map(|lines| judge(&stored, lines)).map(|broken| format!("{version}: {broken}")).collect()
+    groups
+        .flat_map(|lines| judge(&stored, lines))
+        .map(|broken| format!("{version}: {broken}"))
+        .collect()
 }
 
 /// The first line says what must hold; the others must do the same as that.
@@ -94,20 +130,36 @@ fn judge(stored: &[u8], lines: &[&str]) -> Vec<String> {
     let (done, said) = run(TODAY, stored, line);
     let mut broken = Vec::new();
     if done.status.to_string() != status {
-        broken.push(format!("{line}: exit status {}, was {status}: {said}", done.status));
+        broken.push(format!(
+            "{line}: exit status {}, was {status}: {said}",
+            done.status
+        ));
     } else if files.trim().is_empty() && !done.files.is_empty() {
-        broken.push(format!("{line}: changes files, and did not: {:?}", done.files.keys()));
+        broken.push(format!(
+            "{line}: changes files, and did not: {:?}",
+            done.files.keys()
+        ));
     } else {
-        let lost: Vec<&str> = files.split_whitespace().filter(|file| !done.files.contains_key(*file)).collect();
-        broken.extend((!lost.is_empty()).then(|| format!("{line}: doesn't change {}", lost.join(" "))));
+        let lost: Vec<&str> = files
+            .split_whitespace()
+            .filter(|file| !done.files.contains_key(*file))
+            .collect();
+        broken.extend(
+            (!lost.is_empty()).then(|| format!("{line}: doesn't change {}", lost.join(" "))),
+        );
         let mut keys = missing(&answers(answer), &answers(&done.stdout));
         keys.dedup();
-        broken.extend(keys.iter().map(|key| format!("{line}: {}", key.trim_start_matches("[]"))));
+        broken.extend(
+            keys.iter()
+                .map(|key| format!("{line}: {}", key.trim_start_matches("[]"))),
+        );
     }
     for other in lines[1..].iter().filter_map(|line| line.strip_prefix("= ")) {
         let (also, said) = run(TODAY, stored, other);
         if also != done {
-            broken.push(format!("{other}: doesn't do what the line above does: {said}"));
+            broken.push(format!(
+                "{other}: doesn't do what the line above does: {said}"
+            ));
         }
     }
     broken
@@ -119,31 +171,60 @@ fn run(program: &str, stored: &[u8], line: &str) -> (Done, String) {
     unpack(stored, dir.path(), line);
     let before = tree(dir.path());
     let servers = Servers::named_in(line);
-    let line = servers.urls.iter().fold(line.to_owned(), |line, (name, url)| line.replace(name, url));
+    let line = servers
+        .urls
+        .iter()
+        .fold(line.to_owned(), |line, (name, url)| line.replace(name, url));
     let (mut status, mut stdout, mut said) = (0, String::new(), String::new());
     for command in line.split(" && ") {
         if status != 0 {
             break;
         }
-        let output = parse_command(program, dir.path(), command).output().unwrap();
+        let output = parse_command(program, dir.path(), command)
+            .output()
+            .unwrap();
         let text = |bytes: &[u8]| {
             let text = String::from_utf8_lossy(bytes).replace(dir.path().to_str().unwrap(), "");
-            servers.urls.iter().fold(text, |text, (name, url)| text.replace(url, name))
+            servers
+                .urls
+                .iter()
+                .fold(text, |text, (name, url)| text.replace(url, name))
         };
-        (status, stdout, said) = (output.status.code().unwrap(), timeless(&text(&output.stdout)), text(&output.stderr));
+        (status, stdout, said) = (
+            output.status.code().unwrap(),
+            timeless(&text(&output.stdout)),
+            text(&output.stderr),
+        );
     }
     let after = tree(dir.path());
     let is_there = |path: &str| path.is_empty() || after.contains_key(path);
-    let above = |path: &str| path[..path[..path.len() - 1].rfind('/').map_or(0, |end| end + 1)].to_owned();
-    let gone = before.keys().filter(|path| !is_there(path) && is_there(&above(path)));
+    let above =
+        |path: &str| path[..path[..path.len() - 1].rfind('/').map_or(0, |end| end + 1)].to_owned();
+    let gone = before
+        .keys()
+        .filter(|path| !is_there(path) && is_there(&above(path)));
     let gone = gone.map(|path| (format!("-{path}"), Vec::new()));
-    let changed = after.iter().filter(|(path, bytes)| before.get(*path) != Some(bytes)).map(|(path, bytes)| {
-        let name = timeless(path);
-        // What has the time in its name has it inside, too.
-        let bytes = if name == *path { bytes.clone() } else { Vec::new() };
-        (name, bytes)
-    });
-    (Done { status, stdout, files: changed.chain(gone).collect() }, said.lines().next().unwrap_or_default().to_owned())
+    let changed = after
+        .iter()
+        .filter(|(path, bytes)| before.get(*path) != Some(bytes))
+        .map(|(path, bytes)| {
+            let name = timeless(path);
+            // What has the time in its name has it inside, too.
+            let bytes = if name == *path {
+                bytes.clone()
+            } else {
+                Vec::new()
+            };
+            (name, bytes)
+        });
+    (
+        Done {
+            status,
+            stdout,
+            files: changed.chain(gone).collect(),
+        },
+        said.lines().next().unwrap_or_default().to_owned(),
+    )
 }
 
 /// Builds the process for one command of a line: `[NAME=VALUE]... ARGUMENT... [< FILE]`.
@@ -153,20 +234,38 @@ fn parse_command(program: &str, dir: &Path, text: &str) -> Command {
         None => (text, Stdio::null()),
     };
     let words: Vec<&str> = text.split_whitespace().collect();
-    let variables: Vec<(&str, &str)> = words.iter().map_while(|word| word.split_once('=')).collect();
-    let arguments = words[variables.len()..].iter().map(|word| expand_wildcard(dir, word));
+    let variables: Vec<(&str, &str)> = words
+        .iter()
+        .map_while(|word| word.split_once('='))
+        .collect();
+    let arguments = words[variables.len()..]
+        .iter()
+        .map(|word| expand_wildcard(dir, word));
     let mut command = Command::new(program);
-    command.current_dir(dir).env_clear().args(arguments).envs(variables).stdin(stdin);
+    command
+        .current_dir(dir)
+        .env_clear()
+        .args(arguments)
+        .envs(variables)
+        .stdin(stdin);
     command
 }
 
 /// Expands a trailing `*` to the last matching name, which for `.replaced-*` is the newest directory.
 fn expand_wildcard(dir: &Path, word: &str) -> String {
-    let Some((parent, prefix)) = word.strip_suffix('*').and_then(|pattern| pattern.rsplit_once('/')) else {
+    let Some((parent, prefix)) = word
+        .strip_suffix('*')
+        .and_then(|pattern| pattern.rsplit_once('/'))
+    else {
         return word.to_owned();
     };
-    let names = fs::read_dir(dir.join(parent)).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let name = names.filter(|name| name.starts_with(prefix)).max().unwrap_or_else(|| panic!("nothing matches {word}"));
+    let names = fs::read_dir(dir.join(parent))
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    let name = names
+        .filter(|name| name.starts_with(prefix))
+        .max()
+        .unwrap_or_else(|| panic!("nothing matches {word}"));
     format!("{parent}/{name}")
 }
 
@@ -182,17 +281,33 @@ impl Servers {
         let mut urls = Vec::new();
         if line.contains("{client}") {
             let block = include_str!("../vectors/payload/v3.block.json");
-            urls.push(("{client}", client_with(vec![serde_json::from_str(block).unwrap()])));
+            urls.push((
+                "{client}",
+                client_with(vec![serde_json::from_str(block).unwrap()]),
+            ));
         }
-        for (name, chain) in [("{producing}", conductor::Chain::Producing), ("{halted}", conductor::Chain::Halted)] {
+        for (name, chain) in [
+            ("{producing}", conductor::Chain::Producing),
+            ("{halted}", conductor::Chain::Halted),
+        ] {
             if line.contains(name) {
                 urls.push((name, conductor::start(chain)));
             }
         }
         let names = ["{sequencer}", "{op-node}", "{op-conductor}", "{follower}"];
-        let world = names.iter().any(|name| line.contains(name)).then(World::new);
-        urls.extend(world.iter().flat_map(|world| names.into_iter().zip(world.urls.clone())));
-        Servers { urls, _world: world }
+        let world = names
+            .iter()
+            .any(|name| line.contains(name))
+            .then(World::new);
+        urls.extend(
+            world
+                .iter()
+                .flat_map(|world| names.into_iter().zip(world.urls.clone())),
+        );
+        Servers {
+            urls,
+            _world: world,
+        }
     }
 }
 
@@ -208,29 +323,53 @@ fn timeless(text: &str) -> String {
         }
         short
     };
-    text.split_inclusive([' ', '/', '"', '\n']).map(replace).collect()
+    text.split_inclusive([' ', '/', '"', '\n'])
+        .map(replace)
+        .collect()
 }
 
 /// Unpacks the directories that `line` names. Journals know files by their inodes, and these have others now.
 fn unpack(stored: &[u8], place: &Path, line: &str) {
     let mut replaced_dirs = Vec::new();
-    for entry in tar::Archive::new(Cursor::new(stored)).entries_with_seek().unwrap() {
+    for entry in tar::Archive::new(Cursor::new(stored))
+        .entries_with_seek()
+        .unwrap()
+    {
         let mut entry = entry.unwrap();
         let path = entry.path().unwrap().into_owned();
         if line.contains(path.iter().next().unwrap().to_str().unwrap()) {
             entry.unpack_in(place).unwrap();
-            if path.file_name().unwrap().to_str().unwrap().starts_with(".replaced-") {
+            if path
+                .file_name()
+                .unwrap()
+                .to_str()
+                .unwrap()
+                .starts_with(".replaced-")
+            {
                 replaced_dirs.push((place.join(&path), entry.header().mtime().unwrap()));
             }
         }
     }
     // Unpacking a file updates the modification time of its directory, and undo compares that time with those of the databases.
     for (path, seconds) in replaced_dirs {
-        fs::File::open(path).unwrap().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+        fs::File::open(path)
+            .unwrap()
+            .set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+            .unwrap();
     }
-    for line in fs::read_to_string(place.join("interrupted/inodes")).unwrap_or_default().lines() {
-        let [journal, number, path] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
-        let inode = place.join(path).symlink_metadata().unwrap().ino().to_string();
+    for line in fs::read_to_string(place.join("interrupted/inodes"))
+        .unwrap_or_default()
+        .lines()
+    {
+        let [journal, number, path] = line.split(' ').collect::<Vec<_>>()[..] else {
+            panic!("{line}")
+        };
+        let inode = place
+            .join(path)
+            .symlink_metadata()
+            .unwrap()
+            .ino()
+            .to_string();
         let text = fs::read_to_string(place.join(journal)).unwrap();
         fs::write(place.join(journal), text.replace(number, &inode)).unwrap();
     }
@@ -239,7 +378,11 @@ fn unpack(stored: &[u8], place: &Path, line: &str) {
 /// The objects of an answer: one, or one a line.
 fn answers(text: &str) -> Value {
     let is_json = text.starts_with(['{', '[']);
-    Deserializer::from_str(text).into_iter::<Value>().take_while(|_| is_json).map(Result::unwrap).collect()
+    Deserializer::from_str(text)
+        .into_iter::<Value>()
+        .take_while(|_| is_json)
+        .map(Result::unwrap)
+        .collect()
 }
 
 /// What a program that reads `was` does not find in `is`.
@@ -247,7 +390,10 @@ fn missing(was: &Value, is: &Value) -> Vec<String> {
     match (was, is) {
         (Value::Object(was), Value::Object(is)) => {
             let in_key = |(key, was): (&String, &Value)| match is.get(key) {
-                Some(is) => missing(was, is).into_iter().map(|inner| format!(".{key}{inner}")).collect(),
+                Some(is) => missing(was, is)
+                    .into_iter()
+                    .map(|inner| format!(".{key}{inner}"))
+                    .collect(),
                 None => vec![format!(".{key} is gone")],
             };
             was.iter().flat_map(in_key).collect()
@@ -255,12 +401,20 @@ fn missing(was: &Value, is: &Value) -> Vec<String> {
         // One that is like it is enough.
         (Value::Array(was), Value::Array(is)) => {
             let nearest = |was| is.iter().map(|is| missing(was, is)).min_by_key(Vec::len);
-            let each = was.iter().flat_map(|was| nearest(was).unwrap_or_else(|| vec![" is empty".to_owned()]));
+            let each = was
+                .iter()
+                .flat_map(|was| nearest(was).unwrap_or_else(|| vec![" is empty".to_owned()]));
             each.map(|inner| format!("[]{inner}")).collect()
         }
-        (Value::String(was), Value::String(is)) if !was.is_empty() && was != is => vec![format!(" was {was}, is {is}")],
+        (Value::String(was), Value::String(is)) if !was.is_empty() && was != is => {
+            vec![format!(" was {was}, is {is}")]
+        }
         _ if was.is_null() || mem::discriminant(was) == mem::discriminant(is) => Vec::new(),
-        _ => vec![format!(" was {:.40}, is {:.40}", was.to_string(), form(is).to_string())],
+        _ => vec![format!(
+            " was {:.40}, is {:.40}",
+            was.to_string(),
+            form(is).to_string()
+        )],
     }
 }
 
@@ -274,7 +428,10 @@ fn form(value: &Value) -> Value {
         Value::Object(fields) => {
             let field = |(key, value): (&String, &Value)| {
                 let is_word = value.is_string() && WORDS.contains(&key.as_str());
-                (key.clone(), if is_word { value.clone() } else { form(value) })
+                (
+                    key.clone(),
+                    if is_word { value.clone() } else { form(value) },
+                )
             };
             fields.iter().map(field).collect()
         }
@@ -290,7 +447,10 @@ fn form(value: &Value) -> Value {
 /// What is gone is, and each new file; of what begins with a dot only the directory.
 fn is_promised(path: &str) -> bool {
     let hidden = path.split_once("/.").map(|(_, hidden)| hidden);
-    path.starts_with('-') || hidden.map_or(!path.ends_with('/'), |hidden| hidden.find('/') == Some(hidden.len() - 1))
+    path.starts_with('-')
+        || hidden.map_or(!path.ends_with('/'), |hidden| {
+            hidden.find('/') == Some(hidden.len() - 1)
+        })
 }
 
 /// Has `program` say what must hold for each line.
@@ -300,13 +460,25 @@ fn record(commands: &str, stored: &[u8], program: &str) {
             let line = line.split(" -> ").next().unwrap();
             let (done, _) = run(program, stored, line);
             let files = done.files.keys().filter(|path| is_promised(path)).cloned();
-            let answers =
-                form(&answers(&done.stdout)).as_array().unwrap().iter().map(ToString::to_string).collect::<Vec<_>>();
+            let answers = form(&answers(&done.stdout))
+                .as_array()
+                .unwrap()
+                .iter()
+                .map(ToString::to_string)
+                .collect::<Vec<_>>();
             let promised = files.chain(answers).collect::<Vec<_>>().join(" ");
-            format!("{} {line}{}{promised}\n", done.status, if promised.is_empty() { "" } else { " -> " })
+            format!(
+                "{} {line}{}{promised}\n",
+                done.status,
+                if promised.is_empty() { "" } else { " -> " }
+            )
         }
         _ => format!("{line}\n"),
     };
-    let text: String = fs::read_to_string(commands).unwrap().lines().map(line).collect();
+    let text: String = fs::read_to_string(commands)
+        .unwrap()
+        .lines()
+        .map(line)
+        .collect();
     fs::write(commands, text).unwrap();
 }

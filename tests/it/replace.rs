@@ -20,7 +20,16 @@ use crate::common::temp_dir;
 
 const HEAD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
 const NODES: &str = "a.example:50050,b.example:50050,c.example:50050";
-const CLUSTER: [&str; 8] = ["--nodes", NODES, "--server-ids", "a,b,c", "--initial-leader", "a", "--unsafe-head", HEAD];
+const CLUSTER: [&str; 8] = [
+    "--nodes",
+    NODES,
+    "--server-ids",
+    "a,b,c",
+    "--initial-leader",
+    "a",
+    "--unsafe-head",
+    HEAD,
+];
 
 /// The state of a cluster, and a backup of a newer one with the same servers.
 struct Place {
@@ -45,14 +54,31 @@ impl Place {
 
     fn backup(&self, of: &Path) -> PathBuf {
         let backups = self.path("backups");
-        let flags = ["backup", "--format", "json", "--state-dir", of.to_str().unwrap(), "--backup-dir"];
+        let flags = [
+            "backup",
+            "--format",
+            "json",
+            "--state-dir",
+            of.to_str().unwrap(),
+            "--backup-dir",
+        ];
         let (code, stdout, stderr) = run(&[&flags[..], &[backups.to_str().unwrap()]].concat());
         assert_eq!(code, 0, "{stderr}");
-        PathBuf::from(serde_json::from_str::<Value>(&stdout).unwrap()["backup"].as_str().unwrap())
+        PathBuf::from(
+            serde_json::from_str::<Value>(&stdout).unwrap()["backup"]
+                .as_str()
+                .unwrap(),
+        )
     }
 
     fn generate(&self, output_dir: &Path, more: &[&str]) -> (i32, String, String) {
-        run(&[&["generate"], &CLUSTER[..], &["--output-dir", output_dir.to_str().unwrap()], more].concat())
+        run(&[
+            &["generate"],
+            &CLUSTER[..],
+            &["--output-dir", output_dir.to_str().unwrap()],
+            more,
+        ]
+        .concat())
     }
 
     fn restore(&self, backup: &Path, more: &[&str]) -> (i32, String, String) {
@@ -62,36 +88,67 @@ impl Place {
     /// Plans a recovery of what is there.
     fn plan(&self) -> String {
         let plan = self.path("plan.json").to_str().unwrap().to_owned();
-        let flags = ["recover", "plan", self.state.to_str().unwrap(), "--allow", "RECOVER-001", "--output", &plan];
+        let flags = [
+            "recover",
+            "plan",
+            self.state.to_str().unwrap(),
+            "--allow",
+            "RECOVER-001",
+            "--output",
+            &plan,
+        ];
         let (code, _, stderr) = run(&[&flags[..], &["--unsafe-head", HEAD]].concat());
         assert_eq!(code, 0, "{stderr}");
         plan
     }
 
     fn recover(&self, plan: &str) -> (i32, String, String) {
-        run(&["recover", "apply", plan, "--state-dir", self.state.to_str().unwrap()])
+        run(&[
+            "recover",
+            "apply",
+            plan,
+            "--state-dir",
+            self.state.to_str().unwrap(),
+        ])
     }
 
     fn compact(&self, more: &[&str]) -> (i32, String, String) {
-        run(&[&["compact", "--state-dir", self.state.to_str().unwrap()], more].concat())
+        run(&[
+            &["compact", "--state-dir", self.state.to_str().unwrap()],
+            more,
+        ]
+        .concat())
     }
 }
 
 fn restore(backup: &Path, state: &Path, more: &[&str]) -> (i32, String, String) {
-    let flags = ["restore", "--backup-dir", backup.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+    let flags = [
+        "restore",
+        "--backup-dir",
+        backup.to_str().unwrap(),
+        "--state-dir",
+        state.to_str().unwrap(),
+    ];
     run(&[&flags[..], more].concat())
 }
 
 /// Returns the `error:` line of `stderr`, without the path of the temporary directory.
 fn error_line(stderr: &str, place: &Place) -> String {
-    let line = stderr.lines().find(|line| line.starts_with("error:")).unwrap();
+    let line = stderr
+        .lines()
+        .find(|line| line.starts_with("error:"))
+        .unwrap();
     line.replace(&format!("{}/", place.dir.path().display()), "")
 }
 
 /// Returns whether `stderr` names server `b` together with the term and the unsafe head of its used state.
 fn describes_used_state(stderr: &str) -> bool {
-    let words: Vec<&str> = stderr.split(|character: char| !character.is_alphanumeric()).collect();
-    ["b", "1004", "100"].iter().all(|expected| words.contains(expected))
+    let words: Vec<&str> = stderr
+        .split(|character: char| !character.is_alphanumeric())
+        .collect();
+    ["b", "1004", "100"]
+        .iter()
+        .all(|expected| words.contains(expected))
 }
 
 /// Returns the message of the error for a symbolic link at `path`.
@@ -101,7 +158,9 @@ fn symlink_error(path: PathBuf) -> String {
 
 /// Returns whether `stderr` has a note that ends with this list of names.
 fn has_note_about(stderr: &str, names: &str) -> bool {
-    stderr.lines().any(|line| line.starts_with("note:") && line.ends_with(&format!(": {names}")))
+    stderr
+        .lines()
+        .any(|line| line.starts_with("note:") && line.ends_with(&format!(": {names}")))
 }
 
 /// Leaves in `root` what a call left that was killed when `entries` were decided and still staged.
@@ -111,7 +170,15 @@ pub(crate) fn interrupt(root: &Path, entries: &[(&str, &Path)]) {
     fs::set_permissions(&stage, Permissions::from_mode(0o700)).unwrap();
     let entry = |(name, from): &(&str, &Path)| {
         let new = stage.join("new").join(name);
-        assert!(Command::new("cp").arg("-a").arg(from).arg(&new).status().unwrap().success());
+        assert!(
+            Command::new("cp")
+                .arg("-a")
+                .arg(from)
+                .arg(&new)
+                .status()
+                .unwrap()
+                .success()
+        );
         json!({"name": name, "new": identity(&new), "old": identity(&root.join(name))})
     };
     let entries: Vec<Value> = entries.iter().map(entry).collect();
@@ -122,7 +189,10 @@ pub(crate) fn interrupt(root: &Path, entries: &[(&str, &Path)]) {
 #[test]
 fn a_replacement_whose_files_were_removed_names_them_and_a_way_out_that_works() {
     let place = Place::new();
-    interrupt(&place.state, &[("a", &place.newer.join("a")), ("b", &place.newer.join("b"))]);
+    interrupt(
+        &place.state,
+        &[("a", &place.newer.join("a")), ("b", &place.newer.join("b"))],
+    );
     fs::remove_dir_all(place.state.join(".op-conductor-init-dead/new/a")).unwrap();
     fs::remove_dir_all(place.state.join("b")).unwrap();
     let before = tree(&place.state);
@@ -130,12 +200,22 @@ fn a_replacement_whose_files_were_removed_names_them_and_a_way_out_that_works() 
     assert_eq!(code, 1, "{stderr}");
     assert!(tree(&place.state) == before);
     assert_snapshot!(stderr.replace(place.state.to_str().unwrap(), "state"));
-    let command = stderr.lines().map(str::trim).find(|line| line.starts_with("mv ")).unwrap();
+    let command = stderr
+        .lines()
+        .map(str::trim)
+        .find(|line| line.starts_with("mv "))
+        .unwrap();
     let done = Command::new("sh").args(["-c", command]).status().unwrap();
     assert!(done.success(), "{command}");
     let (code, _, stderr) = place.generate(&place.state, &["--force"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(place.state.join(".replaced-dead/new/b/raft-log.db").exists(), "what was left is kept");
+    assert!(
+        place
+            .state
+            .join(".replaced-dead/new/b/raft-log.db")
+            .exists(),
+        "what was left is kept"
+    );
 }
 
 /// What a journal says of an entry.
@@ -144,10 +224,14 @@ pub(crate) fn identity(path: &Path) -> Option<Value> {
         let metadata = fs::symlink_metadata(path).unwrap();
         sum.0 += 1;
         if metadata.is_dir() {
-            fs::read_dir(path).unwrap().for_each(|entry| add(&entry.unwrap().path(), sum));
+            fs::read_dir(path)
+                .unwrap()
+                .for_each(|entry| add(&entry.unwrap().path(), sum));
         } else {
             sum.1 += metadata.len();
-            sum.2 = sum.2.max(Some(metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec()));
+            sum.2 = sum.2.max(Some(
+                metadata.mtime() * 1_000_000_000 + metadata.mtime_nsec(),
+            ));
         }
     }
     let inode = fs::symlink_metadata(path).ok()?.ino();
@@ -165,7 +249,13 @@ fn compact_in_place_replaces_the_databases_and_nothing_else() {
     symlink(place.path("volume"), a.join("snapshots")).unwrap();
     symlink("/etc/hostname", a.join("link")).unwrap();
     fs::write(a.join("jwt.hex"), "key").unwrap();
-    assert!(Command::new("mkfifo").arg(a.join("pipe")).status().unwrap().success());
+    assert!(
+        Command::new("mkfifo")
+            .arg(a.join("pipe"))
+            .status()
+            .unwrap()
+            .success()
+    );
     fs::set_permissions(a.join("raft-log.db"), Permissions::from_mode(0o640)).unwrap();
     let inode = |name: &str| fs::symlink_metadata(a.join(name)).unwrap().ino();
     let others = ["snapshots", "link", "jwt.hex", "pipe"];
@@ -175,8 +265,14 @@ fn compact_in_place_replaces_the_databases_and_nothing_else() {
     assert_eq!(code, 0, "{stderr}");
     assert_eq!((others.map(inode), fs::metadata(&a).unwrap().ino()), before);
     assert!(inode("raft-log.db") != log && inode("raft-stable.db") != stable);
-    assert_eq!(fs::metadata(a.join("raft-log.db")).unwrap().mode() & 0o7777, 0o640);
-    assert_eq!(fs::read(place.path("volume/1-2-3/state.bin")).unwrap(), b"precious");
+    assert_eq!(
+        fs::metadata(a.join("raft-log.db")).unwrap().mode() & 0o7777,
+        0o640
+    );
+    assert_eq!(
+        fs::read(place.path("volume/1-2-3/state.bin")).unwrap(),
+        b"precious"
+    );
 }
 
 #[test]
@@ -193,32 +289,63 @@ fn a_servers_directory_that_is_a_link_is_refused_or_stays_one() {
         place.compact(&["--in-place"]),
     ] {
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains(&symlink_error(place.state.join("b"))), "{stderr}");
-        assert!((tree(&place.state), tree(&place.path("disk"))) == before, "nothing is changed, and nothing is left");
+        assert!(
+            stderr.contains(&symlink_error(place.state.join("b"))),
+            "{stderr}"
+        );
+        assert!(
+            (tree(&place.state), tree(&place.path("disk"))) == before,
+            "nothing is changed, and nothing is left"
+        );
     }
     // By its own name it works, and what it leads to is changed.
     let b = place.state.join("b");
     for (code, _, stderr) in [
-        run(&["compact", "--in-place", "--discard-replaced", "--state-dir", b.to_str().unwrap()]),
-        restore(&backup, &b, &["--force", "--node", "b", "--allow", "GUARD-005"]),
+        run(&[
+            "compact",
+            "--in-place",
+            "--discard-replaced",
+            "--state-dir",
+            b.to_str().unwrap(),
+        ]),
+        restore(
+            &backup,
+            &b,
+            &["--force", "--node", "b", "--allow", "GUARD-005"],
+        ),
     ] {
         assert_eq!(code, 0, "{stderr}");
         assert!(b.is_symlink());
     }
     let read = |path: PathBuf| fs::read(path).unwrap();
-    assert!(read(place.path("disk/volume-7/raft-stable.db")) == read(place.newer.join("b/raft-stable.db")));
+    assert!(
+        read(place.path("disk/volume-7/raft-stable.db"))
+            == read(place.newer.join("b/raft-stable.db"))
+    );
 }
 
 #[test]
 fn a_copy_or_a_backup_in_a_servers_directory_is_refused_however_it_is_named() {
     let place = Place::new();
     let before = tree(&place.state);
-    for output in ["state/a/out", "state/a/snapshots/x", "state/x/../a/out", "state/a"] {
-        let (code, _, stderr) = place.compact(&["--output-dir", place.path(output).to_str().unwrap()]);
+    for output in [
+        "state/a/out",
+        "state/a/snapshots/x",
+        "state/x/../a/out",
+        "state/a",
+    ] {
+        let (code, _, stderr) =
+            place.compact(&["--output-dir", place.path(output).to_str().unwrap()]);
         assert_eq!(code, 1, "{output}: {stderr}");
         let of = place.state.join("a");
-        let flags = ["backup", "--state-dir", of.to_str().unwrap(), "--backup-dir"];
-        let (code, _, stderr) = run(&[&flags[..], &[place.path(output).to_str().unwrap()]].concat());
+        let flags = [
+            "backup",
+            "--state-dir",
+            of.to_str().unwrap(),
+            "--backup-dir",
+        ];
+        let (code, _, stderr) =
+            run(&[&flags[..], &[place.path(output).to_str().unwrap()]].concat());
         assert_eq!(code, 1, "{output}: {stderr}");
     }
     let after = tree(&place.state);
@@ -231,7 +358,12 @@ fn a_dry_run_and_a_refusal_settle_nothing() {
     let older = place.backup(&place.state);
     let newer = place.newer.join("a");
     // A term that it has seen, and wasn't planned.
-    put(&newer.join("raft-stable.db"), b"conf", b"CurrentTerm", &2000_u64.to_be_bytes());
+    put(
+        &newer.join("raft-stable.db"),
+        b"conf",
+        b"CurrentTerm",
+        &2000_u64.to_be_bytes(),
+    );
     let plan = place.plan();
     interrupt(&place.state, &[("a", &newer)]);
     let before = tree(&place.state);
@@ -242,13 +374,19 @@ fn a_dry_run_and_a_refusal_settle_nothing() {
         place.generate(&place.state, &["--initial-term", "7", "--dry-run"]),
         place.recover(&plan),
     ] {
-        assert_eq!(code, 1, "judged by what it will be when it is settled: {stderr}");
+        assert_eq!(
+            code, 1,
+            "judged by what it will be when it is settled: {stderr}"
+        );
         assert!(tree(&place.state) == before, "{stderr}");
     }
     let (code, _, stderr) = place.restore(&place.backup(&place.newer), &["--force"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(has_note_about(&stderr, "a"), "{stderr}");
-    assert!(fs::read(place.state.join("a/raft-stable.db")).unwrap() == fs::read(newer.join("raft-stable.db")).unwrap());
+    assert!(
+        fs::read(place.state.join("a/raft-stable.db")).unwrap()
+            == fs::read(newer.join("raft-stable.db")).unwrap()
+    );
 }
 
 /// Its stage is within the directory, as for a volume of its own.
@@ -260,9 +398,13 @@ fn a_linked_directory_is_settled_before_it_is_compacted_or_recovered() {
     fs::rename(place.state.join("a"), &disk).unwrap();
     symlink(&disk, place.state.join("a")).unwrap();
     let server = place.state.join("a");
-    for command in [&["compact", "--in-place"][..], &["recover", "apply", &plan, "--only", "a"]] {
+    for command in [
+        &["compact", "--in-place"][..],
+        &["recover", "apply", &plan, "--only", "a"],
+    ] {
         interrupt(&disk, &[("raft-log.db", &disk.join("raft-log.db"))]);
-        let (code, _, stderr) = run(&[command, &["--state-dir", server.to_str().unwrap()]].concat());
+        let (code, _, stderr) =
+            run(&[command, &["--state-dir", server.to_str().unwrap()]].concat());
         assert_eq!(code, 0, "{stderr}");
         assert!(has_note_about(&stderr, "raft-log.db"), "{stderr}");
     }
@@ -274,20 +416,48 @@ fn a_servers_own_directory_is_judged_when_it_is_whole_again() {
     let place = Place::new();
     let plan = place.plan();
     let planned = place.path("planned");
-    let flags = ["recover", "apply", &plan, "--output-dir", planned.to_str().unwrap()];
+    let flags = [
+        "recover",
+        "apply",
+        &plan,
+        "--output-dir",
+        planned.to_str().unwrap(),
+    ];
     assert_eq!(run(&flags).0, 0);
     let server = place.state.join("a");
-    let of_plan = ["raft-log.db", "raft-stable.db", "snapshots"].map(|name| (name, planned.join("a").join(name)));
-    interrupt(&server, &of_plan.each_ref().map(|(name, path)| (*name, path.as_path())));
-    let (staged, aside) = (server.join(".op-conductor-init-dead/new/raft-log.db"), place.path("aside"));
-    for (from, to) in [(&staged, &aside), (&server.join("raft-log.db"), &staged), (&aside, &server.join("raft-log.db"))]
-    {
+    let of_plan = ["raft-log.db", "raft-stable.db", "snapshots"]
+        .map(|name| (name, planned.join("a").join(name)));
+    interrupt(
+        &server,
+        &of_plan
+            .each_ref()
+            .map(|(name, path)| (*name, path.as_path())),
+    );
+    let (staged, aside) = (
+        server.join(".op-conductor-init-dead/new/raft-log.db"),
+        place.path("aside"),
+    );
+    for (from, to) in [
+        (&staged, &aside),
+        (&server.join("raft-log.db"), &staged),
+        (&aside, &server.join("raft-log.db")),
+    ] {
         fs::rename(from, to).unwrap();
     }
-    let (code, stdout, stderr) =
-        run(&["recover", "apply", &plan, "--only", "a", "--state-dir", server.to_str().unwrap()]);
+    let (code, stdout, stderr) = run(&[
+        "recover",
+        "apply",
+        &plan,
+        "--only",
+        "a",
+        "--state-dir",
+        server.to_str().unwrap(),
+    ]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(has_note_about(&stderr, "raft-log.db, raft-stable.db, snapshots"), "{stderr}");
+    assert!(
+        has_note_about(&stderr, "raft-log.db, raft-stable.db, snapshots"),
+        "{stderr}"
+    );
     assert!(stdout.contains("unchanged"), "{stdout}");
 }
 
@@ -295,9 +465,16 @@ fn a_servers_own_directory_is_judged_when_it_is_whole_again() {
 fn databases_are_locked_while_they_are_compacted_though_they_were_just_moved_there() {
     let place = Place::new();
     interrupt(&place.state, &[("a", &place.newer.join("a"))]);
-    let is_locked = |id: &str| lock(&[StateDir::new(place.state.join(id))], Duration::ZERO).is_err();
+    let is_locked =
+        |id: &str| lock(&[StateDir::new(place.state.join(id))], Duration::ZERO).is_err();
     let look = |_| assert!(["a", "b", "c"].iter().all(|id| is_locked(id)));
-    let compacted = compact(&place.state, Destination::InPlace, Duration::from_secs(5), &Watching(look)).unwrap();
+    let compacted = compact(
+        &place.state,
+        Destination::InPlace,
+        Duration::from_secs(5),
+        &Watching(look),
+    )
+    .unwrap();
     assert_eq!(compacted.recovered.len(), 1);
 }
 
@@ -327,9 +504,27 @@ fn a_call_that_was_killed_after_its_swap_is_finished_by_the_same_call() {
     let server = place.state.join("a");
     let mut errors = Vec::new();
     for command in [
-        vec!["log", "import", "--state-dir", made.to_str().unwrap(), "/dev/null"],
-        vec!["compact", "--state-dir", place.state.to_str().unwrap(), "--output-dir", output.to_str().unwrap()],
-        vec!["salvage", "--state-dir", server.to_str().unwrap(), "--output-dir", output.to_str().unwrap()],
+        vec![
+            "log",
+            "import",
+            "--state-dir",
+            made.to_str().unwrap(),
+            "/dev/null",
+        ],
+        vec![
+            "compact",
+            "--state-dir",
+            place.state.to_str().unwrap(),
+            "--output-dir",
+            output.to_str().unwrap(),
+        ],
+        vec![
+            "salvage",
+            "--state-dir",
+            server.to_str().unwrap(),
+            "--output-dir",
+            output.to_str().unwrap(),
+        ],
     ] {
         interrupt(&output, &[("a", &place.newer.join("a"))]);
         fs::rename(output.join(".op-conductor-init-dead/new/a"), &made).unwrap();
@@ -338,7 +533,11 @@ fn a_call_that_was_killed_after_its_swap_is_finished_by_the_same_call() {
         assert_eq!(code, 1, "{stderr}");
         errors.push(error_line(&stderr, &place));
         assert!(tree(&made) == before);
-        assert_eq!(fs::read_dir(&output).unwrap().count(), 1, "only what was made is left");
+        assert_eq!(
+            fs::read_dir(&output).unwrap().count(),
+            1,
+            "only what was made is left"
+        );
         fs::remove_dir_all(&made).unwrap();
     }
     assert_snapshot!(errors.join("\n"));
@@ -363,7 +562,13 @@ fn settling_waits_for_the_node_whose_databases_it_moves() {
         place.compact(&["--in-place"]),
         place.generate(&place.state, &["--initial-term", "50", "--force"]),
         place.restore(&backup, &["--force"]),
-        run(&["backup", "--state-dir", a.to_str().unwrap(), "--backup-dir", place.path("backups").to_str().unwrap()]),
+        run(&[
+            "backup",
+            "--state-dir",
+            a.to_str().unwrap(),
+            "--backup-dir",
+            place.path("backups").to_str().unwrap(),
+        ]),
         run(&[
             "backup",
             "--state-dir",
@@ -386,7 +591,9 @@ fn a_node_that_starts_between_the_plan_and_the_swap_stops_the_call() {
     let place = Place::new();
     let backup = place.backup(&place.newer);
     let empty = place.path("empty");
-    ["a", "b", "c"].iter().for_each(|id| fs::create_dir_all(empty.join(id)).unwrap());
+    ["a", "b", "c"]
+        .iter()
+        .for_each(|id| fs::create_dir_all(empty.join(id)).unwrap());
     // `script` gives the command a terminal to ask on.
     let command = format!(
         "{} restore --lock-timeout 10ms --backup-dir {} --state-dir {}",
@@ -412,7 +619,10 @@ fn a_node_that_starts_between_the_plan_and_the_swap_stops_the_call() {
     child.stdin.as_mut().unwrap().write_all(b"y\n").unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
     drop(held);
-    assert!(fs::read(empty.join("a/raft-log.db")).unwrap() == fs::read(place.state.join("a/raft-log.db")).unwrap());
+    assert!(
+        fs::read(empty.join("a/raft-log.db")).unwrap()
+            == fs::read(place.state.join("a/raft-log.db")).unwrap()
+    );
     assert!(!is_staged(), "nothing is left");
 }
 
@@ -434,12 +644,27 @@ fn what_is_not_rafts_is_neither_discarded_nor_restored() {
     fs::create_dir(place.state.join("a/keys")).unwrap();
     let (code, _, stderr) = place.restore(&backup, &["--force", "--discard-replaced"]);
     assert_eq!(code, 0, "{stderr}");
-    assert!(has_note_about(&stderr, "a/helper") && stderr.contains("a/jwt.hex"), "{stderr}");
+    assert!(
+        has_note_about(&stderr, "a/helper") && stderr.contains("a/jwt.hex"),
+        "{stderr}"
+    );
     assert!(!place.state.join("a/helper").exists());
-    let first = place.state.join(value["files"][0]["path"].as_str().unwrap());
-    assert_eq!(fs::metadata(first).unwrap().mode() & 0o7777, 0o777, "no program of a backup runs as its owner");
-    let kept = tree(&place.state).into_keys().filter(|path| path.starts_with(".replaced-")).collect::<Vec<_>>();
-    let names: Vec<&str> = kept.iter().map(|path| path.split_once('/').unwrap().1).collect();
+    let first = place
+        .state
+        .join(value["files"][0]["path"].as_str().unwrap());
+    assert_eq!(
+        fs::metadata(first).unwrap().mode() & 0o7777,
+        0o777,
+        "no program of a backup runs as its owner"
+    );
+    let kept = tree(&place.state)
+        .into_keys()
+        .filter(|path| path.starts_with(".replaced-"))
+        .collect::<Vec<_>>();
+    let names: Vec<&str> = kept
+        .iter()
+        .map(|path| path.split_once('/').unwrap().1)
+        .collect();
     assert_eq!(names, ["", "a/", "a/jwt.hex", "a/keys/"]);
 }
 
@@ -452,9 +677,19 @@ fn a_backup_follows_no_link_to_a_file_that_is_not_rafts() {
     symlink(place.path("secret"), place.state.join("cluster.json")).unwrap();
     let backup = place.backup(&place.state);
     assert!(!backup.join("cluster.json").exists());
-    symlink(place.path("secret"), place.state.join("a/snapshots/1-2-1/note")).unwrap();
+    symlink(
+        place.path("secret"),
+        place.state.join("a/snapshots/1-2-1/note"),
+    )
+    .unwrap();
     let backups = place.path("backups");
-    let flags = ["backup", "--state-dir", place.state.to_str().unwrap(), "--backup-dir", backups.to_str().unwrap()];
+    let flags = [
+        "backup",
+        "--state-dir",
+        place.state.to_str().unwrap(),
+        "--backup-dir",
+        backups.to_str().unwrap(),
+    ];
     let (code, _, stderr) = run(&flags);
     assert_eq!(code, 2, "{stderr}");
     assert!(stderr.contains("snapshots/1-2-1/note"), "{stderr}");
@@ -469,34 +704,74 @@ fn state_that_cannot_be_read_is_not_taken_for_old() {
     let backup = place.backup(&place.state);
     let damage: [(&str, Damage); 4] = [
         ("all logs cut", |dir| {
-            File::options().write(true).open(dir.join("raft-log.db")).unwrap().set_len(5000).unwrap();
+            File::options()
+                .write(true)
+                .open(dir.join("raft-log.db"))
+                .unwrap()
+                .set_len(5000)
+                .unwrap();
         }),
         ("all stable stores cut", |dir| {
-            File::options().write(true).open(dir.join("raft-stable.db")).unwrap().set_len(5000).unwrap();
+            File::options()
+                .write(true)
+                .open(dir.join("raft-stable.db"))
+                .unwrap()
+                .set_len(5000)
+                .unwrap();
         }),
         ("both cut", |dir| {
             for name in ["raft-log.db", "raft-stable.db"] {
-                File::options().write(true).open(dir.join(name)).unwrap().set_len(100).unwrap();
+                File::options()
+                    .write(true)
+                    .open(dir.join(name))
+                    .unwrap()
+                    .set_len(100)
+                    .unwrap();
             }
         }),
-        ("stable stores missing", |dir| fs::remove_file(dir.join("raft-stable.db")).unwrap()),
+        ("stable stores missing", |dir| {
+            fs::remove_file(dir.join("raft-stable.db")).unwrap()
+        }),
     ];
     for (what, damage) in damage {
         let state = place.path(&what.replace(' ', "-"));
         assert_eq!(place.generate(&state, &["--initial-term", "50"]).0, 0);
-        ["a", "b", "c"].iter().for_each(|id| damage(&state.join(id)));
+        ["a", "b", "c"]
+            .iter()
+            .for_each(|id| damage(&state.join(id)));
         let before = tree(&state);
         let (code, stdout, stderr) = restore(&backup, &state, &["--force", "--format", "json"]);
         assert_eq!(code, 1, "{what}: {stderr}");
         let plan: Value = serde_json::from_str(&stdout).unwrap();
-        assert!(plan["plan"]["refused_by"].as_array().unwrap().contains(&json!("GUARD-010")), "{what}: {plan:#}");
-        assert_eq!(plan["plan"]["nodes"][0]["now"], Value::Null, "no number is made up");
+        assert!(
+            plan["plan"]["refused_by"]
+                .as_array()
+                .unwrap()
+                .contains(&json!("GUARD-010")),
+            "{what}: {plan:#}"
+        );
+        assert_eq!(
+            plan["plan"]["nodes"][0]["now"],
+            Value::Null,
+            "no number is made up"
+        );
         let all = ["GUARD-002", "GUARD-003", "GUARD-004", "GUARD-010"];
         let allow: Vec<&str> = all.iter().flat_map(|id| ["--allow", id]).collect();
-        let (code, _, stderr) = restore(&backup, &state, &[&["--force", "--discard-replaced"], &allow[..]].concat());
-        assert_eq!(code, 1, "what may be all that is left is not discarded: {stderr}");
+        let (code, _, stderr) = restore(
+            &backup,
+            &state,
+            &[&["--force", "--discard-replaced"], &allow[..]].concat(),
+        );
+        assert_eq!(
+            code, 1,
+            "what may be all that is left is not discarded: {stderr}"
+        );
         assert!(tree(&state) == before, "{what}");
-        assert_eq!(restore(&backup, &state, &[&["--force"], &allow[..]].concat()).0, 0, "{what}");
+        assert_eq!(
+            restore(&backup, &state, &[&["--force"], &allow[..]].concat()).0,
+            0,
+            "{what}"
+        );
     }
 }
 
@@ -506,18 +781,32 @@ fn generate_says_what_state_that_has_run_it_would_replace() {
     snapshot(&place.state.join("b"), 2, 1);
     let before = tree(&place.state);
     for more in [&[][..], &["--dry-run"]] {
-        let (code, _, stderr) = place.generate(&place.state, &[&["--initial-term", "9"], more].concat());
+        let (code, _, stderr) =
+            place.generate(&place.state, &[&["--initial-term", "9"], more].concat());
         assert_eq!(code, 1, "{stderr}");
         assert!(describes_used_state(&stderr), "{stderr}");
-        assert!(!stderr.contains("--force"), "forcing is not the advice for state that has run: {stderr}");
+        assert!(
+            !stderr.contains("--force"),
+            "forcing is not the advice for state that has run: {stderr}"
+        );
         let after = tree(&place.state);
         assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
     }
     // Though the new cluster has none of these servers: what describes them would go.
-    let nodes = ["--nodes", "x.example:1,y.example:1,z.example:1", "--server-ids", "x,y,z", "--initial-leader", "x"];
+    let nodes = [
+        "--nodes",
+        "x.example:1,y.example:1,z.example:1",
+        "--server-ids",
+        "x,y,z",
+        "--initial-leader",
+        "x",
+    ];
     let output = ["generate", "--output-dir", place.state.to_str().unwrap()];
     let (code, _, stderr) = run(&[&output[..], &nodes].concat());
-    assert!(code == 1 && describes_used_state(&stderr) && !stderr.contains("--force"), "{stderr}");
+    assert!(
+        code == 1 && describes_used_state(&stderr) && !stderr.contains("--force"),
+        "{stderr}"
+    );
     let (code, _, stderr) = place.generate(&place.state, &["--initial-term", "9", "--force"]);
     assert_eq!(code, 0, "{stderr}");
     assert!(describes_used_state(&stderr), "{stderr}");
@@ -528,16 +817,26 @@ fn generate_says_what_state_that_has_run_it_would_replace() {
 fn one_server_is_not_generated_beside_others_that_have_run() {
     let place = Place::new();
     snapshot(&place.state.join("b"), 2, 1);
-    assert_eq!(place.generate(&place.state, &["--only", "a"]).0, 0, "it is there, and stays as it is");
+    assert_eq!(
+        place.generate(&place.state, &["--only", "a"]).0,
+        0,
+        "it is there, and stays as it is"
+    );
     fs::remove_dir_all(place.state.join("a")).unwrap();
     let before = tree(&place.state);
     let (code, _, stderr) = place.generate(&place.state, &["--only", "a"]);
     assert_eq!(code, 1, "{stderr}");
     assert!(describes_used_state(&stderr), "{stderr}");
-    assert!(stderr.contains("conductor_addServerAsVoter") && !stderr.contains("--force"), "{stderr}");
+    assert!(
+        stderr.contains("conductor_addServerAsVoter") && !stderr.contains("--force"),
+        "{stderr}"
+    );
     let after = tree(&place.state);
     assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
-    assert_eq!(place.generate(&place.state, &["--only", "a", "--force"]).0, 0);
+    assert_eq!(
+        place.generate(&place.state, &["--only", "a", "--force"]).0,
+        0
+    );
 }
 
 #[test]
@@ -547,7 +846,10 @@ fn a_clusters_stopped_state_takes_other_addresses_from_its_own_backup() {
     // Only one machine has moved.
     let renames = ["--rename-address", "a.example:50050=a.new:50050"];
     let (code, stdout, stderr) = place.restore(&backup, &[&["--force"], &renames[..]].concat());
-    assert_eq!(code, 0, "its vote names the old address, and is the same vote: {stdout}{stderr}");
+    assert_eq!(
+        code, 0,
+        "its vote names the old address, and is the same vote: {stdout}{stderr}"
+    );
 }
 
 #[test]
@@ -558,9 +860,14 @@ fn a_backup_is_not_restored_into_itself() {
     for into in [backup.clone(), backup.join("a")] {
         let (code, _, stderr) = restore(&backup, &into, &["--force", "--node", "a"]);
         assert_eq!(code, 1, "{stderr}");
-        let expected =
-            [&backup, &into].map(|path| op_conductor_init::restore::Error::IntoBackup { path: path.clone() });
-        assert!(expected.iter().any(|error| stderr.contains(&error.to_string())), "{stderr}");
+        let expected = [&backup, &into]
+            .map(|path| op_conductor_init::restore::Error::IntoBackup { path: path.clone() });
+        assert!(
+            expected
+                .iter()
+                .any(|error| stderr.contains(&error.to_string())),
+            "{stderr}"
+        );
     }
     assert!(tree(&backup) == before);
 }
@@ -576,7 +883,10 @@ fn a_backup_for_which_there_is_no_room_is_refused_before_anything_is_copied() {
     let before = tree(&place.state);
     let (code, stdout, stderr) = place.restore(&backup, &["--force"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains("GUARD-009") && stdout.contains("error[GUARD-009]"), "{stdout}{stderr}");
+    assert!(
+        stderr.contains("GUARD-009") && stdout.contains("error[GUARD-009]"),
+        "{stdout}{stderr}"
+    );
     let after = tree(&place.state);
     assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
 }
@@ -588,15 +898,33 @@ fn new_names_are_judged_as_those_of_a_new_cluster() {
     let new = place.path("new");
     let id = |id: &str| format!("a={id}");
     let address = |address: &str| format!("a.example:50050={address}");
-    let ids = [".op-conductor-init-x", "../x", "x/y", "cluster.json", "snapshots", "raft-log.db", ".", "B"];
-    let addresses = ["nonsense", "a:0", "http://x:1", "b.example.:50050", "B.example:50050"];
+    let ids = [
+        ".op-conductor-init-x",
+        "../x",
+        "x/y",
+        "cluster.json",
+        "snapshots",
+        "raft-log.db",
+        ".",
+        "B",
+    ];
+    let addresses = [
+        "nonsense",
+        "a:0",
+        "http://x:1",
+        "b.example.:50050",
+        "B.example:50050",
+    ];
     let renames = ids.map(|it| ("--rename-server", id(it))).into_iter();
     for (flag, rename) in renames.chain(addresses.map(|it| ("--rename-address", address(it)))) {
         let (code, _, stderr) = restore(&backup, &new, &["--force", flag, &rename]);
         assert_eq!(code, 1, "{rename:?}: {stderr}");
         assert!(!new.exists(), "{rename:?}");
     }
-    assert_eq!(restore(&backup, &new, &["--force", "--rename-server", "a=A1"]).0, 0);
+    assert_eq!(
+        restore(&backup, &new, &["--force", "--rename-server", "a=A1"]).0,
+        0
+    );
 }
 
 #[test]
@@ -605,15 +933,28 @@ fn a_report_takes_the_place_of_a_link_and_not_of_what_that_leads_to() {
     let before = tree(&place.state);
     symlink(place.state.join("a/raft-log.db"), place.path("report.xml")).unwrap();
     let verify = |report: &Path| {
-        let flags = ["verify", "--state-dir", place.state.to_str().unwrap(), "--junit", report.to_str().unwrap()];
+        let flags = [
+            "verify",
+            "--state-dir",
+            place.state.to_str().unwrap(),
+            "--junit",
+            report.to_str().unwrap(),
+        ];
         run(&flags)
     };
     assert_eq!(verify(&place.path("report.xml")).0, 0);
     assert!(!place.path("report.xml").is_symlink());
     assert_eq!(verify(&place.state.join("a/raft-log.db")).0, 2);
     fs::create_dir(place.path("man")).unwrap();
-    symlink(place.state.join("b/raft-log.db"), place.path("man/op-conductor-init.1")).unwrap();
-    assert_eq!(run(&["man", "--output-dir", place.path("man").to_str().unwrap()]).0, 0);
+    symlink(
+        place.state.join("b/raft-log.db"),
+        place.path("man/op-conductor-init.1"),
+    )
+    .unwrap();
+    assert_eq!(
+        run(&["man", "--output-dir", place.path("man").to_str().unwrap()]).0,
+        0
+    );
     let after = tree(&place.state);
     assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
 }
@@ -623,7 +964,12 @@ fn a_report_takes_the_place_of_a_link_and_not_of_what_that_leads_to() {
 fn what_was_done_is_said_although_the_answer_can_not_be_written() {
     let place = Place::new();
     let output = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
-        .args(["compact", "--in-place", "--state-dir", place.state.to_str().unwrap()])
+        .args([
+            "compact",
+            "--in-place",
+            "--state-dir",
+            place.state.to_str().unwrap(),
+        ])
         .stdout(File::options().write(true).open("/dev/full").unwrap())
         .output()
         .unwrap();
@@ -640,7 +986,11 @@ fn a_signal_at_the_prompt_leaves_nothing_behind() {
     let backup = place.backup(&place.newer);
     let before = tree(&place.state);
     let program = env!("CARGO_BIN_EXE_op-conductor-init");
-    let command = format!("{program} restore --backup-dir {} --state-dir {}", backup.display(), place.state.display());
+    let command = format!(
+        "{program} restore --backup-dir {} --state-dir {}",
+        backup.display(),
+        place.state.display()
+    );
     let mut child = Command::new("script")
         .args(["-qec", &command, "/dev/null"])
         .stdin(Stdio::piped())
@@ -671,20 +1021,36 @@ fn an_archive_that_another_tool_packed_is_named_as_what_it_is() {
     for (file, flags, said) in [
         ("plain.tar", "-cf", NoBackup::PlainTar),
         ("gzip.tar.gz", "-czf", NoBackup::Gzip),
-        ("zstd.tar.zst", "--sort=name --zstd -cf", NoBackup::ManifestNotFirst),
+        (
+            "zstd.tar.zst",
+            "--sort=name --zstd -cf",
+            NoBackup::ManifestNotFirst,
+        ),
     ] {
         let archive = place.path(file);
         let mut tar = Command::new("tar");
         tar.current_dir(above).args(flags.split(' ')).arg(&archive);
         // Directories first, as tar itself finds them.
-        assert!(tar.arg("--exclude=manifest.json").arg(name).status().unwrap().success());
+        assert!(
+            tar.arg("--exclude=manifest.json")
+                .arg(name)
+                .status()
+                .unwrap()
+                .success()
+        );
         let (code, _, stderr) = run(&["backups", "verify", archive.to_str().unwrap()]);
         assert_eq!(code, 1, "{stderr}");
-        assert!(stderr.contains(&said.to_string()) && stderr.contains("tar -xf"), "{stderr}");
+        assert!(
+            stderr.contains(&said.to_string()) && stderr.contains("tar -xf"),
+            "{stderr}"
+        );
     }
     let (code, _, stderr) = run(&["backups", "verify", "/etc/passwd"]);
     assert_eq!(code, 1, "{stderr}");
-    assert!(stderr.contains(&NoBackup::OtherFile.to_string()), "{stderr}");
+    assert!(
+        stderr.contains(&NoBackup::OtherFile.to_string()),
+        "{stderr}"
+    );
 }
 
 /// With 40 stores' logs locked at the moment of the swap, 24 handles are left for all else.
@@ -693,26 +1059,69 @@ fn the_limit_of_open_files_is_raised_as_far_as_it_may_be_and_named_beyond() {
     const SERVERS: usize = 40;
     let dir = temp_dir();
     let list = |what: fn(usize) -> String| (0..SERVERS).map(what).collect::<Vec<_>>().join(",");
-    let (nodes, ids) = (list(|id| format!("n{id}.example:50050")), list(|id| format!("n{id}")));
+    let (nodes, ids) = (
+        list(|id| format!("n{id}.example:50050")),
+        list(|id| format!("n{id}")),
+    );
     let limited = |limit: &str, flags: &[&str]| {
         let mut command = Command::new("sh");
-        command.current_dir(dir.path()).args(["-c", &format!("{limit} && exec \"$0\" \"$@\"")]);
-        command.arg(env!("CARGO_BIN_EXE_op-conductor-init")).args(flags).output().unwrap()
+        command
+            .current_dir(dir.path())
+            .args(["-c", &format!("{limit} && exec \"$0\" \"$@\"")]);
+        command
+            .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+            .args(flags)
+            .output()
+            .unwrap()
     };
     let run = |flags: &[&str]| {
         let output = limited("ulimit -Sn 64", flags);
-        assert!(output.status.success(), "{flags:?}: {}", String::from_utf8_lossy(&output.stderr));
+        assert!(
+            output.status.success(),
+            "{flags:?}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8(output.stdout).unwrap()
     };
-    let cluster = ["--nodes", &nodes, "--server-ids", &ids, "--output-dir", "state", "--initial-leader"];
+    let cluster = [
+        "--nodes",
+        &nodes,
+        "--server-ids",
+        &ids,
+        "--output-dir",
+        "state",
+        "--initial-leader",
+    ];
     run(&[&["generate"], &cluster[..], &["n0"]].concat());
     run(&[&["generate", "--force"], &cluster[..], &["n1"]].concat());
-    let answer = run(&["backup", "--state-dir", "state", "--backup-dir", "backups", "--format", "json"]);
+    let answer = run(&[
+        "backup",
+        "--state-dir",
+        "state",
+        "--backup-dir",
+        "backups",
+        "--format",
+        "json",
+    ]);
     let answer: Value = serde_json::from_str(&answer).unwrap();
-    run(&["restore", "--force", "--state-dir", "state", "--backup-dir", answer["backup"].as_str().unwrap()]);
-    let refused = limited("ulimit -n 64", &["compact", "--in-place", "--state-dir", "state"]);
+    run(&[
+        "restore",
+        "--force",
+        "--state-dir",
+        "state",
+        "--backup-dir",
+        answer["backup"].as_str().unwrap(),
+    ]);
+    let refused = limited(
+        "ulimit -n 64",
+        &["compact", "--in-place", "--state-dir", "state"],
+    );
     assert_eq!(refused.status.code(), Some(2));
-    assert!(String::from_utf8(refused.stderr).unwrap().contains("ulimit -n"));
+    assert!(
+        String::from_utf8(refused.stderr)
+            .unwrap()
+            .contains("ulimit -n")
+    );
     run(&["compact", "--in-place", "--state-dir", "state"]);
 }
 
@@ -758,17 +1167,32 @@ fn a_copy_is_never_made_in_snapshots_that_are_copied_from_another_disk() {
     // Within snapshots a link of that name leads nowhere that is copied.
     symlink("..", place.path("disk/1-2-3/snapshots")).unwrap();
     let output = place.path("disk/1-2-3/output");
-    let flags = ["backup", "--state-dir", place.state.to_str().unwrap(), "--backup-dir", output.to_str().unwrap()];
+    let flags = [
+        "backup",
+        "--state-dir",
+        place.state.to_str().unwrap(),
+        "--backup-dir",
+        output.to_str().unwrap(),
+    ];
     let mut errors = Vec::new();
-    for (code, _, stderr) in [run(&flags), place.compact(&["--output-dir", output.to_str().unwrap()])] {
+    for (code, _, stderr) in [
+        run(&flags),
+        place.compact(&["--output-dir", output.to_str().unwrap()]),
+    ] {
         assert_eq!(code, 1, "{stderr}");
         errors.push(error_line(&stderr, &place));
         assert!(!output.exists());
     }
     assert_snapshot!(errors.join("\n"));
-    let (code, _, stderr) = place.compact(&["--output-dir", place.path("compacted").to_str().unwrap()]);
+    let (code, _, stderr) =
+        place.compact(&["--output-dir", place.path("compacted").to_str().unwrap()]);
     assert_eq!(code, 0, "{stderr}");
-    assert_eq!(fs::read_dir(place.path("compacted/a/snapshots/1-2-3")).unwrap().count(), 0);
+    assert_eq!(
+        fs::read_dir(place.path("compacted/a/snapshots/1-2-3"))
+            .unwrap()
+            .count(),
+        0
+    );
 }
 
 #[test]
@@ -777,8 +1201,21 @@ fn a_file_that_may_not_grow_is_an_error_and_leaves_nothing() {
     let before = tree(&place.state);
     let mut command = Command::new("sh");
     let program = env!("CARGO_BIN_EXE_op-conductor-init");
-    command.args(["-c", "ulimit -f 8 && exec \"$0\" \"$@\"", program, "generate", "--initial-term", "9", "--force"]);
-    let output = command.args(CLUSTER).arg("--output-dir").arg(&place.state).output().unwrap();
+    command.args([
+        "-c",
+        "ulimit -f 8 && exec \"$0\" \"$@\"",
+        program,
+        "generate",
+        "--initial-term",
+        "9",
+        "--force",
+    ]);
+    let output = command
+        .args(CLUSTER)
+        .arg("--output-dir")
+        .arg(&place.state)
+        .output()
+        .unwrap();
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     let after = tree(&place.state);
     assert!(after == before, "{:?}", after.keys().collect::<Vec<_>>());
@@ -828,13 +1265,20 @@ fn what_a_restore_leaves_alone_is_named() {
 fn a_backup_stays_as_it_was_made() {
     let place = Place::new();
     let backup = place.backup(&place.state);
-    let (whole, one) = (backup.to_str().unwrap().to_owned(), backup.join("a").to_str().unwrap().to_owned());
+    let (whole, one) = (
+        backup.to_str().unwrap().to_owned(),
+        backup.join("a").to_str().unwrap().to_owned(),
+    );
     let before = tree(&backup);
     let mut errors = Vec::new();
     for arguments in [
         vec!["compact", "--in-place", "--state-dir", &whole],
         vec!["compact", "--in-place", "--state-dir", &one],
-        [&["generate", "--force", "--output-dir", &whole][..], &CLUSTER].concat(),
+        [
+            &["generate", "--force", "--output-dir", &whole][..],
+            &CLUSTER,
+        ]
+        .concat(),
     ] {
         let (code, _, stderr) = run(&arguments);
         assert_eq!(code, 1, "{arguments:?}: {stderr}");
@@ -847,18 +1291,34 @@ fn a_backup_stays_as_it_was_made() {
 #[test]
 fn nothing_is_made_in_a_servers_own_directory() {
     let place = Place::new();
-    let [own, state, newer, out] =
-        [place.state.join("b"), place.state.clone(), place.newer.join("b"), place.state.join("c")]
-            .map(|path| path.to_str().unwrap().to_owned());
+    let [own, state, newer, out] = [
+        place.state.join("b"),
+        place.state.clone(),
+        place.newer.join("b"),
+        place.state.join("c"),
+    ]
+    .map(|path| path.to_str().unwrap().to_owned());
     let before = tree(place.dir.path());
-    let generate = place.generate(Path::new(&own), &["--force", "--only", "b", "--initial-term", "60"]);
+    let generate = place.generate(
+        Path::new(&own),
+        &["--force", "--only", "b", "--initial-term", "60"],
+    );
     let others = [
-        ["compact", "--state-dir", place.newer.to_str().unwrap(), "--output-dir", &own],
+        [
+            "compact",
+            "--state-dir",
+            place.newer.to_str().unwrap(),
+            "--output-dir",
+            &own,
+        ],
         ["salvage", "--state-dir", &newer, "--output-dir", &out],
         ["compact", "--state-dir", &state, "--output-dir", &own],
     ];
     let mut errors = Vec::new();
-    for (code, _, stderr) in [generate].into_iter().chain(others.map(|words| run(&words))) {
+    for (code, _, stderr) in [generate]
+        .into_iter()
+        .chain(others.map(|words| run(&words)))
+    {
         assert_eq!(code, 1, "{stderr}");
         errors.push(error_line(&stderr, &place));
     }

@@ -9,7 +9,8 @@ use crate::common::command::{command, shown};
 use crate::common::state::cluster;
 use crate::common::temp_dir;
 
-const GENERATE: &str = "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --output-dir new";
+const GENERATE: &str =
+    "generate --nodes a:1,b:1 --server-ids a,b --initial-leader a --output-dir new";
 
 /// Starts a server that sends the same response to every request, and returns its address.
 fn server(status: &'static str, body: String) -> String {
@@ -20,7 +21,9 @@ fn server(status: &'static str, body: String) -> String {
             let mut request = Vec::new();
             let mut buffer = [0; 4096];
             while !request.ends_with(b"}") && !request.ends_with(b"}]") {
-                let Ok(len @ 1..) = stream.read(&mut buffer) else { break };
+                let Ok(len @ 1..) = stream.read(&mut buffer) else {
+                    break;
+                };
                 request.extend_from_slice(&buffer[..len]);
             }
             _ = write!(
@@ -35,11 +38,20 @@ fn server(status: &'static str, body: String) -> String {
 
 /// Asserts that a command fails without showing `secret`, as text and as JSON. `extra` are arguments that may contain spaces.
 fn assert_hidden(dir: &Path, secret: &str, line: &str, extra: &[&str]) {
-    let args: Vec<&str> = line.split_whitespace().chain(extra.iter().copied()).collect();
+    let args: Vec<&str> = line
+        .split_whitespace()
+        .chain(extra.iter().copied())
+        .collect();
     for format in ["text", "json"] {
-        let output = command(dir, &args).env("OP_CONDUCTOR_INIT_FORMAT", format).output().unwrap();
+        let output = command(dir, &args)
+            .env("OP_CONDUCTOR_INIT_FORMAT", format)
+            .output()
+            .unwrap();
         let text = shown(&output);
-        assert!(matches!(output.status.code(), Some(1 | 2)) && !text.contains(secret), "{args:?}: {text}");
+        assert!(
+            matches!(output.status.code(), Some(1 | 2)) && !text.contains(secret),
+            "{args:?}: {text}"
+        );
     }
 }
 
@@ -71,18 +83,39 @@ fn a_url_in_the_wrong_place_is_not_repeated() {
             assert_hidden(dir.path(), "SECRET", line, &[url]);
         }
     }
-    assert_hidden(dir.path(), "SECRET", "generate --server-ids a --initial-leader a --nodes", &[&urls[0]]);
+    assert_hidden(
+        dir.path(),
+        "SECRET",
+        "generate --server-ids a --initial-leader a --nodes",
+        &[&urls[0]],
+    );
 }
 
 #[test]
 fn reports_of_a_failed_run_have_no_secret() {
     let dir = temp_dir();
-    let args =
-        ["verify", "ws://me:SECRET@127.0.0.1/SECRET", "--junit", "junit", "--html", "html", "--format", "github"];
-    let output = command(dir.path(), &args).env("GITHUB_STEP_SUMMARY", "summary").output().unwrap();
+    let args = [
+        "verify",
+        "ws://me:SECRET@127.0.0.1/SECRET",
+        "--junit",
+        "junit",
+        "--html",
+        "html",
+        "--format",
+        "github",
+    ];
+    let output = command(dir.path(), &args)
+        .env("GITHUB_STEP_SUMMARY", "summary")
+        .output()
+        .unwrap();
     assert!(!shown(&output).contains("SECRET"), "{}", shown(&output));
     for name in ["junit", "html", "summary"] {
-        assert!(!fs::read_to_string(dir.path().join(name)).unwrap().contains("SECRET"), "{name}");
+        assert!(
+            !fs::read_to_string(dir.path().join(name))
+                .unwrap()
+                .contains("SECRET"),
+            "{name}"
+        );
     }
 }
 
@@ -96,16 +129,32 @@ fn a_header_in_the_wrong_place_is_not_repeated() {
         assert_hidden(dir.path(), "SECRET", &line, &["A: b", "X-Key: SECRET"]);
     }
     let line = format!("{GENERATE} --execution-rpc {url} --rpc-header");
-    assert_hidden(dir.path(), "SECRET", &line, &["Authorization:Bearer", "SECRET"]);
+    assert_hidden(
+        dir.path(),
+        "SECRET",
+        &line,
+        &["Authorization:Bearer", "SECRET"],
+    );
 }
 
 #[test]
 fn a_syntax_error_does_not_quote_the_line_of_the_file() {
     let dir = temp_dir();
-    fs::write(dir.path().join("config.toml"), "[generate]\nrpc-header = X-Key SECRET\n").unwrap();
+    fs::write(
+        dir.path().join("config.toml"),
+        "[generate]\nrpc-header = X-Key SECRET\n",
+    )
+    .unwrap();
     assert_hidden(dir.path(), "SECRET", "generate --members config.toml", &[]);
-    let output = command(dir.path(), &["info", "."]).env("OP_CONDUCTOR_INIT_CONFIG", "config.toml").output().unwrap();
-    assert!(output.status.code() == Some(2) && !shown(&output).contains("SECRET"), "{}", shown(&output));
+    let output = command(dir.path(), &["info", "."])
+        .env("OP_CONDUCTOR_INIT_CONFIG", "config.toml")
+        .output()
+        .unwrap();
+    assert!(
+        output.status.code() == Some(2) && !shown(&output).contains("SECRET"),
+        "{}",
+        shown(&output)
+    );
 }
 
 #[test]
@@ -115,13 +164,31 @@ fn a_key_that_the_server_repeats_is_removed_before_the_text_is_shortened() {
     let message = format!("{} {key}", "x".repeat(190));
     for (status, body) in [
         ("401 Unauthorized", message.clone()),
-        ("200 OK", format!(r#"{{"error":{{"code":1,"message":"{message}"}}}}"#)),
+        (
+            "200 OK",
+            format!(r#"{{"error":{{"code":1,"message":"{message}"}}}}"#),
+        ),
         ("200 OK", format!(r#"{{"result":"unknown key {key}"}}"#)),
     ] {
         let url = format!("http://{}/v2/{key}", server(status, body));
-        assert_hidden(dir.path(), "SECRET", &format!("{GENERATE} --execution-rpc {url}"), &[]);
-        assert_hidden(dir.path(), "SECRET", &format!("{GENERATE} --only a --if-absent --peer-rpc {url}"), &[]);
-        assert_hidden(dir.path(), "SECRET", &format!("handover --from {url} --to {url}/b"), &[]);
+        assert_hidden(
+            dir.path(),
+            "SECRET",
+            &format!("{GENERATE} --execution-rpc {url}"),
+            &[],
+        );
+        assert_hidden(
+            dir.path(),
+            "SECRET",
+            &format!("{GENERATE} --only a --if-absent --peer-rpc {url}"),
+            &[],
+        );
+        assert_hidden(
+            dir.path(),
+            "SECRET",
+            &format!("handover --from {url} --to {url}/b"),
+            &[],
+        );
     }
 }
 
@@ -129,11 +196,24 @@ fn a_key_that_the_server_repeats_is_removed_before_the_text_is_shortened() {
 fn short_and_encoded_credentials_that_the_server_repeats_are_removed() {
     let dir = temp_dir();
     // The second one is "me:pw7" in base64.
-    let host = server("401 Unauthorized", "rejected pw7, Basic bWU6cHc3".to_owned());
+    let host = server(
+        "401 Unauthorized",
+        "rejected pw7, Basic bWU6cHc3".to_owned(),
+    );
     for secret in ["pw7", "bWU6cHc3"] {
-        assert_hidden(dir.path(), secret, &format!("{GENERATE} --execution-rpc http://me:pw7@{host}"), &[]);
+        assert_hidden(
+            dir.path(),
+            secret,
+            &format!("{GENERATE} --execution-rpc http://me:pw7@{host}"),
+            &[],
+        );
     }
-    assert_hidden(dir.path(), "pw7", &format!("{GENERATE} --execution-rpc http://{host}?apikey=pw7"), &[]);
+    assert_hidden(
+        dir.path(),
+        "pw7",
+        &format!("{GENERATE} --execution-rpc http://{host}?apikey=pw7"),
+        &[],
+    );
     assert_hidden(
         dir.path(),
         "pw7",

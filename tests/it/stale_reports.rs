@@ -23,9 +23,18 @@ struct Job {
 
 impl Job {
     fn new() -> Job {
-        let mut job = Job { dir: temp_dir(), green: Default::default() };
+        let mut job = Job {
+            dir: temp_dir(),
+            green: Default::default(),
+        };
         cluster(job.dir.path());
-        assert!(job.command(&format!("verify state {FLAGS}")).output().unwrap().status.success());
+        assert!(
+            job.command(&format!("verify state {FLAGS}"))
+                .output()
+                .unwrap()
+                .status
+                .success()
+        );
         job.green = FILES.map(|name| fs::read(job.dir.path().join(name)).unwrap());
         job
     }
@@ -42,7 +51,10 @@ impl Job {
 
     fn assert_replaced(&self, context: &str) {
         assert!(!self.junit_passes(), "{context}");
-        assert!(fs::read(self.dir.path().join(FILES[1])).unwrap() != self.green[1], "{context}");
+        assert!(
+            fs::read(self.dir.path().join(FILES[1])).unwrap() != self.green[1],
+            "{context}"
+        );
     }
 
     /// Runs a command that must fail and replace both reports, and then puts the green reports back.
@@ -60,8 +72,13 @@ impl Job {
 #[test]
 fn every_spelling_of_a_failing_command_replaces_the_reports() {
     let job = Job::new();
-    for line in ["status missing", "status state --unknown", "--format json verify state", "verfiy state", "info state"]
-    {
+    for line in [
+        "status missing",
+        "status state --unknown",
+        "--format json verify state",
+        "verfiy state",
+        "info state",
+    ] {
         job.assert_fails(&mut job.command(&format!("{line} {FLAGS}")));
     }
     job.assert_fails(&mut job.command(&format!("{FLAGS} verify state")));
@@ -71,7 +88,10 @@ fn every_spelling_of_a_failing_command_replaces_the_reports() {
 #[test]
 fn reports_that_variables_name_are_replaced() {
     let job = Job::new();
-    let variables = [("OP_CONDUCTOR_INIT_VERIFY_JUNIT", FILES[0]), ("OP_CONDUCTOR_INIT_VERIFY_HTML", FILES[1])];
+    let variables = [
+        ("OP_CONDUCTOR_INIT_VERIFY_JUNIT", FILES[0]),
+        ("OP_CONDUCTOR_INIT_VERIFY_HTML", FILES[1]),
+    ];
     for line in ["status missing", "verify state --unknown", "verfiy state"] {
         job.assert_fails(job.command(line).envs(variables));
     }
@@ -88,7 +108,10 @@ fn reports_that_an_invalid_configuration_names_are_replaced() {
     ] {
         let config = format!("[verify]\n{bad_line}\njunit = 'junit.xml'\nhtml = 'page.html'\n");
         fs::write(job.dir.path().join("config.toml"), config).unwrap();
-        job.assert_fails(job.command("verify state").env("OP_CONDUCTOR_INIT_CONFIG", paths));
+        job.assert_fails(
+            job.command("verify state")
+                .env("OP_CONDUCTOR_INIT_CONFIG", paths),
+        );
     }
 }
 
@@ -96,7 +119,10 @@ fn reports_that_an_invalid_configuration_names_are_replaced() {
 fn a_run_that_is_killed_leaves_failed_reports() {
     let job = Job::new();
     let client = TcpListener::bind("127.0.0.1:0").unwrap();
-    let line = format!("verify state {FLAGS} --execution-rpc http://{}", client.local_addr().unwrap());
+    let line = format!(
+        "verify state {FLAGS} --execution-rpc http://{}",
+        client.local_addr().unwrap()
+    );
     let mut child = job.command(&line).stderr(Stdio::null()).spawn().unwrap();
     let _connection = client.accept().unwrap();
     child.kill().unwrap();
@@ -109,7 +135,9 @@ fn a_report_that_cannot_be_written_removes_the_earlier_one() {
     let job = Job::new();
     let script = format!("ulimit -f 0; exec \"$0\" verify missing {FLAGS}");
     let mut shell = Command::new("sh");
-    shell.args(["-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")]).current_dir(job.dir.path());
+    shell
+        .args(["-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")])
+        .current_dir(job.dir.path());
     assert_eq!(shell.output().unwrap().status.code(), Some(2));
     assert!(FILES.iter().all(|name| !job.dir.path().join(name).exists()));
 }
@@ -117,7 +145,13 @@ fn a_report_that_cannot_be_written_removes_the_earlier_one() {
 #[test]
 fn help_leaves_the_reports_alone() {
     let job = Job::new();
-    assert!(job.command(&format!("verify {FLAGS} --help")).output().unwrap().status.success());
+    assert!(
+        job.command(&format!("verify {FLAGS} --help"))
+            .output()
+            .unwrap()
+            .status
+            .success()
+    );
     assert!(job.junit_passes());
 }
 
@@ -128,7 +162,9 @@ fn start_conductor(is_paused: bool) -> String {
     let url = format!("http://{address}");
     std::thread::spawn(move || {
         for (number, mut stream) in listener.incoming().flatten().enumerate() {
-            let Some(calls) = read_batch(&mut stream) else { continue };
+            let Some(calls) = read_batch(&mut stream) else {
+                continue;
+            };
             let responses: Vec<Value> = calls
                 .iter()
                 .map(|call| {
@@ -137,7 +173,9 @@ fn start_conductor(is_paused: bool) -> String {
                             json!({"servers": [{"id": "a", "addr": address, "suffrage": 0}]})
                         }
                         "conductor_leaderWithID" => json!({"id": "a"}),
-                        "conductor_leader" | "conductor_sequencerHealthy" | "admin_sequencerActive" => json!(true),
+                        "conductor_leader"
+                        | "conductor_sequencerHealthy"
+                        | "admin_sequencerActive" => json!(true),
                         "conductor_paused" => json!(is_paused),
                         "optimism_syncStatus" => {
                             json!({"unsafe_l2": {"number": number, "hash": "0x01", "timestamp": 1}})
@@ -148,7 +186,11 @@ fn start_conductor(is_paused: bool) -> String {
                 })
                 .collect();
             let body = Value::from(responses).to_string();
-            _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len());
+            _ = write!(
+                stream,
+                "HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+                body.len()
+            );
         }
     });
     url
@@ -159,9 +201,14 @@ fn read_batch(stream: &mut impl Read) -> Option<Vec<Value>> {
     let mut request = String::new();
     let mut buffer = [0; 4096];
     loop {
-        let Ok(len @ 1..) = stream.read(&mut buffer) else { return None };
+        let Ok(len @ 1..) = stream.read(&mut buffer) else {
+            return None;
+        };
         request += &String::from_utf8_lossy(&buffer[..len]);
-        if let Some(calls) = request.split_once("\r\n\r\n").and_then(|(_, body)| serde_json::from_str(body).ok()) {
+        if let Some(calls) = request
+            .split_once("\r\n\r\n")
+            .and_then(|(_, body)| serde_json::from_str(body).ok())
+        {
             return Some(calls);
         }
     }
@@ -174,16 +221,32 @@ fn the_reports_of_a_url_have_its_verdict() {
 
     let healthy = start_conductor(false);
     fs::remove_file(job.dir.path().join(FILES[0])).unwrap();
-    let output = job.command(&format!("verify {healthy} {FLAGS} --format github")).output().unwrap();
-    assert!(output.status.success() && job.junit_passes(), "{}", shown(&output));
-    assert!(output.stdout.starts_with(b"::notice "), "{}", shown(&output));
+    let output = job
+        .command(&format!("verify {healthy} {FLAGS} --format github"))
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success() && job.junit_passes(),
+        "{}",
+        shown(&output)
+    );
+    assert!(
+        output.stdout.starts_with(b"::notice "),
+        "{}",
+        shown(&output)
+    );
 }
 
 #[test]
 fn checks_of_files_are_refused_with_a_url() {
     let job = Job::new();
     let url = start_conductor(false);
-    for flag in ["--expect missing.json", "--for v0.9.4", "--preflight", &format!("--execution-rpc {url}")] {
+    for flag in [
+        "--expect missing.json",
+        "--for v0.9.4",
+        "--preflight",
+        &format!("--execution-rpc {url}"),
+    ] {
         job.assert_fails(&mut job.command(&format!("verify {url} {FLAGS} {flag}")));
     }
 }

@@ -35,7 +35,11 @@ impl Fixture {
         let fixture = Fixture { dir: temp_dir() };
         let state = cluster(fixture.dir.path());
         for id in ["b", "c"] {
-            fs::copy(state.join("a/raft-log.db"), state.join(id).join("raft-log.db")).unwrap();
+            fs::copy(
+                state.join("a/raft-log.db"),
+                state.join(id).join("raft-log.db"),
+            )
+            .unwrap();
         }
         for id in SERVERS {
             fixture.append(id, 4);
@@ -50,7 +54,13 @@ impl Fixture {
     }
 
     fn append(&self, id: &str, index: u64) {
-        append(&self.path(&format!("state/{id}/raft-log.db")), index, TERM, LogType::Noop, None);
+        append(
+            &self.path(&format!("state/{id}/raft-log.db")),
+            index,
+            TERM,
+            LogType::Noop,
+            None,
+        );
     }
 
     fn set_term(&self, id: &str, term: u64) {
@@ -63,7 +73,10 @@ impl Fixture {
     }
 
     fn run(&self, command: &str) -> (i32, String, String) {
-        run_in(self.dir.path(), &command.split_whitespace().collect::<Vec<_>>())
+        run_in(
+            self.dir.path(),
+            &command.split_whitespace().collect::<Vec<_>>(),
+        )
     }
 
     fn succeed(&self, command: &str) {
@@ -106,7 +119,8 @@ impl Fixture {
     /// Asserts that an undo is refused and changes nothing, and returns the ids of the checks that refuse it.
     fn refusals(&self, arguments: &str) -> Vec<String> {
         let before = self.state();
-        let (code, stdout, stderr) = self.run(&format!("restore {arguments} --force --format json"));
+        let (code, stdout, stderr) =
+            self.run(&format!("restore {arguments} --force --format json"));
         assert_eq!(code, 1, "{stdout}{stderr}");
         assert_eq!(self.state(), before);
         let answer: Value = serde_json::from_str(&stdout).unwrap();
@@ -137,21 +151,30 @@ impl Fixture {
 fn list(root: &Path, directory: &Path, entries: &mut BTreeMap<PathBuf, Entry>) {
     for entry in fs::read_dir(root.join(directory)).unwrap() {
         let entry = entry.unwrap();
-        if entry.file_name().as_encoded_bytes().starts_with(b".replaced-") {
+        if entry
+            .file_name()
+            .as_encoded_bytes()
+            .starts_with(b".replaced-")
+        {
             continue;
         }
         let path = directory.join(entry.file_name());
         let metadata = entry.metadata().unwrap();
         let mode = metadata.mode() & 0o7777;
         let listed = if metadata.is_symlink() {
-            Entry::Symlink { target: entry.path().read_link().unwrap() }
+            Entry::Symlink {
+                target: entry.path().read_link().unwrap(),
+            }
         } else if metadata.is_dir() {
             list(root, &path, entries);
             Entry::Directory { mode }
         } else {
             let mut crc = flate2::Crc::new();
             crc.update(&fs::read(entry.path()).unwrap());
-            Entry::File { mode, crc: crc.sum() }
+            Entry::File {
+                mode,
+                crc: crc.sum(),
+            }
         };
         entries.insert(path, listed);
     }
@@ -209,7 +232,10 @@ fn undo_of_an_undo_restores_the_new_state() {
 
 #[test]
 fn undo_inside_a_linked_server_directory_restores_the_absence_of_snapshots() {
-    for command in ["compact state/b --in-place", "recover apply plan.json --state-dir state/b --only b"] {
+    for command in [
+        "compact state/b --in-place",
+        "recover apply plan.json --state-dir state/b --only b",
+    ] {
         let fixture = Fixture::new();
         fixture.back_up_another_history();
         fixture.mark_as_salvaged();
@@ -248,7 +274,10 @@ fn undo_removes_what_the_command_created() {
     let kept = fixture.replace("restore backups state --force");
     let kept_by_undo = fixture.replace(&format!("restore {kept} --force"));
     assert_eq!(fixture.state(), before);
-    assert!(fixture.path(&kept_by_undo).join("a/raft-log.db").is_file(), "the removed state is kept");
+    assert!(
+        fixture.path(&kept_by_undo).join("a/raft-log.db").is_file(),
+        "the removed state is kept"
+    );
 }
 
 #[test]
@@ -286,8 +315,10 @@ fn undo_of_a_stopped_followers_compaction_is_allowed_while_its_peers_advance() {
 #[test]
 fn missing_state_proves_nothing_so_the_checks_against_peers_apply() {
     for has_record in [true, false] {
-        for (command, target) in [("compact state/b --in-place", ""), ("compact state --in-place", "state/b --node b")]
-        {
+        for (command, target) in [
+            ("compact state/b --in-place", ""),
+            ("compact state --in-place", "state/b --node b"),
+        ] {
             for leaves_empty_directory in [true, false] {
                 let fixture = Fixture::new();
                 let kept = fixture.replace(command);
@@ -300,7 +331,11 @@ fn missing_state_proves_nothing_so_the_checks_against_peers_apply() {
                 if leaves_empty_directory {
                     fs::create_dir(fixture.path("state/b")).unwrap();
                 }
-                assert_eq!(fixture.refusals(&format!("{kept} {target}")), ["GUARD-004", "GUARD-005"], "{command}");
+                assert_eq!(
+                    fixture.refusals(&format!("{kept} {target}")),
+                    ["GUARD-004", "GUARD-005"],
+                    "{command}"
+                );
 
                 fixture.undo(&format!("{kept} {target} --allow GUARD-004,GUARD-005"));
                 assert!(fixture.path("state/b/raft-log.db").is_file());
@@ -315,7 +350,10 @@ fn undo_of_one_server_is_checked_if_another_server_of_the_operation_has_run() {
     fixture.succeed("recover plan state --output plan.json");
     let kept = fixture.replace("recover apply plan.json --state-dir state");
     fixture.set_term("a", 9_000);
-    assert!(has(&fixture.refusals(&format!("{kept} --node b")), "GUARD-005"));
+    assert!(has(
+        &fixture.refusals(&format!("{kept} --node b")),
+        "GUARD-005"
+    ));
 }
 
 #[test]
@@ -332,7 +370,10 @@ fn a_change_is_detected_although_file_times_and_lengths_are_preserved() {
         // Change the last entry without a transaction, so that the meta pages stay the same.
         let modified = log.metadata().unwrap().modified().unwrap();
         let mut bytes = fs::read(&log).unwrap();
-        let term = bytes.windows(7).rposition(|window| window == b"Term\xcd\x03\xec").unwrap();
+        let term = bytes
+            .windows(7)
+            .rposition(|window| window == b"Term\xcd\x03\xec")
+            .unwrap();
         bytes[term + 6] += 1;
         fs::write(&log, bytes).unwrap();
         File::open(&log).unwrap().set_modified(modified).unwrap();
@@ -347,7 +388,10 @@ fn later_file_times_do_not_prevent_an_undo() {
     let kept = fixture
         .replace("generate --output-dir state --nodes a:1,b:1,c:1 --server-ids a,b,c --initial-leader b --force");
     let later = SystemTime::now() + Duration::from_secs(3_600);
-    File::open(fixture.path("state/b/raft-log.db")).unwrap().set_modified(later).unwrap();
+    File::open(fixture.path("state/b/raft-log.db"))
+        .unwrap()
+        .set_modified(later)
+        .unwrap();
     fixture.undo(&kept);
     assert_eq!(fixture.state(), before);
 }
@@ -394,14 +438,20 @@ fn undo_is_refused_if_part_of_the_old_state_is_gone() {
     for (command, lost) in [
         ("compact state/b --in-place", "state/b/salvage.json"),
         ("compact state/b --in-place", "KEPT/b/raft-stable.db"),
-        ("recover apply plan.json --state-dir state", "KEPT/b/salvage.json"),
+        (
+            "recover apply plan.json --state-dir state",
+            "KEPT/b/salvage.json",
+        ),
     ] {
         let fixture = Fixture::new();
         fixture.back_up_another_history();
         fixture.mark_as_salvaged();
         let kept = fixture.replace(command);
         fs::remove_file(fixture.path(&lost.replace("KEPT", &kept))).unwrap();
-        assert!(has(&fixture.refusals(&kept), "GUARD-007"), "{command}: {lost}");
+        assert!(
+            has(&fixture.refusals(&kept), "GUARD-007"),
+            "{command}: {lost}"
+        );
     }
 }
 
@@ -419,7 +469,10 @@ fn an_invalid_record_proves_nothing() {
     ] {
         fs::write(&path, invalid).unwrap();
         let refusals = fixture.refusals(&kept);
-        assert!(has(&refusals, "GUARD-004") && has(&refusals, "GUARD-007"), "{refusals:?}");
+        assert!(
+            has(&refusals, "GUARD-004") && has(&refusals, "GUARD-007"),
+            "{refusals:?}"
+        );
     }
 }
 

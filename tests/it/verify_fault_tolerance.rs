@@ -16,22 +16,35 @@ use crate::quorum::{ABC, Cluster, block, noop, noops};
 /// Returns log entries with blocks 100 to 102 of one chain.
 pub(crate) fn three_blocks() -> Vec<(u64, (LogType, Vec<u8>))> {
     let block_101 = include_bytes!("../vectors/payload/v4.ssz").to_vec();
-    let block_102 = Envelope::decode(&block_101).unwrap().child().unwrap().encode();
-    [V3.to_vec(), block_101, block_102].map(|block| (2, (LogType::Command, block))).into()
+    let block_102 = Envelope::decode(&block_101)
+        .unwrap()
+        .child()
+        .unwrap()
+        .encode();
+    [V3.to_vec(), block_101, block_102]
+        .map(|block| (2, (LogType::Command, block)))
+        .into()
 }
 
 /// Starts an execution client at block 101, the parent of the last of [`three_blocks`].
 pub(crate) fn client_at_101() -> String {
-    client_with(vec![serde_json::from_str(include_str!("../vectors/payload/v4.block.json")).unwrap()])
+    client_with(vec![
+        serde_json::from_str(include_str!("../vectors/payload/v4.block.json")).unwrap(),
+    ])
 }
 
 /// Starts an execution client at block 100.
 pub(crate) fn client_at_100() -> String {
-    client_with(vec![serde_json::from_str(include_str!("../vectors/payload/v3.block.json")).unwrap()])
+    client_with(vec![
+        serde_json::from_str(include_str!("../vectors/payload/v3.block.json")).unwrap(),
+    ])
 }
 
 fn verify_with_clients(cluster: &Cluster, clients: &[String]) -> (i32, Value) {
-    let flags: Vec<&str> = clients.iter().flat_map(|client| ["--execution-rpc", client]).collect();
+    let flags: Vec<&str> = clients
+        .iter()
+        .flat_map(|client| ["--execution-rpc", client])
+        .collect();
     verify(cluster.0.path(), ".", &flags)
 }
 
@@ -54,7 +67,11 @@ fn two_lagging_clients_leave_no_fault_tolerance_and_need_no_recovery() {
     let cluster = alike(&three_blocks());
     let current = client_at_101();
     let lagging = client_at_100();
-    let named = [format!("a={lagging}"), format!("b={current}"), format!("c={lagging}")];
+    let named = [
+        format!("a={lagging}"),
+        format!("b={current}"),
+        format!("c={lagging}"),
+    ];
     let unnamed = [lagging.clone(), current, client_at_100()];
     for clients in [named, unnamed] {
         let (code, report) = verify_with_clients(&cluster, &clients);
@@ -69,7 +86,11 @@ fn two_lagging_clients_leave_no_fault_tolerance_and_need_no_recovery() {
 fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
     let cluster = alike(&three_blocks());
     let current = client_at_101();
-    let clients = [format!("a={}", client_at_100()), format!("b={current}"), format!("c={current}")];
+    let clients = [
+        format!("a={}", client_at_100()),
+        format!("b={current}"),
+        format!("c={current}"),
+    ];
     let (code, report) = verify_with_clients(&cluster, &clients);
     assert_eq!((code, fault_tolerance(&report)), (0, 1), "{report:#}");
 }
@@ -78,7 +99,10 @@ fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
 fn follower_that_cannot_append_gives_no_fault_tolerance() {
     let cluster = cluster_with_follower_in_snapshot_loop();
     let (code, report) = verify(cluster.0.path(), ".", &[]);
-    assert_eq!((code, ids(&report, "error")), (1, vec!["SNAP-011 c".to_owned()]));
+    assert_eq!(
+        (code, ids(&report, "error")),
+        (1, vec!["SNAP-011 c".to_owned()])
+    );
     assert_eq!(fault_tolerance(&report), 0);
     assert_eq!(report["next_leaders"], json!(["a", "b"]));
 }
@@ -88,7 +112,11 @@ fn follower_that_cannot_append_completes_no_quorum() {
     let cluster = cluster_with_follower_in_snapshot_loop();
     fs::remove_dir_all(cluster.0.path().join("a")).unwrap();
     let (_, report) = verify(cluster.0.path(), ".", &[]);
-    assert_eq!(report["outlook"]["lead"]["needs"], json!([{ "id": "b", "votes": 1, "of": ["a"] }]), "{report:#}");
+    assert_eq!(
+        report["outlook"]["lead"]["needs"],
+        json!([{ "id": "b", "votes": 1, "of": ["a"] }]),
+        "{report:#}"
+    );
 }
 
 #[test]
@@ -119,6 +147,10 @@ fn servers_with_only_snapshots_are_forecast_to_elect_a_leader() {
         }
     }
     let (code, report) = verify(cluster.0.path(), ".", &[]);
-    assert_eq!((code, &report["next_leaders"]), (1, &json!(["a", "b", "c"])), "{report:#}");
+    assert_eq!(
+        (code, &report["next_leaders"]),
+        (1, &json!(["a", "b", "c"])),
+        "{report:#}"
+    );
     assert_eq!(fault_tolerance(&report), 0);
 }

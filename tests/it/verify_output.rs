@@ -48,7 +48,12 @@ fn one_generated_server_is_ok_and_lists_all_members() {
     cluster(dir.path());
     let (code, text) = verify_text(dir.path(), &["state/b"]);
     assert_eq!((code, result_word(&text)), (0, "OK"));
-    assert!(["\na ", "\nb ", "\nc "].iter().all(|row| text.contains(row)), "{text}");
+    assert!(
+        ["\na ", "\nb ", "\nc "]
+            .iter()
+            .all(|row| text.contains(row)),
+        "{text}"
+    );
     insta::assert_snapshot!(text);
 }
 
@@ -64,7 +69,12 @@ fn absent_member_makes_the_result_incomplete() {
 #[test]
 fn truncated_log_fails() {
     let cluster = used_cluster();
-    File::options().write(true).open(cluster.0.path().join("b").join(LOG_FILE)).unwrap().set_len(10_000).unwrap();
+    File::options()
+        .write(true)
+        .open(cluster.0.path().join("b").join(LOG_FILE))
+        .unwrap()
+        .set_len(10_000)
+        .unwrap();
     let (code, text) = verify_text(cluster.0.path(), &["."]);
     assert_eq!((code, result_word(&text)), (1, "FAILED"));
     insta::assert_snapshot!(text);
@@ -90,11 +100,24 @@ fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored()
 fn html_report_marks_no_generated_server_as_failed() {
     let dir = temp_dir();
     cluster(dir.path());
-    assert_eq!(verify_text(dir.path(), &["state", "--html", "page.html"]).0, 0);
+    assert_eq!(
+        verify_text(dir.path(), &["state", "--html", "page.html"]).0,
+        0
+    );
     let page = fs::read_to_string(dir.path().join("page.html")).unwrap();
-    let rows: Vec<&str> = page.lines().filter(|line| line.starts_with("<tr><td>")).collect();
+    let rows: Vec<&str> = page
+        .lines()
+        .filter(|line| line.starts_with("<tr><td>"))
+        .collect();
     assert_eq!(rows.len(), 3, "{page}");
     for row in rows {
-        assert_eq!((row.matches("<span").count(), row.matches("badge passed").count()), (2, 2), "{row}");
+        assert_eq!(
+            (
+                row.matches("<span").count(),
+                row.matches("badge passed").count()
+            ),
+            (2, 2),
+            "{row}"
+        );
     }
 }

@@ -25,20 +25,35 @@ fn all_steps(report: &Value) -> &[Value] {
 fn rpc_calls(report: &Value) -> Vec<String> {
     let mut calls = Vec::new();
     for call in actions(report).filter_map(|action| action.get("rpc")) {
-        let params: Vec<&str> = call["params"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
-        calls.push(format!("{} {}", call["method"].as_str().unwrap(), params.join(" ")));
+        let params: Vec<&str> = call["params"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter_map(Value::as_str)
+            .collect();
+        calls.push(format!(
+            "{} {}",
+            call["method"].as_str().unwrap(),
+            params.join(" ")
+        ));
     }
     calls
 }
 
 /// Returns the position of the first step whose command contains `words`, and that command.
 fn find_command<'a>(report: &'a Value, words: &str) -> Option<(usize, &'a str)> {
-    let commands = all_steps(report).iter().map(|step| command_of(step).unwrap_or_default());
-    commands.enumerate().find(|(_, command)| command.contains(words))
+    let commands = all_steps(report)
+        .iter()
+        .map(|step| command_of(step).unwrap_or_default());
+    commands
+        .enumerate()
+        .find(|(_, command)| command.contains(words))
 }
 
 fn command<'a>(report: &'a Value, words: &str) -> &'a str {
-    find_command(report, words).unwrap_or_else(|| panic!("no `{words}` in {report:#}")).1
+    find_command(report, words)
+        .unwrap_or_else(|| panic!("no `{words}` in {report:#}"))
+        .1
 }
 
 fn run_command(dir: &Path, command: &str) {
@@ -48,7 +63,12 @@ fn run_command(dir: &Path, command: &str) {
 }
 
 fn truncate_log(cluster: &Cluster, id: &str) {
-    File::options().write(true).open(cluster.0.path().join(id).join(LOG_FILE)).unwrap().set_len(9000).unwrap();
+    File::options()
+        .write(true)
+        .open(cluster.0.path().join(id).join(LOG_FILE))
+        .unwrap()
+        .set_len(9000)
+        .unwrap();
 }
 
 fn remove_server(cluster: &Cluster, id: &str) {
@@ -57,10 +77,26 @@ fn remove_server(cluster: &Cluster, id: &str) {
 
 /// Returns a cluster in which a committed change gave `b` this address.
 fn cluster_with_address_of_b(servers: &[&str], address: &str) -> Cluster {
-    let addresses: Vec<String> =
-        servers.iter().map(|id| if *id == "b" { address.to_owned() } else { format!("{id}.example:50050") }).collect();
-    let moved: Vec<(&str, &str)> = servers.iter().copied().zip(addresses.iter().map(String::as_str)).collect();
-    let log = [(2, (LogType::Configuration, members_at(&moved))), (2, noop()), (2, block(100))];
+    let addresses: Vec<String> = servers
+        .iter()
+        .map(|id| {
+            if *id == "b" {
+                address.to_owned()
+            } else {
+                format!("{id}.example:50050")
+            }
+        })
+        .collect();
+    let moved: Vec<(&str, &str)> = servers
+        .iter()
+        .copied()
+        .zip(addresses.iter().map(String::as_str))
+        .collect();
+    let log = [
+        (2, (LogType::Configuration, members_at(&moved))),
+        (2, noop()),
+        (2, block(100)),
+    ];
     let cluster = Cluster::new();
     for id in servers {
         cluster.server(id, 2, servers, &log);
@@ -74,13 +110,22 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
         let cluster = cluster_with_address_of_b(ABC, address);
         remove_server(&cluster, "c");
         let (_, report) = verify(cluster.0.path(), ".", &[]);
-        assert!(all_steps(&report).iter().all(|step| step.get("rpc").is_none()), "{report:#}");
+        assert!(
+            all_steps(&report)
+                .iter()
+                .all(|step| step.get("rpc").is_none()),
+            "{report:#}"
+        );
 
         let plan = command(&report, "recover plan").replace("HOST:PORT", "b.example:50050");
         run_command(cluster.0.path(), &plan);
         run_command(cluster.0.path(), command(&report, "recover apply"));
         let (code, report) = verify(cluster.0.path(), ".", &[]);
-        assert_eq!((code, &report["outlook"]["good"]), (0, &json!(true)), "{report:#}");
+        assert_eq!(
+            (code, &report["outlook"]["good"]),
+            (0, &json!(true)),
+            "{report:#}"
+        );
     }
 }
 
@@ -102,7 +147,13 @@ fn corrupt_server_is_not_re_added_at_an_unreachable_address() {
     let cluster = cluster_with_address_of_b(ABC, "http://b.example:50050");
     truncate_log(&cluster, "b");
     let (_, report) = verify(cluster.0.path(), ".", &[]);
-    assert_eq!(rpc_calls(&report), ["conductor_removeServer b", "conductor_addServerAsVoter b b.example:50050"]);
+    assert_eq!(
+        rpc_calls(&report),
+        [
+            "conductor_removeServer b",
+            "conductor_addServerAsVoter b b.example:50050"
+        ]
+    );
 }
 
 #[test]
@@ -121,8 +172,14 @@ fn cluster_that_is_kept_does_not_start_its_corrupt_server() {
     let first_start = actions(&report).find_map(|action| action.get("start"));
     assert_eq!(first_start, Some(&json!(["b", "c", "d"])), "{report:#}");
     let calls = rpc_calls(&report);
-    assert!(calls.contains(&"conductor_removeServer a".to_owned()), "{calls:?}");
-    assert!(calls.contains(&"conductor_addServerAsVoter a a.example:50050".to_owned()), "{calls:?}");
+    assert!(
+        calls.contains(&"conductor_removeServer a".to_owned()),
+        "{calls:?}"
+    );
+    assert!(
+        calls.contains(&"conductor_addServerAsVoter a a.example:50050".to_owned()),
+        "{calls:?}"
+    );
 }
 
 #[test]
@@ -133,17 +190,31 @@ fn corrupt_directory_of_no_member_is_moved_away_when_a_member_is_re_added() {
     truncate_log(&cluster, "x");
     let (_, report) = verify(cluster.0.path(), ".", &[]);
     assert!(find_command(&report, "mv ./x ").is_some(), "{report:#}");
-    assert_eq!(rpc_calls(&report), ["conductor_removeServer c", "conductor_addServerAsVoter c c.example:50050"]);
+    assert_eq!(
+        rpc_calls(&report),
+        [
+            "conductor_removeServer c",
+            "conductor_addServerAsVoter c c.example:50050"
+        ]
+    );
 }
 
 #[test]
 fn lagging_clients_get_their_blocks_before_a_corrupt_server_is_re_added() {
     let cluster = alike(&three_blocks());
     truncate_log(&cluster, "c");
-    let (_, report) = verify(cluster.0.path(), ".", &["--execution-rpc", &client_at_100()]);
-    let (replay_step, replay) = find_command(&report, "admin_postUnsafePayload").expect("the blocks are replayed");
+    let (_, report) = verify(
+        cluster.0.path(),
+        ".",
+        &["--execution-rpc", &client_at_100()],
+    );
+    let (replay_step, replay) =
+        find_command(&report, "admin_postUnsafePayload").expect("the blocks are replayed");
     let (move_step, _) = find_command(&report, "mv ./c ").expect("c is re-added");
-    assert!(replay_step < move_step && !replay.contains("./c"), "{report:#}");
+    assert!(
+        replay_step < move_step && !replay.contains("./c"),
+        "{report:#}"
+    );
     assert_eq!(find_command(&report, "recover plan"), None);
 }
 
@@ -156,10 +227,17 @@ fn repair_of_corrupt_servers_takes_the_head_of_a_client_that_is_ahead() {
         }
         let client = client_at_101();
         let (_, report) = verify(cluster.0.path(), ".", &["--execution-rpc", &client]);
-        run_command(cluster.0.path(), &command(&report, "recover plan").replace("URL", &client));
+        run_command(
+            cluster.0.path(),
+            &command(&report, "recover plan").replace("URL", &client),
+        );
         run_command(cluster.0.path(), command(&report, "recover apply"));
         let (code, report) = verify(cluster.0.path(), ".", &["--execution-rpc", &client]);
-        assert_eq!((code, &report["outlook"]["good"]), (0, &json!(true)), "{corrupt:?}: {report:#}");
+        assert_eq!(
+            (code, &report["outlook"]["good"]),
+            (0, &json!(true)),
+            "{corrupt:?}: {report:#}"
+        );
     }
 }
 
@@ -174,10 +252,16 @@ fn recovery_from_snapshots_alone_takes_the_head_of_a_client() {
             }
         }
         let (_, report) = verify(cluster.0.path(), ".", &[]);
-        run_command(cluster.0.path(), &command(&report, "recover plan").replace("URL", &client_at_101()));
+        run_command(
+            cluster.0.path(),
+            &command(&report, "recover plan").replace("URL", &client_at_101()),
+        );
         run_command(cluster.0.path(), command(&report, "recover apply"));
         let (_, report) = verify(cluster.0.path(), ".", &[]);
-        assert_eq!(report["outlook"]["sequence"]["block"]["number"], 101, "{deleted:?}");
+        assert_eq!(
+            report["outlook"]["sequence"]["block"]["number"], 101,
+            "{deleted:?}"
+        );
     }
 }
 
@@ -189,7 +273,10 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
         let cluster = Cluster::new();
         cluster.server("a", 2, &["a"], &log);
         let (code, report) = verify(cluster.0.path(), ".", &[]);
-        assert!(code == 0 && ids(&report, "warning").contains(&"CLUSTER-027".to_owned()), "{report:#}");
+        assert!(
+            code == 0 && ids(&report, "warning").contains(&"CLUSTER-027".to_owned()),
+            "{report:#}"
+        );
 
         for command in all_steps(&report).iter().filter_map(command_of) {
             run_command(cluster.0.path(), command);
@@ -203,7 +290,12 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
 #[test]
 fn added_voter_is_not_pending_once_two_blocks_follow() {
     let cluster = Cluster::new();
-    cluster.server("a", 2, &["a"], &[vec![(2, members(&["a", "b"]))], three_blocks()].concat());
+    cluster.server(
+        "a",
+        2,
+        &["a"],
+        &[vec![(2, members(&["a", "b"]))], three_blocks()].concat(),
+    );
     let (_, report) = verify(cluster.0.path(), ".", &[]);
     assert_eq!(ids(&report, "warning"), ["CLUSTER-006"]);
 }
@@ -213,9 +305,22 @@ fn leftover_of_a_cloned_disk_is_no_reason_for_a_recovery() {
     let cluster = Cluster::new();
     let blocks = three_blocks();
     cluster.server("a", 2, ABC, &blocks[..1]);
-    cluster.server("d", 2, ABC, &[&blocks[..1], &[(2, members(&["a", "b", "c", "d"]))], &blocks[1..]].concat());
+    cluster.server(
+        "d",
+        2,
+        ABC,
+        &[
+            &blocks[..1],
+            &[(2, members(&["a", "b", "c", "d"]))],
+            &blocks[1..],
+        ]
+        .concat(),
+    );
     let (code, report) = verify(cluster.0.path(), ".", &[]);
-    assert!(code == 0 && ids(&report, "warning").contains(&"CLUSTER-028 a".to_owned()), "{report:#}");
+    assert!(
+        code == 0 && ids(&report, "warning").contains(&"CLUSTER-028 a".to_owned()),
+        "{report:#}"
+    );
     let commands: Vec<_> = all_steps(&report).iter().map(command_of).collect();
     assert_eq!(commands, [Some("op-conductor-init status")]);
 }
@@ -236,7 +341,15 @@ fn go_tool_entry_of_0_1_2() -> Vec<u8> {
 /// Returns the log entry that the Go tool wrote in 0.1.3: the members, as a Noop.
 fn go_tool_entry_of_0_1_3() -> Vec<u8> {
     let mut entry = Vec::new();
-    encode_log(&Log::new(Index(1), Term(1), LogType::Noop, Some(members(ABC).1.into())), &mut entry);
+    encode_log(
+        &Log::new(
+            Index(1),
+            Term(1),
+            LogType::Noop,
+            Some(members(ABC).1.into()),
+        ),
+        &mut entry,
+    );
     entry
 }
 
@@ -254,7 +367,10 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
         assert_eq!((code, all_steps(&report).len()), (1, 1), "{report:#}");
         run_command(cluster.0.path(), command(&report, " generate "));
         let (code, report) = verify(cluster.0.path(), ".", &[]);
-        assert_eq!((code, &report["configuration"]["servers"][2]["address"]), (0, &json!("c.example:50050")));
+        assert_eq!(
+            (code, &report["configuration"]["servers"][2]["address"]),
+            (0, &json!("c.example:50050"))
+        );
     }
 }
 

@@ -12,8 +12,14 @@ use crate::quorum::{ABC, Cluster, block, noop};
 
 /// Returns the servers that have a finding with this id.
 fn servers_with<'a>(report: &'a Value, id: &str) -> Vec<&'a str> {
-    let findings = report["findings"].as_array().unwrap().iter().filter(|finding| finding["id"] == id);
-    findings.map(|finding| finding["place"]["node"].as_str().unwrap()).collect()
+    let findings = report["findings"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .filter(|finding| finding["id"] == id);
+    findings
+        .map(|finding| finding["place"]["node"].as_str().unwrap())
+        .collect()
 }
 
 #[test]
@@ -25,7 +31,11 @@ fn conflicting_heads_are_found_whichever_server_is_behind() {
         cluster.server(deposed, 2, ABC, &[(2, block(99)), (2, other_block.clone())]);
         cluster.server(leader, 3, ABC, &[(2, block(99)), (3, block(100))]);
         let (_, report) = verify(cluster.0.path(), ".", &[]);
-        assert_eq!(servers_with(&report, "CLUSTER-011"), [deposed], "{report:#}");
+        assert_eq!(
+            servers_with(&report, "CLUSTER-011"),
+            [deposed],
+            "{report:#}"
+        );
     }
 }
 
@@ -37,7 +47,13 @@ fn only_the_server_with_the_odd_snapshot_is_reported() {
             cluster.snapshot(id, 2, 2, 1, ABC);
         }
         let meta = cluster.0.path().join(odd).join("snapshots/2-2-9/meta.json");
-        fs::write(&meta, fs::read_to_string(&meta).unwrap().replace("\"CRC\":\"", "\"CRC\":\"AAAA")).unwrap();
+        fs::write(
+            &meta,
+            fs::read_to_string(&meta)
+                .unwrap()
+                .replace("\"CRC\":\"", "\"CRC\":\"AAAA"),
+        )
+        .unwrap();
         let (_, report) = verify(cluster.0.path(), ".", &[]);
         assert_eq!(servers_with(&report, "CLUSTER-012"), [*odd], "{report:#}");
     }
@@ -76,9 +92,15 @@ fn one_altered_log_does_not_discredit_the_snapshots_of_the_others() {
 #[test]
 fn order_of_the_arguments_changes_no_finding() {
     let cluster = Cluster::new();
-    cluster.server("a", 2, ABC, &[(2, noop()), (2, block(98))]).server("b", 2, ABC, &[(2, noop()), (2, block(99))]);
+    cluster
+        .server("a", 2, ABC, &[(2, noop()), (2, block(98))])
+        .server("b", 2, ABC, &[(2, noop()), (2, block(99))]);
     let (_, forwards) = verify(cluster.0.path(), "a", &["--state-dir", "b"]);
     let (_, backwards) = verify(cluster.0.path(), "b", &["--state-dir", "a"]);
-    assert_eq!(servers_with(&forwards, "CLUSTER-001").len(), 1, "{forwards:#}");
+    assert_eq!(
+        servers_with(&forwards, "CLUSTER-001").len(),
+        1,
+        "{forwards:#}"
+    );
     assert_eq!(forwards["findings"], backwards["findings"]);
 }

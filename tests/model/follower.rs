@@ -29,7 +29,18 @@ impl Node {
             Some(entry) => (0, 0, entry.index),
             None => return,
         };
-        self.send(from, term, Body::Appended { term: self.term, success, prev_index, last_sent, last_log }, out);
+        self.send(
+            from,
+            term,
+            Body::Appended {
+                term: self.term,
+                success,
+                prev_index,
+                last_sent,
+                last_log,
+            },
+            out,
+        );
     }
 
     fn follow(&mut self, term: u8) {
@@ -40,7 +51,11 @@ impl Node {
     fn has(&self, index: u8, term: u8) -> bool {
         let (last_index, last_term) = self.last();
         index == 0
-            || if index == last_index { term == last_term } else { self.entry(index).is_some_and(|it| it.term == term) }
+            || if index == last_index {
+                term == last_term
+            } else {
+                self.entry(index).is_some_and(|it| it.term == term)
+            }
     }
 
     /// Stores what is new, and drops its own entries from the first that differs on. False when one can't be read.
@@ -51,7 +66,9 @@ impl Node {
                 self.store(&entries[at..]);
                 return true;
             }
-            let Some(own) = self.entry(entry.index) else { return false };
+            let Some(own) = self.entry(entry.index) else {
+                return false;
+            };
             if own.term != entry.term {
                 self.log.retain(|own| own.index < entry.index);
                 if entry.index <= self.latest.index {
@@ -73,8 +90,14 @@ impl Node {
     /// newer members that it has stored, but a leader waits for the stream to end, so none comes late.
     pub(crate) fn install(&mut self, from: Id, term: u8, snapshot: Snapshot, out: &mut Out) {
         let success = term >= self.term;
-        let Snapshot { index, members, head, .. } = snapshot;
-        let is_here = index <= self.snapshot.index || self.entry(index).is_some_and(|it| it.term == snapshot.term);
+        let Snapshot {
+            index,
+            members,
+            head,
+            ..
+        } = snapshot;
+        let is_here = index <= self.snapshot.index
+            || self.entry(index).is_some_and(|it| it.term == snapshot.term);
         if success {
             self.follow(term);
         }
@@ -83,6 +106,15 @@ impl Node {
             self.latest = Configured { members, index };
             self.committed = self.latest;
         }
-        self.send(from, term, Body::Installed { term: self.term, success, index }, out);
+        self.send(
+            from,
+            term,
+            Body::Installed {
+                term: self.term,
+                success,
+                index,
+            },
+            out,
+        );
     }
 }

@@ -6,13 +6,21 @@ use crate::value::{Body, Entry, Id, Kind, MOST, Members, ids};
 impl Node {
     pub(crate) fn lead(&mut self, out: &mut Out) {
         let next = self.last().0 + 1;
-        self.role = Role::Leader(Leading { next: [next; MOST], matched: [0; MOST], start: next });
+        self.role = Role::Leader(Leading {
+            next: [next; MOST],
+            matched: [0; MOST],
+            start: next,
+        });
         self.dispatch(Kind::Noop, out);
     }
 
     /// Appends an entry of its own.
     pub(crate) fn dispatch(&mut self, kind: Kind, out: &mut Out) {
-        let entry = Entry { index: self.last().0 + 1, term: self.term, kind };
+        let entry = Entry {
+            index: self.last().0 + 1,
+            term: self.term,
+            kind,
+        };
         self.log.push(entry);
         self.matches(self.id, entry.index, out);
         self.replicate(out);
@@ -21,7 +29,9 @@ impl Node {
     /// Members change one at a time, and not before an entry of the leader's own is committed.
     /// (raft.go configurationChangeChIfStable)
     pub(crate) fn may_change(&self) -> bool {
-        let Role::Leader(leading) = self.role else { return false };
+        let Role::Leader(leading) = self.role else {
+            return false;
+        };
         self.latest == self.committed && self.commit >= leading.start
     }
 
@@ -30,18 +40,30 @@ impl Node {
     pub(crate) fn change(&mut self, server: Id, out: &mut Out) {
         let Members { all, voters } = self.latest.members;
         let members = match self.latest.members.has(server) {
-            true => Members { all: all & !(1 << server), voters: voters & !(1 << server) },
-            false => Members { all: all | 1 << server, voters: voters | 1 << server },
+            true => Members {
+                all: all & !(1 << server),
+                voters: voters & !(1 << server),
+            },
+            false => Members {
+                all: all | 1 << server,
+                voters: voters | 1 << server,
+            },
         };
         if members.voters == 0 {
             return;
         }
-        let entry = Entry { index: self.last().0 + 1, term: self.term, kind: Kind::Configuration(members) };
+        let entry = Entry {
+            index: self.last().0 + 1,
+            term: self.term,
+            kind: Kind::Configuration(members),
+        };
         self.log.push(entry);
         // raft counts its own copy by the members before, and then all by the new ones.
         self.matches(self.id, entry.index, out);
         self.configure(entry);
-        let Role::Leader(leading) = &mut self.role else { return };
+        let Role::Leader(leading) = &mut self.role else {
+            return;
+        };
         leading.matched[usize::from(server)] = if server == self.id { entry.index } else { 0 };
         if members.has(server) {
             leading.next[usize::from(server)] = entry.index + 1;
@@ -64,14 +86,23 @@ impl Node {
     }
 
     fn for_member(&self, id: Id) -> Body {
-        let Role::Leader(leading) = self.role else { unreachable!("only a leader replicates") };
+        let Role::Leader(leading) = self.role else {
+            unreachable!("only a leader replicates")
+        };
         let next = leading.next[usize::from(id)];
-        let entries: Option<Vec<Entry>> = (next..=self.last().0).map(|index| self.entry(index)).collect();
+        let entries: Option<Vec<Entry>> = (next..=self.last().0)
+            .map(|index| self.entry(index))
+            .collect();
         match (self.before(next), entries) {
-            (Some((prev_index, prev_term)), Some(entries)) => {
-                Body::Append { prev_index, prev_term, commit: self.commit, entries }
-            }
-            _ => Body::Install { snapshot: self.snapshot },
+            (Some((prev_index, prev_term)), Some(entries)) => Body::Append {
+                prev_index,
+                prev_term,
+                commit: self.commit,
+                entries,
+            },
+            _ => Body::Install {
+                snapshot: self.snapshot,
+            },
         }
     }
 
@@ -86,10 +117,14 @@ impl Node {
     }
 
     fn matches(&mut self, id: Id, index: u8, out: &mut Out) {
-        let Role::Leader(leading) = &mut self.role else { return };
+        let Role::Leader(leading) = &mut self.role else {
+            return;
+        };
         let matched = &mut leading.matched[usize::from(id)];
         *matched = index.max(*matched);
-        let mut stored: Vec<u8> = ids(self.latest.members.voters).map(|id| leading.matched[usize::from(id)]).collect();
+        let mut stored: Vec<u8> = ids(self.latest.members.voters)
+            .map(|id| leading.matched[usize::from(id)])
+            .collect();
         stored.sort_unstable();
         let by_quorum = stored[(stored.len() - 1) / 2];
         if by_quorum > self.commit && by_quorum >= leading.start {
@@ -111,7 +146,9 @@ impl Node {
         (prev_index, last_sent, last_log): (u8, u8, u8),
         out: &mut Out,
     ) {
-        let Role::Leader(leading) = &mut self.role else { return };
+        let Role::Leader(leading) = &mut self.role else {
+            return;
+        };
         if term != self.term {
             return;
         }
@@ -128,8 +165,18 @@ impl Node {
         }
     }
 
-    pub(crate) fn installed(&mut self, from: Id, term: u8, answered: u8, success: bool, index: u8, out: &mut Out) {
-        let Role::Leader(leading) = &mut self.role else { return };
+    pub(crate) fn installed(
+        &mut self,
+        from: Id,
+        term: u8,
+        answered: u8,
+        success: bool,
+        index: u8,
+        out: &mut Out,
+    ) {
+        let Role::Leader(leading) = &mut self.role else {
+            return;
+        };
         if term != self.term {
             return;
         }

@@ -50,12 +50,32 @@ pub(crate) struct Leading {
 
 impl fmt::Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Node { id, term, vote, snapshot, log, role, commit, applied, head, latest, .. } = self;
+        let Node {
+            id,
+            term,
+            vote,
+            snapshot,
+            log,
+            role,
+            commit,
+            applied,
+            head,
+            latest,
+            ..
+        } = self;
         write!(f, "{id}: term {term}, vote {vote:?}, ")?;
         if snapshot.index > 0 {
-            write!(f, "snapshot {}/{} {:?} head {}, ", snapshot.index, snapshot.term, snapshot.members, snapshot.head)?;
+            write!(
+                f,
+                "snapshot {}/{} {:?} head {}, ",
+                snapshot.index, snapshot.term, snapshot.members, snapshot.head
+            )?;
         }
-        write!(f, "{log:?} {role:?} commit {commit}, applied {applied}, head {head}, {:?}", latest.members)
+        write!(
+            f,
+            "{log:?} {role:?} commit {commit}, applied {applied}, head {head}, {:?}",
+            latest.members
+        )
     }
 }
 
@@ -70,17 +90,40 @@ pub(crate) struct Out {
 
 impl Node {
     /// A server that starts with this on its disk.
-    pub(crate) fn start(id: Id, term: u8, vote: Option<(u8, Id)>, snapshot: Snapshot, log: Vec<Entry>) -> Node {
+    pub(crate) fn start(
+        id: Id,
+        term: u8,
+        vote: Option<(u8, Id)>,
+        snapshot: Snapshot,
+        log: Vec<Entry>,
+    ) -> Node {
         let (latest, committed) = (Configured::default(), Configured::default());
         let (role, commit, applied, head) = (Role::Follower, 0, 0, 0);
-        let mut node = Node { id, term, vote, snapshot, log, role, commit, applied, head, latest, committed };
+        let mut node = Node {
+            id,
+            term,
+            vote,
+            snapshot,
+            log,
+            role,
+            commit,
+            applied,
+            head,
+            latest,
+            committed,
+        };
         node.restart(&mut Out::default());
         node
     }
 
     /// Forgets what was in memory. (api.go NewRaft, restoreSnapshot)
     pub(crate) fn restart(&mut self, out: &mut Out) {
-        let Snapshot { index, members, head, .. } = self.snapshot;
+        let Snapshot {
+            index,
+            members,
+            head,
+            ..
+        } = self.snapshot;
         (self.role, self.commit, self.applied, self.head) = (Role::Follower, 0, index, head);
         self.latest = Configured { members, index };
         self.committed = self.latest;
@@ -95,10 +138,25 @@ impl Node {
     /// A snapshot ends at the last command that was applied, and has the committed members: there is none while these are newer.
     /// (snapshot.go takeSnapshot, compactLogs)
     pub(crate) fn take_snapshot(&mut self, keeps_log: bool) {
-        let is_new = |entry: &&Entry| entry.index > self.snapshot.index && entry.index <= self.applied;
-        let last = self.log.iter().filter(is_new).rfind(|entry| matches!(entry.kind, Kind::Command(_))).copied();
-        let Some(Entry { index, term, .. }) = last.filter(|last| last.index >= self.committed.index) else { return };
-        self.snapshot = Snapshot { index, term, members: self.committed.members, head: self.head };
+        let is_new =
+            |entry: &&Entry| entry.index > self.snapshot.index && entry.index <= self.applied;
+        let last = self
+            .log
+            .iter()
+            .filter(is_new)
+            .rfind(|entry| matches!(entry.kind, Kind::Command(_)))
+            .copied();
+        let Some(Entry { index, term, .. }) =
+            last.filter(|last| last.index >= self.committed.index)
+        else {
+            return;
+        };
+        self.snapshot = Snapshot {
+            index,
+            term,
+            members: self.committed.members,
+            head: self.head,
+        };
         if !keeps_log {
             self.log.retain(|entry| entry.index > index);
         }
@@ -108,7 +166,10 @@ impl Node {
     pub(crate) fn configure(&mut self, entry: Entry) {
         if let Kind::Configuration(members) = entry.kind {
             self.committed = self.latest;
-            self.latest = Configured { members, index: entry.index };
+            self.latest = Configured {
+                members,
+                index: entry.index,
+            };
         }
     }
 
@@ -148,24 +209,63 @@ impl Node {
     }
 
     pub(crate) fn send(&self, to: Id, term: u8, body: Body, out: &mut Out) {
-        out.messages.push(Message { from: self.id, to, term, body });
+        out.messages.push(Message {
+            from: self.id,
+            to,
+            term,
+            body,
+        });
     }
 
     pub(crate) fn receive(&mut self, message: &Message, out: &mut Out) {
         let (from, term) = (message.from, message.term);
         match &message.body {
-            Body::PreVote { last_index, last_term } => self.pre_vote(from, term, (*last_index, *last_term), out),
-            Body::Vote { last_index, last_term } => self.vote(from, term, (*last_index, *last_term), out),
-            Body::PreVoted { term: answered, granted } => self.pre_voted(from, term, *answered, *granted, out),
-            Body::Voted { term: answered, granted } => self.voted(from, term, *answered, *granted, out),
-            Body::Append { prev_index, prev_term, commit, entries } => {
+            Body::PreVote {
+                last_index,
+                last_term,
+            } => self.pre_vote(from, term, (*last_index, *last_term), out),
+            Body::Vote {
+                last_index,
+                last_term,
+            } => self.vote(from, term, (*last_index, *last_term), out),
+            Body::PreVoted {
+                term: answered,
+                granted,
+            } => self.pre_voted(from, term, *answered, *granted, out),
+            Body::Voted {
+                term: answered,
+                granted,
+            } => self.voted(from, term, *answered, *granted, out),
+            Body::Append {
+                prev_index,
+                prev_term,
+                commit,
+                entries,
+            } => {
                 self.append(from, term, (*prev_index, *prev_term), *commit, entries, out);
             }
             Body::Install { snapshot } => self.install(from, term, *snapshot, out),
-            Body::Appended { term: answered, success, prev_index, last_sent, last_log } => {
-                self.appended(from, term, *answered, *success, (*prev_index, *last_sent, *last_log), out);
+            Body::Appended {
+                term: answered,
+                success,
+                prev_index,
+                last_sent,
+                last_log,
+            } => {
+                self.appended(
+                    from,
+                    term,
+                    *answered,
+                    *success,
+                    (*prev_index, *last_sent, *last_log),
+                    out,
+                );
             }
-            Body::Installed { term: answered, success, index } => {
+            Body::Installed {
+                term: answered,
+                success,
+                index,
+            } => {
                 self.installed(from, term, *answered, *success, *index, out);
             }
         }
@@ -175,18 +275,25 @@ impl Node {
     pub(crate) fn ignores(&self, message: &Message, sender: &Node) -> bool {
         match message.body {
             Body::PreVoted { term, .. } => {
-                term <= self.term && !(matches!(self.role, Role::PreCandidate(_)) && self.term + 1 == message.term)
+                term <= self.term
+                    && !(matches!(self.role, Role::PreCandidate(_))
+                        && self.term + 1 == message.term)
             }
             Body::Voted { term, .. } => {
-                term <= self.term && !(matches!(self.role, Role::Candidate(_)) && self.term == message.term)
+                term <= self.term
+                    && !(matches!(self.role, Role::Candidate(_)) && self.term == message.term)
             }
-            Body::Appended { success, last_sent, .. } => match self.role {
+            Body::Appended {
+                success, last_sent, ..
+            } => match self.role {
                 Role::Leader(leading) if self.term == message.term => {
                     success && last_sent <= leading.matched[usize::from(message.from)]
                 }
                 _ => true,
             },
-            Body::Installed { .. } => !(matches!(self.role, Role::Leader(_)) && self.term == message.term),
+            Body::Installed { .. } => {
+                !(matches!(self.role, Role::Leader(_)) && self.term == message.term)
+            }
             Body::PreVote { .. } => message.term < self.term && sender.term >= message.term,
             _ => message.term < self.term && sender.term > message.term,
         }

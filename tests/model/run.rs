@@ -24,18 +24,41 @@ impl Found {
     fn of(checker: &impl Checker<World>, is_whole: bool, start: Instant) -> Found {
         let mut found: Vec<_> = checker.discoveries().into_iter().collect();
         found.sort_by_key(|(name, _)| *name);
-        let broken = found.iter().filter(|(name, _)| World::SAFETY.contains(name));
-        let example = broken.map(|(name, path)| format!("{name} does not hold:\n{}", told(path.clone()))).collect();
+        let broken = found
+            .iter()
+            .filter(|(name, _)| World::SAFETY.contains(name));
+        let example = broken
+            .map(|(name, path)| format!("{name} does not hold:\n{}", told(path.clone())))
+            .collect();
         let names = found.iter().map(|(name, _)| *name).collect();
-        let (states, depth, took) = (checker.unique_state_count(), checker.max_depth(), start.elapsed());
-        Found { states, depth, is_whole, took, names, example }
+        let (states, depth, took) = (
+            checker.unique_state_count(),
+            checker.max_depth(),
+            start.elapsed(),
+        );
+        Found {
+            states,
+            depth,
+            is_whole,
+            took,
+            names,
+            example,
+        }
     }
 
     /// Prints one line for tests/model/README.md.
     pub(crate) fn told(self, what: &str) -> Found {
-        let Found { states, depth, took, .. } = self;
+        let Found {
+            states,
+            depth,
+            took,
+            ..
+        } = self;
         let bound = if self.is_whole { "all" } else { "random walks" };
-        println!("| {what} | {bound} | {states} | {depth} | {:.1} s |", took.as_secs_f32());
+        println!(
+            "| {what} | {bound} | {states} | {depth} | {:.1} s |",
+            took.as_secs_f32()
+        );
         self
     }
 
@@ -48,20 +71,28 @@ impl Found {
     }
 
     pub(crate) fn reached(&self) -> Vec<&'static str> {
-        self.names.iter().copied().filter(|name| World::REACHED.contains(name)).collect()
+        self.names
+            .iter()
+            .copied()
+            .filter(|name| World::REACHED.contains(name))
+            .collect()
     }
 }
 
 fn told(path: Path<State, Action>) -> String {
     let mut text = String::new();
     let steps: Vec<(State, Option<Action>)> = path.into_vec();
-    steps.iter().for_each(|(state, action)| tell(state, action.as_ref(), &mut text));
+    steps
+        .iter()
+        .for_each(|(state, action)| tell(state, action.as_ref(), &mut text));
     text
 }
 
 fn tell(state: &State, action: Option<&Action>, text: &mut String) {
     let _ = match action {
-        Some(Action::Deliver(at)) => writeln!(text, "{:?}\nthen {:?}", state.nodes, state.network[*at]),
+        Some(Action::Deliver(at)) => {
+            writeln!(text, "{:?}\nthen {:?}", state.nodes, state.network[*at])
+        }
         Some(action) => writeln!(text, "{:?}\nthen {action:?}", state.nodes),
         None => writeln!(text, "{:?}", state.nodes),
     };
@@ -70,14 +101,26 @@ fn tell(state: &State, action: Option<&Action>, text: &mut String) {
 /// Every state that can be reached.
 pub(crate) fn all(world: World) -> Found {
     let start = Instant::now();
-    let checker = world.checker().threads(2).finish_when(HasDiscoveries::AnyFailures).spawn_bfs().join();
+    let checker = world
+        .checker()
+        .threads(2)
+        .finish_when(HasDiscoveries::AnyFailures)
+        .spawn_bfs()
+        .join();
     Found::of(&checker, checker.is_done(), start)
 }
 
 /// Whether a way is found to break this property.
 pub(crate) fn breaks(world: World, name: &'static str) -> bool {
     let finish = HasDiscoveries::AllOf([name].into());
-    world.checker().threads(2).finish_when(finish).spawn_bfs().join().discovery(name).is_some()
+    world
+        .checker()
+        .threads(2)
+        .finish_when(finish)
+        .spawn_bfs()
+        .join()
+        .discovery(name)
+        .is_some()
 }
 
 /// Wider bounds, for minutes: MODEL=long in the environment, as `just model` has it.
@@ -89,8 +132,14 @@ pub(crate) fn is_long() -> bool {
 pub(crate) fn walks(world: &World, count: u32, steps: u32) -> Found {
     let start = Instant::now();
     let mut random = SplitMix(1);
-    let mut found =
-        Found { states: 0, depth: 0, is_whole: false, took: Duration::ZERO, names: Vec::new(), example: String::new() };
+    let mut found = Found {
+        states: 0,
+        depth: 0,
+        is_whole: false,
+        took: Duration::ZERO,
+        names: Vec::new(),
+        example: String::new(),
+    };
     for _ in 0..if is_long() { 20_000 } else { count } {
         walk(world, &mut random, steps, &mut found);
     }
@@ -118,7 +167,8 @@ fn walk(world: &World, random: &mut SplitMix, steps: u32, found: &mut Found) {
         (found.states, found.depth) = (found.states + 1, found.depth.max(step as usize + 1));
         for property in world.properties() {
             let is_reached = property.expectation == Expectation::Sometimes;
-            let is_news = (property.condition)(world, &state) == is_reached && !found.names.contains(&property.name);
+            let is_news = (property.condition)(world, &state) == is_reached
+                && !found.names.contains(&property.name);
             if is_news {
                 found.names.push(property.name);
             }

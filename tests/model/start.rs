@@ -38,12 +38,18 @@ pub(crate) fn generated(count: u8, election: Election, initial_term: u64) -> Vec
     text.election = election;
     let spec = ClusterSpec::parse(&text).unwrap();
     let plan = Plan::new(&spec).with_payload(&[1]);
-    plan.nodes().map(|node| as_node(&node, Snapshot::default())).collect()
+    plan.nodes()
+        .map(|node| as_node(&node, Snapshot::default()))
+        .collect()
 }
 
 /// The recovered state of `members`, all voters.
 pub(crate) fn recovered(members: u8, leader: Id, index: u8, term: u8, head: u8) -> Vec<Node> {
-    let server = |id| Server { suffrage: Suffrage::Voter, id: name(id), address: address(id) };
+    let server = |id| Server {
+        suffrage: Suffrage::Voter,
+        id: name(id),
+        address: address(id),
+    };
     let configuration = Configuration::from_iter(ids(members).map(server));
     let spec = ClusterSpec::from_members(&configuration, &name(leader), Term(term.into())).unwrap();
     let head = [head];
@@ -61,10 +67,27 @@ pub(crate) fn recovered(members: u8, leader: Id, index: u8, term: u8, head: u8) 
 
 fn as_node(plan: &NodePlan<'_>, snapshot: Snapshot) -> Node {
     let stable = plan.stable_state();
-    let candidate = |address: Vec<u8>| number(std::str::from_utf8(&address).unwrap().split('.').next().unwrap());
-    let vote = stable.last_vote_term.zip(stable.last_vote_cand).map(|(at, it)| (term(at), candidate(it)));
+    let candidate = |address: Vec<u8>| {
+        number(
+            std::str::from_utf8(&address)
+                .unwrap()
+                .split('.')
+                .next()
+                .unwrap(),
+        )
+    };
+    let vote = stable
+        .last_vote_term
+        .zip(stable.last_vote_cand)
+        .map(|(at, it)| (term(at), candidate(it)));
     let log = plan.entries.iter().map(as_entry).collect();
-    Node::start(number(&plan.server.id), term(stable.current_term.unwrap()), vote, snapshot, log)
+    Node::start(
+        number(&plan.server.id),
+        term(stable.current_term.unwrap()),
+        vote,
+        snapshot,
+        log,
+    )
 }
 
 fn as_entry(log: &Log<'_>) -> Entry {
@@ -72,14 +95,22 @@ fn as_entry(log: &Log<'_>) -> Entry {
     let kind = match log.kind {
         LogType::Noop => Kind::Noop,
         LogType::Command => Kind::Command(data[0]),
-        LogType::Configuration => Kind::Configuration(masks(&codec::decode_configuration(data).unwrap())),
+        LogType::Configuration => {
+            Kind::Configuration(masks(&codec::decode_configuration(data).unwrap()))
+        }
         other => panic!("a plan has an entry of type {other}"),
     };
-    Entry { index: byte(log.index.0), term: byte(log.term.0), kind }
+    Entry {
+        index: byte(log.index.0),
+        term: byte(log.term.0),
+        kind,
+    }
 }
 
 fn masks(configuration: &Configuration) -> Members {
-    let mask = |servers: &mut dyn Iterator<Item = &Server>| servers.fold(0, |mask, it| mask | 1 << number(&it.id));
+    let mask = |servers: &mut dyn Iterator<Item = &Server>| {
+        servers.fold(0, |mask, it| mask | 1 << number(&it.id))
+    };
     Members {
         all: mask(&mut configuration.servers.iter().map(AsRef::as_ref)),
         voters: mask(&mut configuration.voters()),

@@ -84,12 +84,41 @@ pub(crate) struct Message {
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Body {
-    PreVote { last_index: u8, last_term: u8 },
-    PreVoted { term: u8, granted: bool },
-    Vote { last_index: u8, last_term: u8 },
-    Voted { term: u8, granted: bool },
-    Append { prev_index: u8, prev_term: u8, commit: u8, entries: Vec<Entry> },
-    Appended { term: u8, success: bool, prev_index: u8, last_sent: u8, last_log: u8 },
-    Install { snapshot: Snapshot },
-    Installed { term: u8, success: bool, index: u8 },
+    PreVote {
+        last_index: u8,
+        last_term: u8,
+    },
+    PreVoted {
+        term: u8,
+        granted: bool,
+    },
+    Vote {
+        last_index: u8,
+        last_term: u8,
+    },
+    Voted {
+        term: u8,
+        granted: bool,
+    },
+    Append {
+        prev_index: u8,
+        prev_term: u8,
+        commit: u8,
+        entries: Vec<Entry>,
+    },
+    Appended {
+        term: u8,
+        success: bool,
+        prev_index: u8,
+        last_sent: u8,
+        last_log: u8,
+    },
+    Install {
+        snapshot: Snapshot,
+    },
+    Installed {
+        term: u8,
+        success: bool,
+        index: u8,
+    },
 }

@@ -17,7 +17,15 @@ impl Node {
         self.role = Role::PreCandidate(1 << self.id);
         let (last_index, last_term) = self.last();
         for voter in ids(self.latest.members.voters).filter(|voter| *voter != self.id) {
-            self.send(voter, self.term + 1, Body::PreVote { last_index, last_term }, out);
+            self.send(
+                voter,
+                self.term + 1,
+                Body::PreVote {
+                    last_index,
+                    last_term,
+                },
+                out,
+            );
         }
         self.count(out);
     }
@@ -28,7 +36,15 @@ impl Node {
         self.role = Role::Candidate(1 << self.id);
         let (last_index, last_term) = self.last();
         for voter in ids(self.latest.members.voters).filter(|voter| *voter != self.id) {
-            self.send(voter, self.term, Body::Vote { last_index, last_term }, out);
+            self.send(
+                voter,
+                self.term,
+                Body::Vote {
+                    last_index,
+                    last_term,
+                },
+                out,
+            );
         }
         self.count(out);
     }
@@ -45,11 +61,22 @@ impl Node {
     /// Changes nothing here.
     pub(crate) fn pre_vote(&self, from: Id, term: u8, last: (u8, u8), out: &mut Out) {
         let members = self.latest.members;
-        let (is_known, is_voter) = (members.all == 0 || members.has(from), members.all == 0 || members.is_voter(from));
+        let (is_known, is_voter) = (
+            members.all == 0 || members.has(from),
+            members.all == 0 || members.is_voter(from),
+        );
         let is_current = is_known && term >= self.term;
         let answered = if is_current { term } else { self.term };
         let granted = is_current && is_voter && self.is_good_enough(last);
-        self.send(from, term, Body::PreVoted { term: answered, granted }, out);
+        self.send(
+            from,
+            term,
+            Body::PreVoted {
+                term: answered,
+                granted,
+            },
+            out,
+        );
     }
 
     pub(crate) fn vote(&mut self, from: Id, term: u8, last: (u8, u8), out: &mut Out) {
@@ -58,7 +85,15 @@ impl Node {
             self.adopt(term);
             (members.all == 0 || members.is_voter(from)) && self.decide(from, term, last)
         };
-        self.send(from, term, Body::Voted { term: self.term, granted }, out);
+        self.send(
+            from,
+            term,
+            Body::Voted {
+                term: self.term,
+                granted,
+            },
+            out,
+        );
     }
 
     /// One vote a term, which is repeated when it is asked for again.
@@ -85,8 +120,17 @@ impl Node {
         }
     }
 
-    pub(crate) fn pre_voted(&mut self, from: Id, term: u8, answered: u8, granted: bool, out: &mut Out) {
-        let Role::PreCandidate(votes) = self.role else { return };
+    pub(crate) fn pre_voted(
+        &mut self,
+        from: Id,
+        term: u8,
+        answered: u8,
+        granted: bool,
+        out: &mut Out,
+    ) {
+        let Role::PreCandidate(votes) = self.role else {
+            return;
+        };
         if answered > self.term + 1 && !granted {
             return self.adopt(answered);
         }
@@ -97,7 +141,9 @@ impl Node {
     }
 
     pub(crate) fn voted(&mut self, from: Id, term: u8, answered: u8, granted: bool, out: &mut Out) {
-        let Role::Candidate(votes) = self.role else { return };
+        let Role::Candidate(votes) = self.role else {
+            return;
+        };
         if answered > self.term {
             return self.adopt(answered);
         }

@@ -103,7 +103,13 @@ pub(crate) enum Action {
 
 impl State {
     pub(crate) fn new(nodes: Vec<Node>, plan: Planned, left: Left) -> State {
-        State { nodes, network: Vec::new(), plan, seen: Seen::default(), left }
+        State {
+            nodes,
+            network: Vec::new(),
+            plan,
+            seen: Seen::default(),
+            left,
+        }
     }
 
     fn node(&self, id: Id) -> &Node {
@@ -118,7 +124,10 @@ impl State {
     fn has_term_left(&self, node: &Node) -> bool {
         let first = self.plan.first_term;
         node.term < self.left.last_term
-            && (self.is_planned(node.id) || node.term >= first || node.term + 1 < first || self.plan.named.is_none())
+            && (self.is_planned(node.id)
+                || node.term >= first
+                || node.term + 1 < first
+                || self.plan.named.is_none())
     }
 
     /// Takes the step of a node, and looks at what it did.
@@ -130,7 +139,9 @@ impl State {
         let after = node.clone();
         self.seen.broken.panics |= out.panics;
         self.watch_campaign(&after);
-        out.applied.into_iter().for_each(|entry| self.watch_commit(entry, after.term));
+        out.applied
+            .into_iter()
+            .for_each(|entry| self.watch_commit(entry, after.term));
         let leads = |node: &Node| matches!(node.role, Role::Leader(_));
         if leads(&after) && !(leads(&before) && before.term == after.term) {
             self.watch_leader(&after);
@@ -147,18 +158,23 @@ impl State {
     fn forget(&mut self) {
         let nodes = &self.nodes;
         let node = |id: Id| &nodes[usize::from(id)];
-        self.network.retain(|message| !node(message.to).ignores(message, node(message.from)));
+        self.network
+            .retain(|message| !node(message.to).ignores(message, node(message.from)));
     }
 
     fn watch_campaign(&mut self, node: &Node) {
-        let is_other = self.plan.named.is_some_and(|named| named != node.id) && self.is_planned(node.id);
+        let is_other =
+            self.plan.named.is_some_and(|named| named != node.id) && self.is_planned(node.id);
         let campaigns = !matches!(node.role, Role::Follower);
         self.seen.broken.not_named |= is_other && campaigns && !self.has_led();
     }
 
     /// Whether somebody was elected since the plan was made.
     fn has_led(&self) -> bool {
-        self.seen.leaders.iter().any(|(term, _)| *term >= self.plan.first_term)
+        self.seen
+            .leaders
+            .iter()
+            .any(|(term, _)| *term >= self.plan.first_term)
     }
 
     fn watch_leader(&mut self, node: &Node) {
@@ -167,9 +183,15 @@ impl State {
         if node.term >= self.plan.first_term {
             let is_other = self.plan.named.is_some_and(|named| named != node.id);
             self.seen.broken.not_named |= is_other && !self.has_led();
-            let has = |entry: &Entry| entry.index <= node.snapshot.index || node.entry(entry.index) == Some(*entry);
+            let has = |entry: &Entry| {
+                entry.index <= node.snapshot.index || node.entry(entry.index) == Some(*entry)
+            };
             // By a late vote, somebody can win a term that is over; what was committed after it isn't known there.
-            let before = self.seen.committed.iter().filter(|(_, term)| *term < node.term);
+            let before = self
+                .seen
+                .committed
+                .iter()
+                .filter(|(_, term)| *term < node.term);
             self.seen.broken.lost |= !before.into_iter().all(|(entry, _)| has(entry));
         }
         self.seen.leaders.push((node.term, node.id));
@@ -178,7 +200,11 @@ impl State {
     /// No two nodes commit different entries at one index.
     fn watch_commit(&mut self, entry: Entry, term: u8) {
         let (from, to) = self.plan.closed;
-        let known = self.seen.committed.iter().find(|(known, _)| known.index == entry.index);
+        let known = self
+            .seen
+            .committed
+            .iter()
+            .find(|(known, _)| known.index == entry.index);
         self.seen.broken.lost |= known.is_some_and(|(known, _)| *known != entry);
         self.seen.broken.lost |= known.is_none() && from < entry.index && entry.index <= to;
         if known.is_none() {
@@ -189,35 +215,52 @@ impl State {
 
     /// Where two logs have an entry of one index and term, they are the same up to there.
     fn logs_match(&self) -> bool {
-        let pairs = self.nodes.iter().enumerate().flat_map(|(at, a)| self.nodes[..at].iter().map(move |b| (a, b)));
+        let pairs = self
+            .nodes
+            .iter()
+            .enumerate()
+            .flat_map(|(at, a)| self.nodes[..at].iter().map(move |b| (a, b)));
         pairs.into_iter().all(|(a, b)| {
             let bottom = a.snapshot.index.max(b.snapshot.index);
             let above = || a.log.iter().filter(|entry| entry.index > bottom);
             let in_b = |entry: &Entry| b.entry(entry.index);
-            let common = above().filter(|entry| in_b(entry).is_some_and(|it| it.term == entry.term));
+            let common =
+                above().filter(|entry| in_b(entry).is_some_and(|it| it.term == entry.term));
             let last = common.map(|entry| entry.index).max().unwrap_or(0);
-            above().filter(|entry| entry.index <= last).all(|entry| in_b(entry).is_none_or(|it| it == *entry))
+            above()
+                .filter(|entry| entry.index <= last)
+                .all(|entry| in_b(entry).is_none_or(|it| it == *entry))
         })
     }
 
     /// Who has applied as much has the same head.
     fn heads_match(&self) -> bool {
-        let pairs = self.nodes.iter().flat_map(|a| self.nodes.iter().map(move |b| (a, b)));
-        pairs.into_iter().all(|(a, b)| a.applied != b.applied || a.head == b.head)
+        let pairs = self
+            .nodes
+            .iter()
+            .flat_map(|a| self.nodes.iter().map(move |b| (a, b)));
+        pairs
+            .into_iter()
+            .all(|(a, b)| a.applied != b.applied || a.head == b.head)
     }
 
     fn named_leads(&self) -> bool {
-        self.plan.named.is_some_and(|id| matches!(self.node(id).role, Role::Leader(_)))
+        self.plan
+            .named
+            .is_some_and(|id| matches!(self.node(id).role, Role::Leader(_)))
     }
 
     fn goal_is_committed(&self) -> bool {
-        self.plan.named.is_some_and(|id| self.node(id).applied >= self.plan.goal)
+        self.plan
+            .named
+            .is_some_and(|id| self.node(id).applied >= self.plan.goal)
     }
 
     /// Everybody has the named leader's first entry, and all of them vote.
     fn all_are_equal(&self) -> bool {
         let all = (1_u8 << self.nodes.len()) - 1;
-        let is_done = |node: &Node| node.applied >= self.plan.goal && node.latest.members.voters == all;
+        let is_done =
+            |node: &Node| node.applied >= self.plan.goal && node.latest.members.voters == all;
         self.plan.named.is_some() && self.nodes.iter().all(is_done)
     }
 }
@@ -231,8 +274,11 @@ impl World {
         "equal indexes have equal heads",
         "raft does not panic",
     ];
-    pub(crate) const REACHED: [&str; 3] =
-        ["the named leader leads", "its first entry is committed", "all have it, and all of them vote"];
+    pub(crate) const REACHED: [&str; 3] = [
+        "the named leader leads",
+        "its first entry is committed",
+        "all have it, and all of them vote",
+    ];
 }
 
 impl Model for World {
@@ -256,13 +302,23 @@ impl Model for World {
                 actions.push(Action::Command(node.id));
             }
             if state.left.snapshots > 0 {
-                actions.extend([true, false].map(|keeps_log| Action::Snapshot { id: node.id, keeps_log }));
+                actions.extend([true, false].map(|keeps_log| Action::Snapshot {
+                    id: node.id,
+                    keeps_log,
+                }));
             }
             if state.left.changes > 0 && node.may_change() {
-                actions.extend(state.nodes.iter().map(|it| Action::Change { leader: node.id, server: it.id }));
+                actions.extend(state.nodes.iter().map(|it| Action::Change {
+                    leader: node.id,
+                    server: it.id,
+                }));
             }
         }
-        if let Some(recovery) = self.recovery.as_ref().filter(|_| state.plan.named.is_none()) {
+        if let Some(recovery) = self
+            .recovery
+            .as_ref()
+            .filter(|_| state.plan.named.is_none())
+        {
             recovery.actions(state, actions);
         }
     }
@@ -270,7 +326,9 @@ impl Model for World {
     fn next_state(&self, last: &State, action: Action) -> Option<State> {
         let mut state = last.clone();
         match action {
-            Action::Campaign(id) => state.step(id, |node, out| node.campaign(self.with_pre_vote, out)),
+            Action::Campaign(id) => {
+                state.step(id, |node, out| node.campaign(self.with_pre_vote, out))
+            }
             Action::Restart(id) => {
                 state.left.restarts -= 1;
                 state.step(id, Node::restart);
@@ -296,8 +354,14 @@ impl Model for World {
                 let message = &last.network[at];
                 state.step(message.to, |node, out| node.receive(message, out));
             }
-            Action::Recover { directories, with_climbed } => {
-                let recovery = self.recovery.as_ref().expect("it is offered with a recovery alone");
+            Action::Recover {
+                directories,
+                with_climbed,
+            } => {
+                let recovery = self
+                    .recovery
+                    .as_ref()
+                    .expect("it is offered with a recovery alone");
                 recovery.apply(&mut state, directories, with_climbed);
             }
         }
@@ -308,7 +372,9 @@ impl Model for World {
         let [two_leaders, named, lost, logs, heads, panics] = World::SAFETY;
         let [leads, committed, equal] = World::REACHED;
         vec![
-            Property::always(two_leaders, |_, state: &State| !state.seen.broken.two_leaders),
+            Property::always(two_leaders, |_, state: &State| {
+                !state.seen.broken.two_leaders
+            }),
             Property::always(named, |_, state: &State| !state.seen.broken.not_named),
             Property::always(lost, |_, state: &State| !state.seen.broken.lost),
             Property::always(logs, |_, state: &State| state.logs_match()),

@@ -22,7 +22,10 @@ impl Drop for Writer {
 
 fn hammer(dir: &Path, more: &[&str]) -> Command {
     let mut command = Command::new(oracle("1.7.3"));
-    command.args(["hammer", "--dir", dir.to_str().unwrap()]).args(more).stdout(Stdio::null());
+    command
+        .args(["hammer", "--dir", dir.to_str().unwrap()])
+        .args(more)
+        .stdout(Stdio::null());
     command
 }
 
@@ -30,9 +33,21 @@ fn hammer(dir: &Path, more: &[&str]) -> Command {
 fn hammered(directory: &Path, mib: u64, interval: &str) -> Writer {
     let dir = directory.join("a");
     while dir.join("raft-log.db").metadata().map_or(0, |it| it.len()) < mib << 20 {
-        assert!(hammer(&dir, &["--run-for", "500ms", "--interval", "0", "--batch", "512"]).status().unwrap().success());
+        assert!(
+            hammer(
+                &dir,
+                &["--run-for", "500ms", "--interval", "0", "--batch", "512"]
+            )
+            .status()
+            .unwrap()
+            .success()
+        );
     }
-    let writer = Writer(hammer(&dir, &["--run-for", "3600s", "--interval", interval]).spawn().unwrap());
+    let writer = Writer(
+        hammer(&dir, &["--run-for", "3600s", "--interval", interval])
+            .spawn()
+            .unwrap(),
+    );
     let end = Instant::now() + Duration::from_secs(20);
     let before = last(&dir);
     while last(&dir) < before + 10 {
@@ -43,12 +58,23 @@ fn hammered(directory: &Path, mib: u64, interval: &str) -> Writer {
 }
 
 fn last(dir: &Path) -> u64 {
-    Entries::open(dir, Index(0)).unwrap().bounds().unwrap().map_or(0, |(_, last)| last.0)
+    Entries::open(dir, Index(0))
+        .unwrap()
+        .bounds()
+        .unwrap()
+        .map_or(0, |(_, last)| last.0)
 }
 
 fn backup(dir: &Path, to: &Path) -> (PathBuf, Value) {
-    let flags = ["backup", "--format", "json", "--state-dir", dir.to_str().unwrap()];
-    let (code, stdout, stderr) = run(&[&flags[..], &["--backup-dir", to.to_str().unwrap()]].concat());
+    let flags = [
+        "backup",
+        "--format",
+        "json",
+        "--state-dir",
+        dir.to_str().unwrap(),
+    ];
+    let (code, stdout, stderr) =
+        run(&[&flags[..], &["--backup-dir", to.to_str().unwrap()]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
     let made: Value = serde_json::from_str(&stdout).unwrap();
     (PathBuf::from(made["backup"].as_str().unwrap()), made)
@@ -60,23 +86,36 @@ fn opens_in_raft(copy: &Path) {
     assert_eq!(code, 0, "{stdout}{stderr}");
     let node = copy.join("a");
     let files = ["raft-log.db", "raft-stable.db"].map(|file| node.join(file));
-    let check = Command::new(oracle("1.7.3")).arg("check").args(&files).output().unwrap();
+    let check = Command::new(oracle("1.7.3"))
+        .arg("check")
+        .args(&files)
+        .output()
+        .unwrap();
     assert!(check.status.success(), "{check:?}");
-    let read =
-        Command::new(oracle("1.7.3")).args(["read", "--quiet", "--dir", node.to_str().unwrap()]).output().unwrap();
-    let state: Value = serde_json::from_slice(&read.stdout).unwrap_or_else(|error| panic!("{error}: {read:?}"));
+    let read = Command::new(oracle("1.7.3"))
+        .args(["read", "--quiet", "--dir", node.to_str().unwrap()])
+        .output()
+        .unwrap();
+    let state: Value =
+        serde_json::from_slice(&read.stdout).unwrap_or_else(|error| panic!("{error}: {read:?}"));
     assert!(state["log"].get("error").is_none(), "{state:#}");
     assert_eq!(state["log"]["last"].as_u64().unwrap(), last(&node));
 }
 
 /// Sees that the copy's entries are the first that were ever written.
 fn is_a_prefix(copy: &Path, whole: &Path) {
-    let (mut copied, mut written) =
-        (Entries::open(&copy.join("a"), Index(0)).unwrap(), Entries::open(whole, Index(0)).unwrap());
+    let (mut copied, mut written) = (
+        Entries::open(&copy.join("a"), Index(0)).unwrap(),
+        Entries::open(whole, Index(0)).unwrap(),
+    );
     let mut next = 1;
     while let Some((index, bytes)) = copied.next_bytes().unwrap() {
         assert_eq!(index, Index(next));
-        assert_eq!(written.next_bytes().unwrap(), Some((index, bytes)), "entry {index}");
+        assert_eq!(
+            written.next_bytes().unwrap(),
+            Some((index, bytes)),
+            "entry {index}"
+        );
         next += 1;
     }
     assert!(next > 1, "there are entries");

@@ -34,7 +34,12 @@ const BLOCKS: usize = 1500;
 
 /// A file with blocks from number 1 on, as the oracle reads them: like the vector of this name, but empty.
 pub(crate) fn chain(vector: &str) -> TempPath {
-    let mut bytes = fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/vectors/payload").join(vector)).unwrap();
+    let mut bytes = fs::read(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("tests/vectors/payload")
+            .join(vector),
+    )
+    .unwrap();
     // Where an envelope has its number. (op-service/eth/ssz.go)
     bytes[32 + 404..][..8].fill(0);
     let child = |block: &Envelope| Some(block.child().unwrap());
@@ -42,7 +47,8 @@ pub(crate) fn chain(vector: &str) -> TempPath {
     let mut file = NamedTempFile::new().unwrap();
     for block in blocks.take(BLOCKS).map(|block| block.encode()) {
         let len = u32::try_from(block.len()).unwrap();
-        file.write_all(&[&len.to_be_bytes()[..], &block].concat()).unwrap();
+        file.write_all(&[&len.to_be_bytes()[..], &block].concat())
+            .unwrap();
     }
     file.into_temp_path()
 }
@@ -59,7 +65,12 @@ pub(crate) struct Oracle<'a> {
 
 impl<'a> Oracle<'a> {
     pub(crate) fn new(version: &'static str, blocks: &'a Path) -> Oracle<'a> {
-        Oracle { version, blocks, running: None, last_words: NamedTempFile::new().unwrap() }
+        Oracle {
+            version,
+            blocks,
+            running: None,
+            last_words: NamedTempFile::new().unwrap(),
+        }
     }
 
     fn start(&self) -> (Child, BufReader<ChildStdout>) {
@@ -83,11 +94,17 @@ impl<'a> Oracle<'a> {
             if let Some(made) = self.ask(job) {
                 return made;
             }
-            println!("{job} ended the oracle: {}", fs::read_to_string(&self.last_words).unwrap());
+            println!(
+                "{job} ended the oracle: {}",
+                fs::read_to_string(&self.last_words).unwrap()
+            );
             // With the images of its servers, which lie beside it.
             let dir = Path::new(job["dir"].as_str().unwrap());
             let name = dir.file_name().unwrap().to_str().unwrap();
-            for entry in fs::read_dir(dir.parent().unwrap()).unwrap().map(Result::unwrap) {
+            for entry in fs::read_dir(dir.parent().unwrap())
+                .unwrap()
+                .map(Result::unwrap)
+            {
                 if entry.file_name().to_str().unwrap().split(".image-").next() == Some(name) {
                     fs::remove_dir_all(entry.path()).unwrap();
                 }
@@ -145,7 +162,12 @@ struct Outcome {
 }
 
 pub(crate) fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").arg("-a").arg(from).arg(to).status().unwrap();
+    let copied = Command::new("cp")
+        .arg("-a")
+        .arg(from)
+        .arg(to)
+        .status()
+        .unwrap();
     assert!(copied.success());
 }
 
@@ -190,7 +212,12 @@ fn boot(oracle: &mut Oracle<'_>, dir: &Path, made: &Value, patience: u32) -> Boo
         harm,
         first: booted["first"].as_str().unwrap().to_owned(),
         left_no_trace,
-        refused: booted["refused"].as_object().unwrap().keys().cloned().collect(),
+        refused: booted["refused"]
+            .as_object()
+            .unwrap()
+            .keys()
+            .cloned()
+            .collect(),
         head: booted["head"].as_u64().unwrap(),
         goes_on: booted["goes_on"].as_bool().unwrap(),
     }
@@ -198,19 +225,38 @@ fn boot(oracle: &mut Oracle<'_>, dir: &Path, made: &Value, patience: u32) -> Boo
 
 /// Where the outlook was too good, and where it was too bad. What it says of one lost server counts only for a cluster in which nothing
 /// else was found, since servers that a leader has mended count again.
-fn compare(report: &Report, booted: &Booted, is_fine: bool, damage: &str) -> [Vec<&'static str>; 2] {
+fn compare(
+    report: &Report,
+    booted: &Booted,
+    is_fine: bool,
+    damage: &str,
+) -> [Vec<&'static str>; 2] {
     let outlook = &report.outlook;
     let has = |harm: &str| booted.harm.iter().any(|it| it == harm);
     let starts = |server: &op_conductor_init::verify::Start| server.obstacle.is_none();
-    let is_refused = |server: &op_conductor_init::verify::Start| booted.refused.contains(&server.id);
+    let is_refused =
+        |server: &op_conductor_init::verify::Start| booted.refused.contains(&server.id);
     let is_whole = report.nodes.len() >= outlook.one_lost.voters;
-    let has_head = |number| matches!(&outlook.sequence, Sequence::On { head } if head.number == number);
+    let has_head =
+        |number| matches!(&outlook.sequence, Sequence::On { head } if head.number == number);
     let good = [
-        ("start", outlook.start.iter().any(|server| starts(server) && is_refused(server))),
+        (
+            "start",
+            outlook
+                .start
+                .iter()
+                .any(|server| starts(server) && is_refused(server)),
+        ),
         ("lead", is_fine && has("stuck")),
         // An edited block is found by its hash, which these don't have.
-        ("sequence", is_fine && damage != "an entry edited" && booted.head > 0 && !has_head(booted.head)),
-        ("one lost", is_fine && outlook.one_lost.spare > 0 && !booted.goes_on),
+        (
+            "sequence",
+            is_fine && damage != "an entry edited" && booted.head > 0 && !has_head(booted.head),
+        ),
+        (
+            "one lost",
+            is_fine && outlook.one_lost.spare > 0 && !booted.goes_on,
+        ),
     ];
     // Nobody needs to reach a member that happens to lead first.
     let is_unled = match &outlook.lead {
@@ -218,11 +264,26 @@ fn compare(report: &Report, booted: &Booted, is_fine: bool, damage: &str) -> [Ve
         lead => *lead == Lead::Nobody,
     };
     let bad = [
-        ("start", !has("crashed") && outlook.start.iter().any(|server| !starts(server) && !is_refused(server))),
+        (
+            "start",
+            !has("crashed")
+                && outlook
+                    .start
+                    .iter()
+                    .any(|server| !starts(server) && !is_refused(server)),
+        ),
         ("lead", is_unled && booted.harm.is_empty()),
-        ("one lost", is_fine && is_whole && outlook.one_lost.spare == 0 && booted.goes_on),
+        (
+            "one lost",
+            is_fine && is_whole && outlook.one_lost.spare == 0 && booted.goes_on,
+        ),
     ];
-    let which = |list: &[(&'static str, bool)]| list.iter().filter(|(_, is)| *is).map(|(name, _)| *name).collect();
+    let which = |list: &[(&'static str, bool)]| {
+        list.iter()
+            .filter(|(_, is)| *is)
+            .map(|(name, _)| *name)
+            .collect()
+    };
     [which(&good), which(&bad)]
 }
 
@@ -245,7 +306,10 @@ fn live(oracle: &mut Oracle<'_>, scratch: &Path, seed: u64) -> Outcome {
     let kept = scratch.join(format!("{seed}.kept"));
     copy(&dir, &kept);
     let mut booted = boot(oracle, &dir, &made, 0);
-    let found: Vec<&Finding> = report.iter().flat_map(|report| report.findings.iter().filter(is_no_note)).collect();
+    let found: Vec<&Finding> = report
+        .iter()
+        .flat_map(|report| report.findings.iter().filter(is_no_note))
+        .collect();
     let is_fine = report.is_some() && found.is_empty();
     // On a busy machine the others may only be late.
     if is_fine && !booted.harm.is_empty() && !booted.harm.iter().any(|harm| harm == "lost") {
@@ -253,23 +317,42 @@ fn live(oracle: &mut Oracle<'_>, scratch: &Path, seed: u64) -> Outcome {
         copy(&kept, &dir);
         booted = boot(oracle, &dir, &made, PATIENCE);
     }
-    let leads = |report: &Report| report.outlook.is_ready() && matches!(report.outlook.lead, Lead::One(_));
+    let leads =
+        |report: &Report| report.outlook.is_ready() && matches!(report.outlook.lead, Lead::One(_));
     let is_ready = is_fine && report.as_ref().is_some_and(leads);
-    let compared = report.as_ref().map(|report| compare(report, &booted, is_ready, made["damage"].as_str().unwrap()));
+    let compared = report
+        .as_ref()
+        .map(|report| compare(report, &booted, is_ready, made["damage"].as_str().unwrap()));
     let [too_good, too_bad] = compared.unwrap_or_default();
-    let Booted { harm, first, left_no_trace, .. } = booted;
+    let Booted {
+        harm,
+        first,
+        left_no_trace,
+        ..
+    } = booted;
     // Where nobody can win by the votes that are here, servers that come back empty decide.
-    let winners = report.as_ref().filter(|report| matches!(report.outlook.lead, Lead::One(_)));
+    let winners = report
+        .as_ref()
+        .filter(|report| matches!(report.outlook.lead, Lead::One(_)));
     let winners = winners.and_then(|report| report.winners.clone());
     // Who was removed is not to be started: with a member that comes back without its state it could lead.
-    let is_removed = found.iter().any(|it| it.id == "CLUSTER-016" && it.place.node.as_ref() == Some(&first));
-    let is_named = first.is_empty() || is_removed || winners.is_none_or(|winners| winners.contains(&first));
+    let is_removed = found
+        .iter()
+        .any(|it| it.id == "CLUSTER-016" && it.place.node.as_ref() == Some(&first));
+    let is_named =
+        first.is_empty() || is_removed || winners.is_none_or(|winners| winners.contains(&first));
     let outcome = Outcome {
         seed,
         version: oracle.version,
         damage: made["damage"].as_str().unwrap().to_owned(),
-        has_errors: found.iter().any(|finding| finding.severity == Severity::Error),
-        found: if report.is_none() { vec!["no state"] } else { found.iter().map(|finding| finding.id).collect() },
+        has_errors: found
+            .iter()
+            .any(|finding| finding.severity == Severity::Error),
+        found: if report.is_none() {
+            vec!["no state"]
+        } else {
+            found.iter().map(|finding| finding.id).collect()
+        },
         harm,
         unexpected_leader: (!is_named).then_some(first),
         left_no_trace,
@@ -279,7 +362,9 @@ fn live(oracle: &mut Oracle<'_>, scratch: &Path, seed: u64) -> Outcome {
         claims_too_much: report.as_ref().is_some_and(claims_too_much),
         steps: made["steps"].clone(),
     };
-    [dir, kept].iter().for_each(|dir| fs::remove_dir_all(dir).unwrap());
+    [dir, kept]
+        .iter()
+        .for_each(|dir| fs::remove_dir_all(dir).unwrap());
     outcome
 }
 
@@ -287,7 +372,8 @@ fn live(oracle: &mut Oracle<'_>, scratch: &Path, seed: u64) -> Outcome {
 fn table(outcomes: &[Outcome]) -> String {
     let mut rows: BTreeMap<&str, [u64; 4]> = BTreeMap::new();
     for outcome in outcomes {
-        let column = usize::from(outcome.harm.is_empty()) * 2 + usize::from(outcome.found.is_empty());
+        let column =
+            usize::from(outcome.harm.is_empty()) * 2 + usize::from(outcome.found.is_empty());
         rows.entry(&outcome.damage).or_default()[column] += 1;
         rows.entry("~ all").or_default()[column] += 1;
     }
@@ -303,7 +389,12 @@ fn table(outcomes: &[Outcome]) -> String {
 fn what_verify_finds_nothing_in_loses_nothing() {
     let (count, seed) = (number("CLUSTER_HISTORIES", 320), number("CLUSTER_SEED", 0));
     let shared = Path::new("/dev/shm");
-    let kept = if shared.is_dir() { tempfile::tempdir_in(shared) } else { tempfile::tempdir() }.unwrap();
+    let kept = if shared.is_dir() {
+        tempfile::tempdir_in(shared)
+    } else {
+        tempfile::tempdir()
+    }
+    .unwrap();
     let scratch = kept.path();
     let (next, outcomes, blocks) = (AtomicU64::new(0), Mutex::new(Vec::new()), chain("v3.ssz"));
     std::thread::scope(|scope| {
@@ -328,10 +419,24 @@ fn what_verify_finds_nothing_in_loses_nothing() {
     let is_false = |it: &&Outcome| it.damage == "nothing" && it.has_errors;
     let mut wrong = String::new();
     let is_wrong = |it: &&Outcome| {
-        is_missed(it) || is_false(it) || it.claims_too_much || it.unexpected_leader.is_some() || !it.too_good.is_empty()
+        is_missed(it)
+            || is_false(it)
+            || it.claims_too_much
+            || it.unexpected_leader.is_some()
+            || !it.too_good.is_empty()
     };
     for it in outcomes.iter().filter(is_wrong) {
-        let Outcome { seed, version, damage, found, harm, unexpected_leader, too_good, steps, .. } = it;
+        let Outcome {
+            seed,
+            version,
+            damage,
+            found,
+            harm,
+            unexpected_leader,
+            too_good,
+            steps,
+            ..
+        } = it;
         let line = format!(
             "{seed} (raft {version}, {damage}): found {found:?}, harm {harm:?}, leader {unexpected_leader:?}, too good {too_good:?}, {steps}"
         );
@@ -339,13 +444,25 @@ fn what_verify_finds_nothing_in_loses_nothing() {
     }
     let mut too_bad: BTreeMap<(&str, &str), Vec<u64>> = BTreeMap::new();
     for it in &outcomes {
-        it.too_bad.iter().for_each(|part| too_bad.entry((part, &it.damage)).or_default().push(it.seed));
+        it.too_bad
+            .iter()
+            .for_each(|part| too_bad.entry((part, &it.damage)).or_default().push(it.seed));
     }
     println!("the outlook was too bad: {too_bad:?}");
     assert_eq!(wrong, "");
     let too_bad: usize = too_bad.values().map(Vec::len).sum();
-    assert!(too_bad * 100 <= outcomes.len().max(100), "{too_bad} of {} were better than their outlook", outcomes.len());
+    assert!(
+        too_bad * 100 <= outcomes.len().max(100),
+        "{too_bad} of {} were better than their outlook",
+        outcomes.len()
+    );
     let kinds = |test: fn(&Outcome) -> bool| outcomes.iter().filter(|it| test(it)).count();
-    assert!(kinds(|it| it.harm.iter().any(|harm| harm == "lost")) > 0, "nothing was ever lost: the test shows nothing");
-    assert!(kinds(|it| it.found.is_empty() && it.harm.is_empty()) > 0, "verify is never content");
+    assert!(
+        kinds(|it| it.harm.iter().any(|harm| harm == "lost")) > 0,
+        "nothing was ever lost: the test shows nothing"
+    );
+    assert!(
+        kinds(|it| it.found.is_empty() && it.harm.is_empty()) > 0,
+        "verify is never content"
+    );
 }

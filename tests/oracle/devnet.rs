@@ -46,13 +46,22 @@ pub(crate) fn ask(url: &str, method: &str, params: &Value) -> Option<Value> {
 
 /// Calls a method; why it was refused.
 pub(crate) fn refusal(url: &str, method: &str, params: &Value) -> String {
-    answer(url, method, params).unwrap()["error"]["message"].as_str().unwrap_or_default().to_owned()
+    answer(url, method, params).unwrap()["error"]["message"]
+        .as_str()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 fn answer(url: &str, method: &str, params: &Value) -> Option<Value> {
-    let config = ureq::Agent::config_builder().timeout_global(Some(Duration::from_secs(2))).proxy(None);
-    let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-    let request = ureq::Agent::from(config.build()).post(url).content_type("application/json").send(question);
+    let config = ureq::Agent::config_builder()
+        .timeout_global(Some(Duration::from_secs(2)))
+        .proxy(None);
+    let question =
+        json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+    let request = ureq::Agent::from(config.build())
+        .post(url)
+        .content_type("application/json")
+        .send(question);
     serde_json::from_str(&request.ok()?.body_mut().read_to_string().ok()?).ok()
 }
 
@@ -70,8 +79,14 @@ pub(crate) fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T 
 
 /// A program that oracle/build.sh makes.
 pub(crate) fn binary(name: &str) -> PathBuf {
-    let file = if name == "op-conductor" { "op-conductor-v0.9.4" } else { name };
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle/bin").join(file);
+    let file = if name == "op-conductor" {
+        "op-conductor-v0.9.4"
+    } else {
+        name
+    };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("oracle/bin")
+        .join(file);
     assert!(
         path.is_file(),
         "{file} is missing: run oracle/build.sh op-node op-geth payments op-conductor:v0.9.4 (needs Go)"
@@ -89,31 +104,75 @@ impl Devnet {
     pub(crate) fn with_blocks_each(seconds: u64) -> Devnet {
         let id = std::process::id();
         let network = format!("127.{}.{}", 1 + id / 256 % 250, id % 256);
-        let mut it =
-            Devnet { dir: tempfile::tempdir().unwrap(), network, programs: BTreeMap::new(), is_used: Arc::default() };
+        let mut it = Devnet {
+            dir: tempfile::tempdir().unwrap(),
+            network,
+            programs: BTreeMap::new(),
+            is_used: Arc::default(),
+        };
         let genesis = Genesis::now();
-        for (file, bytes) in [("l1.json", &genesis.l1), ("l2.json", &genesis.l2), ("jwt", &b"11".repeat(32))] {
+        for (file, bytes) in [
+            ("l1.json", &genesis.l1),
+            ("l2.json", &genesis.l2),
+            ("jwt", &b"11".repeat(32)),
+        ] {
             fs::write(it.path().join(file), bytes).unwrap();
         }
         let l1 = it.address("l1");
         let (files, data) = (it.text("."), it.text("l1"));
-        let init = ["init", "--state.scheme=hash", "--datadir", &data, &it.text("l1.json")].map(str::to_owned);
+        let init = [
+            "init",
+            "--state.scheme=hash",
+            "--datadir",
+            &data,
+            &it.text("l1.json"),
+        ]
+        .map(str::to_owned);
         let made = Command::new(binary("op-geth")).args(init).output().unwrap();
-        assert!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
-        it.run(&l1, "op-geth", &Place { listen: &l1, files: &files, data: &data, peer_port: 0 }.l1());
+        assert!(
+            made.status.success(),
+            "{}",
+            String::from_utf8_lossy(&made.stderr)
+        );
+        it.run(
+            &l1,
+            "op-geth",
+            &Place {
+                listen: &l1,
+                files: &files,
+                data: &data,
+                peer_port: 0,
+            }
+            .l1(),
+        );
         for number in 0..3_u16 {
             let host = it.server(number.into());
             let peer_port = 30_310 + number;
             let data = it.text(&host);
-            let mut flags = Place { listen: &host, files: &files, data: &data, peer_port }.client();
+            let mut flags = Place {
+                listen: &host,
+                files: &files,
+                data: &data,
+                peer_port,
+            }
+            .client();
             // The last one counts. A test can set the client back.
             flags.push("--http.api=eth,net,web3,admin,debug".to_owned());
             it.run(&host, "op-geth", &flags);
         }
         it.connect();
         let first = |host: &str| {
-            let block = || ask(&format!("http://{host}:8545"), "eth_getBlockByNumber", &json!(["0x0", false]));
-            wait_for("the first block", block)["hash"].as_str().unwrap().to_owned()
+            let block = || {
+                ask(
+                    &format!("http://{host}:8545"),
+                    "eth_getBlockByNumber",
+                    &json!(["0x0", false]),
+                )
+            };
+            wait_for("the first block", block)["hash"]
+                .as_str()
+                .unwrap()
+                .to_owned()
         };
         let rollup = genesis.rollup(&first(&l1), &first(&it.server(0)));
         let mut rollup: Value = serde_json::from_slice(&rollup).unwrap();
@@ -131,25 +190,40 @@ impl Devnet {
     pub(crate) fn connect(&self) {
         let urls = [0, 1, 2].map(|server| format!("http://{}:8545", self.server(server)));
         let peer = |server: usize| {
-            let info = wait_for("op-geth", || ask(&urls[server], "admin_nodeInfo", &json!([])));
-            let key = info["enode"].as_str().unwrap().split('@').next().unwrap().to_owned();
+            let info = wait_for("op-geth", || {
+                ask(&urls[server], "admin_nodeInfo", &json!([]))
+            });
+            let key = info["enode"]
+                .as_str()
+                .unwrap()
+                .split('@')
+                .next()
+                .unwrap()
+                .to_owned();
             format!("{key}@{}:{}", self.server(server), 30_310 + server)
         };
         let peers = [0, 1, 2].map(peer);
         for (url, own) in urls.iter().zip(&peers) {
-            peers.iter().filter(|peer| *peer != own).for_each(|peer| drop(ask(url, "admin_addPeer", &json!([peer]))));
+            peers
+                .iter()
+                .filter(|peer| *peer != own)
+                .for_each(|peer| drop(ask(url, "admin_addPeer", &json!([peer]))));
         }
     }
 
     /// Sends transactions to all clients, some each second: without them, two sequencers make the same blocks.
     fn pay(&self) {
-        let payments = Command::new(binary("payments")).arg("5000").output().unwrap();
+        let payments = Command::new(binary("payments"))
+            .arg("5000")
+            .output()
+            .unwrap();
         let payments = String::from_utf8(payments.stdout).unwrap();
         let urls = [0, 1, 2].map(|server| format!("http://{}:8545", self.server(server)));
         let is_used = Arc::downgrade(&self.is_used);
         std::thread::spawn(move || {
             for payment in payments.lines().take_while(|_| is_used.upgrade().is_some()) {
-                urls.iter().for_each(|url| drop(ask(url, "eth_sendRawTransaction", &json!([payment]))));
+                urls.iter()
+                    .for_each(|url| drop(ask(url, "eth_sendRawTransaction", &json!([payment]))));
                 std::thread::sleep(Duration::from_millis(200));
             }
         });
@@ -177,7 +251,11 @@ impl Devnet {
     }
 
     fn address(&self, name: &str) -> String {
-        let last = if name == "l1" { 9 } else { 10 + name.parse::<u8>().unwrap() };
+        let last = if name == "l1" {
+            9
+        } else {
+            10 + name.parse::<u8>().unwrap()
+        };
         format!("{}.{last}", self.network)
     }
 
@@ -189,10 +267,22 @@ impl Devnet {
     /// Flags of an op-node that has always sequenced alone, for this server.
     pub(crate) fn node_flags(&self, host: &str) -> Vec<String> {
         let number = (0..3).find(|number| self.server(*number) == host).unwrap();
-        let peers: Vec<String> = (0..3).map(|number| format!("/ip4/{}", self.server(number))).collect();
+        let peers: Vec<String> = (0..3)
+            .map(|number| format!("/ip4/{}", self.server(number)))
+            .collect();
         let files = self.text(".");
-        let place = Place { listen: host, files: &files, data: "", peer_port: 0 };
-        let mut flags = place.node(number, &peers, &format!("http://{}:8545", self.address("l1")), host);
+        let place = Place {
+            listen: host,
+            files: &files,
+            data: "",
+            peer_port: 0,
+        };
+        let mut flags = place.node(
+            number,
+            &peers,
+            &format!("http://{}:8545", self.address("l1")),
+            host,
+        );
         flags.push("--rpc.port=9545".to_owned());
         flags
     }
@@ -200,21 +290,38 @@ impl Devnet {
     /// Starts a program on a server, after the one of this name has ended.
     pub(crate) fn run(&mut self, host: &str, name: &str, arguments: &[String]) {
         self.stop(host, name);
-        let log =
-            File::options().create(true).append(true).open(self.path().join(format!("{host}-{name}.log"))).unwrap();
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.path().join(format!("{host}-{name}.log")))
+            .unwrap();
         let mut command = Command::new(binary(name));
-        command.args(arguments).current_dir(self.home(host)).stdin(Stdio::null()).stdout(log.try_clone().unwrap());
+        command
+            .args(arguments)
+            .current_dir(self.home(host))
+            .stdin(Stdio::null())
+            .stdout(log.try_clone().unwrap());
         // Snapshots come within seconds, and not after hours.
-        for (setting, value) in [("SNAPSHOT_INTERVAL", "1s"), ("SNAPSHOT_THRESHOLD", "8"), ("TRAILING_LOGS", "8")] {
+        for (setting, value) in [
+            ("SNAPSHOT_INTERVAL", "1s"),
+            ("SNAPSHOT_THRESHOLD", "8"),
+            ("TRAILING_LOGS", "8"),
+        ] {
             command.env(format!("OP_CONDUCTOR_RAFT_{setting}"), value);
         }
-        let program = Program { child: command.stderr(log).spawn().unwrap(), arguments: arguments.to_vec() };
-        self.programs.insert((host.to_owned(), name.to_owned()), program);
+        let program = Program {
+            child: command.stderr(log).spawn().unwrap(),
+            arguments: arguments.to_vec(),
+        };
+        self.programs
+            .insert((host.to_owned(), name.to_owned()), program);
     }
 
     /// The flags with which a program runs.
     pub(crate) fn flags(&self, host: &str, name: &str) -> Vec<String> {
-        self.programs[&(host.to_owned(), name.to_owned())].arguments.clone()
+        self.programs[&(host.to_owned(), name.to_owned())]
+            .arguments
+            .clone()
     }
 
     /// Sends a signal to a program.
@@ -225,7 +332,9 @@ impl Devnet {
 
     /// Asks a program to end, and waits until it has.
     pub(crate) fn stop(&mut self, host: &str, name: &str) {
-        let Some(mut program) = self.programs.remove(&(host.to_owned(), name.to_owned())) else { return };
+        let Some(mut program) = self.programs.remove(&(host.to_owned(), name.to_owned())) else {
+            return;
+        };
         let pid = Pid::from_child(&program.child);
         // It may have been frozen, or have ended.
         let _ = kill_process(pid, Signal::TERM).and_then(|()| kill_process(pid, Signal::CONT));
@@ -240,7 +349,9 @@ impl Devnet {
             let log = String::from_utf8_lossy(&log);
             let last: Vec<&str> = log.lines().rev().take(15).collect();
             text += &format!("---- {name} at {host}\n");
-            last.iter().rev().for_each(|line| text += &format!("{}\n", line.chars().take(300).collect::<String>()));
+            last.iter().rev().for_each(|line| {
+                text += &format!("{}\n", line.chars().take(300).collect::<String>())
+            });
         }
         text
     }

@@ -84,9 +84,18 @@ const WITHOUT: [(&str, &[&str]); 6] = [
             "Sequencing temporarily without user transactions, in recover mode",
         ],
     ),
-    ("the same line has the cause, which is known", &["failed to execute step, queueing another one to retry"]),
-    ("the line says itself what to do", &["conductorEnabled method not found, please upgrade your op-node"]),
-    ("another program's call failed, which that one reports", &["proxy miner_setMaxDASize call failed"]),
+    (
+        "the same line has the cause, which is known",
+        &["failed to execute step, queueing another one to retry"],
+    ),
+    (
+        "the line says itself what to do",
+        &["conductorEnabled method not found, please upgrade your op-node"],
+    ),
+    (
+        "another program's call failed, which that one reports",
+        &["proxy miner_setMaxDASize call failed"],
+    ),
     (
         "only a program that isn't raft, or raft's own tests, bring them about",
         &[
@@ -113,15 +122,28 @@ fn sources(directory: &Path, text: &mut String) {
 
 /// The sources below these directories of modules that op-conductor is built from.
 fn upstream(modules: &[(&str, &[&str])]) -> String {
-    let module = format!("{}/oracle/op-conductor/{RELEASE}", env!("CARGO_MANIFEST_DIR"));
+    let module = format!(
+        "{}/oracle/op-conductor/{RELEASE}",
+        env!("CARGO_MANIFEST_DIR")
+    );
     let mut text = String::new();
     for (package, below) in modules {
-        let download = Command::new("go").args(["mod", "download", package]).current_dir(&module).status().unwrap();
+        let download = Command::new("go")
+            .args(["mod", "download", package])
+            .current_dir(&module)
+            .status()
+            .unwrap();
         assert!(download.success(), "{package}");
         let mut list = Command::new("go");
-        let output = list.args(["list", "-m", "-f", "{{.Dir}}", package]).current_dir(&module).output().unwrap();
+        let output = list
+            .args(["list", "-m", "-f", "{{.Dir}}", package])
+            .current_dir(&module)
+            .output()
+            .unwrap();
         let root = String::from_utf8(output.stdout).unwrap();
-        below.iter().for_each(|part| sources(&Path::new(root.trim()).join(part), &mut text));
+        below
+            .iter()
+            .for_each(|part| sources(&Path::new(root.trim()).join(part), &mut text));
     }
     text
 }
@@ -135,27 +157,52 @@ fn the_words_of_symptoms_are_in_upstreams_code() {
         ("github.com/ethereum/go-ethereum", &["rpc"]),
         (RAFT, &[""]),
     ]);
-    let mut phrases: Vec<&str> = symptoms::all().iter().flat_map(|it| &it.phrases).copied().collect();
+    let mut phrases: Vec<&str> = symptoms::all()
+        .iter()
+        .flat_map(|it| &it.phrases)
+        .copied()
+        .collect();
     phrases.retain(|phrase| !NOT_UPSTREAMS.contains(phrase) && !text.contains(phrase));
     assert!(phrases.is_empty(), "{phrases:?}");
 }
 
 /// The texts of warnings and errors in Go's source.
 fn complaints(text: &str) -> Vec<&str> {
-    let calls = [".Warn(\"", ".Error(\"", ".Crit(\""].into_iter().flat_map(|call| text.match_indices(call));
-    calls.filter_map(|(at, call)| text[at + call.len()..].split('"').next()).collect()
+    let calls = [".Warn(\"", ".Error(\"", ".Crit(\""]
+        .into_iter()
+        .flat_map(|call| text.match_indices(call));
+    calls
+        .filter_map(|(at, call)| text[at + call.len()..].split('"').next())
+        .collect()
 }
 
 #[test]
 fn each_complaint_has_a_cause_and_a_cure_or_a_reason_why_not() {
-    let sequencer = ["op-conductor", "op-node/rollup/sequencing", "op-node/rollup/async", "op-node/rollup/conductor"];
+    let sequencer = [
+        "op-conductor",
+        "op-node/rollup/sequencing",
+        "op-node/rollup/async",
+        "op-node/rollup/conductor",
+    ];
     let text = upstream(&[(OPTIMISM, &sequencer), (RAFT, &[""])]);
     let complaints = complaints(&text);
-    assert!(complaints.len() > 100, "only {} were found", complaints.len());
-    let is_excused = |line: &str| WITHOUT.iter().flat_map(|(_, lines)| *lines).any(|known| line.contains(known));
+    assert!(
+        complaints.len() > 100,
+        "only {} were found",
+        complaints.len()
+    );
+    let is_excused = |line: &str| {
+        WITHOUT
+            .iter()
+            .flat_map(|(_, lines)| *lines)
+            .any(|known| line.contains(known))
+    };
     let mut unknown: Vec<&str> = complaints;
     unknown.retain(|line| symptoms::in_line(line).is_empty() && !is_excused(line));
-    assert!(unknown.is_empty(), "docs/runbooks/log-messages.md doesn't have {unknown:#?}");
+    assert!(
+        unknown.is_empty(),
+        "docs/runbooks/log-messages.md doesn't have {unknown:#?}"
+    );
 }
 
 #[test]
@@ -163,8 +210,17 @@ fn every_formatted_bolt_panic_is_explained() {
     let text = upstream(&[(BOLT, &[""]), (BBOLT, &[""])]);
     let calls = text.split("panic(fmt.Sprintf(\"").skip(1);
     let mut messages: Vec<&str> = calls.filter_map(|call| call.split('"').next()).collect();
-    assert!(messages.len() > 10, "only {} panics were found", messages.len());
+    assert!(
+        messages.len() > 10,
+        "only {} panics were found",
+        messages.len()
+    );
     // This prefix is followed by the text of the assertion, which has its own phrase.
-    messages.retain(|message| *message != "assertion failed: " && symptoms::in_line(message).is_empty());
-    assert!(messages.is_empty(), "docs/runbooks/log-messages.md lacks {messages:#?}");
+    messages.retain(|message| {
+        *message != "assertion failed: " && symptoms::in_line(message).is_empty()
+    });
+    assert!(
+        messages.is_empty(),
+        "docs/runbooks/log-messages.md lacks {messages:#?}"
+    );
 }

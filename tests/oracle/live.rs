@@ -20,7 +20,8 @@ use crate::devnet::{Devnet, PATIENCE, ask, binary, wait_for};
 /// A chain that stands still needs no more steps than that.
 const MOST_STEPS: usize = 20;
 /// Shows the service that a file beside it describes, and notes what it should start.
-const SYSTEMCTL: &str = "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>started;; esac\n";
+const SYSTEMCTL: &str =
+    "#!/bin/sh\ncd \"${0%/*}\"\ncase $1 in show) cat unit;; *) echo \"$@\" >>started;; esac\n";
 
 /// `verify` sees all op-conductors of a machine: so the test starts itself again as the first process of a namespace, where there are only its own.
 #[tokio::test(flavor = "multi_thread")]
@@ -33,13 +34,29 @@ async fn the_answers_are_true_and_their_commands_help() {
     let mut command = Command::new("unshare");
     command.args(["--pid", "--fork", "--kill-child", "--mount-proc"]);
     // Execution clients listen on all addresses: with a network of its own, no other run has their ports.
-    command.args(["--net", "sh", "-c", "ip link set lo up && exec \"$@\"", "sh"]);
+    command.args([
+        "--net",
+        "sh",
+        "-c",
+        "ip link set lo up && exec \"$@\"",
+        "sh",
+    ]);
     command.arg(std::env::current_exe().unwrap());
-    command.args(["--exact", "--nocapture", "live::the_answers_are_true_and_their_commands_help"]);
-    let output = tokio::task::spawn_blocking(move || command.output()).await.unwrap().unwrap();
+    command.args([
+        "--exact",
+        "--nocapture",
+        "live::the_answers_are_true_and_their_commands_help",
+    ]);
+    let output = tokio::task::spawn_blocking(move || command.output())
+        .await
+        .unwrap()
+        .unwrap();
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     println!("{text}");
-    assert!(output.status.success() && text.contains("1 passed"), "it needs root, or what it prints is wrong");
+    assert!(
+        output.status.success() && text.contains("1 passed"),
+        "it needs root, or what it prints is wrong"
+    );
 }
 
 struct Cluster {
@@ -54,9 +71,20 @@ impl Cluster {
         let devnet = Devnet::with_blocks_each(block_seconds);
         let hosts: Vec<String> = (0..3).map(|server| devnet.server(server)).collect();
         let nodes: Vec<String> = hosts.iter().map(|host| format!("{host}:50050")).collect();
-        let mut it = Cluster { devnet, conductors: BTreeMap::new(), began: Instant::now() };
-        let made =
-            it.run(&["generate", "--server-ids", "s0,s1,s2", "--nodes", &nodes.join(","), "--initial-leader", "s1"]);
+        let mut it = Cluster {
+            devnet,
+            conductors: BTreeMap::new(),
+            began: Instant::now(),
+        };
+        let made = it.run(&[
+            "generate",
+            "--server-ids",
+            "s0,s1,s2",
+            "--nodes",
+            &nodes.join(","),
+            "--initial-leader",
+            "s1",
+        ]);
         assert_eq!(made.0, 0, "{}", made.1);
         let bin = it.devnet.path().join("bin");
         fs::create_dir(&bin).unwrap();
@@ -76,7 +104,10 @@ impl Cluster {
                  --healthcheck.interval=1 --healthcheck.unsafe-interval=30 --healthcheck.min-peer-count=1 \
                  --raft.snapshot-threshold=8192"
             );
-            it.conductors.insert(host.clone(), words.split_whitespace().map(str::to_owned).collect());
+            it.conductors.insert(
+                host.clone(),
+                words.split_whitespace().map(str::to_owned).collect(),
+            );
         }
         hosts.iter().for_each(|host| it.start_conductor(host));
         it
@@ -91,15 +122,22 @@ impl Cluster {
 
     fn start_conductor(&mut self, host: &str) {
         // op-conductor ends where op-node doesn't answer yet.
-        wait_for("op-node", || node(host, "admin_sequencerActive", &json!([])));
-        self.devnet.run(host, "op-conductor", &self.conductors[host]);
+        wait_for("op-node", || {
+            node(host, "admin_sequencerActive", &json!([]))
+        });
+        self.devnet
+            .run(host, "op-conductor", &self.conductors[host]);
         wait_for("op-conductor", || conductor(host, "conductor_paused"));
     }
 
     fn shell(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         command.env_clear();
-        let path = format!("{}/bin:{}", self.devnet.path().display(), std::env::var("PATH").unwrap());
+        let path = format!(
+            "{}/bin:{}",
+            self.devnet.path().display(),
+            std::env::var("PATH").unwrap()
+        );
         command.current_dir(self.devnet.path()).env("PATH", path);
         command
     }
@@ -107,15 +145,23 @@ impl Cluster {
     fn run(&self, args: &[&str]) -> (i32, String) {
         let output = self.shell(PROGRAM).args(args).output().unwrap();
         let text = [output.stdout, output.stderr].concat();
-        (output.status.code().unwrap(), String::from_utf8(text).unwrap())
+        (
+            output.status.code().unwrap(),
+            String::from_utf8(text).unwrap(),
+        )
     }
 
     /// The worst answer for people, and its step.
     fn look(&self) -> (i32, String, Value) {
         let (code, text) = self.run(&["verify", "--format", "json"]);
         let live = &serde_json::from_str::<Value>(&text).unwrap()["live"][0];
-        let text = live["text"].as_str().unwrap_or_else(|| panic!("no op-conductor is seen\n{}", self.devnet.logs()));
-        println!("---- {} s, exit status {code}\n{text}", self.began.elapsed().as_secs());
+        let text = live["text"]
+            .as_str()
+            .unwrap_or_else(|| panic!("no op-conductor is seen\n{}", self.devnet.logs()));
+        println!(
+            "---- {} s, exit status {code}\n{text}",
+            self.began.elapsed().as_secs()
+        );
         assert!(text.lines().count() <= 15 && text.lines().all(|line| line.chars().count() <= 80));
         (code, text.to_owned(), live["step"].clone())
     }
@@ -136,9 +182,14 @@ impl Cluster {
             let output = call.output().unwrap();
             let text = String::from_utf8(output.stdout).unwrap();
             println!("---- {call:?}\n{text}");
-            assert!(!text.contains(STANDS) && !text.contains("but not by this cluster"), "{text}");
-            (output.status.success() && text.contains(GOES_ON) && text.contains("One more server may fail."))
-                .then_some(())
+            assert!(
+                !text.contains(STANDS) && !text.contains("but not by this cluster"),
+                "{text}"
+            );
+            (output.status.success()
+                && text.contains(GOES_ON)
+                && text.contains("One more server may fail."))
+            .then_some(())
         });
     }
 
@@ -146,12 +197,27 @@ impl Cluster {
     /// nothing else.
     fn is_kept_by(&mut self, keeper: Pid, host: &str) {
         self.delete_databases(host);
-        let step = self.says(1, &["This puts them back; then start op-conductor as you do"]);
-        let command = step["command"].as_str().or(step["only_if"]["command"].as_str()).unwrap();
-        assert!(command.lines().all(|line| line.starts_with("kill -") || line.starts_with("cp -p ")), "{command}");
+        let step = self.says(
+            1,
+            &["This puts them back; then start op-conductor as you do"],
+        );
+        let command = step["command"]
+            .as_str()
+            .or(step["only_if"]["command"].as_str())
+            .unwrap();
+        assert!(
+            command
+                .lines()
+                .all(|line| line.starts_with("kill -") || line.starts_with("cp -p ")),
+            "{command}"
+        );
         self.paste(command);
-        let state = fs::read_to_string(format!("/proc/{}/status", keeper.as_raw_nonzero())).unwrap();
-        assert!(!state.contains("zombie") && !state.contains("stopped"), "{state}");
+        let state =
+            fs::read_to_string(format!("/proc/{}/status", keeper.as_raw_nonzero())).unwrap();
+        assert!(
+            !state.contains("zombie") && !state.contains("stopped"),
+            "{state}"
+        );
         assert!(node(host, "admin_sequencerActive", &json!([])).is_some());
         kill_process(keeper, Signal::TERM).unwrap();
     }
@@ -168,14 +234,26 @@ impl Cluster {
             }
             // No disk is lost here.
             let is_for_us = step["only_if"]["condition"] != "their disks are lost";
-            let command = text.rsplit("\n\n").next().unwrap().lines().skip_while(|line| !line.starts_with("  "));
-            let command: Vec<&str> = command.take_while(|line| !line.starts_with("Then look again")).collect();
-            if is_for_us && (step["command"].is_string() || step["only_if"]["command"].is_string()) {
+            let command = text
+                .rsplit("\n\n")
+                .next()
+                .unwrap()
+                .lines()
+                .skip_while(|line| !line.starts_with("  "));
+            let command: Vec<&str> = command
+                .take_while(|line| !line.starts_with("Then look again"))
+                .collect();
+            if is_for_us && (step["command"].is_string() || step["only_if"]["command"].is_string())
+            {
                 steps += 1;
                 self.paste(&command.join("\n"));
             }
             self.obey(step["text"].as_str().unwrap_or_default());
-            assert!(steps <= MOST_STEPS && Instant::now() < end, "it goes round in circles\n{}", self.devnet.logs());
+            assert!(
+                steps <= MOST_STEPS && Instant::now() < end,
+                "it goes round in circles\n{}",
+                self.devnet.logs()
+            );
             sleep(Duration::from_millis(300));
         }
     }
@@ -185,7 +263,10 @@ impl Cluster {
         let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         println!("$ {command}\n{said}");
         // Where more is known, `verify` is the command.
-        assert!(output.status.success() || command.contains("-init verify"), "{said}");
+        assert!(
+            output.status.success() || command.contains("-init verify"),
+            "{said}"
+        );
     }
 
     /// Starts the op-conductors that the words or the commands name.
@@ -207,7 +288,12 @@ impl Cluster {
     fn stand_still(&self) -> Value {
         self.pause_all();
         let stop = |host: &String| node(host, "admin_stopSequencer", &json!([]));
-        let last = self.conductors.keys().filter_map(stop).collect::<Vec<_>>().pop();
+        let last = self
+            .conductors
+            .keys()
+            .filter_map(stop)
+            .collect::<Vec<_>>()
+            .pop();
         last.unwrap_or_else(|| self.head(&self.leader())["hash"].take())
     }
 
@@ -223,23 +309,35 @@ impl Cluster {
 
     fn followers(&self) -> [String; 2] {
         let leader = self.leader();
-        self.conductors.keys().filter(|host| **host != leader).cloned().collect::<Vec<_>>().try_into().unwrap()
+        self.conductors
+            .keys()
+            .filter(|host| **host != leader)
+            .cloned()
+            .collect::<Vec<_>>()
+            .try_into()
+            .unwrap()
     }
 
     fn dir(&self, host: &str) -> PathBuf {
-        self.devnet.path().join("raft-state").join(self.conductors[host][0].rsplit('=').next().unwrap())
+        self.devnet
+            .path()
+            .join("raft-state")
+            .join(self.conductors[host][0].rsplit('=').next().unwrap())
     }
 
     fn delete_databases(&self, host: &str) {
-        ["raft-log.db", "raft-stable.db"].iter().for_each(|name| fs::remove_file(self.dir(host).join(name)).unwrap());
+        ["raft-log.db", "raft-stable.db"]
+            .iter()
+            .for_each(|name| fs::remove_file(self.dir(host).join(name)).unwrap());
     }
 
     /// Stops an op-conductor of which systemd knows.
     fn stop_service(&mut self, host: &str) {
         self.devnet.stop(host, "op-conductor");
         let words = self.conductors[host].join(" ");
-        let unit =
-            format!("Id=op-conductor.service\nLoadState=loaded\nExecStart={{ path=x ; argv[]=x {words} ; x }}\n");
+        let unit = format!(
+            "Id=op-conductor.service\nLoadState=loaded\nExecStart={{ path=x ; argv[]=x {words} ; x }}\n"
+        );
         fs::write(self.devnet.path().join("bin/unit"), unit).unwrap();
     }
 }
@@ -254,7 +352,9 @@ fn node(host: &str, method: &str, params: &Value) -> Option<Value> {
 
 fn pause(host: &str) {
     wait_for("a pause", || {
-        conductor(host, "conductor_pause").and(conductor(host, "conductor_paused")).filter(|it| it == true)
+        conductor(host, "conductor_pause")
+            .and(conductor(host, "conductor_paused"))
+            .filter(|it| it == true)
     });
 }
 
@@ -263,10 +363,14 @@ fn pass_on(host: &str, delay: Duration) {
     let (listener, host) = (TcpListener::bind((host, 8548)).unwrap(), host.to_owned());
     let both_ways = move |asker: TcpStream| {
         let server = TcpStream::connect((host.as_str(), 8547)).unwrap();
-        for (mut from, mut to) in [(asker.try_clone().unwrap(), server.try_clone().unwrap()), (server, asker)] {
+        for (mut from, mut to) in [
+            (asker.try_clone().unwrap(), server.try_clone().unwrap()),
+            (server, asker),
+        ] {
             std::thread::spawn(move || {
                 sleep(delay);
-                std::io::copy(&mut from, &mut to).and_then(|_| to.shutdown(std::net::Shutdown::Write))
+                std::io::copy(&mut from, &mut to)
+                    .and_then(|_| to.shutdown(std::net::Shutdown::Write))
             });
         }
     };
@@ -282,55 +386,115 @@ const ALONE: &str = "If no other sequencer makes blocks for this chain";
 type Situation = fn(&mut Cluster, &str, &str);
 
 const SITUATIONS: [(&str, Situation); 23] = [
-    ("all is well, also from elsewhere and beside the files", |it, a, _| {
-        let said = |args: &[&str], words: &str| {
-            wait_for(words, || Some(it.run(args)).filter(|(code, text)| *code == 0 && text.contains(words)))
-        };
-        said(&["status"], GOES_ON);
-        said(&["verify", &format!("http://{a}:8547")], GOES_ON);
-        let (_, text) = said(&["verify", it.dir(a).to_str().unwrap()], &format!("Running cluster:\n{GOES_ON}"));
-        assert!(text.contains(" is in use by process ") && !text.contains("recover plan"), "{text}");
-    }),
+    (
+        "all is well, also from elsewhere and beside the files",
+        |it, a, _| {
+            let said = |args: &[&str], words: &str| {
+                wait_for(words, || {
+                    Some(it.run(args)).filter(|(code, text)| *code == 0 && text.contains(words))
+                })
+            };
+            said(&["status"], GOES_ON);
+            said(&["verify", &format!("http://{a}:8547")], GOES_ON);
+            let (_, text) = said(
+                &["verify", it.dir(a).to_str().unwrap()],
+                &format!("Running cluster:\n{GOES_ON}"),
+            );
+            assert!(
+                text.contains(" is in use by process ") && !text.contains("recover plan"),
+                "{text}"
+            );
+        },
+    ),
     ("the clock of this machine is wrong", |it, _, _| {
         for offset in ["+10", "-10"].repeat(3) {
-            it.is_calm(it.shell("faketime").args(["--exclude-monotonic", "-f", offset, PROGRAM, "verify"]));
+            it.is_calm(it.shell("faketime").args([
+                "--exclude-monotonic",
+                "-f",
+                offset,
+                PROGRAM,
+                "verify",
+            ]));
         }
     }),
     ("the leader answers after 0.6 s", |it, a, b| {
         pass_on(&it.leader(), Duration::from_millis(600));
         [a, b].iter().for_each(|host| pass_on(host, Duration::ZERO));
-        it.is_calm(it.shell(PROGRAM).args(["verify", &format!("http://{a}:8548")]));
+        it.is_calm(
+            it.shell(PROGRAM)
+                .args(["verify", &format!("http://{a}:8548")]),
+        );
     }),
-    ("one runs under tmux, with its settings in variables, which another user can't read", |it, a, _| {
-        it.devnet.stop(a, "op-conductor");
-        let variable = |flag: &String| {
-            let (name, value) = flag.trim_start_matches('-').split_once('=').unwrap();
-            (format!("OP_CONDUCTOR_{}", name.replace(['.', '-'], "_").to_uppercase()), value.to_owned())
-        };
-        let program = binary("op-conductor").display().to_string();
-        let mut tmux = it.shell("tmux");
-        tmux.envs(it.conductors[a].iter().map(variable)).args(["-S", "tmux", "new", "-dPF#{pid}", &program]);
-        let keeper = String::from_utf8(tmux.args([";", "neww", "sh"]).output().unwrap().stdout).unwrap();
-        wait_for("op-conductor", || conductor(a, "conductor_paused"));
-        it.is_calm(it.shell(PROGRAM).arg("verify"));
-        // Where anybody may start it.
-        let open = tempfile::tempdir().unwrap();
-        fs::set_permissions(&open, fs::Permissions::from_mode(0o755)).unwrap();
-        let copied = Command::new("install").arg(PROGRAM).arg(open.path()).status().unwrap();
-        let mut other = Command::new(open.path().join("op-conductor-init"));
-        let said = other.arg("verify").current_dir(&open).env_clear().uid(65_534).gid(65_534).output().unwrap();
-        let text = String::from_utf8(said.stdout).unwrap();
-        assert!(copied.success() && said.status.code() == Some(2), "{text}");
-        assert!(text.contains("is another user's. More is known to root:\n  sudo op-conductor-init verify"), "{text}");
-        it.is_kept_by(Pid::from_raw(keeper.trim().parse().unwrap()).unwrap(), a);
-    }),
+    (
+        "one runs under tmux, with its settings in variables, which another user can't read",
+        |it, a, _| {
+            it.devnet.stop(a, "op-conductor");
+            let variable = |flag: &String| {
+                let (name, value) = flag.trim_start_matches('-').split_once('=').unwrap();
+                (
+                    format!(
+                        "OP_CONDUCTOR_{}",
+                        name.replace(['.', '-'], "_").to_uppercase()
+                    ),
+                    value.to_owned(),
+                )
+            };
+            let program = binary("op-conductor").display().to_string();
+            let mut tmux = it.shell("tmux");
+            tmux.envs(it.conductors[a].iter().map(variable)).args([
+                "-S",
+                "tmux",
+                "new",
+                "-dPF#{pid}",
+                &program,
+            ]);
+            let keeper =
+                String::from_utf8(tmux.args([";", "neww", "sh"]).output().unwrap().stdout).unwrap();
+            wait_for("op-conductor", || conductor(a, "conductor_paused"));
+            it.is_calm(it.shell(PROGRAM).arg("verify"));
+            // Where anybody may start it.
+            let open = tempfile::tempdir().unwrap();
+            fs::set_permissions(&open, fs::Permissions::from_mode(0o755)).unwrap();
+            let copied = Command::new("install")
+                .arg(PROGRAM)
+                .arg(open.path())
+                .status()
+                .unwrap();
+            let mut other = Command::new(open.path().join("op-conductor-init"));
+            let said = other
+                .arg("verify")
+                .current_dir(&open)
+                .env_clear()
+                .uid(65_534)
+                .gid(65_534)
+                .output()
+                .unwrap();
+            let text = String::from_utf8(said.stdout).unwrap();
+            assert!(copied.success() && said.status.code() == Some(2), "{text}");
+            assert!(
+                text.contains(
+                    "is another user's. More is known to root:\n  sudo op-conductor-init verify"
+                ),
+                "{text}"
+            );
+            it.is_kept_by(Pid::from_raw(keeper.trim().parse().unwrap()).unwrap(), a);
+        },
+    ),
     ("one runs under supervisord", |it, a, _| {
         it.devnet.stop(a, "op-conductor");
-        let (program, flags) = (binary("op-conductor").display().to_string(), it.conductors[a].join(" "));
-        let settings =
-            format!("[supervisord]\nchildlogdir=.\n[program:it]\nautorestart=false\ncommand={program} {flags}\n");
+        let (program, flags) = (
+            binary("op-conductor").display().to_string(),
+            it.conductors[a].join(" "),
+        );
+        let settings = format!(
+            "[supervisord]\nchildlogdir=.\n[program:it]\nautorestart=false\ncommand={program} {flags}\n"
+        );
         fs::write(it.devnet.path().join("supervisord.conf"), settings).unwrap();
-        let mut keeper = it.shell("supervisord").args(["-nsc", "supervisord.conf"]).spawn().unwrap();
+        let mut keeper = it
+            .shell("supervisord")
+            .args(["-nsc", "supervisord.conf"])
+            .spawn()
+            .unwrap();
         wait_for("op-conductor", || conductor(a, "conductor_paused"));
         it.is_calm(it.shell(PROGRAM).arg("verify"));
         it.is_kept_by(Pid::from_child(&keeper), a);
@@ -342,11 +506,24 @@ const SITUATIONS: [(&str, Situation); 23] = [
     }),
     ("all are paused", |it, _, _| {
         it.pause_all();
-        it.says(1, &[GOES_ON, "no other server could take over", "All are paused."]);
+        it.says(
+            1,
+            &[
+                GOES_ON,
+                "no other server could take over",
+                "All are paused.",
+            ],
+        );
     }),
     ("all are paused, and nobody sequences", |it, a, _| {
         it.stand_still();
-        assert!(it.says(1, &[STANDS, "and doesn't sequence", "All are paused.", ALONE])["command"].is_null());
+        assert!(
+            it.says(
+                1,
+                &[STANDS, "and doesn't sequence", "All are paused.", ALONE]
+            )["command"]
+                .is_null()
+        );
         wait_for("a warning above the halted chain", || {
             let (code, text) = it.run(&["verify", it.dir(a).to_str().unwrap()]);
             assert!(!(text.starts_with("OK") && text.contains(STANDS)), "{text}");
@@ -355,7 +532,10 @@ const SITUATIONS: [(&str, Situation); 23] = [
     }),
     ("one doesn't run on another machine", |it, a, _| {
         it.devnet.stop(a, "op-conductor");
-        it.says(1, &[GOES_ON, "2 of 3 servers run", "Start op-conductor on s"]);
+        it.says(
+            1,
+            &[GOES_ON, "2 of 3 servers run", "Start op-conductor on s"],
+        );
     }),
     ("one doesn't run here", |it, a, _| {
         it.stop_service(a);
@@ -363,42 +543,76 @@ const SITUATIONS: [(&str, Situation); 23] = [
         assert_eq!(step["command"], "systemctl start op-conductor");
         let dir = it.dir(a).display().to_string();
         assert_eq!(it.run(&["backup", &dir, "backups"]).0, 0);
-        let refused = || Some(it.run(&["restore", "backups", &dir, "--dry-run"])).filter(|(code, _)| *code == 1);
+        let refused = || {
+            Some(it.run(&["restore", "backups", &dir, "--dry-run"])).filter(|(code, _)| *code == 1)
+        };
         let (_, text) = wait_for("a refusal", refused);
-        assert!(text.contains("refused by GUARD-013") && !text.contains("--allow"), "{text}");
+        assert!(
+            text.contains("refused by GUARD-013") && !text.contains("--allow"),
+            "{text}"
+        );
     }),
-    ("one doesn't run here, and its files are damaged", |it, a, _| {
-        it.stop_service(a);
-        fs::write(it.dir(a).join("raft-stable.db"), "").unwrap();
-        it.says(1, &[GOES_ON, "The files of s", "op-conductor-init verify /"]);
-        // The leader is known, and so nothing is asked of the reader.
-        let answer =
-            || Some(it.run(&["verify", it.dir(a).to_str().unwrap()]).1).filter(|text| !text.contains("Only if"));
-        let text = wait_for("steps without a condition", answer);
-        let (_, steps) = text.split_once("Next steps:\n").unwrap();
-        let mut command = Vec::new();
-        for line in steps.lines().take_while(|line| !line.is_empty()).chain([""]) {
-            if line.starts_with("       ") {
-                command.push(line);
-                continue;
+    (
+        "one doesn't run here, and its files are damaged",
+        |it, a, _| {
+            it.stop_service(a);
+            fs::write(it.dir(a).join("raft-stable.db"), "").unwrap();
+            it.says(
+                1,
+                &[GOES_ON, "The files of s", "op-conductor-init verify /"],
+            );
+            // The leader is known, and so nothing is asked of the reader.
+            let answer = || {
+                Some(it.run(&["verify", it.dir(a).to_str().unwrap()]).1)
+                    .filter(|text| !text.contains("Only if"))
+            };
+            let text = wait_for("steps without a condition", answer);
+            let (_, steps) = text.split_once("Next steps:\n").unwrap();
+            let mut command = Vec::new();
+            for line in steps
+                .lines()
+                .take_while(|line| !line.is_empty())
+                .chain([""])
+            {
+                if line.starts_with("       ") {
+                    command.push(line);
+                    continue;
+                }
+                if !command.is_empty() {
+                    it.paste(&std::mem::take(&mut command).join("\n"));
+                }
+                if line.contains("--raft.bootstrap=false") {
+                    it.start_conductor(a);
+                }
             }
-            if !command.is_empty() {
-                it.paste(&std::mem::take(&mut command).join("\n"));
-            }
-            if line.contains("--raft.bootstrap=false") {
-                it.start_conductor(a);
-            }
-        }
-    }),
+        },
+    ),
     ("the databases of one are deleted", |it, a, _| {
         it.delete_databases(a);
-        let step = it.says(1, &["were deleted, and op-conductor still has them. Don't stop it. This puts them back"]);
+        let step = it.says(
+            1,
+            &["were deleted, and op-conductor still has them. Don't stop it. This puts them back"],
+        );
         // It is not the main process of whatever this test runs in.
-        assert!(!step.to_string().contains("systemctl") && !step.to_string().contains("docker"), "{step}");
-        let flags =
-            ["generate", "--server-ids", "s0,s1,s2", "--nodes", "a:1,b:1,c:1", "--initial-leader", "s0", "--force"];
+        assert!(
+            !step.to_string().contains("systemctl") && !step.to_string().contains("docker"),
+            "{step}"
+        );
+        let flags = [
+            "generate",
+            "--server-ids",
+            "s0,s1,s2",
+            "--nodes",
+            "a:1,b:1,c:1",
+            "--initial-leader",
+            "s0",
+            "--force",
+        ];
         let (code, text) = it.run(&flags);
-        assert!(code == 1 && !it.dir(a).join("raft-log.db").exists(), "{text}");
+        assert!(
+            code == 1 && !it.dir(a).join("raft-log.db").exists(),
+            "{text}"
+        );
     }),
     ("a second one waits for the same databases", |it, a, _| {
         it.devnet.run("second", "op-conductor", &it.conductors[a]);
@@ -413,16 +627,23 @@ const SITUATIONS: [(&str, Situation); 23] = [
     }),
     ("an op-conductor is frozen", |it, a, _| {
         it.devnet.signal(a, "op-conductor", Signal::STOP);
-        assert!(it.says(0, &[GOES_ON, "no answer in time", "isn't known"]).is_null());
+        assert!(
+            it.says(0, &[GOES_ON, "no answer in time", "isn't known"])
+                .is_null()
+        );
         it.devnet.signal(a, "op-conductor", Signal::CONT);
     }),
     ("two don't run", |it, a, b| {
-        [a, b].iter().for_each(|host| it.devnet.stop(host, "op-conductor"));
+        [a, b]
+            .iter()
+            .for_each(|host| it.devnet.stop(host, "op-conductor"));
         it.says(1, &[STANDS, "Nobody leads", ALONE, "Are their disks lost?"]);
     }),
     ("the leader's op-conductor dies", |it, _, _| {
         let leader = it.leader();
-        ["op-conductor", "op-node"].iter().for_each(|name| it.devnet.stop(&leader, name));
+        ["op-conductor", "op-node"]
+            .iter()
+            .for_each(|name| it.devnet.stop(&leader, name));
         it.says(1, &[GOES_ON, "doesn't run"]);
         it.start_node(&leader);
     }),
@@ -431,17 +652,31 @@ const SITUATIONS: [(&str, Situation); 23] = [
         it.devnet.stop(b, "op-conductor");
         it.says(1, &[GOES_ON, "PAUSED", "doesn't run", "1 more to do"]);
     }),
-    ("one is paused, and the databases of another are deleted", |it, a, b| {
-        pause(a);
-        it.delete_databases(b);
-        it.says(1, &["Don't stop it. This puts them back"]);
-    }),
-    ("one is paused, and the op-node of another is down", |it, a, b| {
-        pause(a);
-        it.devnet.stop(b, "op-node");
-        it.says(1, &[GOES_ON, "PAUSED", "DOESN'T ANSWER", "no other server could take over"]);
-        it.start_node(b);
-    }),
+    (
+        "one is paused, and the databases of another are deleted",
+        |it, a, b| {
+            pause(a);
+            it.delete_databases(b);
+            it.says(1, &["Don't stop it. This puts them back"]);
+        },
+    ),
+    (
+        "one is paused, and the op-node of another is down",
+        |it, a, b| {
+            pause(a);
+            it.devnet.stop(b, "op-node");
+            it.says(
+                1,
+                &[
+                    GOES_ON,
+                    "PAUSED",
+                    "DOESN'T ANSWER",
+                    "no other server could take over",
+                ],
+            );
+            it.start_node(b);
+        },
+    ),
     ("nobody sequences, and one doesn't run here", |it, a, _| {
         it.stand_still();
         it.stop_service(a);
@@ -450,36 +685,70 @@ const SITUATIONS: [(&str, Situation); 23] = [
     ("the clients lost their newest blocks", |it, _, _| {
         it.devnet.rest();
         let from = it.head(&it.leader())["number"].as_u64().unwrap() + 3;
-        wait_for("empty blocks", || (it.head(&it.leader())["number"].as_u64().unwrap() > from + 2).then_some(()));
+        wait_for("empty blocks", || {
+            (it.head(&it.leader())["number"].as_u64().unwrap() > from + 2).then_some(())
+        });
         it.stand_still();
-        let (leader, hosts) = (it.leader(), it.conductors.keys().cloned().collect::<Vec<_>>());
+        let (leader, hosts) = (
+            it.leader(),
+            it.conductors.keys().cloned().collect::<Vec<_>>(),
+        );
         let back = it.head(&leader)["number"].as_u64().unwrap() - 3;
         for host in &hosts {
             it.devnet.stop(host, "op-node");
-            ask(&format!("http://{host}:8545"), "debug_setHead", &json!([format!("{back:#x}")])).unwrap();
+            ask(
+                &format!("http://{host}:8545"),
+                "debug_setHead",
+                &json!([format!("{back:#x}")]),
+            )
+            .unwrap();
         }
         hosts.iter().for_each(|host| it.start_node(host));
-        hosts
-            .iter()
-            .for_each(|host| _ = wait_for("op-node", || Some(it.head(host)).filter(|head| head["number"] != 0)));
-        let step = it.says(1, &[STANDS, "and the clients lost them", ALONE, "on each machine"]);
+        hosts.iter().for_each(|host| {
+            _ = wait_for("op-node", || {
+                Some(it.head(host)).filter(|head| head["number"] != 0)
+            })
+        });
+        let step = it.says(
+            1,
+            &[
+                STANDS,
+                "and the clients lost them",
+                ALONE,
+                "on each machine",
+            ],
+        );
         let command = step["only_if"]["command"].as_str().unwrap();
-        let named = hosts.iter().find(|host| command.contains(&format!("{host}:9545"))).unwrap();
-        hosts.iter().for_each(|host| it.paste(&command.replace(&format!("{named}:9545"), &format!("{host}:9545"))));
+        let named = hosts
+            .iter()
+            .find(|host| command.contains(&format!("{host}:9545")))
+            .unwrap();
+        hosts.iter().for_each(|host| {
+            it.paste(&command.replace(&format!("{named}:9545"), &format!("{host}:9545")))
+        });
     }),
-    ("another sequencer makes the blocks, and then ends: the chain went on without raft", |it, a, _| {
-        let hash = it.stand_still();
-        wait_for("an override", || node(a, "admin_overrideLeader", &json!([])));
-        let starts = || {
-            node(a, "admin_startSequencer", &json!([hash]))
-                .or(node(a, "admin_sequencerActive", &json!([])).filter(|it| it == true))
-        };
-        wait_for("another sequencer", starts);
-        it.says(1, &["but not by this cluster", "Leave op-conductor paused"]);
-        node(a, "admin_stopSequencer", &json!([]));
-        it.start_node(a);
-        it.says(1, &[STANDS, "the chain went on without it"]);
-    }),
+    (
+        "another sequencer makes the blocks, and then ends: the chain went on without raft",
+        |it, a, _| {
+            let hash = it.stand_still();
+            wait_for("an override", || {
+                node(a, "admin_overrideLeader", &json!([]))
+            });
+            let starts = || {
+                node(a, "admin_startSequencer", &json!([hash])).or(node(
+                    a,
+                    "admin_sequencerActive",
+                    &json!([]),
+                )
+                .filter(|it| it == true))
+            };
+            wait_for("another sequencer", starts);
+            it.says(1, &["but not by this cluster", "Leave op-conductor paused"]);
+            node(a, "admin_stopSequencer", &json!([]));
+            it.start_node(a);
+            it.says(1, &[STANDS, "the chain went on without it"]);
+        },
+    ),
 ];
 
 fn situations() {
@@ -503,7 +772,13 @@ fn beside_a_double(it: &Cluster) {
     let double = std::thread::spawn(move || {
         // Of this thread, and of all that it starts.
         unshare(CloneFlags::CLONE_NEWNET).unwrap();
-        assert!(Command::new("ip").args(["link", "set", "lo", "up"]).status().unwrap().success());
+        assert!(
+            Command::new("ip")
+                .args(["link", "set", "lo", "up"])
+                .status()
+                .unwrap()
+                .success()
+        );
         let mut double = Cluster::start(6);
         double.heal();
         for _ in 0..8 {
@@ -520,7 +795,13 @@ fn beside_a_double(it: &Cluster) {
     has_paused.1.recv().unwrap();
     // From here a call would reach the first chain.
     let step = it.says(1, &[GOES_ON, "PAUSED", "It is in another network"]);
-    assert!(step["command"].as_str().unwrap().starts_with("nsenter -n -t "), "{step}");
+    assert!(
+        step["command"]
+            .as_str()
+            .unwrap()
+            .starts_with("nsenter -n -t "),
+        "{step}"
+    );
     was_seen.0.send(()).unwrap();
     double.join().unwrap();
 }

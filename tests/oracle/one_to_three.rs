@@ -15,7 +15,8 @@ use crate::common::{SLOTS, number};
 use crate::devnet::{Devnet, PATIENCE, ask, wait_for};
 
 /// What a reader types in place of a program that runs for long: noted here, and started when the commands have ended.
-const SHIM: &str = "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
+const SHIM: &str =
+    "#!/bin/sh\n{ printf '%s\\t' \"$HOST\" \"${0##*/}\" \"$@\"; echo; } >>\"$STARTED\"\n";
 
 /// A code block of a guide. The paragraph before the block names the servers to run it on, as in `**on seq-1**`, and the
 /// expected output after the words "the response contains".
@@ -29,14 +30,26 @@ pub(crate) struct Block<'a> {
 /// The blocks of the sections with these titles.
 pub(crate) fn blocks<'a>(page: &'a str, title: &str) -> Vec<Block<'a>> {
     // What stands before the first title has none.
-    let section = page.split("\n## ").find(|section| section.starts_with(title)).unwrap();
+    let section = page
+        .split("\n## ")
+        .find(|section| section.starts_with(title))
+        .unwrap();
     let parts: Vec<&str> = section.split("```").collect();
     let block = |pair: &[&'a str]| {
-        let (words, commands) = (pair[0].trim_end().rsplit("\n\n").next()?, pair.get(1)?.strip_prefix("sh\n")?);
+        let (words, commands) = (
+            pair[0].trim_end().rsplit("\n\n").next()?,
+            pair.get(1)?.strip_prefix("sh\n")?,
+        );
         let after = |start: &str, end: &str| words.split_once(start)?.1.split(end).next();
         let names = after("**on ", "**").unwrap_or_default();
-        let on = (0..3).filter(|server| names.contains(&format!("seq-{}", server + 1))).collect();
-        Some(Block { commands, answer: after("the response contains `", "`"), on })
+        let on = (0..3)
+            .filter(|server| names.contains(&format!("seq-{}", server + 1)))
+            .collect();
+        Some(Block {
+            commands,
+            answer: after("the response contains `", "`"),
+            on,
+        })
     };
     parts.chunks(2).filter_map(block).collect()
 }
@@ -50,8 +63,12 @@ pub(crate) fn watch(host: &str) -> Arrivals {
     spawn(move || {
         while let Some(seen) = seen.upgrade() {
             if let Some(block) = ask(&url, "eth_getBlockByNumber", &json!(["latest", false])) {
-                let number = u64::from_str_radix(&block["number"].as_str().unwrap()[2..], 16).unwrap();
-                seen.lock().unwrap().entry(number).or_insert((Instant::now(), block["hash"].clone()));
+                let number =
+                    u64::from_str_radix(&block["number"].as_str().unwrap()[2..], 16).unwrap();
+                seen.lock()
+                    .unwrap()
+                    .entry(number)
+                    .or_insert((Instant::now(), block["hash"].clone()));
             }
             drop(seen);
             sleep(Duration::from_millis(10));
@@ -70,7 +87,10 @@ pub(crate) fn longest(clients: &[Arrivals], since: Instant) -> Duration {
         }
     }
     let times: Vec<Instant> = first.into_values().collect();
-    let gaps = times.windows(2).filter(|pair| pair[1] > since).map(|pair| pair[1].saturating_duration_since(pair[0]));
+    let gaps = times
+        .windows(2)
+        .filter(|pair| pair[1] > since)
+        .map(|pair| pair[1].saturating_duration_since(pair[0]));
     gaps.max().unwrap()
 }
 
@@ -91,7 +111,11 @@ impl Reader {
             fs::write(bin.join(program), SHIM).unwrap();
             fs::set_permissions(bin.join(program), fs::Permissions::from_mode(0o755)).unwrap();
         }
-        std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_op-conductor-init"), bin.join("op-conductor-init")).unwrap();
+        std::os::unix::fs::symlink(
+            env!("CARGO_BIN_EXE_op-conductor-init"),
+            bin.join("op-conductor-init"),
+        )
+        .unwrap();
         let names = blocks(page, "What you need")[0].commands.to_owned();
         let mut reader = Reader { devnet, names };
         let old = reader.devnet.server(0);
@@ -103,7 +127,10 @@ impl Reader {
     /// With the addresses of this devnet in place of the page's names.
     fn addressed(&self, text: &str) -> String {
         (0..3).fold(text.to_owned(), |text, server| {
-            text.replace(&format!("seq-{}.example", server + 1), &self.devnet.server(server))
+            text.replace(
+                &format!("seq-{}.example", server + 1),
+                &self.devnet.server(server),
+            )
         })
     }
 
@@ -111,15 +138,30 @@ impl Reader {
         let (mut home, mut own) = (self.devnet.path().to_owned(), String::new());
         if let Some(server) = server {
             let host = self.devnet.server(server);
-            (home, own) = (self.devnet.home(&host), format!("HOST={host} ID=sequencer-{}\n", server + 1));
-            fs::write(home.join("op-node.flags"), self.devnet.node_flags(&host).join(" ")).unwrap();
+            (home, own) = (
+                self.devnet.home(&host),
+                format!("HOST={host} ID=sequencer-{}\n", server + 1),
+            );
+            fs::write(
+                home.join("op-node.flags"),
+                self.devnet.node_flags(&host).join(" "),
+            )
+            .unwrap();
         }
         let text = self.addressed(&format!("{}{own}{commands}", self.names));
-        let path = format!("{}/bin:{}", self.devnet.path().display(), std::env::var("PATH").unwrap());
+        let path = format!(
+            "{}/bin:{}",
+            self.devnet.path().display(),
+            std::env::var("PATH").unwrap()
+        );
         let started = self.devnet.path().join("started");
         let mut shell = Command::new("sh");
         // Variables are exported, for the shims.
-        shell.args(["-aeuc", &text]).current_dir(home).env("PATH", path).env("STARTED", started);
+        shell
+            .args(["-aeuc", &text])
+            .current_dir(home)
+            .env("PATH", path)
+            .env("STARTED", started);
         shell.output().unwrap()
     }
 
@@ -129,16 +171,23 @@ impl Reader {
         let started = fs::read_to_string(&file).unwrap_or_default();
         for line in started.lines() {
             let words: Vec<String> = line.trim_end().split('\t').map(str::to_owned).collect();
-            let [host, program, arguments @ ..] = words.as_slice() else { panic!("{line}") };
+            let [host, program, arguments @ ..] = words.as_slice() else {
+                panic!("{line}")
+            };
             if program == "systemctl" {
                 assert!(matches!(arguments[0].as_str(), "stop" | "disable"));
                 self.devnet.stop(host, &arguments[arguments.len() - 1]);
                 continue;
             }
             self.devnet.run(host, program, arguments);
-            let (port, method) =
-                if program == "op-node" { (9545, "optimism_syncStatus") } else { (8547, "conductor_paused") };
-            wait_for(program, || ask(&format!("http://{host}:{port}"), method, &json!([])));
+            let (port, method) = if program == "op-node" {
+                (9545, "optimism_syncStatus")
+            } else {
+                (8547, "conductor_paused")
+            };
+            wait_for(program, || {
+                ask(&format!("http://{host}:{port}"), method, &json!([]))
+            });
         }
         let _ = fs::remove_file(file);
     }
@@ -146,19 +195,38 @@ impl Reader {
     /// Pastes a block on each server that the page names; looks until the answer is the page's.
     pub(crate) fn follow(&mut self, block: &Block<'_>) {
         let commands = block.commands;
-        for server in block.on.iter().copied().map(Some).chain(block.on.is_empty().then_some(None)) {
+        for server in block
+            .on
+            .iter()
+            .copied()
+            .map(Some)
+            .chain(block.on.is_empty().then_some(None))
+        {
             // What changes nothing is looked at until it is as the page says.
-            let is_question = !["handover \\", "handover --from", "generate", "transfer", "admin_", "mv ", "op-node $"]
-                .iter()
-                .any(|change| commands.contains(change))
+            let is_question = ![
+                "handover \\",
+                "handover --from",
+                "generate",
+                "transfer",
+                "admin_",
+                "mv ",
+                "op-node $",
+            ]
+            .iter()
+            .any(|change| commands.contains(change))
                 || commands.contains("--dry-run");
             let end = Instant::now() + PATIENCE;
             loop {
                 let output = self.shell(server, commands);
                 let text = String::from_utf8_lossy(&output.stdout).into_owned();
-                let is_right = output.status.success() && block.answer.is_none_or(|answer| text.contains(answer));
+                let is_right = output.status.success()
+                    && block.answer.is_none_or(|answer| text.contains(answer));
                 if is_right && heads_are_equal(&text) {
-                    println!("$ {}\n{}{text}", commands.trim_end(), String::from_utf8_lossy(&output.stderr));
+                    println!(
+                        "$ {}\n{}{text}",
+                        commands.trim_end(),
+                        String::from_utf8_lossy(&output.stderr)
+                    );
                     break;
                 }
                 let is_over = !is_question || Instant::now() > end;
@@ -175,10 +243,20 @@ impl Reader {
     /// Each server gets its directory, beside what it has, as `cp -r` does it.
     fn copy_state(&self) {
         for server in 0..3 {
-            let target = self.devnet.home(&self.devnet.server(server)).join("raft-state");
+            let target = self
+                .devnet
+                .home(&self.devnet.server(server))
+                .join("raft-state");
             fs::create_dir_all(&target).unwrap();
-            let from = self.devnet.path().join(format!("raft-state/sequencer-{}", server + 1));
-            let copy = Command::new("cp").arg("-r").args([from, target]).status().unwrap();
+            let from = self
+                .devnet
+                .path()
+                .join(format!("raft-state/sequencer-{}", server + 1));
+            let copy = Command::new("cp")
+                .arg("-r")
+                .args([from, target])
+                .status()
+                .unwrap();
             assert!(copy.success());
         }
     }
@@ -186,7 +264,9 @@ impl Reader {
 
 /// Whether all that a text says of newest blocks is one block.
 fn heads_are_equal(text: &str) -> bool {
-    let mut heads = text.lines().filter(|line| line.starts_with("\"unsafe_l2\""));
+    let mut heads = text
+        .lines()
+        .filter(|line| line.starts_with("\"unsafe_l2\""));
     let first = heads.next();
     heads.all(|head| Some(head) == first)
 }
@@ -203,7 +283,9 @@ fn there_and_back() {
     let page = fs::read_to_string("docs/guides/migrate-to-ha.md").unwrap();
     let mut reader = Reader::new(&page);
     let arrivals = [0, 1, 2].map(|server| watch(&reader.devnet.server(server)));
-    wait_for("blocks", || arrivals[0].lock().unwrap().range(3..).next().map(drop));
+    wait_for("blocks", || {
+        arrivals[0].lock().unwrap().range(3..).next().map(drop)
+    });
 
     let mut gaps = Vec::new();
     let mut handovers = Vec::new();
@@ -221,7 +303,11 @@ fn there_and_back() {
                 let both = std::mem::take(&mut handovers);
                 for commands in (1..number("HANDOVERS", 1)).flat_map(|_| &both) {
                     let start = Instant::now();
-                    reader.follow(&Block { commands, answer: None, on: Vec::new() });
+                    reader.follow(&Block {
+                        commands,
+                        answer: None,
+                        on: Vec::new(),
+                    });
                     gaps.push(longest(&arrivals, start));
                 }
             }
@@ -231,14 +317,26 @@ fn there_and_back() {
             }
         }
     }
-    let seconds: Vec<String> = gaps.iter().map(|gap| format!("{:.2}", gap.as_secs_f32())).collect();
-    println!("longest time without a block, there and back, with blocks of 1 s: {}", seconds.join(" "));
+    let seconds: Vec<String> = gaps
+        .iter()
+        .map(|gap| format!("{:.2}", gap.as_secs_f32()))
+        .collect();
+    println!(
+        "longest time without a block, there and back, with blocks of 1 s: {}",
+        seconds.join(" ")
+    );
     let missed = gaps.iter().filter(|gap| gap.as_secs_f32() >= 2.0).count();
     println!("handovers with a missed block: {missed} of {}", gaps.len());
-    assert!(gaps.iter().all(|gap| gap.as_secs_f32() < 3.0), "more than one block was missed: {seconds:?}");
+    assert!(
+        gaps.iter().all(|gap| gap.as_secs_f32() < 3.0),
+        "more than one block was missed: {seconds:?}"
+    );
     operate(&mut reader, &arrivals);
     for (server, arrivals) in arrivals.iter().enumerate() {
-        nothing_is_lost(arrivals, &format!("http://{}:8545", reader.devnet.server(server)));
+        nothing_is_lost(
+            arrivals,
+            &format!("http://{}:8545", reader.devnet.server(server)),
+        );
     }
 }
 
@@ -248,55 +346,97 @@ fn operate(reader: &mut Reader, arrivals: &[Arrivals; 3]) {
     reader.names = blocks(&page, "# Operate a cluster")[0].commands.to_owned();
     let start = Instant::now();
     let done = |what: &str, start: Instant| {
-        let newest = || arrivals.iter().map(|it| *it.lock().unwrap().last_key_value().unwrap().0).max();
+        let newest = || {
+            arrivals
+                .iter()
+                .map(|it| *it.lock().unwrap().last_key_value().unwrap().0)
+                .max()
+        };
         let number = newest().unwrap();
         wait_for("blocks", || (newest() > Some(number + 5)).then_some(()));
-        println!("{what}: {:.2} s without a block", longest(arrivals, start).as_secs_f32());
+        println!(
+            "{what}: {:.2} s without a block",
+            longest(arrivals, start).as_secs_f32()
+        );
     };
     let named = format!("http://{}:8547", reader.devnet.server(1));
     let leads = |wanted: bool| {
-        wait_for("a new leader", || (ask(&named, "conductor_leader", &json!([]))? == wanted).then_some(()));
+        wait_for("a new leader", || {
+            (ask(&named, "conductor_leader", &json!([]))? == wanted).then_some(())
+        });
     };
     ask(&named, "conductor_transferLeader", &json!([])).unwrap();
     leads(false);
     done("the lead moves at any time", start);
     let start = Instant::now();
-    blocks(&page, "Transfer leadership").iter().for_each(|block| reader.follow(block));
+    blocks(&page, "Transfer leadership")
+        .iter()
+        .for_each(|block| reader.follow(block));
     leads(true);
     done("the lead moves", start);
     let hosts = [0, 1, 2].map(|server| reader.devnet.server(server));
     for host in &hosts {
         let start = Instant::now();
-        let flags = ["op-geth", "op-node"].map(|program| (program, reader.devnet.flags(host, program)));
+        let flags =
+            ["op-geth", "op-node"].map(|program| (program, reader.devnet.flags(host, program)));
         reader.devnet.stop(host, "op-node");
-        flags.iter().for_each(|(program, flags)| reader.devnet.run(host, program, flags));
+        flags
+            .iter()
+            .for_each(|(program, flags)| reader.devnet.run(host, program, flags));
         reader.devnet.connect();
-        blocks(&page, "Restart op-node or the execution client").iter().for_each(|block| reader.follow(block));
+        blocks(&page, "Restart op-node or the execution client")
+            .iter()
+            .for_each(|block| reader.follow(block));
         done("op-node and client are restarted", start);
     }
     let programs = ["op-geth", "op-node", "op-conductor"];
-    let flags = programs.map(|program| hosts.each_ref().map(|host| reader.devnet.flags(host, program)));
+    let flags = programs.map(|program| {
+        hosts
+            .each_ref()
+            .map(|host| reader.devnet.flags(host, program))
+    });
     let start = Instant::now();
-    hosts.iter().for_each(|host| programs.iter().rev().for_each(|program| reader.devnet.stop(host, program)));
+    hosts.iter().for_each(|host| {
+        programs
+            .iter()
+            .rev()
+            .for_each(|program| reader.devnet.stop(host, program))
+    });
     for (program, flags) in programs.iter().zip(&flags) {
-        hosts.iter().zip(flags).for_each(|(host, flags)| reader.devnet.run(host, program, flags));
+        hosts
+            .iter()
+            .zip(flags)
+            .for_each(|(host, flags)| reader.devnet.run(host, program, flags));
         match *program {
             "op-geth" => reader.devnet.connect(),
             // op-conductor ends where op-node doesn't answer yet.
             "op-node" => hosts.iter().for_each(|host| {
-                wait_for("op-node", || ask(&format!("http://{host}:9545"), "admin_sequencerActive", &json!([])));
+                wait_for("op-node", || {
+                    ask(
+                        &format!("http://{host}:9545"),
+                        "admin_sequencerActive",
+                        &json!([]),
+                    )
+                });
             }),
             _ => {}
         }
     }
-    blocks(&page, "Restart all servers at once").iter().for_each(|block| reader.follow(block));
+    blocks(&page, "Restart all servers at once")
+        .iter()
+        .for_each(|block| reader.follow(block));
     done("everything is restarted", start);
 }
 
 /// Each block that was ever seen is still there.
 pub(crate) fn nothing_is_lost(arrivals: &Arrivals, url: &str) {
     for (number, (_, hash)) in &*arrivals.lock().unwrap() {
-        let block = ask(url, "eth_getBlockByNumber", &json!([format!("{number:#x}"), false])).unwrap();
+        let block = ask(
+            url,
+            "eth_getBlockByNumber",
+            &json!([format!("{number:#x}"), false]),
+        )
+        .unwrap();
         assert_eq!(block["hash"], *hash, "block {number}");
     }
 }

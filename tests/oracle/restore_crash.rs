@@ -11,7 +11,14 @@ use op_conductor_init::durable;
 use serde_json::Value;
 
 fn backup(state: &Path, backups: &Path) -> PathBuf {
-    let flags = ["backup", "--format", "json", "--state-dir", state.to_str().unwrap(), "--backup-dir"];
+    let flags = [
+        "backup",
+        "--format",
+        "json",
+        "--state-dir",
+        state.to_str().unwrap(),
+        "--backup-dir",
+    ];
     let (code, stdout, stderr) = run(&[&flags[..], &[backups.to_str().unwrap()]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
     let made: Value = serde_json::from_str(&stdout).unwrap();
@@ -26,7 +33,10 @@ fn servers(state: &Path) -> BTreeMap<String, Vec<u8>> {
 }
 
 fn copy(from: &Path, to: &Path) {
-    let copied = Command::new("cp").args(["-a", from.to_str().unwrap(), to.to_str().unwrap()]).status().unwrap();
+    let copied = Command::new("cp")
+        .args(["-a", from.to_str().unwrap(), to.to_str().unwrap()])
+        .status()
+        .unwrap();
     assert!(copied.success());
 }
 
@@ -41,7 +51,16 @@ fn strace() -> Command {
 fn killed(args: &[&str], calls: &str, number: u32) -> bool {
     let inject = format!("inject={calls}:signal=SIGKILL:when={number}");
     let status = strace()
-        .args(["-f", "-qq", "-e", &format!("trace={calls}"), "-e", &inject, "-o", "/dev/null"])
+        .args([
+            "-f",
+            "-qq",
+            "-e",
+            &format!("trace={calls}"),
+            "-e",
+            &inject,
+            "-o",
+            "/dev/null",
+        ])
         .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
         .args(args)
         .stdout(Stdio::null())
@@ -52,8 +71,16 @@ fn killed(args: &[&str], calls: &str, number: u32) -> bool {
 }
 
 /// Calls that change what is on the disk. strace counts each kind for itself.
-const CHANGES: [&str; 8] =
-    ["write", "mkdir,mkdirat", "renameat2", "fsync", "unlink,rmdir,unlinkat", "fchmod,fchmodat", "openat", "fdatasync"];
+const CHANGES: [&str; 8] = [
+    "write",
+    "mkdir,mkdirat",
+    "renameat2",
+    "fsync",
+    "unlink,rmdir,unlinkat",
+    "fchmod,fchmodat",
+    "openat",
+    "fdatasync",
+];
 
 #[test]
 fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
@@ -72,7 +99,14 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
     copy(&state, &pristine);
     let lines = dir.path().join("lines");
     fs::write(&lines, "{\"index\":1,\"term\":1,\"type\":1}\n").unwrap();
-    let args = ["restore", "--force", "--backup-dir", backup.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+    let args = [
+        "restore",
+        "--force",
+        "--backup-dir",
+        backup.to_str().unwrap(),
+        "--state-dir",
+        state.to_str().unwrap(),
+    ];
     let (mut kills, mut news) = (0, 0);
     for calls in CHANGES {
         // All of the few, some of the many.
@@ -84,7 +118,13 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
             kills += 1;
             // Any command that writes there settles it first; this one changes nothing else that counts.
             let other = state.join("other");
-            let settle = ["log", "import", "--state-dir", other.to_str().unwrap(), lines.to_str().unwrap()];
+            let settle = [
+                "log",
+                "import",
+                "--state-dir",
+                other.to_str().unwrap(),
+                lines.to_str().unwrap(),
+            ];
             let (code, _, stderr) = run(&settle);
             assert_eq!(code, 0, "{stderr}");
             fs::remove_dir_all(other).unwrap();
@@ -92,7 +132,13 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
             news += u32::from(found == new);
             assert!(found == old || found == new, "{calls} {number}");
             let stages = fs::read_dir(&state).unwrap().filter(|entry| {
-                entry.as_ref().unwrap().file_name().to_str().unwrap().starts_with(".op-conductor-init")
+                entry
+                    .as_ref()
+                    .unwrap()
+                    .file_name()
+                    .to_str()
+                    .unwrap()
+                    .starts_with(".op-conductor-init")
             });
             assert_eq!(stages.count(), 0, "{calls} {number}: nothing is left over");
             fs::remove_dir_all(&state).unwrap();
@@ -101,22 +147,48 @@ fn a_restore_that_is_killed_at_any_change_leaves_old_or_new() {
         fs::remove_dir_all(&state).unwrap();
         copy(&pristine, &state);
     }
-    assert!(kills > 60 && news > 0 && news < kills, "{kills} kills, {news} of them after the decision");
+    assert!(
+        kills > 60 && news > 0 && news < kills,
+        "{kills} kills, {news} of them after the decision"
+    );
 }
 
 /// Runs the built command under strace, which lets its `number`th call of one of these fail. None when it made fewer.
 fn failing(args: &[&str], calls: &str, error: &str, number: u32, trace: &Path) -> Option<Output> {
     let inject = format!("inject={calls}:error={error}:when={number}");
     let mut strace = strace();
-    strace.args(["-f", "-qq", "-e", &format!("trace={calls}"), "-e", &inject, "-o"]).arg(trace);
-    let output = strace.arg(env!("CARGO_BIN_EXE_op-conductor-init")).args(args).output().unwrap();
-    fs::read_to_string(trace).unwrap().contains("INJECTED").then_some(output)
+    strace
+        .args([
+            "-f",
+            "-qq",
+            "-e",
+            &format!("trace={calls}"),
+            "-e",
+            &inject,
+            "-o",
+        ])
+        .arg(trace);
+    let output = strace
+        .arg(env!("CARGO_BIN_EXE_op-conductor-init"))
+        .args(args)
+        .output()
+        .unwrap();
+    fs::read_to_string(trace)
+        .unwrap()
+        .contains("INJECTED")
+        .then_some(output)
 }
 
 /// Returns whether `stderr` has the message of [`durable::Error::Unfinished`], for any staging directory.
 fn reports_unfinished_replacement(stderr: &str) -> bool {
-    let cause = Box::new(durable::Error::Changed { path: PathBuf::new() });
-    let message = durable::Error::Unfinished { stage: PathBuf::from("STAGE"), cause }.to_string();
+    let cause = Box::new(durable::Error::Changed {
+        path: PathBuf::new(),
+    });
+    let message = durable::Error::Unfinished {
+        stage: PathBuf::from("STAGE"),
+        cause,
+    }
+    .to_string();
     message.split("STAGE").all(|part| stderr.contains(part))
 }
 
@@ -127,22 +199,46 @@ fn a_restore_whose_calls_fail_leaves_old_or_new_and_says_which() {
     let state = cluster(dir.path());
     let backup = backup(&state, &dir.path().join("backups"));
     let new = servers(&state);
-    ["a", "b", "c"].iter().for_each(|id| fs::remove_file(state.join(id).join("raft-stable.db")).unwrap());
-    let (old, pristine, trace) = (servers(&state), dir.path().join("pristine"), dir.path().join("trace"));
+    ["a", "b", "c"]
+        .iter()
+        .for_each(|id| fs::remove_file(state.join(id).join("raft-stable.db")).unwrap());
+    let (old, pristine, trace) = (
+        servers(&state),
+        dir.path().join("pristine"),
+        dir.path().join("trace"),
+    );
     copy(&state, &pristine);
     let (backup, state_dir) = (backup.to_str().unwrap(), state.to_str().unwrap());
-    let args = ["restore", "--force", "--allow", "GUARD-010", "--backup-dir", backup, "--state-dir", state_dir];
-    let faults =
-        [("openat", "EMFILE"), ("write,mkdirat", "ENOSPC"), ("renameat2,fsync", "EIO"), ("unlinkat", "EACCES")];
+    let args = [
+        "restore",
+        "--force",
+        "--allow",
+        "GUARD-010",
+        "--backup-dir",
+        backup,
+        "--state-dir",
+        state_dir,
+    ];
+    let faults = [
+        ("openat", "EMFILE"),
+        ("write,mkdirat", "ENOSPC"),
+        ("renameat2,fsync", "EIO"),
+        ("unlinkat", "EACCES"),
+    ];
     let mut failed = 0;
     for (calls, error) in faults {
         for number in (1..400).step_by(3) {
-            let Some(output) = failing(&args, calls, error, number, &trace) else { break };
+            let Some(output) = failing(&args, calls, error, number, &trace) else {
+                break;
+            };
             let (found, stderr) = (servers(&state), String::from_utf8_lossy(&output.stderr));
             let case = format!("{calls} {number} {error}: {stderr}");
             assert!(output.status.code().is_some_and(|code| code <= 2), "{case}");
             assert!(!output.status.success() || found == new, "{case}");
-            assert!(found == old || found == new || reports_unfinished_replacement(&stderr), "{case}");
+            assert!(
+                found == old || found == new || reports_unfinished_replacement(&stderr),
+                "{case}"
+            );
             failed += u32::from(!output.status.success());
             let (code, _, stderr) = run(&args);
             assert_eq!(code, 0, "{stderr}");
@@ -164,8 +260,13 @@ fn a_backup_that_is_killed_at_any_change_is_whole_or_not_there() {
         for calls in CHANGES {
             for number in (1..40).chain((40..2000).step_by(61)) {
                 let backups = dir.path().join("backups");
-                let flags =
-                    ["backup", "--state-dir", state.to_str().unwrap(), "--backup-dir", backups.to_str().unwrap()];
+                let flags = [
+                    "backup",
+                    "--state-dir",
+                    state.to_str().unwrap(),
+                    "--backup-dir",
+                    backups.to_str().unwrap(),
+                ];
                 if !killed(&[&flags[..], form].concat(), calls, number) {
                     fs::remove_dir_all(&backups).unwrap();
                     break;
@@ -179,11 +280,15 @@ fn a_backup_that_is_killed_at_any_change_is_whole_or_not_there() {
                         .collect()
                 };
                 for name in names(&backups).iter().filter(|name| !name.starts_with('.')) {
-                    let (code, stdout, _) = run(&["backups", "verify", backups.join(name).to_str().unwrap()]);
+                    let (code, stdout, _) =
+                        run(&["backups", "verify", backups.join(name).to_str().unwrap()]);
                     assert_eq!(code, 0, "{calls} {number}: {stdout}");
                 }
                 backup(&state, &backups);
-                assert!(names(&backups).iter().all(|name| !name.starts_with('.')), "{calls} {number}: left over");
+                assert!(
+                    names(&backups).iter().all(|name| !name.starts_with('.')),
+                    "{calls} {number}: left over"
+                );
                 fs::remove_dir_all(&backups).unwrap();
             }
         }
@@ -199,14 +304,24 @@ impl Mount {
     fn new(path: PathBuf, size: &str) -> Mount {
         fs::create_dir_all(&path).unwrap();
         let options = format!("size={size},mode=755");
-        let mounted =
-            Command::new("mount").args(["-t", "tmpfs", "-o", &options, "tmpfs", path.to_str().unwrap()]).status();
+        let mounted = Command::new("mount")
+            .args([
+                "-t",
+                "tmpfs",
+                "-o",
+                &options,
+                "tmpfs",
+                path.to_str().unwrap(),
+            ])
+            .status();
         assert!(mounted.unwrap().success(), "mounting needs root");
         Mount(path)
     }
 
     fn read_only(&self) {
-        let again = Command::new("mount").args(["-o", "remount,ro", self.0.to_str().unwrap()]).status();
+        let again = Command::new("mount")
+            .args(["-o", "remount,ro", self.0.to_str().unwrap()])
+            .status();
         assert!(again.unwrap().success());
     }
 }
@@ -240,8 +355,14 @@ fn a_full_disk_is_told_first_and_changes_nothing() {
     copy(&state.join("a"), &small.0.join("a"));
     copy(&state.join("b"), &small.0.join("b"));
     let before = tree(&small.0);
-    let flags =
-        ["restore", "--force", "--backup-dir", made.to_str().unwrap(), "--state-dir", small.0.to_str().unwrap()];
+    let flags = [
+        "restore",
+        "--force",
+        "--backup-dir",
+        made.to_str().unwrap(),
+        "--state-dir",
+        small.0.to_str().unwrap(),
+    ];
     let (code, stdout, stderr) = run(&flags);
     assert_eq!(code, 1, "{stderr}");
     assert!(stdout.contains("GUARD-009"), "{stdout}");
@@ -258,8 +379,14 @@ fn a_target_that_is_read_only_is_an_error_and_a_source_that_is_can_be_backed_up(
     source.read_only();
     let made = backup(&state, &dir.path().join("backups"));
     let before = tree(&state);
-    let (code, _, stderr) =
-        run(&["restore", "--force", "--backup-dir", made.to_str().unwrap(), "--state-dir", state.to_str().unwrap()]);
+    let (code, _, stderr) = run(&[
+        "restore",
+        "--force",
+        "--backup-dir",
+        made.to_str().unwrap(),
+        "--state-dir",
+        state.to_str().unwrap(),
+    ]);
     assert_eq!(code, 2, "{stderr}");
     assert!(tree(&state) == before);
 }
@@ -272,8 +399,14 @@ fn a_target_on_its_own_mount_is_restored_within_it() {
     let volume = Mount::new(dir.path().join("volume"), "8m");
     fs::create_dir(volume.0.join("lost+found")).unwrap();
     let restore = |state: &Path, more: &[&str]| {
-        let flags =
-            ["restore", "--force", "--backup-dir", made.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+        let flags = [
+            "restore",
+            "--force",
+            "--backup-dir",
+            made.to_str().unwrap(),
+            "--state-dir",
+            state.to_str().unwrap(),
+        ];
         let (code, stdout, stderr) = run(&[&flags[..], more].concat());
         assert_eq!(code, 0, "{stdout}{stderr}");
     };
@@ -288,12 +421,25 @@ fn a_target_on_its_own_mount_is_restored_within_it() {
     fs::create_dir(own.0.join("lost+found")).unwrap();
     copy(&volume.0.join("b/raft-log.db"), &own.0.join("raft-log.db"));
     fs::create_dir_all(own.0.join("snapshots/1-9-1")).unwrap();
-    let allow =
-        ["--node", "a", "--allow", "GUARD-002", "--allow", "GUARD-004", "--allow", "GUARD-005", "--allow", "GUARD-010"];
+    let allow = [
+        "--node",
+        "a",
+        "--allow",
+        "GUARD-002",
+        "--allow",
+        "GUARD-004",
+        "--allow",
+        "GUARD-005",
+        "--allow",
+        "GUARD-010",
+    ];
     restore(&own.0, &allow);
     let found = servers(&own.0);
     assert_eq!(found["raft-log.db"], tree(&state.join("a"))["raft-log.db"]);
-    assert_eq!(found.keys().collect::<Vec<_>>(), ["lost+found/", "raft-log.db", "raft-stable.db", "snapshots/"]);
+    assert_eq!(
+        found.keys().collect::<Vec<_>>(),
+        ["lost+found/", "raft-log.db", "raft-stable.db", "snapshots/"]
+    );
 }
 
 #[test]
@@ -302,10 +448,20 @@ fn a_long_copy_can_be_killed_at_any_time() {
     let state = cluster(dir.path());
     let made = backup(&state, &dir.path().join("backups"));
     let new = servers(&state);
-    let args = ["restore", "--force", "--backup-dir", made.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+    let args = [
+        "restore",
+        "--force",
+        "--backup-dir",
+        made.to_str().unwrap(),
+        "--state-dir",
+        state.to_str().unwrap(),
+    ];
     for at in 0..20 {
-        let mut child =
-            Command::new(env!("CARGO_BIN_EXE_op-conductor-init")).args(args).stdout(Stdio::null()).spawn().unwrap();
+        let mut child = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"))
+            .args(args)
+            .stdout(Stdio::null())
+            .spawn()
+            .unwrap();
         let end = Instant::now() + Duration::from_millis(3 * at);
         while Instant::now() < end {
             std::thread::sleep(Duration::from_millis(1));
@@ -328,14 +484,33 @@ fn a_servers_directory_that_is_a_mount_point_is_refused_before_anything_changes(
         let volume = Mount::new(state.join(mounted), "4m");
         fs::write(volume.0.join("mine"), "mine").unwrap();
         // A swap that was undone would show here.
-        let changed = || fs::metadata(state.join("a")).map(|it| (it.ino(), it.ctime(), it.ctime_nsec())).unwrap();
+        let changed = || {
+            fs::metadata(state.join("a"))
+                .map(|it| (it.ino(), it.ctime(), it.ctime_nsec()))
+                .unwrap()
+        };
         let before = (changed(), tree(&state));
         let nodes = "a.example:50050,b.example:50050,c.example:50050";
-        let cluster = ["--nodes", nodes, "--server-ids", "a,b,c", "--initial-leader", "a", "--initial-term", "9"];
-        let (code, _, stderr) =
-            run(&[&["generate", "--force"], &cluster[..], &["--output-dir", state.to_str().unwrap()]].concat());
+        let cluster = [
+            "--nodes",
+            nodes,
+            "--server-ids",
+            "a,b,c",
+            "--initial-leader",
+            "a",
+            "--initial-term",
+            "9",
+        ];
+        let (code, _, stderr) = run(&[
+            &["generate", "--force"],
+            &cluster[..],
+            &["--output-dir", state.to_str().unwrap()],
+        ]
+        .concat());
         assert_eq!(code, 1, "{stderr}");
-        let expected = durable::Error::MountPoint { path: Path::new("state").join(mounted) };
+        let expected = durable::Error::MountPoint {
+            path: Path::new("state").join(mounted),
+        };
         assert!(stderr.contains(&expected.to_string()), "{stderr}");
         assert!((changed(), tree(&state)) == before);
     }

@@ -17,8 +17,15 @@ use crate::common::state::{cluster, run};
 
 static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
     let oracle = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle");
-    let built = Command::new(oracle.join("build.sh")).arg("nfs").output().unwrap();
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let built = Command::new(oracle.join("build.sh"))
+        .arg("nfs")
+        .output()
+        .unwrap();
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
     oracle.join("bin/nfs")
 });
 
@@ -31,10 +38,23 @@ struct Mount {
 impl Mount {
     fn new(directory: &Path, path: PathBuf) -> Mount {
         fs::create_dir(&path).unwrap();
-        let mut program = Command::new(&*PROGRAM).arg(directory).arg(&path).stdout(Stdio::piped()).spawn().unwrap();
+        let mut program = Command::new(&*PROGRAM)
+            .arg(directory)
+            .arg(&path)
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
         let mut said = [0; 7];
-        let is_there = program.stdout.as_mut().unwrap().read_exact(&mut said).is_ok();
-        assert!(is_there, "a FUSE file system can't be mounted: this needs /dev/fuse, and root or fusermount3");
+        let is_there = program
+            .stdout
+            .as_mut()
+            .unwrap()
+            .read_exact(&mut said)
+            .is_ok();
+        assert!(
+            is_there,
+            "a FUSE file system can't be mounted: this needs /dev/fuse, and root or fusermount3"
+        );
         Mount { path, program }
     }
 }
@@ -78,7 +98,9 @@ fn a_lock_on_a_shared_directory_is_known_to_one_machine() {
     let (_, machines) = shared(dir.path());
     let lock = |machine: &Mount| {
         let directory = File::open(&machine.path).unwrap();
-        flock(&directory, FlockOperation::NonBlockingLockExclusive).is_ok().then_some(directory)
+        flock(&directory, FlockOperation::NonBlockingLockExclusive)
+            .is_ok()
+            .then_some(directory)
     };
     let first = lock(&machines[0]);
     assert!(first.is_some() && lock(&machines[0]).is_none() && lock(&machines[1]).is_some());
@@ -95,12 +117,20 @@ fn two_machines_back_up_into_one_directory_at_the_same_time() {
         let backups = machine.join("all/backups");
         for number in 0..count {
             let form: &[&str] = if number % 2 == 0 { &[] } else { &["--archive"] };
-            let place = ["--state-dir", state.to_str().unwrap(), "--backup-dir", backups.to_str().unwrap()];
+            let place = [
+                "--state-dir",
+                state.to_str().unwrap(),
+                "--backup-dir",
+                backups.to_str().unwrap(),
+            ];
             json(&[&["backup"], &place[..], form].concat());
         }
     });
     let backups = directory.join("all/backups");
-    let names: BTreeSet<_> = fs::read_dir(&backups).unwrap().map(|entry| entry.unwrap().file_name()).collect();
+    let names: BTreeSet<_> = fs::read_dir(&backups)
+        .unwrap()
+        .map(|entry| entry.unwrap().file_name())
+        .collect();
     assert_eq!(names.len() as u64, 2 * count, "{names:?}");
     for name in names {
         json(&["backups", "verify", backups.join(name).to_str().unwrap()]);
@@ -115,13 +145,33 @@ fn two_machines_generate_into_one_directory_at_the_same_time() {
     for round in 0..10 {
         at_the_same_time(&machines, |number, machine| {
             let output = machine.join(format!("state{round}"));
-            let place = ["--output-dir", output.to_str().unwrap(), "--only", ids[number]];
-            let flags = ["generate", "--server-ids", "a,b", "--nodes", nodes, "--initial-leader", "a"];
+            let place = [
+                "--output-dir",
+                output.to_str().unwrap(),
+                "--only",
+                ids[number],
+            ];
+            let flags = [
+                "generate",
+                "--server-ids",
+                "a,b",
+                "--nodes",
+                nodes,
+                "--initial-leader",
+                "a",
+            ];
             json(&[&flags[..], &place].concat());
         });
         let state = directory.join(format!("state{round}"));
         json(&["verify", "--state-dir", state.to_str().unwrap()]);
-        let left = fs::read_dir(&state).unwrap().map(|entry| entry.unwrap().file_name());
-        assert_eq!(left.filter(|name| name.to_string_lossy().starts_with('.')).count(), 0, "nothing is left over");
+        let left = fs::read_dir(&state)
+            .unwrap()
+            .map(|entry| entry.unwrap().file_name());
+        assert_eq!(
+            left.filter(|name| name.to_string_lossy().starts_with('.'))
+                .count(),
+            0,
+            "nothing is left over"
+        );
     }
 }

@@ -23,34 +23,52 @@ struct Cluster {
 
 fn word(random: &mut SplitMix, most: usize) -> String {
     let len = 1 + random.skewed(most - 1);
-    (0..len).map(|_| char::from(b'a' + u8::try_from(random.below(26)).unwrap())).collect()
+    (0..len)
+        .map(|_| char::from(b'a' + u8::try_from(random.below(26)).unwrap()))
+        .collect()
 }
 
 impl Cluster {
     fn random(seed: u64) -> Cluster {
         let mut random = SplitMix(seed);
         let n = 1 + random.skewed(39);
-        let ids: Vec<String> = (0..n).map(|number| format!("{}-{number}", word(&mut random, 60))).collect();
+        let ids: Vec<String> = (0..n)
+            .map(|number| format!("{}-{number}", word(&mut random, 60)))
+            .collect();
         let addresses: Vec<String> = (0..n)
             .map(|number| match random.below(3) {
-                0 => format!("10.0.{}.{}:{}", number / 250, number % 250, 1 + random.below(65535)),
+                0 => format!(
+                    "10.0.{}.{}:{}",
+                    number / 250,
+                    number % 250,
+                    1 + random.below(65535)
+                ),
                 1 => format!("[2001:db8::{number:x}]:50050"),
                 _ => format!("{}.n{number}.example:50050", word(&mut random, 63)),
             })
             .collect();
         let leader = random.index(n);
-        let nonvoters =
-            (0..n).filter(|number| *number != leader && random.below(5) == 0).map(|number| ids[number].as_str());
+        let nonvoters = (0..n)
+            .filter(|number| *number != leader && random.below(5) == 0)
+            .map(|number| ids[number].as_str());
         let nonvoters = nonvoters.collect::<Vec<_>>().join(",");
         let (nodes, server_ids) = (addresses.join(","), ids.join(","));
         let mut text = SpecText::new(&nodes, &server_ids, &ids[leader]);
         text.nonvoters = &nonvoters;
         text.initial_term = 1 + random.next() % (1 << random.below(60));
-        text.election = if random.below(4) == 0 { Election::Open } else { Election::Named };
+        text.election = if random.below(4) == 0 {
+            Election::Open
+        } else {
+            Election::Named
+        };
         let spec = ClusterSpec::parse(&text);
         let len = random.skewed(300_000);
         let payload = (random.below(2) == 0).then(|| random.bytes(len));
-        Cluster { spec: spec.unwrap(), page_size: [4096, 4096, 16384, 65536][random.index(4)], payload }
+        Cluster {
+            spec: spec.unwrap(),
+            page_size: [4096, 4096, 16384, 65536][random.index(4)],
+            payload,
+        }
     }
 
     fn plan(&self) -> Plan<'_> {
@@ -68,7 +86,9 @@ fn calls(node: &NodePlan<'_>, dir: &Path) -> Value {
     });
     let stable = node.stable.iter().map(|(key, value)| match *key {
         "LastVoteCand" => json!({"key": key, "bytes": hex(value)}),
-        _ => json!({"key": key, "uint64": u64::from_be_bytes(value.as_slice().try_into().unwrap())}),
+        _ => {
+            json!({"key": key, "uint64": u64::from_be_bytes(value.as_slice().try_into().unwrap())})
+        }
     });
     json!({"dir": dir, "log": log.collect::<Vec<_>>(), "stable": stable.collect::<Vec<_>>()})
 }
@@ -89,7 +109,9 @@ fn check_files(seed: u64) {
     for node in plan.nodes() {
         let dir = ours.path().join(&node.server.id);
         write_ours(&node, cluster.page_size, &dir);
-        files.extend([LOG_FILE, STABLE_FILE].map(|name| dir.join(name).to_str().unwrap().to_owned()));
+        files.extend(
+            [LOG_FILE, STABLE_FILE].map(|name| dir.join(name).to_str().unwrap().to_owned()),
+        );
         calls_of_all.push(calls(&node, &theirs.path().join(&node.server.id)));
     }
     let request = json!({"page_size": cluster.page_size, "no_sync": true, "nodes": calls_of_all});
@@ -97,9 +119,16 @@ fn check_files(seed: u64) {
     for file in &files {
         let relative = Path::new(file).strip_prefix(ours.path()).unwrap();
         let same = fs::read(file).unwrap() == fs::read(theirs.path().join(relative)).unwrap();
-        assert!(same, "seed {seed}: {} differs from what Go wrote", relative.display());
+        assert!(
+            same,
+            "seed {seed}: {} differs from what Go wrote",
+            relative.display()
+        );
     }
-    let verb: Vec<&str> = ["check"].into_iter().chain(files.iter().map(String::as_str)).collect();
+    let verb: Vec<&str> = ["check"]
+        .into_iter()
+        .chain(files.iter().map(String::as_str))
+        .collect();
     for answer in ask(&verb, "1.8.0", &[]) {
         assert_eq!(answer["ok"], true, "seed {seed}: bbolt check: {answer}");
     }
@@ -118,7 +147,14 @@ fn files_of_random_clusters_are_those_of_go() {
 
 #[test]
 fn every_raft_boltdb_reads_what_was_planned() {
-    for (seed, version) in [(1, "1.6.1"), (2, "1.7.1"), (3, "1.7.3"), (4, "1.8.0"), (5, "1.6.1"), (6, "1.8.0")] {
+    for (seed, version) in [
+        (1, "1.6.1"),
+        (2, "1.7.1"),
+        (3, "1.7.3"),
+        (4, "1.8.0"),
+        (5, "1.6.1"),
+        (6, "1.8.0"),
+    ] {
         let cluster = Cluster::random(seed);
         let directory = tempfile::tempdir().unwrap();
         for node in cluster.plan().nodes() {
@@ -126,20 +162,35 @@ fn every_raft_boltdb_reads_what_was_planned() {
             write_ours(&node, cluster.page_size, &dir);
             let read = ask(&["read", "--dir", dir.to_str().unwrap()], version, &[]).remove(0);
             let entries = read["log"]["entries"].as_array().unwrap();
-            assert_eq!(entries.len(), node.entries.len(), "seed {seed}, raft {version}");
+            assert_eq!(
+                entries.len(),
+                node.entries.len(),
+                "seed {seed}, raft {version}"
+            );
             for (read, log) in entries.iter().zip(&node.entries) {
-                assert_eq!((&read["index"], &read["term"]), (&json!(log.index), &json!(log.term)));
+                assert_eq!(
+                    (&read["index"], &read["term"]),
+                    (&json!(log.index), &json!(log.term))
+                );
                 assert_eq!(read["type"], log.kind.to_byte());
                 let data = hex(log.data.as_deref().unwrap_or_default());
-                assert_eq!(read["data"].as_str().unwrap_or_default(), data, "index {}", log.index);
+                assert_eq!(
+                    read["data"].as_str().unwrap_or_default(),
+                    data,
+                    "index {}",
+                    log.index
+                );
                 let configuration = read["configuration"]["servers"].as_array();
-                let expected =
-                    (log.kind == LogType::Configuration).then_some(cluster.spec.configuration().servers.len());
+                let expected = (log.kind == LogType::Configuration)
+                    .then_some(cluster.spec.configuration().servers.len());
                 assert_eq!(configuration.map(Vec::len), expected);
             }
             let stable = read["stable"].to_string();
             for (key, value) in &node.stable {
-                assert!(stable.contains(key) && stable.contains(&hex(value)), "{key} in {stable}");
+                assert!(
+                    stable.contains(key) && stable.contains(&hex(value)),
+                    "{key} in {stable}"
+                );
             }
         }
     }

@@ -72,7 +72,11 @@ const CLAIMS: [(&str, &str, &str); 19] = [
         "op-conductor/consensus/raft.go",
         "filepath.Join(cfg.StorageDir, cfg.ServerID)",
     ),
-    ("op-conductor takes a snapshot every 8,192", "op-conductor/flags/flags.go", "Value:   8192,"),
+    (
+        "op-conductor takes a snapshot every 8,192",
+        "op-conductor/flags/flags.go",
+        "Value:   8192,",
+    ),
     (
         "`conductor_demoteVoter` (op-conductor v0.9.3 and later)",
         "op-conductor/rpc/backend.go",
@@ -104,8 +108,16 @@ const CLAIMS: [(&str, &str, &str); 19] = [
 pub(crate) fn source() -> PathBuf {
     let module = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle/op-conductor/v0.9.4");
     let go = |arguments: &[&str]| {
-        let output = Command::new("go").args(arguments).current_dir(&module).output().expect("Go is installed");
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        let output = Command::new("go")
+            .args(arguments)
+            .current_dir(&module)
+            .output()
+            .expect("Go is installed");
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         String::from_utf8(output.stdout).unwrap()
     };
     const NAME: &str = "github.com/ethereum-optimism/optimism";
@@ -118,9 +130,15 @@ fn each_sentence_about_op_conductor_has_its_place_in_the_source() {
     let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let (findings, source) = (words(FINDINGS), source());
     for (sentence, file, text) in CLAIMS {
-        assert!(findings.contains(sentence), "docs/reference/error-codes.md no longer says {sentence:?}");
+        assert!(
+            findings.contains(sentence),
+            "docs/reference/error-codes.md no longer says {sentence:?}"
+        );
         let code = std::fs::read_to_string(source.join(file)).unwrap();
-        assert!(code.contains(text), "{file} has no {text:?}, so this may be wrong: {sentence}");
+        assert!(
+            code.contains(text),
+            "{file} has no {text:?}, so this may be wrong: {sentence}"
+        );
     }
 }
 
@@ -131,5 +149,8 @@ fn op_conductor_logs_unknown_variables_with_their_values() {
     let read = |file: &str| std::fs::read_to_string(source.join(file)).unwrap();
     assert!(read("op-conductor/flags/flags.go").contains("const EnvVarPrefix = \"OP_CONDUCTOR\""));
     let util = read("op-service/util.go");
-    assert!(util.contains("strings.HasPrefix(key, prefix)") && util.contains("out = append(out, envVar)"));
+    assert!(
+        util.contains("strings.HasPrefix(key, prefix)")
+            && util.contains("out = append(out, envVar)")
+    );
 }

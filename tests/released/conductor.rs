@@ -36,12 +36,20 @@ pub(super) fn start(chain: Chain) -> String {
 /// Responds to one HTTP request that contains a batch of JSON-RPC calls.
 fn serve_batch(mut stream: &TcpStream, chain: Chain, address: SocketAddr) -> io::Result<()> {
     let calls: Vec<Value> = serde_json::from_slice(&read_body(stream)?)?;
-    let responses: Vec<Value> = calls.iter().map(|call| respond(call, chain, address)).collect();
+    let responses: Vec<Value> = calls
+        .iter()
+        .map(|call| respond(call, chain, address))
+        .collect();
     let body = serde_json::to_string(&responses)?;
     let clock = Timestamp::from_second(CLOCK_SECONDS).unwrap();
-    let date = DateTimePrinter::new().timestamp_to_rfc9110_string(&clock).unwrap();
+    let date = DateTimePrinter::new()
+        .timestamp_to_rfc9110_string(&clock)
+        .unwrap();
     let body_len = body.len();
-    write!(stream, "HTTP/1.1 200 OK\r\nDate: {date}\r\nContent-Length: {body_len}\r\nConnection: close\r\n\r\n{body}")
+    write!(
+        stream,
+        "HTTP/1.1 200 OK\r\nDate: {date}\r\nContent-Length: {body_len}\r\nConnection: close\r\n\r\n{body}"
+    )
 }
 
 fn read_body(stream: &TcpStream) -> io::Result<Vec<u8>> {
@@ -74,12 +82,17 @@ fn respond(call: &Value, chain: Chain, address: SocketAddr) -> Value {
         "admin_sequencerActive" => json!(is_producing),
         "optimism_rollupConfig" => json!({"block_time": 1}),
         "optimism_syncStatus" => {
-            let timestamp = if is_producing { CLOCK_SECONDS } else { CLOCK_SECONDS - 600 };
+            let timestamp = if is_producing {
+                CLOCK_SECONDS
+            } else {
+                CLOCK_SECONDS - 600
+            };
             json!({"unsafe_l2": {"number": 100, "hash": hash, "timestamp": timestamp}})
         }
         "eth_getBlockByNumber" => json!({"number": "0x0"}),
         method => {
-            let error = json!({"code": -32601, "message": format!("the method {method} does not exist")});
+            let error =
+                json!({"code": -32601, "message": format!("the method {method} does not exist")});
             return json!({"jsonrpc": "2.0", "id": call["id"], "error": error});
         }
     };

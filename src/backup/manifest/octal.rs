@@ -9,6 +9,10 @@ pub(super) fn serialize<S: Serializer>(mode: &u32, serializer: S) -> Result<S::O
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let text = String::deserialize(deserializer)?;
-    let mode = u32::from_str_radix(&text, 8).ok().filter(|mode| *mode <= 0o7777);
-    mode.ok_or_else(|| D::Error::custom(format_args!("expected a mode such as 0600, found {text:?}")))
+    let mode = u32::from_str_radix(&text, 8)
+        .ok()
+        .filter(|mode| *mode <= 0o7777);
+    mode.ok_or_else(|| {
+        D::Error::custom(format_args!("expected a mode such as 0600, found {text:?}"))
+    })
 }

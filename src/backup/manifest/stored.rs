@@ -39,15 +39,35 @@ struct Configuration {
 /// The servers of `info` that `whole` has otherwise, where these are few.
 fn changed(info: &ConfigurationInfo, whole: &ConfigurationInfo) -> Option<Vec<Arc<Server>>> {
     let pairs = || info.servers.iter().zip(&whole.servers);
-    let is_alike = info.servers.len() == whole.servers.len() && pairs().all(|(new, old)| new.id == old.id);
-    let servers: Vec<_> = pairs().filter(|(new, old)| new != old).map(|(new, _)| new.clone()).collect();
+    let is_alike =
+        info.servers.len() == whole.servers.len() && pairs().all(|(new, old)| new.id == old.id);
+    let servers: Vec<_> = pairs()
+        .filter(|(new, old)| new != old)
+        .map(|(new, _)| new.clone())
+        .collect();
     (is_alike && 2 * servers.len() <= info.servers.len()).then_some(servers)
 }
 
 /// The same server with its configuration given in another way.
-fn give<C, D, E>(node: NodeEntry<C>, give: impl FnOnce(C) -> Result<D, E>) -> Result<NodeEntry<D>, E> {
-    let NodeEntry { id, running, rewritten, info } = node;
-    let NodeInfo { current_term, vote, first_index, last_index, last_term, entry_count, .. } = info;
+fn give<C, D, E>(
+    node: NodeEntry<C>,
+    give: impl FnOnce(C) -> Result<D, E>,
+) -> Result<NodeEntry<D>, E> {
+    let NodeEntry {
+        id,
+        running,
+        rewritten,
+        info,
+    } = node;
+    let NodeInfo {
+        current_term,
+        vote,
+        first_index,
+        last_index,
+        last_term,
+        entry_count,
+        ..
+    } = info;
     let (unsafe_head, snapshots) = (info.unsafe_head, info.snapshots);
     let configuration = info.configuration.map(give).transpose()?;
     let info = NodeInfo {
@@ -61,14 +81,27 @@ fn give<C, D, E>(node: NodeEntry<C>, give: impl FnOnce(C) -> Result<D, E>) -> Re
         configuration,
         snapshots,
     };
-    Ok(NodeEntry { id, running, rewritten, info })
+    Ok(NodeEntry {
+        id,
+        running,
+        rewritten,
+        info,
+    })
 }
 
-pub(super) fn serialize<S: Serializer>(nodes: &[NodeEntry], serializer: S) -> Result<S::Ok, S::Error> {
+pub(super) fn serialize<S: Serializer>(
+    nodes: &[NodeEntry],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
     let mut configurations: Vec<Configuration> = Vec::new();
     let mut refer = |mut info: ConfigurationInfo| {
-        let mut whole = configurations.iter().enumerate().filter(|(_, known)| known.like.is_none()).take(MOST_COMPARED);
-        let change = whole.find_map(|(like, whole)| Some((like, changed(&info, &whole.info)?, whole.info.index)));
+        let mut whole = configurations
+            .iter()
+            .enumerate()
+            .filter(|(_, known)| known.like.is_none())
+            .take(MOST_COMPARED);
+        let change = whole
+            .find_map(|(like, whole)| Some((like, changed(&info, &whole.info)?, whole.info.index)));
         let like = change.as_ref().map(|(like, ..)| *like);
         match change {
             Some((like, servers, index)) if servers.is_empty() && index == info.index => {
@@ -78,20 +111,41 @@ pub(super) fn serialize<S: Serializer>(nodes: &[NodeEntry], serializer: S) -> Re
             None => {}
         }
         let new = Configuration { info, like };
-        Ok(Reference::At(configurations.iter().position(|known| *known == new).unwrap_or_else(|| {
-            configurations.push(new);
-            configurations.len() - 1
-        })))
+        Ok(Reference::At(
+            configurations
+                .iter()
+                .position(|known| *known == new)
+                .unwrap_or_else(|| {
+                    configurations.push(new);
+                    configurations.len() - 1
+                }),
+        ))
     };
-    let nodes = nodes.iter().cloned().map(|node| give(node, &mut refer)).collect::<Result<_, S::Error>>()?;
-    Nodes { configurations, nodes }.serialize(serializer)
+    let nodes = nodes
+        .iter()
+        .cloned()
+        .map(|node| give(node, &mut refer))
+        .collect::<Result<_, S::Error>>()?;
+    Nodes {
+        configurations,
+        nodes,
+    }
+    .serialize(serializer)
 }
 
-pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<NodeEntry>, D::Error> {
-    let Nodes { configurations, nodes } = Nodes::deserialize(deserializer)?;
+pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<NodeEntry>, D::Error> {
+    let Nodes {
+        configurations,
+        nodes,
+    } = Nodes::deserialize(deserializer)?;
     let find = |at: usize| {
-        let missing =
-            || D::Error::custom(format_args!("a server refers to configurations[{at}], which does not exist"));
+        let missing = || {
+            D::Error::custom(format_args!(
+                "a server refers to configurations[{at}], which does not exist"
+            ))
+        };
         configurations.get(at).ok_or_else(missing)
     };
     let mut room = MOST_SERVERS;
@@ -100,18 +154,34 @@ pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<
             Reference::Inline(inline) => inline,
             Reference::At(at) => match find(at)? {
                 Configuration { info, like: None } => info.clone(),
-                Configuration { info, like: Some(like) } => {
-                    let other = |server: &Arc<Server>| info.servers.iter().find(|it| it.id == server.id).cloned();
+                Configuration {
+                    info,
+                    like: Some(like),
+                } => {
+                    let other = |server: &Arc<Server>| {
+                        info.servers.iter().find(|it| it.id == server.id).cloned()
+                    };
                     let whole = &find(*like)?.info.servers;
-                    let servers = whole.iter().map(|server| other(server).unwrap_or_else(|| server.clone()));
-                    ConfigurationInfo { index: info.index, servers: servers.collect() }
+                    let servers = whole
+                        .iter()
+                        .map(|server| other(server).unwrap_or_else(|| server.clone()));
+                    ConfigurationInfo {
+                        index: info.index,
+                        servers: servers.collect(),
+                    }
                 }
             },
         };
-        let too_many =
-            || D::Error::custom(format_args!("the configurations list more than {MOST_SERVERS} members in total"));
+        let too_many = || {
+            D::Error::custom(format_args!(
+                "the configurations list more than {MOST_SERVERS} members in total"
+            ))
+        };
         room = room.checked_sub(info.servers.len()).ok_or_else(too_many)?;
         Ok(info)
     };
-    nodes.into_iter().map(|node| give(node, &mut resolve)).collect()
+    nodes
+        .into_iter()
+        .map(|node| give(node, &mut resolve))
+        .collect()
 }

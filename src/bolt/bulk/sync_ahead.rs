@@ -19,9 +19,12 @@ pub(crate) struct SyncAhead {
 impl SyncAhead {
     /// Hears that `storage` has `len` bytes now. Where no thread can be started, all is left for the end.
     pub(crate) fn written(&mut self, storage: &impl Storage, len: u64) -> io::Result<()> {
-        if len - self.synced >= SYNC_LEN && self.thread.as_ref().is_none_or(JoinHandle::is_finished) {
+        if len - self.synced >= SYNC_LEN && self.thread.as_ref().is_none_or(JoinHandle::is_finished)
+        {
             self.finish()?;
-            let start = |mut own: Box<dyn Storage + Send>| thread::Builder::new().spawn(move || own.sync()).ok();
+            let start = |mut own: Box<dyn Storage + Send>| {
+                thread::Builder::new().spawn(move || own.sync()).ok()
+            };
             (self.synced, self.thread) = (len, storage.second_writer().and_then(start));
         }
         Ok(())
@@ -30,6 +33,10 @@ impl SyncAhead {
     /// Waits for the last sync. The system reports a failure only once, so it must not be missed.
     pub(crate) fn finish(&mut self) -> io::Result<()> {
         let ended = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
-        ended.unwrap_or_else(|_| Err(io::Error::other("the background thread that syncs the file panicked")))
+        ended.unwrap_or_else(|_| {
+            Err(io::Error::other(
+                "the background thread that syncs the file panicked",
+            ))
+        })
     }
 }

@@ -15,7 +15,11 @@ const MAGICS: [(usize, &[u8], &str); 9] = [
 
 /// Whether a file is an archive, by its first bytes; 262 are enough.
 pub(crate) fn is_packed(head: &[u8]) -> bool {
-    guess_format(head).is_some_and(|format| ["gzip", "zstd", "zip", "tar"].iter().any(|kind| format.contains(kind)))
+    guess_format(head).is_some_and(|format| {
+        ["gzip", "zstd", "zip", "tar"]
+            .iter()
+            .any(|kind| format.contains(kind))
+    })
 }
 
 /// Format of a file by its first bytes; 262 are enough.
@@ -23,6 +27,10 @@ pub(super) fn guess_format(head: &[u8]) -> Option<&'static str> {
     if !head.is_empty() && head.iter().all(|byte| *byte == 0) {
         return Some("nothing but zeros");
     }
-    let is_at = |at: usize, magic: &[u8]| head.get(at..).is_some_and(|rest| rest.starts_with(magic));
-    MAGICS.iter().find(|(at, magic, _)| is_at(*at, magic)).map(|(_, _, name)| *name)
+    let is_at =
+        |at: usize, magic: &[u8]| head.get(at..).is_some_and(|rest| rest.starts_with(magic));
+    MAGICS
+        .iter()
+        .find(|(at, magic, _)| is_at(*at, magic))
+        .map(|(_, _, name)| *name)
 }

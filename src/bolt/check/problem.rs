@@ -27,12 +27,20 @@ pub enum ProblemKind {
     #[error("the file is empty")]
     Empty,
     #[error("both meta pages are invalid (page 0: {first}; page 1: {second}){}", looks_like(.format))]
-    NoMeta { first: MetaError, second: MetaError, format: Option<&'static str> },
+    NoMeta {
+        first: MetaError,
+        second: MetaError,
+        format: Option<&'static str>,
+    },
     #[error(
         "meta page {slot} is corrupt ({error}), so bbolt silently rolls back to transaction {live} and may lose the \
          last commit"
     )]
-    NewerMeta { slot: usize, error: MetaError, live: TxId },
+    NewerMeta {
+        slot: usize,
+        error: MetaError,
+        live: TxId,
+    },
     #[error(
         "the older meta page, {slot}, is corrupt ({error}). No data is lost, but bbolt has no meta page to fall back \
          to"
@@ -54,7 +62,9 @@ pub enum ProblemKind {
     Truncated { needed: u64, file_len: u64 },
     #[error("the freelist is corrupt: {0}")]
     Freelist(PageError),
-    #[error("the freelist contains the invalid page id {id} (expected at least 2 and less than {high_water})")]
+    #[error(
+        "the freelist contains the invalid page id {id} (expected at least 2 and less than {high_water})"
+    )]
     FreelistBounds { id: PageId, high_water: PageId },
     #[error("the page is listed in the freelist more than once (\"already freed\")")]
     AlreadyFreed,
@@ -62,9 +72,13 @@ pub enum ProblemKind {
     FreelistOrder { previous: PageId, next: PageId },
     #[error("the page is in use but is also listed in the freelist (\"reachable freed\")")]
     ReachableFreed,
-    #[error("{count} page(s) starting at page {first} are neither in use nor free (\"unreachable unfreed\")")]
+    #[error(
+        "{count} page(s) starting at page {first} are neither in use nor free (\"unreachable unfreed\")"
+    )]
     UnreachableUnfreed { first: PageId, count: u64 },
-    #[error("the page is referenced more than once by the B+ trees or the freelist (\"multiple references\")")]
+    #[error(
+        "the page is referenced more than once by the B+ trees or the freelist (\"multiple references\")"
+    )]
     MultipleReferences,
     #[error("the B+ tree has a cycle that leads back to this page")]
     Cycle,
@@ -86,14 +100,21 @@ pub enum ProblemKind {
     EmptyKey { index: usize },
     #[error("key {index} is too long ({len} bytes, maximum {MAX_KEY_LEN})")]
     KeyTooLong { index: usize, len: u64 },
-    #[error("element {index} has the unknown flags {flags:#x} (expected 0 for a value or 1 for a bucket)")]
+    #[error(
+        "element {index} has the unknown flags {flags:#x} (expected 0 for a value or 1 for a bucket)"
+    )]
     ElementFlags { index: usize, flags: u32 },
     #[error("the bucket in element {index} is corrupt: {error}")]
     Bucket { index: usize, error: PageError },
-    #[error("the inline bucket in element {index} contains another bucket, which bbolt never writes")]
+    #[error(
+        "the inline bucket in element {index} contains another bucket, which bbolt never writes"
+    )]
     InlineBucketInside { index: usize },
     #[error("the inline bucket in element {index} is corrupt: {inner}")]
-    Inline { index: usize, inner: Box<ProblemKind> },
+    Inline {
+        index: usize,
+        inner: Box<ProblemKind>,
+    },
     #[error("the last leaf page has {actual} elements, but its header counts only {count}")]
     UncountedElements { count: usize, actual: usize },
 }
@@ -124,7 +145,9 @@ impl ProblemKind {
             ProblemKind::TooDeep => FindingId::TreeTooDeep,
             ProblemKind::Page(_) => FindingId::PageInvalid,
             ProblemKind::KeyOrder { .. } => FindingId::KeysUnsorted,
-            ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveParent { .. } => FindingId::KeyDiffersFromParent,
+            ProblemKind::KeyBelowParent { .. } | ProblemKind::KeyAboveParent { .. } => {
+                FindingId::KeyDiffersFromParent
+            }
             ProblemKind::KeyAboveNext { .. } => FindingId::KeyBelongsToNextPage,
             ProblemKind::EmptyKey { .. } => FindingId::KeyEmpty,
             ProblemKind::KeyTooLong { .. } => FindingId::KeyTooLong,
@@ -157,7 +180,9 @@ impl ProblemKind {
 impl Problem {
     /// Description of the problem: what is wrong, what that means to the reader of the message, and where it is.
     pub(crate) fn with_meaning(&self, meaning: Option<&str>) -> String {
-        let page = self.page.map_or_else(String::new, |page| format!("page {page}: "));
+        let page = self
+            .page
+            .map_or_else(String::new, |page| format!("page {page}: "));
         let meaning = meaning.map_or_else(String::new, |meaning| format!(", so {meaning}"));
         let path = path_text(&self.path);
         let place = match (self.path.len() > 1, self.offset) {
@@ -178,7 +203,13 @@ impl fmt::Display for Problem {
 
 /// `3 > 7 > 9`; only the two ends of a path that is longer than in any real file.
 fn path_text(path: &[PageId]) -> String {
-    let text = |pages: &[PageId]| pages.iter().map(ToString::to_string).collect::<Vec<_>>().join(" > ");
+    let text = |pages: &[PageId]| {
+        pages
+            .iter()
+            .map(ToString::to_string)
+            .collect::<Vec<_>>()
+            .join(" > ")
+    };
     match path.len() {
         0..=10 => text(path),
         len => format!("{} > ... > {}", text(&path[..4]), text(&path[len - 4..])),
@@ -186,5 +217,7 @@ fn path_text(path: &[PageId]) -> String {
 }
 
 fn looks_like(format: &Option<&'static str>) -> String {
-    format.map_or_else(String::new, |format| format!(", and the file appears to be {format}"))
+    format.map_or_else(String::new, |format| {
+        format!(", and the file appears to be {format}")
+    })
 }

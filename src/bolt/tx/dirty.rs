@@ -28,7 +28,10 @@ impl Dirty {
     pub(super) fn add(&mut self, page: PageId, len: usize) -> &mut [u8] {
         let start = self.bytes.len();
         self.bytes.resize(start + len, 0);
-        self.runs.push(DirtyRun { page, range: start..start + len });
+        self.runs.push(DirtyRun {
+            page,
+            range: start..start + len,
+        });
         &mut self.bytes[start..]
     }
 
@@ -38,7 +41,11 @@ impl Dirty {
     }
 
     /// Writes all runs in the order of their page ids, neighbours in one write, and removes them.
-    pub(super) fn write<S: Storage>(&mut self, storage: &mut S, page_size: usize) -> io::Result<()> {
+    pub(super) fn write<S: Storage>(
+        &mut self,
+        storage: &mut S,
+        page_size: usize,
+    ) -> io::Result<()> {
         self.runs.sort_unstable_by_key(|run| run.page);
         let follows = |a: &DirtyRun, b: &DirtyRun| {
             let pages = ((a.range.end - a.range.start) / page_size) as u64;
@@ -102,7 +109,12 @@ mod tests {
         let mut recorder = Recorder::default();
         dirty.write(&mut recorder, 10).unwrap();
         let three_to_five = [[3; 10], [4; 10], [4; 10]].concat();
-        let expected = [(30, three_to_five), (60, vec![6; 10]), (70, vec![7; 10]), (90, vec![9; 10])];
+        let expected = [
+            (30, three_to_five),
+            (60, vec![6; 10]),
+            (70, vec![7; 10]),
+            (90, vec![9; 10]),
+        ];
         assert_eq!(recorder.0, expected);
     }
 }

@@ -12,7 +12,12 @@ fn file() -> Vec<u8> {
         tx.put(b"conf", b"key", b"value").unwrap();
         for index in 0..40_u64 {
             let key = (round * 40 + index).to_be_bytes();
-            tx.put(b"logs", &key, &vec![7; if index == 20 { 3_000 } else { 100 }]).unwrap();
+            tx.put(
+                b"logs",
+                &key,
+                &vec![7; if index == 20 { 3_000 } else { 100 }],
+            )
+            .unwrap();
         }
         tx.commit().unwrap();
     }
@@ -25,7 +30,13 @@ fn every_page_has_its_use_and_they_add_up_to_what_check_counts() {
     let survey = reader.survey().unwrap();
     let check = reader.check().unwrap();
     assert_eq!((check.problems.len(), survey.damaged.len()), (0, 0));
-    let count = |wanted| survey.runs().filter(|(kind, ..)| *kind == wanted).map(|(.., pages)| pages).sum::<u64>();
+    let count = |wanted| {
+        survey
+            .runs()
+            .filter(|(kind, ..)| *kind == wanted)
+            .map(|(.., pages)| pages)
+            .sum::<u64>()
+    };
     let pages = check.pages;
     assert_eq!(
         [
@@ -38,9 +49,20 @@ fn every_page_has_its_use_and_they_add_up_to_what_check_counts() {
             PageUse::Lost
         ]
         .map(count),
-        [2, pages.branch, pages.leaf, pages.overflow, pages.free, pages.freelist, 0]
+        [
+            2,
+            pages.branch,
+            pages.leaf,
+            pages.overflow,
+            pages.free,
+            pages.freelist,
+            0
+        ]
     );
-    assert!(pages.branch > 0 && pages.overflow > 0 && pages.free > 0, "{pages:?}");
+    assert!(
+        pages.branch > 0 && pages.overflow > 0 && pages.free > 0,
+        "{pages:?}"
+    );
     assert_eq!(survey.page_count(), pages.total);
 }
 
@@ -58,7 +80,9 @@ fn a_walk_visits_buckets_and_pages_from_left_to_right() {
                     firsts.push(page.keys.clone().unwrap().0);
                 }
             }
-            TreeItem::Inline(_, name, _) => names.push(format!("inline {}", String::from_utf8_lossy(name))),
+            TreeItem::Inline(_, name, _) => {
+                names.push(format!("inline {}", String::from_utf8_lossy(name)))
+            }
             TreeItem::Damaged(..) => panic!("{item:?}"),
         }
         true
@@ -74,24 +98,42 @@ fn damage_is_reported_and_the_rest_is_surveyed() {
     let leaf = {
         let reader = Reader::open(&bytes[..]).unwrap();
         let survey = reader.survey().unwrap();
-        survey.runs().filter(|(kind, ..)| *kind == PageUse::Leaf).nth(3).unwrap().1
+        survey
+            .runs()
+            .filter(|(kind, ..)| *kind == PageUse::Leaf)
+            .nth(3)
+            .unwrap()
+            .1
     };
     bytes[to_usize(leaf.0) * 1024 + 8] = 0x40;
     let survey = Reader::open(&bytes[..]).unwrap().survey().unwrap();
     assert_eq!(survey.use_of(leaf), PageUse::Damaged);
-    assert!(matches!(survey.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == leaf));
-    assert!(survey.runs().filter(|(kind, ..)| *kind == PageUse::Leaf).count() > 5);
+    assert!(
+        matches!(survey.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == leaf)
+    );
+    assert!(
+        survey
+            .runs()
+            .filter(|(kind, ..)| *kind == PageUse::Leaf)
+            .count()
+            > 5
+    );
     let mut depths = Vec::new();
     let walk = &mut |item: TreeItem<'_>| {
         match item {
-            TreeItem::Page(page) if page.kind == PageKind::Leaf && page.depth > 0 => depths.push(page.depth),
+            TreeItem::Page(page) if page.kind == PageKind::Leaf && page.depth > 0 => {
+                depths.push(page.depth)
+            }
             TreeItem::Damaged(depth, ..) => depths.push(depth),
             _ => {}
         }
         true
     };
     Reader::open(&bytes[..]).unwrap().walk_tree(walk).unwrap();
-    assert!(depths.len() > 5 && depths.iter().all(|depth| *depth == depths[0]), "{depths:?}");
+    assert!(
+        depths.len() > 5 && depths.iter().all(|depth| *depth == depths[0]),
+        "{depths:?}"
+    );
 }
 
 #[test]
@@ -101,7 +143,9 @@ fn a_damaged_freelist_has_a_reason() {
     bytes[to_usize(freelist.0) * 1024 + 8] = 0x40;
     let survey = Reader::open(&bytes[..]).unwrap().survey().unwrap();
     assert_eq!(survey.use_of(freelist), PageUse::Damaged);
-    assert!(matches!(survey.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == freelist));
+    assert!(
+        matches!(survey.damaged[..], [(page, PageError::Kind { found: 0x40 })] if page == freelist)
+    );
 }
 
 #[test]
@@ -110,10 +154,16 @@ fn of_many_damaged_pages_the_first_hundred_have_a_reason() {
     let reader = Reader::open(&bytes[..]).unwrap();
     let mut leaves: Vec<PageId> = reader.tree_leaves(None).unwrap().iter().collect();
     leaves.retain(|leaf| *leaf != reader.meta().root.root);
-    leaves.iter().for_each(|leaf| bytes[to_usize(leaf.0) * 1024 + 8] = 0x40);
+    leaves
+        .iter()
+        .for_each(|leaf| bytes[to_usize(leaf.0) * 1024 + 8] = 0x40);
     let survey = Reader::open(&bytes[..]).unwrap().survey().unwrap();
     assert_eq!(survey.damaged.len(), 100);
-    assert!(leaves.iter().all(|leaf| survey.use_of(*leaf) == PageUse::Damaged));
+    assert!(
+        leaves
+            .iter()
+            .all(|leaf| survey.use_of(*leaf) == PageUse::Damaged)
+    );
 }
 
 #[test]
@@ -121,24 +171,64 @@ fn a_page_is_taken_apart() {
     let bytes = file();
     let reader = Reader::open(&bytes[..]).unwrap();
     let survey = reader.survey().unwrap();
-    let of = |wanted| survey.runs().filter(|(kind, ..)| *kind == wanted).map(|(_, page, _)| page).last().unwrap();
+    let of = |wanted| {
+        survey
+            .runs()
+            .filter(|(kind, ..)| *kind == wanted)
+            .map(|(_, page, _)| page)
+            .last()
+            .unwrap()
+    };
     let leaf = reader.page(of(PageUse::Leaf)).unwrap();
     assert_eq!(leaf.elements.len(), usize::from(leaf.header.count));
-    assert!(leaf.elements.iter().all(|it| !leaf.bytes[it.key.clone()].is_empty() && it.child.is_none()));
-    let are_buckets =
-        |page: PageId| reader.page(page).unwrap().elements.iter().map(|it| it.is_bucket).collect::<Vec<_>>();
+    assert!(
+        leaf.elements
+            .iter()
+            .all(|it| !leaf.bytes[it.key.clone()].is_empty() && it.child.is_none())
+    );
+    let are_buckets = |page: PageId| {
+        reader
+            .page(page)
+            .unwrap()
+            .elements
+            .iter()
+            .map(|it| it.is_bucket)
+            .collect::<Vec<_>>()
+    };
     assert_eq!(are_buckets(reader.meta().root.root), [true, true]);
-    assert!(are_buckets(reader.bucket(b"logs").unwrap().unwrap().header().root).iter().all(|is_bucket| !is_bucket));
+    assert!(
+        are_buckets(reader.bucket(b"logs").unwrap().unwrap().header().root)
+            .iter()
+            .all(|is_bucket| !is_bucket)
+    );
     let branch = reader.page(of(PageUse::Branch)).unwrap();
-    assert!(branch.elements.iter().all(|it| it.child.is_some() && it.value.is_empty()));
-    assert!(are_buckets(branch.elements[0].child.unwrap()).iter().all(|is_bucket| !is_bucket));
+    assert!(
+        branch
+            .elements
+            .iter()
+            .all(|it| it.child.is_some() && it.value.is_empty())
+    );
+    assert!(
+        are_buckets(branch.elements[0].child.unwrap())
+            .iter()
+            .all(|is_bucket| !is_bucket)
+    );
     let freelist = reader.page(of(PageUse::Freelist)).unwrap();
-    assert_eq!(freelist.free.len() as u64, reader.check().unwrap().pages.free);
-    assert_eq!(reader.page(PageId(0)).unwrap().header.kind(), Some(PageKind::Meta));
+    assert_eq!(
+        freelist.free.len() as u64,
+        reader.check().unwrap().pages.free
+    );
+    assert_eq!(
+        reader.page(PageId(0)).unwrap().header.kind(),
+        Some(PageKind::Meta)
+    );
     let mut first = vec![0; reader.geometry().page_size];
     reader.source().read_full_at(&mut first, 0).unwrap();
     assert_eq!(reader.page(PageId(0)).unwrap().bytes, first);
-    assert!(matches!(reader.page(PageId(survey.page_count())), Err(Error::Page { .. })));
+    assert!(matches!(
+        reader.page(PageId(survey.page_count())),
+        Err(Error::Page { .. })
+    ));
 }
 
 #[test]
@@ -151,12 +241,30 @@ fn buckets_values_and_children_are_told_apart() {
     let bytes = db.into_storage();
     let reader = Reader::open(&bytes[..]).unwrap();
     let top = reader.page(reader.meta().root.root).unwrap();
-    assert_eq!(top.elements.iter().map(|it| (it.is_bucket, it.child)).collect::<Vec<_>>(), [(true, None)]);
-    let branch = reader.page(reader.bucket(b"logs").unwrap().unwrap().header().root).unwrap();
-    assert!(branch.elements.len() > 1 && branch.elements.iter().all(|it| !it.is_bucket && it.value.is_empty()));
+    assert_eq!(
+        top.elements
+            .iter()
+            .map(|it| (it.is_bucket, it.child))
+            .collect::<Vec<_>>(),
+        [(true, None)]
+    );
+    let branch = reader
+        .page(reader.bucket(b"logs").unwrap().unwrap().header().root)
+        .unwrap();
+    assert!(
+        branch.elements.len() > 1
+            && branch
+                .elements
+                .iter()
+                .all(|it| !it.is_bucket && it.value.is_empty())
+    );
     let leaf = reader.page(branch.elements[0].child.unwrap()).unwrap();
     assert!(!leaf.elements.is_empty());
-    assert!(leaf.elements.iter().all(|it| !it.is_bucket && it.child.is_none() && it.value.len() == 100));
+    assert!(
+        leaf.elements
+            .iter()
+            .all(|it| !it.is_bucket && it.child.is_none() && it.value.len() == 100)
+    );
 }
 
 #[test]
@@ -165,7 +273,11 @@ fn a_page_is_shown_with_its_bytes_whatever_its_kind() {
     let reader = Reader::open(&bytes[..]).unwrap();
     for page in 0..4 {
         let expected = &bytes[page * 1024..][..1024];
-        assert_eq!(reader.page(PageId(page as u64)).unwrap().bytes, expected, "page {page}");
+        assert_eq!(
+            reader.page(PageId(page as u64)).unwrap().bytes,
+            expected,
+            "page {page}"
+        );
     }
 }
 
@@ -174,7 +286,13 @@ fn each_place_that_leads_to_no_page_counts_as_damage() {
     let mut bytes = logs(40, 300);
     let reader = Reader::open(&bytes[..]).unwrap();
     let root = reader.bucket(b"logs").unwrap().unwrap().header().root;
-    let leaves_before: Vec<PageId> = reader.page(root).unwrap().elements.iter().filter_map(|it| it.child).collect();
+    let leaves_before: Vec<PageId> = reader
+        .page(root)
+        .unwrap()
+        .elements
+        .iter()
+        .filter_map(|it| it.child)
+        .collect();
     // The page ids in the first two elements of the branch: the branch itself, and a page behind the end.
     for (element, child) in [(0, root.0), (1, 1 << 40)] {
         let at = to_usize(root.0) * 1024 + 16 + 16 * element + 8;

@@ -26,9 +26,14 @@ const MAX_LEN: u64 = 1 << 20;
 /// The paths of a list, with colons between them. One that exists is meant, whatever it is called.
 pub(crate) fn paths(list: &OsStr) -> Vec<PathBuf> {
     let meant = |path: &OsStr| -> OsString {
-        path.to_str().filter(|_| !Path::new(path).exists()).map_or(path, |text| plain(text).as_ref()).to_owned()
+        path.to_str()
+            .filter(|_| !Path::new(path).exists())
+            .map_or(path, |text| plain(text).as_ref())
+            .to_owned()
     };
-    std::env::split_paths(&meant(list)).map(|path| meant(path.as_os_str()).into()).collect()
+    std::env::split_paths(&meant(list))
+        .map(|path| meant(path.as_os_str()).into())
+        .collect()
 }
 
 /// The contents of a configuration file.
@@ -42,9 +47,12 @@ pub(crate) struct ConfigFile {
 /// Reads a configuration file, or as much of it as is valid.
 pub(crate) fn read(path: &Path) -> ConfigFile {
     let mut values = Vec::new();
-    let result =
-        read_into(path, &mut values).with_context(|| format!("cannot load the configuration file {}", path.display()));
-    ConfigFile { values, failure: result.err().map(Failure::unable) }
+    let result = read_into(path, &mut values)
+        .with_context(|| format!("cannot load the configuration file {}", path.display()));
+    ConfigFile {
+        values,
+        failure: result.err().map(Failure::unable),
+    }
 }
 
 fn read_into(path: &Path, values: &mut Vec<(String, String)>) -> anyhow::Result<()> {
@@ -84,7 +92,8 @@ fn add(above: &str, table: &Table, values: &mut Vec<(String, String)>) -> anyhow
         match value {
             Value::Table(below) => add(&format!("{key}."), below, values)?,
             Value::Array(items) => {
-                let items: anyhow::Result<Vec<String>> = items.iter().map(|item| text(&key, item)).collect();
+                let items: anyhow::Result<Vec<String>> =
+                    items.iter().map(|item| text(&key, item)).collect();
                 values.push((key, items?.join(",")));
             }
             value => values.push((key.clone(), text(&key, value)?)),
@@ -98,7 +107,10 @@ fn text(key: &str, value: &Value) -> anyhow::Result<String> {
         Value::String(text) => text.clone(),
         Value::Integer(number) => number.to_string(),
         Value::Boolean(yes) => yes.to_string(),
-        other => bail!("{key}: expected a string, an integer or a boolean, found {}", other.type_str()),
+        other => bail!(
+            "{key}: expected a string, an integer or a boolean, found {}",
+            other.type_str()
+        ),
     })
 }
 
@@ -128,8 +140,7 @@ mod tests {
 
     #[test]
     fn a_table_is_a_verb_and_a_key_its_flag() {
-        let text =
-            "state-dir = 'raft-state'\n[gate]\ntarget = ['v0.9.3', 'v0.9.4']\nparallel = 2\n[log.export]\nforce = true";
+        let text = "state-dir = 'raft-state'\n[gate]\ntarget = ['v0.9.3', 'v0.9.4']\nparallel = 2\n[log.export]\nforce = true";
         let expected = [
             ("gate.parallel", "2"),
             ("gate.target", "v0.9.3,v0.9.4"),
@@ -138,7 +149,15 @@ mod tests {
         ];
         let mut found = values(text).unwrap();
         found.sort();
-        assert_eq!(found, expected.map(|(name, value)| (name.to_owned(), value.to_owned())));
-        assert!(values("[gate]\ntarget = [[]]").unwrap_err().to_string().starts_with("gate.target: "));
+        assert_eq!(
+            found,
+            expected.map(|(name, value)| (name.to_owned(), value.to_owned()))
+        );
+        assert!(
+            values("[gate]\ntarget = [[]]")
+                .unwrap_err()
+                .to_string()
+                .starts_with("gate.target: ")
+        );
     }
 }

@@ -24,10 +24,19 @@ pub(crate) struct Guess {
 }
 
 /// Adds the directory to a line that needs one. `usual` is taken where no op-conductor is.
-pub(crate) fn directory(line: &mut Line<'_>, here: &Processes, usual: &Path) -> Result<Option<Guess>, Failure> {
+pub(crate) fn directory(
+    line: &mut Line<'_>,
+    here: &Processes,
+    usual: &Path,
+) -> Result<Option<Guess>, Failure> {
     let verb = line.verbs.get(1).map_or("", |verb| verb.get_name());
     let reads = READING.contains(&verb) && !WRITING.contains(&line.verb().get_name());
-    let Some(flag) = line.flag("--state-dir").filter(|flag| reads && !line.has(flag)) else { return Ok(None) };
+    let Some(flag) = line
+        .flag("--state-dir")
+        .filter(|flag| reads && !line.has(flag))
+    else {
+        return Ok(None);
+    };
     let conductors = here.conductors();
     let dirs: Vec<PathBuf> = conductors.iter().filter_map(|it| it.dir.clone()).collect();
     let (dir, first, is_doubtful) = match (dirs.as_slice(), Servers::find(usual)) {
@@ -41,15 +50,26 @@ pub(crate) fn directory(line: &mut Line<'_>, here: &Processes, usual: &Path) -> 
         }
         // `verify` asks those that run.
         (dirs, _) if dirs.is_empty() || verb == "verify" => return Ok(None),
-        ([dir], _) => (dir.as_path(), "note: reading the state of the local op-conductor in", false),
+        ([dir], _) => (
+            dir.as_path(),
+            "note: reading the state of the local op-conductor in",
+            false,
+        ),
         (dirs, _) => {
             let dirs: Vec<String> = dirs.iter().map(|dir| path_word(dir)).collect();
-            let error = anyhow!("no state directory was given, and this host has several op-conductors");
-            return Err(Failure::unable(error).hint(format!("pass one of these directories: {}", dirs.join(", "))));
+            let error =
+                anyhow!("no state directory was given, and this host has several op-conductors");
+            return Err(Failure::unable(error).hint(format!(
+                "pass one of these directories: {}",
+                dirs.join(", ")
+            )));
         }
     };
     line.add(flag, dir, None);
-    Ok(Some(Guess { line: format!("{first} {}", dir.display()), is_doubtful }))
+    Ok(Some(Guess {
+        line: format!("{first} {}", dir.display()),
+        is_doubtful,
+    }))
 }
 
 impl Guess {
@@ -61,7 +81,9 @@ impl Guess {
         let error = anyhow!(
             "./raft-state may be an outdated copy, because its state has been used but no op-conductor was found on this host"
         );
-        Err(Failure::unable(error).hint("to check these files anyway, pass the directory explicitly").after_answer())
+        Err(Failure::unable(error)
+            .hint("to check these files anyway, pass the directory explicitly")
+            .after_answer())
     }
 }
 
@@ -78,9 +100,17 @@ mod tests {
     /// The last word of the line, and how a fine answer ends.
     fn guessed(typed: &str, proc: &Path, usual: &Path) -> Option<(String, u8)> {
         let command = crate::cli::command();
-        let mut line = Line::new(&command, &format!("x {typed}").split(' ').map(Into::into).collect::<Vec<_>>());
+        let mut line = Line::new(
+            &command,
+            &format!("x {typed}")
+                .split(' ')
+                .map(Into::into)
+                .collect::<Vec<_>>(),
+        );
         let guess = directory(&mut line, &Processes::at(proc), usual).unwrap()?;
-        let status = guess.limit(Verdict::Fine).map_or_else(|failure| failure.exit_code(), Verdict::exit_code);
+        let status = guess
+            .limit(Verdict::Fine)
+            .map_or_else(|failure| failure.exit_code(), Verdict::exit_code);
         Some((line.words().pop()?.into_string().unwrap(), status))
     }
 
@@ -90,13 +120,25 @@ mod tests {
         let guessed = |typed| guessed(typed, proc.path(), dir.path());
         assert_eq!(guessed("info"), None, "nothing is there");
         let spec = ClusterSpec::parse(&SpecText::new("a:1", "a", "a")).unwrap();
-        write(&Plan::new(&spec), Root::open(dir.path(), None, LOCK_TIMEOUT).unwrap(), &WriteOptions::default())
-            .unwrap();
+        write(
+            &Plan::new(&spec),
+            Root::open(dir.path(), None, LOCK_TIMEOUT).unwrap(),
+            &WriteOptions::default(),
+        )
+        .unwrap();
         let flag = format!("--state-dir={}", dir.path().display());
         for typed in ["info", "verify", "log 5", "log stats", "snapshot list"] {
             assert_eq!(guessed(typed), Some((flag.clone(), 0)), "{typed}");
         }
-        for typed in ["restore", "compact", "salvage", "log cut", "log import", "recover apply", "info --state-dir=a"] {
+        for typed in [
+            "restore",
+            "compact",
+            "salvage",
+            "log cut",
+            "log import",
+            "recover apply",
+            "info --state-dir=a",
+        ] {
             assert_eq!(guessed(typed), None, "{typed}");
         }
         // A snapshot is what only a server that ran has.
@@ -109,8 +151,15 @@ mod tests {
         let process = proc.path().join("7");
         fs::create_dir_all(process.join("fd")).unwrap();
         fs::write(process.join("comm"), "op-conductor\n").unwrap();
-        fs::write(process.join("cmdline"), "op-conductor\0--raft.server.id=n1\0--raft.storage.dir=/data\0").unwrap();
-        assert_eq!(guessed("info"), Some(("--state-dir=/data/n1".to_owned(), 0)));
+        fs::write(
+            process.join("cmdline"),
+            "op-conductor\0--raft.server.id=n1\0--raft.storage.dir=/data\0",
+        )
+        .unwrap();
+        assert_eq!(
+            guessed("info"),
+            Some(("--state-dir=/data/n1".to_owned(), 0))
+        );
         assert_eq!(guessed("verify"), None, "it asks");
     }
 }

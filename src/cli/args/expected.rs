@@ -30,9 +30,12 @@ impl Expected {
         let text = members::read_text(FLAG, file, MAX_LEN)?;
         if PlanFile::is_one(text.as_bytes()) {
             let fail = |reason| Failure::unable(anyhow!("{FLAG}: {}: {reason}", file.display()));
-            return Ok(Expected::Plan(PlanFile::decode(text.as_bytes()).map_err(fail)?.into()));
+            return Ok(Expected::Plan(
+                PlanFile::decode(text.as_bytes()).map_err(fail)?.into(),
+            ));
         }
-        let members = MembersFile::parse(&text).map_err(|error| members::failure(FLAG, file, error))?;
+        let members =
+            MembersFile::parse(&text).map_err(|error| members::failure(FLAG, file, error))?;
         Ok(Expected::Members(members, file.to_owned()))
     }
 

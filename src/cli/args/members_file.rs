@@ -16,8 +16,12 @@ const MAX_LEN: u64 = 16 << 20;
 
 /// The text of `file`, which `flag` names.
 pub(crate) fn read_text(flag: &str, file: &Path, max_len: u64) -> Result<String, Failure> {
-    let bytes = read_given(file, max_len).with_context(|| flag.to_owned()).map_err(Failure::unable)?;
-    let text = decode_text(&bytes).with_context(|| place(flag, file)).map_err(Failure::unable)?;
+    let bytes = read_given(file, max_len)
+        .with_context(|| flag.to_owned())
+        .map_err(Failure::unable)?;
+    let text = decode_text(&bytes)
+        .with_context(|| place(flag, file))
+        .map_err(Failure::unable)?;
     Ok(text.into_owned())
 }
 
@@ -28,7 +32,10 @@ pub(crate) fn read(flag: &str, file: &Path) -> Result<MembersFile, Failure> {
 
 /// Why `file` doesn't say who is in the cluster.
 pub(crate) fn failure(flag: &str, file: &Path, error: MembersError) -> Failure {
-    let hint = matches!(error, MembersError::SeveralNetworks { .. } | MembersError::UnknownNetwork { .. });
+    let hint = matches!(
+        error,
+        MembersError::SeveralNetworks { .. } | MembersError::UnknownNetwork { .. }
+    );
     Failure::unable(Error::new(error).context(place(flag, file)))
         .with_hint(hint.then_some("select a network with --network NAME"))
 }
@@ -40,8 +47,13 @@ pub(crate) fn make_nonvoters<'a>(
 ) -> Result<(), Failure> {
     for id in ids {
         let unknown = || Failure::unable(anyhow!("--nonvoters: {id:?} is not one of the members"));
-        Arc::make_mut(servers.iter_mut().find(|server| server.id == id).ok_or_else(unknown)?).suffrage =
-            Suffrage::Nonvoter;
+        Arc::make_mut(
+            servers
+                .iter_mut()
+                .find(|server| server.id == id)
+                .ok_or_else(unknown)?,
+        )
+        .suffrage = Suffrage::Nonvoter;
     }
     Ok(())
 }

@@ -23,13 +23,27 @@ use crate::status::Place as RpcUrl;
 pub(crate) fn clean(line: &mut Line<'_>) -> Result<(), Failure> {
     // These name members that are there, whose ids can be anything.
     let has_members = ["plan", "apply", "restore"].contains(&line.verb().get_name());
-    let state_dir_count = line.parts.iter().filter(|part| part.arg.is_some_and(is_state_dir)).count();
-    let accepts_url = line.verbs.get(1).is_some_and(|verb| verb.get_name() == "verify") && state_dir_count == 1;
+    let state_dir_count = line
+        .parts
+        .iter()
+        .filter(|part| part.arg.is_some_and(is_state_dir))
+        .count();
+    let accepts_url = line
+        .verbs
+        .get(1)
+        .is_some_and(|verb| verb.get_name() == "verify")
+        && state_dir_count == 1;
     let mut first_failure = None;
     for part in &mut line.parts {
-        let (Some(arg), Some(text)) = (part.arg, part.text.as_ref().and_then(|text| text.to_str())) else { continue };
-        let cleaned =
-            if accepts_url && is_state_dir(arg) { path_or_rpc_url(text) } else { value(arg, text, has_members) };
+        let (Some(arg), Some(text)) = (part.arg, part.text.as_ref().and_then(|text| text.to_str()))
+        else {
+            continue;
+        };
+        let cleaned = if accepts_url && is_state_dir(arg) {
+            path_or_rpc_url(text)
+        } else {
+            value(arg, text, has_members)
+        };
         match cleaned {
             Ok(cleaned) => {
                 // Messages repeat it.
@@ -37,7 +51,8 @@ pub(crate) fn clean(line: &mut Line<'_>) -> Result<(), Failure> {
                 part.text = Some(cleaned.into());
             }
             Err(reason) => {
-                first_failure.get_or_insert_with(|| invalid_value(arg, &reason, part.from.as_deref()));
+                first_failure
+                    .get_or_insert_with(|| invalid_value(arg, &reason, part.from.as_deref()));
                 if is_path(arg) && redact_url(text) == text {
                     part.text = None;
                 }
@@ -53,7 +68,10 @@ fn is_state_dir(arg: &Arg) -> bool {
 
 /// Returns the failure for a value of `arg`. `origin` is the environment variable or the configuration key that set it.
 fn invalid_value(arg: &Arg, reason: &str, origin: Option<&str>) -> Failure {
-    let name = arg.get_long().map_or_else(|| arg.get_id().as_str().to_uppercase(), |long| format!("--{long}"));
+    let name = arg.get_long().map_or_else(
+        || arg.get_id().as_str().to_uppercase(),
+        |long| format!("--{long}"),
+    );
     let hint = origin.map(|origin| format!("the value comes from {origin}"));
     Failure::unable(anyhow!("{name}: {reason}")).with_hint(hint)
 }
@@ -67,7 +85,10 @@ fn path_or_rpc_url(text: &str) -> Result<String, String> {
     refuse_placeholder(url)?;
     match RpcUrl::of_url(url) {
         Some(_) => Ok(url.to_owned()),
-        None => Err("expected a directory, or a URL of the form http://host:port or https://host".to_owned()),
+        None => Err(
+            "expected a directory, or a URL of the form http://host:port or https://host"
+                .to_owned(),
+        ),
     }
 }
 
@@ -82,14 +103,22 @@ fn value(arg: &Arg, text: &str, has_members: bool) -> Result<String, String> {
         return Ok(words.join(","));
     }
     if is_path(arg) {
-        return Ok(words.into_iter().map(one_path).collect::<Result<Vec<_>, _>>()?.join(","));
+        return Ok(words
+            .into_iter()
+            .map(one_path)
+            .collect::<Result<Vec<_>, _>>()?
+            .join(","));
     }
     if !has_members {
         words.iter().copied().try_for_each(refuse_placeholder)?;
     }
     let choices = arg.get_possible_values();
     let choice = |word: &str| {
-        let same = choices.iter().find(|choice| choice.get_name_and_aliases().any(|it| it.eq_ignore_ascii_case(word)));
+        let same = choices.iter().find(|choice| {
+            choice
+                .get_name_and_aliases()
+                .any(|it| it.eq_ignore_ascii_case(word))
+        });
         same.map_or(word, |choice| choice.get_name()).to_owned()
     };
     Ok(words.into_iter().map(choice).collect::<Vec<_>>().join(","))
@@ -104,7 +133,10 @@ pub(crate) fn several<'a>(arg: &Arg, text: &'a str) -> Vec<&'a str> {
     let is_list = if is_path(arg) {
         text.contains([',', ';', '\n']) || words.iter().any(|word| exists(word))
     } else if is_any_text(arg) {
-        text.contains(',') || words.iter().all(|word| word.contains("://") || word.starts_with('@'))
+        text.contains(',')
+            || words
+                .iter()
+                .all(|word| word.contains("://") || word.starts_with('@'))
     } else {
         true
     };
@@ -146,19 +178,32 @@ fn path(text: &str) -> Result<String, String> {
             "{path:?} starts with a ~ that the shell did not expand. Use $HOME for the home directory, or ./~ for a directory named ~"
         ));
     }
-    match path.chars().find(|letter| *letter == '"' || letter.is_control() || is_invisible(*letter)) {
+    match path
+        .chars()
+        .find(|letter| *letter == '"' || letter.is_control() || is_invisible(*letter))
+    {
         Some('"') => Err(format!("{path:?} contains a quotation mark")),
-        Some(found) => Err(format!("{path:?} contains the control or invisible character {found:?}")),
+        Some(found) => Err(format!(
+            "{path:?} contains the control or invisible character {found:?}"
+        )),
         None => Ok(path.to_owned()),
     }
 }
 
 /// Refuses a value that still contains a variable or a placeholder.
 fn refuse_placeholder(text: &str) -> Result<(), String> {
-    let Some(found) = unfilled(text) else { return Ok(()) };
+    let Some(found) = unfilled(text) else {
+        return Ok(());
+    };
     // What looks like a variable may be part of a password.
-    let shown = if redact_url(text).contains(found) { format!("{found:?}") } else { "a part of the URL".to_owned() };
-    Err(format!("{shown} looks like a variable or placeholder that the shell or template did not expand"))
+    let shown = if redact_url(text).contains(found) {
+        format!("{found:?}")
+    } else {
+        "a part of the URL".to_owned()
+    };
+    Err(format!(
+        "{shown} looks like a variable or placeholder that the shell or template did not expand"
+    ))
 }
 
 #[cfg(test)]
@@ -166,19 +211,40 @@ mod tests {
     use super::*;
 
     fn shown(words: &[&str]) -> Result<Vec<String>, String> {
-        let words: Vec<std::ffi::OsString> = ["op-conductor-init"].iter().chain(words).map(Into::into).collect();
+        let words: Vec<std::ffi::OsString> = ["op-conductor-init"]
+            .iter()
+            .chain(words)
+            .map(Into::into)
+            .collect();
         let command = crate::cli::command();
         let mut line = Line::new(&command, &words);
         clean(&mut line).map_err(|failure| failure.to_string().replacen("error: ", "", 1))?;
-        Ok(line.words().into_iter().skip(1).map(|word| word.into_string().unwrap()).collect())
+        Ok(line
+            .words()
+            .into_iter()
+            .skip(1)
+            .map(|word| word.into_string().unwrap())
+            .collect())
     }
 
     #[test]
     fn values_are_freed_of_what_is_around_them() {
         assert_eq!(
-            shown(&["verify", "--state-dir", "\"raft\"", "--ignore= PAY-002, CLUSTER-013", "--fail-on", "Warning"])
-                .unwrap(),
-            ["verify", "--state-dir=raft", "--ignore=PAY-002,CLUSTER-013", "--fail-on=warning"]
+            shown(&[
+                "verify",
+                "--state-dir",
+                "\"raft\"",
+                "--ignore= PAY-002, CLUSTER-013",
+                "--fail-on",
+                "Warning"
+            ])
+            .unwrap(),
+            [
+                "verify",
+                "--state-dir=raft",
+                "--ignore=PAY-002,CLUSTER-013",
+                "--fail-on=warning"
+            ]
         );
         assert_eq!(
             shown(&["log", "--state-dir", "raft\r", "--type", "Command", " ~3"]).unwrap()[1..],
@@ -197,16 +263,29 @@ mod tests {
             std::fs::create_dir(dir.path().join(name)).unwrap();
         }
         let path = |name: &str| dir.path().join(name).to_str().unwrap().to_owned();
-        let meant =
-            |list: &str| shown(&["generate", "--peer-state", list]).map(|words| words[1].replace("--peer-state=", ""));
+        let meant = |list: &str| {
+            shown(&["generate", "--peer-state", list])
+                .map(|words| words[1].replace("--peer-state=", ""))
+        };
         let [a, b, spaced, new] = ["a", "b", "c d", "e f"].map(path);
-        for list in [format!("{a};{b}"), format!("{a} {b}"), format!("[\"{a}\", \"{b}\"]"), format!("{a},\n{b}\n")] {
+        for list in [
+            format!("{a};{b}"),
+            format!("{a} {b}"),
+            format!("[\"{a}\", \"{b}\"]"),
+            format!("{a},\n{b}\n"),
+        ] {
             assert_eq!(meant(&list).unwrap(), format!("{a},{b}"), "{list}");
         }
-        assert_eq!([meant(&spaced).unwrap(), meant(&new).unwrap()], [spaced, new], "blanks are of the name");
+        assert_eq!(
+            [meant(&spaced).unwrap(), meant(&new).unwrap()],
+            [spaced, new],
+            "blanks are of the name"
+        );
         assert!(meant(&path("*")).unwrap_err().contains(&path("*")));
 
-        let urls = |list: &str| shown(&["generate", "--peer-rpc", list]).unwrap()[1].replace("--peer-rpc=", "");
+        let urls = |list: &str| {
+            shown(&["generate", "--peer-rpc", list]).unwrap()[1].replace("--peer-rpc=", "")
+        };
         assert_eq!(urls("http://a; http://b"), "http://a,http://b");
         assert_eq!(urls("http://me:pa;ss@a"), "http://me:pa;ss@a");
     }
@@ -222,9 +301,14 @@ mod tests {
     #[test]
     fn what_nothing_filled_in_is_refused_with_its_flag() {
         let reason = |words: &[&str]| shown(words).unwrap_err();
-        assert!(reason(&["info", "--state-dir=/data/$POD_NAME"]).starts_with("--state-dir: \"$POD_NAME\""));
+        assert!(
+            reason(&["info", "--state-dir=/data/$POD_NAME"])
+                .starts_with("--state-dir: \"$POD_NAME\"")
+        );
         assert!(reason(&["generate", "--only", "<id>"]).starts_with("--only: \"<id>\""));
-        assert!(reason(&["generate", "--output-dir=~/raft"]).starts_with("--output-dir: \"~/raft\""));
+        assert!(
+            reason(&["generate", "--output-dir=~/raft"]).starts_with("--output-dir: \"~/raft\"")
+        );
         assert!(reason(&["backups", "list", "a\nb"]).starts_with("BACKUP_DIR: \"a\\nb\""));
     }
 
@@ -234,14 +318,28 @@ mod tests {
         for name in ["\"raft\"", "$HOME", "a\nb", "raft "] {
             let path = dir.path().join(name);
             std::fs::create_dir(&path).unwrap();
-            assert_eq!(super::path(path.to_str().unwrap()), Ok(path.to_str().unwrap().to_owned()));
+            assert_eq!(
+                super::path(path.to_str().unwrap()),
+                Ok(path.to_str().unwrap().to_owned())
+            );
         }
     }
 
     #[test]
     fn no_message_repeats_a_secret() {
-        let words = ["generate", "--rpc-header", " A: $x", "--execution-rpc=\"http://a:$(b)@c\""];
-        assert_eq!(shown(&words).unwrap()[1..], ["--rpc-header=A: $x", "--execution-rpc=http://a:$(b)@c"]);
-        assert_eq!(shown(&["explain", "err=<nil>"]).unwrap()[1..], ["err=<nil>"]);
+        let words = [
+            "generate",
+            "--rpc-header",
+            " A: $x",
+            "--execution-rpc=\"http://a:$(b)@c\"",
+        ];
+        assert_eq!(
+            shown(&words).unwrap()[1..],
+            ["--rpc-header=A: $x", "--execution-rpc=http://a:$(b)@c"]
+        );
+        assert_eq!(
+            shown(&["explain", "err=<nil>"]).unwrap()[1..],
+            ["err=<nil>"]
+        );
     }
 }

@@ -33,24 +33,43 @@ const OF_RECOVER: [&str; 6] = ["plan", "apply", "collect", "help", "--help", "-h
 
 /// The answer to a verb of op-cdtr that is not one here.
 pub(crate) fn answer(words: &[OsString]) -> Option<Failure> {
-    let words: Vec<&str> = words.iter().skip(1).filter_map(|word| word.to_str()).collect();
+    let words: Vec<&str> = words
+        .iter()
+        .skip(1)
+        .filter_map(|word| word.to_str())
+        .collect();
     let (verb, why, instead) = VERBS.iter().find(|(verb, ..)| words.starts_with(verb))?;
     let next = words.get(verb.len());
     let is_ours = verb.ends_with(&["recover"]) && next.is_none_or(|next| OF_RECOVER.contains(next));
-    let error = || anyhow::anyhow!("`{}` is an op-cdtr command. In op-conductor-init, {why}", verb.join(" "));
+    let error = || {
+        anyhow::anyhow!(
+            "`{}` is an op-cdtr command. In op-conductor-init, {why}",
+            verb.join(" ")
+        )
+    };
     (!is_ours).then(|| Failure::unable(error()).hint(*instead))
 }
 
 /// A line for each variable of op-cdtr that is set.
 pub(crate) fn warnings(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<String> {
     let set = variables.into_iter().filter(|(_, value)| !value.is_empty());
-    let mut names: Vec<String> = set.filter_map(|(name, _)| name.into_string().ok()).collect();
+    let mut names: Vec<String> = set
+        .filter_map(|(name, _)| name.into_string().ok())
+        .collect();
     names.sort();
     let line = |flag: &str| {
-        let here = format!("OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}");
-        format!("warning: the environment variable {PREFIX}{flag} belongs to op-cdtr and has no effect. Use {here}")
+        let here = format!(
+            "OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}"
+        );
+        format!(
+            "warning: the environment variable {PREFIX}{flag} belongs to op-cdtr and has no effect. Use {here}"
+        )
     };
-    names.iter().filter_map(|name| name.strip_prefix(PREFIX)).map(line).collect()
+    names
+        .iter()
+        .filter_map(|name| name.strip_prefix(PREFIX))
+        .map(line)
+        .collect()
 }
 
 #[cfg(test)]
@@ -65,13 +84,25 @@ mod tests {
     #[test]
     fn each_verb_of_op_cdtr_is_answered_with_what_to_type() {
         for (line, instead) in [
-            ("x raft recover --nodes a:1,b:2 --execution-rpc http://key@h", "recover plan DIR"),
-            ("x raft edit unsafehead --execution-rpc http://key@h", "recover plan DIR... --execution-rpc URL"),
-            ("x raft search --block-number 5", "log search --state-dir DIR"),
+            (
+                "x raft recover --nodes a:1,b:2 --execution-rpc http://key@h",
+                "recover plan DIR",
+            ),
+            (
+                "x raft edit unsafehead --execution-rpc http://key@h",
+                "recover plan DIR... --execution-rpc URL",
+            ),
+            (
+                "x raft search --block-number 5",
+                "log search --state-dir DIR",
+            ),
             ("x bootstrap cluster --a", "generate --execution-rpc URL"),
         ] {
             let answer = answered(line).unwrap();
-            assert!(answer.contains(instead) && !answer.contains("key"), "{answer}");
+            assert!(
+                answer.contains(instead) && !answer.contains("key"),
+                "{answer}"
+            );
         }
     }
 
@@ -91,11 +122,16 @@ mod tests {
 
     #[test]
     fn its_variables_are_reported_with_the_name_here() {
-        let variables = [("OP_CDTR_NODES", "a"), ("OP_CDTR_EMPTY", ""), ("OTHER", "b")];
+        let variables = [
+            ("OP_CDTR_NODES", "a"),
+            ("OP_CDTR_EMPTY", ""),
+            ("OTHER", "b"),
+        ];
         let found = warnings(variables.map(|(name, value)| (name.into(), value.into())));
         assert_eq!(found.len(), 1);
         assert!(
-            found[0].contains("OP_CDTR_NODES") && found[0].contains("OP_CONDUCTOR_INIT_GENERATE_NODES"),
+            found[0].contains("OP_CDTR_NODES")
+                && found[0].contains("OP_CONDUCTOR_INIT_GENERATE_NODES"),
             "{found:?}"
         );
     }

@@ -12,7 +12,9 @@ use crate::report::percent_decode;
 /// # Errors
 /// Fails for every other URL. The message does not repeat it, because it may contain a password.
 pub(crate) fn local_path(text: &str) -> Result<Option<String>, String> {
-    let Some((scheme, rest)) = text.split_once(':').filter(|(scheme, _)| is_scheme(scheme)) else { return Ok(None) };
+    let Some((scheme, rest)) = text.split_once(':').filter(|(scheme, _)| is_scheme(scheme)) else {
+        return Ok(None);
+    };
     if !rest.starts_with("//") && Path::new(text).symlink_metadata().is_ok() {
         return Ok(None);
     }
@@ -29,18 +31,29 @@ pub(crate) fn local_path(text: &str) -> Result<Option<String>, String> {
 
 /// Returns whether `text` can be the scheme of a URL (RFC 3986, section 3.1). A single letter is a drive.
 fn is_scheme(text: &str) -> bool {
-    let has_valid_characters = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte));
-    text.len() > 1 && text.starts_with(|first: char| first.is_ascii_alphabetic()) && has_valid_characters
+    let has_valid_characters = text
+        .bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte));
+    text.len() > 1
+        && text.starts_with(|first: char| first.is_ascii_alphabetic())
+        && has_valid_characters
 }
 
 /// Decodes what follows `file:`, which is `/path`, `///path` or `//localhost/path` (RFC 8089).
 fn decode_file_url(rest: &str) -> Result<String, String> {
-    let path = rest.strip_prefix("//localhost").or_else(|| rest.strip_prefix("//")).unwrap_or(rest);
+    let path = rest
+        .strip_prefix("//localhost")
+        .or_else(|| rest.strip_prefix("//"))
+        .unwrap_or(rest);
     if !path.starts_with('/') {
-        return Err("a file: URL must name an absolute path on this host, as in file:///data/raft".to_owned());
+        return Err(
+            "a file: URL must name an absolute path on this host, as in file:///data/raft"
+                .to_owned(),
+        );
     }
     if Path::new(path).symlink_metadata().is_ok() {
         return Ok(path.to_owned());
     }
-    String::from_utf8(percent_decode(path)).map_err(|_| "the file: URL is not valid UTF-8".to_owned())
+    String::from_utf8(percent_decode(path))
+        .map_err(|_| "the file: URL is not valid UTF-8".to_owned())
 }

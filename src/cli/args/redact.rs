@@ -35,9 +35,13 @@ pub(crate) fn redact_arguments(message: &str, line: &Line<'_>) -> String {
 /// taken for a directory, and appear in the error about that directory.
 pub(crate) fn refuse_unquoted_header(line: &Line<'_>) -> Result<(), Failure> {
     for pair in line.parts.windows(2) {
-        let lacks_value = pair[0].text.as_ref().is_some_and(|text| text.as_encoded_bytes().ends_with(b":"));
+        let lacks_value = pair[0]
+            .text
+            .as_ref()
+            .is_some_and(|text| text.as_encoded_bytes().ends_with(b":"));
         if is_header_flag(&pair[0]) && lacks_value && pair[1].is_argument {
-            let error = anyhow!("--rpc-header: the name and the value of a header must be one argument");
+            let error =
+                anyhow!("--rpc-header: the name and the value of a header must be one argument");
             return Err(Failure::unable(error).hint("quote the header: --rpc-header 'Name: value'"));
         }
     }
@@ -45,12 +49,16 @@ pub(crate) fn refuse_unquoted_header(line: &Line<'_>) -> Result<(), Failure> {
 }
 
 fn is_header_flag(part: &Part<'_>) -> bool {
-    part.arg.is_some_and(|arg| arg.get_long() == Some("rpc-header"))
+    part.arg
+        .is_some_and(|arg| arg.get_long() == Some("rpc-header"))
 }
 
 /// Returns the name of the header if `text` has the form `Name: value`.
 fn header_name(text: &str) -> Option<&str> {
     let (name, value) = text.split_once(':')?;
-    let is_name = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+    let is_name = !name.is_empty()
+        && name
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
     (is_name && value.contains(' ') && !value.starts_with("//")).then_some(name)
 }

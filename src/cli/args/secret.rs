@@ -44,10 +44,21 @@ pub(crate) fn is_secret(arg: &clap::Arg) -> bool {
 
 /// The lines of `@FILE` that have something, without quotes around them; any other value is its own only line. `flag` is for messages.
 pub(crate) fn lines<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, str>>, Failure> {
-    let Some(path) = value.trim().strip_prefix('@') else { return Ok(vec![Cow::Borrowed(value)]) };
+    let Some(path) = value.trim().strip_prefix('@') else {
+        return Ok(vec![Cow::Borrowed(value)]);
+    };
     let text = members::read_text(flag, Path::new(path), MAX_LEN)?;
-    let lines: Vec<_> = text.lines().map(plain).filter(|it| !it.is_empty()).map(|it| it.to_owned().into()).collect();
-    if lines.is_empty() { Err(Failure::unable(anyhow!("{flag}: {path} is empty"))) } else { Ok(lines) }
+    let lines: Vec<_> = text
+        .lines()
+        .map(plain)
+        .filter(|it| !it.is_empty())
+        .map(|it| it.to_owned().into())
+        .collect();
+    if lines.is_empty() {
+        Err(Failure::unable(anyhow!("{flag}: {path} is empty")))
+    } else {
+        Ok(lines)
+    }
 }
 
 /// As [`lines`], of a value that has one.
@@ -55,6 +66,9 @@ pub(crate) fn line<'a>(flag: &str, value: &'a str) -> Result<Cow<'a, str>, Failu
     let mut lines = lines(flag, value)?;
     match lines.len() {
         1 => Ok(lines.remove(0)),
-        count => Err(Failure::unable(anyhow!("{flag}: {}: expected one line, found {count}", value.trim()))),
+        count => Err(Failure::unable(anyhow!(
+            "{flag}: {}: expected one line, found {count}",
+            value.trim()
+        ))),
     }
 }

@@ -43,12 +43,18 @@ impl Source {
     pub(crate) fn open_to_read(path: &Path) -> Result<Source, Failure> {
         match backup_at(path) {
             Some(backup) if !backup.is_dir() => Source::unpacked(backup),
-            found => Ok(Source { name: found.unwrap_or_else(|| path.to_owned()), unpacked: None }),
+            found => Ok(Source {
+                name: found.unwrap_or_else(|| path.to_owned()),
+                unpacked: None,
+            }),
         }
     }
 
     fn unpacked(backup: PathBuf) -> Result<Source, Failure> {
-        Ok(Source { unpacked: Some(unpack(&backup)?), name: backup })
+        Ok(Source {
+            unpacked: Some(unpack(&backup)?),
+            name: backup,
+        })
     }
 
     /// The directory to look at.
@@ -64,12 +70,17 @@ impl Source {
     /// A text with the backup's name in place of the directory that it was unpacked to.
     #[cfg(feature = "gate")]
     pub(crate) fn named(&self, text: &str) -> String {
-        text.replace(&*self.path().to_string_lossy(), &self.name.to_string_lossy())
+        text.replace(
+            &*self.path().to_string_lossy(),
+            &self.name.to_string_lossy(),
+        )
     }
 
     /// Gives servers of a backup the paths that they have there.
     pub(crate) fn name_nodes(&self, nodes: &mut [Node]) {
-        let Some(unpacked) = &self.unpacked else { return };
+        let Some(unpacked) = &self.unpacked else {
+            return;
+        };
         for node in nodes {
             if let Ok(inside) = node.path.strip_prefix(unpacked) {
                 node.path = self.name.join(inside);
@@ -82,10 +93,13 @@ impl Source {
 fn backup_at(path: &Path) -> Option<PathBuf> {
     if path.is_file() {
         // One that was renamed opens too, and one that is damaged has its name.
-        let is_archive = path.as_os_str().as_bytes().ends_with(EXTENSION.as_bytes()) || Backup::open(path).is_ok();
+        let is_archive = path.as_os_str().as_bytes().ends_with(EXTENSION.as_bytes())
+            || Backup::open(path).is_ok();
         return is_archive.then(|| path.to_owned());
     }
-    let Err(Error::NoState { .. }) = Servers::find(path) else { return None };
+    let Err(Error::NoState { .. }) = Servers::find(path) else {
+        return None;
+    };
     let newest = backup::list(path).ok()?.pop()?;
     Some(path.join(newest.name))
 }
@@ -94,20 +108,37 @@ fn unpack(backup: &Path) -> Result<TempDir, Failure> {
     let directory = temp_dir("backup").map_err(Failure::unable)?;
     let fail = |error: restore::Error| Failure::from(error).at("--state-dir");
     // Nothing is started on this copy, and who looks at it reports what its state lacks.
-    let allow =
-        [FindingId::RestoreSingleServer, FindingId::RestoreDirectoryNameMismatch, FindingId::RestoreLogStartUncovered]
-            .map(|id| id.code().to_owned());
-    let options = RestoreOptions { allow: &allow, ..RestoreOptions::new(backup, directory.path()) };
+    let allow = [
+        FindingId::RestoreSingleServer,
+        FindingId::RestoreDirectoryNameMismatch,
+        FindingId::RestoreLogStartUncovered,
+    ]
+    .map(|id| id.code().to_owned());
+    let options = RestoreOptions {
+        allow: &allow,
+        ..RestoreOptions::new(backup, directory.path())
+    };
     let prepared = restore::prepare(&options, &Bar::bytes("unpacking"));
     let (plan, committed) = prepared.map_err(fail)?.commit();
     committed.map_err(fail)?;
     if plan.refused_by.is_empty() {
         return Ok(directory);
     }
-    let refusing = plan.findings.iter().filter(|finding| plan.refused_by.contains(&finding.id));
-    let reasons: Vec<String> = refusing.map(|finding| format!("{}: {}", finding.id, finding.message)).collect();
+    let refusing = plan
+        .findings
+        .iter()
+        .filter(|finding| plan.refused_by.contains(&finding.id));
+    let reasons: Vec<String> = refusing
+        .map(|finding| format!("{}: {}", finding.id, finding.message))
+        .collect();
     let reasons = reasons.join("; ");
-    let hint = format!("for details, run `op-conductor-init backups verify {}`", path_word(backup));
-    let error = anyhow::anyhow!("--state-dir: the backup {} cannot be restored: {reasons}", backup.display());
+    let hint = format!(
+        "for details, run `op-conductor-init backups verify {}`",
+        path_word(backup)
+    );
+    let error = anyhow::anyhow!(
+        "--state-dir: the backup {} cannot be restored: {reasons}",
+        backup.display()
+    );
     Err(Failure::refused(error).hint(hint))
 }

@@ -67,7 +67,10 @@ pub(crate) struct ClientOptions {
 impl ClientOptions {
     /// The latest block of the client, when there is one to ask.
     pub(crate) fn latest(&self) -> Result<Option<Head>, Failure> {
-        self.execution_rpc.as_ref().map(|url| latest(url, &self.rpc_header)).transpose()
+        self.execution_rpc
+            .as_ref()
+            .map(|url| latest(url, &self.rpc_header))
+            .transpose()
     }
 }
 
@@ -94,8 +97,13 @@ impl ClientsOptions {
     pub(crate) fn latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
         let ask = |given: &Secret| {
             // A URL can have an equals sign too, after its scheme.
-            let named = given.expose().split_once('=').filter(|(id, _)| !id.contains(':'));
-            let (id, url) = named.map_or((None, given.expose()), |(id, url)| (Some(id.to_owned()), url));
+            let named = given
+                .expose()
+                .split_once('=')
+                .filter(|(id, _)| !id.contains(':'));
+            let (id, url) = named.map_or((None, given.expose()), |(id, url)| {
+                (Some(id.to_owned()), url)
+            });
             Ok((id, latest(&Secret::from(url.to_owned()), &self.rpc_header)?))
         };
         self.execution_rpc.iter().map(ask).collect()
@@ -105,18 +113,31 @@ impl ClientsOptions {
 /// The latest block of a client. It is only compared, so a block of a fork that isn't known here is fine.
 fn latest(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
     let source = Source::Rpc(endpoint_of(CLIENT, url, headers)?, BlockId::Latest);
-    Ok(load(&source, false).map_err(|error| Failure::unable(error).at(CLIENT))?.head)
+    Ok(load(&source, false)
+        .map_err(|error| Failure::unable(error).at(CLIENT))?
+        .head)
 }
 
 /// The server at the URL that this flag gave, and headers; no message repeats them.
-pub(crate) fn endpoint_of(flag: &'static str, url: &Secret, headers: &[Secret]) -> Result<Endpoint, Failure> {
+pub(crate) fn endpoint_of(
+    flag: &'static str,
+    url: &Secret,
+    headers: &[Secret],
+) -> Result<Endpoint, Failure> {
     let url = secret::line(flag, url.expose())?;
-    let headers: Result<Vec<_>, _> =
-        headers.iter().map(|header| secret::lines("--rpc-header", header.expose())).collect();
+    let headers: Result<Vec<_>, _> = headers
+        .iter()
+        .map(|header| secret::lines("--rpc-header", header.expose()))
+        .collect();
     Endpoint::new(&url, headers?.iter().flatten().map(Cow::as_ref)).map_err(|error| {
-        let flag = if matches!(error, RpcError::Header { .. }) { "--rpc-header" } else { flag };
-        let hint = matches!(error, RpcError::EncodedPassword)
-            .then_some("pass the credentials as --rpc-header 'Authorization: Basic <base64 of name:password>'");
+        let flag = if matches!(error, RpcError::Header { .. }) {
+            "--rpc-header"
+        } else {
+            flag
+        };
+        let hint = matches!(error, RpcError::EncodedPassword).then_some(
+            "pass the credentials as --rpc-header 'Authorization: Basic <base64 of name:password>'",
+        );
         Failure::unable(error).at(flag).with_hint(hint)
     })
 }
@@ -133,11 +154,14 @@ impl HeadOptions {
         let source = match (&self.unsafe_head, self.endpoint()?) {
             (Some(path), _) if path.as_os_str() == "-" => Source::Stdin,
             // What a shell opens for <(command) is a link to a pipe that has its writer; a named pipe would be waited for.
-            (Some(path), _) if path.symlink_metadata().is_ok_and(|it| it.file_type().is_fifo()) => {
+            (Some(path), _)
+                if path
+                    .symlink_metadata()
+                    .is_ok_and(|it| it.file_type().is_fifo()) =>
+            {
                 let error = anyhow!("--unsafe-head: {}: expected a regular file", path.display());
-                return Err(
-                    Failure::unable(error).hint("to read from a pipe, pass --unsafe-head - and use standard input")
-                );
+                return Err(Failure::unable(error)
+                    .hint("to read from a pipe, pass --unsafe-head - and use standard input"));
             }
             (Some(path), _) => Source::File(path.clone()),
             (None, Some(endpoint)) => Source::Rpc(endpoint, self.block.unwrap_or(BlockId::Latest)),
@@ -148,28 +172,45 @@ impl HeadOptions {
 
     /// The latest block of the execution client, when there is one to ask.
     pub(crate) fn latest(&self) -> Result<Option<UnsafeHead>, Failure> {
-        self.endpoint()?.map(|endpoint| self.load_from(&Source::Rpc(endpoint, BlockId::Latest))).transpose()
+        self.endpoint()?
+            .map(|endpoint| self.load_from(&Source::Rpc(endpoint, BlockId::Latest)))
+            .transpose()
     }
 
     /// Whether the head is the latest block of the execution client.
     pub(crate) fn takes_latest(&self) -> bool {
-        self.unsafe_head.is_none() && self.execution_rpc.is_some() && matches!(self.block, None | Some(BlockId::Latest))
+        self.unsafe_head.is_none()
+            && self.execution_rpc.is_some()
+            && matches!(self.block, None | Some(BlockId::Latest))
     }
 
     /// Refuses a head that has a successor a moment later: op-conductor never sequences on it.
     pub(crate) fn check_still(&self, head: &UnsafeHead) -> Result<(), Failure> {
-        let age = jiff::Timestamp::now().as_second().saturating_sub_unsigned(head.head.timestamp);
-        let Some(endpoint) = self.endpoint()?.filter(|_| self.takes_latest() && age < STILL_SECONDS) else {
+        let age = jiff::Timestamp::now()
+            .as_second()
+            .saturating_sub_unsigned(head.head.timestamp);
+        let Some(endpoint) = self
+            .endpoint()?
+            .filter(|_| self.takes_latest() && age < STILL_SECONDS)
+        else {
             return Ok(());
         };
-        let parent = load(&Source::Rpc(endpoint.clone(), BlockId::Hash(head.head.parent_hash)), false).ok();
-        let seconds = parent.map(|parent| head.head.timestamp.saturating_sub(parent.head.timestamp));
+        let parent = load(
+            &Source::Rpc(endpoint.clone(), BlockId::Hash(head.head.parent_hash)),
+            false,
+        )
+        .ok();
+        let seconds =
+            parent.map(|parent| head.head.timestamp.saturating_sub(parent.head.timestamp));
         // After a longer time the chain had stood still, and the first block has no parent.
-        let block_seconds =
-            seconds.filter(|seconds| (1..=LONGEST_BLOCK_SECONDS).contains(seconds)).unwrap_or(USUAL_BLOCK_SECONDS);
+        let block_seconds = seconds
+            .filter(|seconds| (1..=LONGEST_BLOCK_SECONDS).contains(seconds))
+            .unwrap_or(USUAL_BLOCK_SECONDS);
         // A block and a half.
         std::thread::sleep(Duration::from_millis(block_seconds * 1_500));
-        let newest = self.load_from(&Source::Rpc(endpoint, BlockId::Latest))?.head;
+        let newest = self
+            .load_from(&Source::Rpc(endpoint, BlockId::Latest))?
+            .head;
         if newest.hash == head.head.hash {
             return Ok(());
         }
@@ -183,7 +224,10 @@ impl HeadOptions {
 
     /// Where the block comes from, in words that hold no secret.
     pub(crate) fn place(&self) -> String {
-        self.unsafe_head.as_ref().map_or_else(|| CLIENT.to_owned(), |path| format!("--unsafe-head {}", path.display()))
+        self.unsafe_head.as_ref().map_or_else(
+            || CLIENT.to_owned(),
+            |path| format!("--unsafe-head {}", path.display()),
+        )
     }
 
     fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
@@ -220,7 +264,8 @@ fn hint(error: &Error) -> Option<&'static str> {
         Error::Envelope(EnvelopeError::BeforeEcotone(_)) => {
             Some("run generate without an unsafe head, and follow the steps that it prints")
         }
-        Error::Envelope(_) | Error::Json(JsonError::Unknown | JsonError::Syntax(_) | JsonError::Hex(_)) => Some(
+        Error::Envelope(_)
+        | Error::Json(JsonError::Unknown | JsonError::Syntax(_) | JsonError::Hex(_)) => Some(
             "pass an SSZ envelope, or the JSON response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber",
         ),
         _ => None,

@@ -24,18 +24,27 @@ pub(crate) enum Format {
 
 /// `left=right`, both not empty and free of what is around them by accident; `expected` is their form.
 pub(crate) fn pair(text: &str, expected: &str) -> Result<(String, String), String> {
-    let parts = text.split_once('=').map(|(left, right)| (plain(left), plain(right)));
+    let parts = text
+        .split_once('=')
+        .map(|(left, right)| (plain(left), plain(right)));
     let parts = parts.filter(|(left, right)| !left.is_empty() && !right.is_empty());
-    parts.map(|(left, right)| (left.to_owned(), right.to_owned())).ok_or_else(|| format!("expected {expected}"))
+    parts
+        .map(|(left, right)| (left.to_owned(), right.to_owned()))
+        .ok_or_else(|| format!("expected {expected}"))
 }
 
 /// `uid:gid`, both numbers: the names of this machine mean nothing inside a container.
 pub(crate) fn owner(text: &str) -> Result<Owner, String> {
-    let parsed = text.split_once(':').and_then(|(uid, gid)| Some((uid.parse().ok()?, gid.parse().ok()?)));
+    let parsed = text
+        .split_once(':')
+        .and_then(|(uid, gid)| Some((uid.parse().ok()?, gid.parse().ok()?)));
     let (uid, gid) = parsed.ok_or("expected a numeric UID:GID, such as 1000:1000")?;
     // chown(2): this number leaves the owner as it is.
     if [uid, gid].contains(&u32::MAX) {
-        return Err(format!("the UID and the GID must be less than {}", u32::MAX));
+        return Err(format!(
+            "the UID and the GID must be less than {}",
+            u32::MAX
+        ));
     }
     Ok(Owner { uid, gid })
 }
@@ -43,7 +52,9 @@ pub(crate) fn owner(text: &str) -> Result<Owner, String> {
 /// Who op-conductor runs as: a name or a number, and a group after a colon. As in a container, a number that the system
 /// doesn't know has the group 0.
 pub(crate) fn user(text: &str) -> Result<User, String> {
-    let (user, group) = text.split_once(':').map_or((text, None), |(user, group)| (user, Some(group)));
+    let (user, group) = text
+        .split_once(':')
+        .map_or((text, None), |(user, group)| (user, Some(group)));
     let number = user.parse().ok();
     let known = match number {
         Some(uid) => nix::unistd::User::from_uid(Uid::from_raw(uid)),
@@ -51,7 +62,9 @@ pub(crate) fn user(text: &str) -> Result<User, String> {
     };
     let known = known.map_err(|error| error.to_string())?;
     let Some(uid) = number.or(known.as_ref().map(|known| known.uid.as_raw())) else {
-        return Err(format!("the user {user:?} does not exist on this host. Pass the numeric user id instead"));
+        return Err(format!(
+            "the user {user:?} does not exist on this host. Pass the numeric user id instead"
+        ));
     };
     let gids = match group {
         Some(group) => vec![gid(group)?],
@@ -65,9 +78,9 @@ fn gid(text: &str) -> Result<u32, String> {
         return Ok(gid);
     }
     let known = Group::from_name(text).map_err(|error| error.to_string())?;
-    known
-        .map(|group| group.gid.as_raw())
-        .ok_or_else(|| format!("the group {text:?} does not exist on this host. Pass the numeric group id instead"))
+    known.map(|group| group.gid.as_raw()).ok_or_else(|| {
+        format!("the group {text:?} does not exist on this host. Pass the numeric group id instead")
+    })
 }
 
 /// The user's own group, then all others that it is in.
@@ -89,7 +102,9 @@ pub(crate) fn page_size(text: &str) -> Result<usize, String> {
 /// A file that is written besides the answer.
 pub(crate) fn other_file() -> impl TypedValueParser<Value = PathBuf> {
     PathBufValueParser::new().try_map(|path| match path.as_os_str() == "-" {
-        true => Err("expected a file path, because standard output is used for the command's result"),
+        true => {
+            Err("expected a file path, because standard output is used for the command's result")
+        }
         false => Ok(path),
     })
 }
@@ -104,10 +119,15 @@ pub(crate) fn needed_file() -> impl TypedValueParser<Value = PathBuf> {
 
 /// Such as `1s`, `500ms`, `1m 30s`.
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let parsed = text.parse::<SignedDuration>().ok().and_then(|duration| Duration::try_from(duration).ok());
+    let parsed = text
+        .parse::<SignedDuration>()
+        .ok()
+        .and_then(|duration| Duration::try_from(duration).ok());
     // A deadline further away than a day is a typing error, and too far for the clock in the end.
     let parsed = parsed.filter(|duration| *duration <= Duration::from_hours(24));
-    parsed.ok_or_else(|| "expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned())
+    parsed.ok_or_else(|| {
+        "expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned()
+    })
 }
 
 #[cfg(test)]
@@ -116,19 +136,52 @@ mod tests {
 
     #[test]
     fn an_owner_is_two_numbers() {
-        assert_eq!(owner("1000:2000"), Ok(Owner { uid: 1000, gid: 2000 }));
-        for bad in ["", "1000", "1000:", ":1", "root:root", "-1:0", "1:2:3", "4294967296:0"] {
+        assert_eq!(
+            owner("1000:2000"),
+            Ok(Owner {
+                uid: 1000,
+                gid: 2000
+            })
+        );
+        for bad in [
+            "",
+            "1000",
+            "1000:",
+            ":1",
+            "root:root",
+            "-1:0",
+            "1:2:3",
+            "4294967296:0",
+        ] {
             assert!(owner(bad).is_err(), "{bad:?}");
         }
     }
 
     #[test]
     fn a_user_is_a_name_or_a_number() {
-        assert_eq!(user("1234567:89"), Ok(User { uid: 1_234_567, gids: vec![89] }));
-        assert_eq!(user("1234567"), Ok(User { uid: 1_234_567, gids: vec![0] }));
+        assert_eq!(
+            user("1234567:89"),
+            Ok(User {
+                uid: 1_234_567,
+                gids: vec![89]
+            })
+        );
+        assert_eq!(
+            user("1234567"),
+            Ok(User {
+                uid: 1_234_567,
+                gids: vec![0]
+            })
+        );
         let root = user("root").unwrap();
         assert_eq!((root.uid, root.gids.first()), (0, Some(&0)));
-        assert_eq!(user("0:root"), Ok(User { uid: 0, gids: vec![0] }));
+        assert_eq!(
+            user("0:root"),
+            Ok(User {
+                uid: 0,
+                gids: vec![0]
+            })
+        );
         for bad in ["", "nobody-like-this", "0:no-such-group", "1:2:3", "-1"] {
             assert!(user(bad).is_err(), "{bad:?}");
         }

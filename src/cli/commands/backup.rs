@@ -13,7 +13,9 @@ use crate::cli::render::findings::findings_text;
 use crate::cli::render::json as answer;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::Bar;
-use crate::cli::render::text::{ResultWord, bytes, count, lines, narrow_table, or_dash, result_line};
+use crate::cli::render::text::{
+    ResultWord, bytes, count, lines, narrow_table, or_dash, result_line,
+};
 use crate::report::Severity;
 use crate::state::Validity;
 
@@ -69,9 +71,19 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let form = if self.archive { Form::Archive } else { Form::Directory };
+        let form = if self.archive {
+            Form::Archive
+        } else {
+            Form::Directory
+        };
         let dirs: Vec<&Path> = self.state_dir.iter().map(PathBuf::as_path).collect();
-        let made = backup::backup_all(&dirs, &self.backup_dir, form, self.lock_timeout.get(), &Bar::bytes("backup"));
+        let made = backup::backup_all(
+            &dirs,
+            &self.backup_dir,
+            form,
+            self.lock_timeout.get(),
+            &Bar::bytes("backup"),
+        );
         let (made, has_run) = made.map_err(|error| match &error {
             Error::NotSound { findings } => {
                 let text = format!("{error}\n\n{}", findings_text(findings).trim_end());
@@ -80,7 +92,9 @@ impl Options {
             _ => error.into(),
         })?;
         for path in lines(&made.left_out, |path| path.display().to_string()) {
-            notice(format_args!("note: {path} is not Raft state and was not backed up"));
+            notice(format_args!(
+                "note: {path} is not Raft state and was not backed up"
+            ));
         }
         if !has_run {
             notice(NEVER_RAN);
@@ -91,22 +105,38 @@ impl Options {
             );
         }
         let done = format!("the backup {} was created", made.path.display());
-        self.format.print(|| text(&made), || answer::backup(&made)).map_err(|it| it.after(&done))?;
+        self.format
+            .print(|| text(&made), || answer::backup(&made))
+            .map_err(|it| it.after(&done))?;
         Ok(Verdict::Fine)
     }
 }
 
 fn text(made: &backup::NewBackup) -> String {
     let manifest = &made.manifest;
-    let has_problems = made.findings.iter().any(|finding| finding.severity > Severity::Note);
-    let word = if has_problems { ResultWord::Warning } else { ResultWord::Ok };
+    let has_problems = made
+        .findings
+        .iter()
+        .any(|finding| finding.severity > Severity::Note);
+    let word = if has_problems {
+        ResultWord::Warning
+    } else {
+        ResultWord::Ok
+    };
     let server_count = count(manifest.nodes.len() as u64, "server", "servers");
-    let mut text = result_line(word, &format!("backed up {server_count} to {}", made.path.display()));
+    let mut text = result_line(
+        word,
+        &format!("backed up {server_count} to {}", made.path.display()),
+    );
     text += &format!("\n{}\n", servers(&manifest.nodes));
 
     let file_count = count(manifest.files.len() as u64, "file", "files");
     let size = bytes(manifest.total_size());
-    let action = if Validity::new(&made.findings).passes() { "Copied and verified" } else { "Copied" };
+    let action = if Validity::new(&made.findings).passes() {
+        "Copied and verified"
+    } else {
+        "Copied"
+    };
     text += &format!("{action} {file_count} ({size}).\n");
     if !made.findings.is_empty() {
         text += "\nThese findings apply to both the original state and the backup:\n\n";
@@ -118,7 +148,14 @@ fn text(made: &backup::NewBackup) -> String {
 
 /// Renders the table of the servers in a backup.
 pub(crate) fn servers(nodes: &[NodeEntry]) -> String {
-    let header = ["SERVER", "TERM", "LAST INDEX", "UNSAFE HEAD", "SNAPSHOTS", "COPIED WHILE"];
+    let header = [
+        "SERVER",
+        "TERM",
+        "LAST INDEX",
+        "UNSAFE HEAD",
+        "SNAPSHOTS",
+        "COPIED WHILE",
+    ];
     narrow_table(&header, nodes.iter().map(server_row))
 }
 

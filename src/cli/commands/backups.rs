@@ -17,7 +17,9 @@ use crate::cli::render::findings::{findings_text, summarize_for_quiet};
 use crate::cli::render::json as answer;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::Bar;
-use crate::cli::render::text::{ResultWord, bytes, count, fields, narrow_table, or_dash, paragraph, result_line};
+use crate::cli::render::text::{
+    ResultWord, bytes, count, fields, narrow_table, or_dash, paragraph, result_line,
+};
 use crate::report::one_line;
 use crate::state::{Node, Validity};
 
@@ -117,35 +119,55 @@ impl ListOptions {
     fn run(&self) -> Result<Verdict, Failure> {
         let listed = backup::list(&self.backup_dir)?;
         if listed.is_empty() && Backup::open(&self.backup_dir).is_ok() {
-            let error = anyhow!("{} is a single backup, not a directory of backups", self.backup_dir.display());
-            return Err(
-                Failure::unable(error).hint("pass its parent directory, or check this backup with `backups verify`")
+            let error = anyhow!(
+                "{} is a single backup, not a directory of backups",
+                self.backup_dir.display()
             );
+            return Err(Failure::unable(error)
+                .hint("pass its parent directory, or check this backup with `backups verify`"));
         }
-        self.format.print(|| self.text(&listed), || answer::backups(&self.backup_dir, &listed))?;
+        self.format.print(
+            || self.text(&listed),
+            || answer::backups(&self.backup_dir, &listed),
+        )?;
         Ok(Verdict::Fine)
     }
 
     fn text(&self, listed: &[Listed]) -> String {
-        let mut summary =
-            format!("{} in {}", count(listed.len() as u64, "backup", "backups"), self.backup_dir.display());
+        let mut summary = format!(
+            "{} in {}",
+            count(listed.len() as u64, "backup", "backups"),
+            self.backup_dir.display()
+        );
         let mut warnings = String::new();
         for backup in listed {
             if let Some(problem) = &backup.problem {
-                warnings += &paragraph(&format!("warning: {} is unreadable: {problem}", one_line(&backup.name)));
+                warnings += &paragraph(&format!(
+                    "warning: {} is unreadable: {problem}",
+                    one_line(&backup.name)
+                ));
             }
         }
         let mut word = ResultWord::Ok;
         if !warnings.is_empty() {
             word = ResultWord::Warning;
-            summary += &format!(", {} unreadable", listed.iter().filter(|backup| backup.problem.is_some()).count());
+            summary += &format!(
+                ", {} unreadable",
+                listed
+                    .iter()
+                    .filter(|backup| backup.problem.is_some())
+                    .count()
+            );
         }
 
         let mut sections = vec![result_line(word, &summary)];
         if !listed.is_empty() {
             let now = Timestamp::now();
             let rows = listed.iter().map(|backup| list_row(backup, now));
-            sections.push(narrow_table(&["NAME", "AGE", "SERVERS", "UNSAFE HEAD", "SIZE"], rows));
+            sections.push(narrow_table(
+                &["NAME", "AGE", "SERVERS", "UNSAFE HEAD", "SIZE"],
+                rows,
+            ));
         }
         if !warnings.is_empty() {
             sections.push(warnings);
@@ -156,8 +178,14 @@ impl ListOptions {
 
 /// Returns the table row of a backup. The unsafe head is the highest one among its servers.
 fn list_row(backup: &Listed, now: Timestamp) -> Vec<String> {
-    let unsafe_heads = backup.nodes.iter().filter_map(|node| node.info.unsafe_head.as_ref());
-    let configurations = backup.nodes.iter().filter_map(|node| node.info.configuration.as_ref());
+    let unsafe_heads = backup
+        .nodes
+        .iter()
+        .filter_map(|node| node.info.unsafe_head.as_ref());
+    let configurations = backup
+        .nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref());
     let latest_configuration = configurations.max_by_key(|configuration| configuration.index);
     let server_count = match latest_configuration {
         Some(configuration) => format!("{}/{}", backup.nodes.len(), configuration.servers.len()),
@@ -166,7 +194,11 @@ fn list_row(backup: &Listed, now: Timestamp) -> Vec<String> {
     };
     vec![
         backup.name.clone(),
-        or_dash(backup.created.map(|created| age(now.duration_since(created).as_secs()))),
+        or_dash(
+            backup
+                .created
+                .map(|created| age(now.duration_since(created).as_secs())),
+        ),
         server_count,
         or_dash(unsafe_heads.map(|head| head.number).max()),
         or_dash(backup.size.map(bytes)),
@@ -196,14 +228,20 @@ impl VerifyOptions {
         let verified = backup::verify(&self.backup, None, &Bar::bytes("verify"))?;
         let manifest = verified.backup.manifest();
         let report = &verified.report;
-        let verdict = if Validity::new(&report.findings).passes() { Verdict::Fine } else { Verdict::Bad };
+        let verdict = if Validity::new(&report.findings).passes() {
+            Verdict::Fine
+        } else {
+            Verdict::Bad
+        };
         if verdict == Verdict::Fine && !report.nodes.iter().any(Node::has_run) {
             notice(NEVER_RAN);
         }
         let result = verification_result(result_word(report, verdict), manifest.nodes.len());
         summarize_for_quiet(&report.findings, &result);
-        self.format
-            .print(|| self.text(&result, &verified), || answer::verified_backup(&self.backup, &verified, verdict))?;
+        self.format.print(
+            || self.text(&result, &verified),
+            || answer::verified_backup(&self.backup, &verified, verdict),
+        )?;
         Ok(verdict)
     }
 
@@ -211,12 +249,21 @@ impl VerifyOptions {
         let manifest = verified.backup.manifest();
         let details = fields(&[
             ("Backup", self.backup.display().to_string()),
-            ("Created", manifest.created.strftime("%Y-%m-%d %H:%M:%S UTC").to_string()),
+            (
+                "Created",
+                manifest
+                    .created
+                    .strftime("%Y-%m-%d %H:%M:%S UTC")
+                    .to_string(),
+            ),
             ("Source", one_line(&manifest.source)),
             ("Size", bytes(manifest.total_size())),
         ]);
         let findings = findings_text(&verified.report.findings);
-        let text = format!("{result}\n{details}\n{}\n{findings}", servers(&manifest.nodes));
+        let text = format!(
+            "{result}\n{details}\n{}\n{findings}",
+            servers(&manifest.nodes)
+        );
         format!("{}\n", text.trim_end())
     }
 }
@@ -227,12 +274,18 @@ fn verification_result(word: ResultWord, server_count: usize) -> String {
     let summary = match word {
         ResultWord::Ok => format!("the backup of {servers} is valid"),
         ResultWord::Warning => {
-            format!("the backup of {servers} is valid, but its state needs attention (see `verify` for the next steps)")
+            format!(
+                "the backup of {servers} is valid, but its state needs attention (see `verify` for the next steps)"
+            )
         }
         ResultWord::Incomplete => {
-            format!("the backup of {servers} is valid, but does not contain every member of the cluster")
+            format!(
+                "the backup of {servers} is valid, but does not contain every member of the cluster"
+            )
         }
-        ResultWord::Failed | ResultWord::Refused => "the backup has errors. Do not restore it.".to_owned(),
+        ResultWord::Failed | ResultWord::Refused => {
+            "the backup has errors. Do not restore it.".to_owned()
+        }
     };
     result_line(word, &summary)
 }
@@ -242,7 +295,10 @@ impl PruneOptions {
         let pruned = backup::prune(&self.backup_dir, self.keep, self.dry_run)?;
         self.report_exceptions(&pruned);
         self.format
-            .print(|| self.text(&pruned), || answer::pruning(self.dry_run, &pruned))
+            .print(
+                || self.text(&pruned),
+                || answer::pruning(self.dry_run, &pruned),
+            )
             .map_err(|failure| failure.after("the backups were pruned"))?;
         Ok(Verdict::Fine)
     }
@@ -264,13 +320,19 @@ impl PruneOptions {
                 &pruned.none_valid,
                 "warning: these backups were kept, but no backup of their servers passes `backups verify`",
             ),
-            (&pruned.none_sound, "note: these backups were kept, because every backup of their servers is corrupt"),
+            (
+                &pruned.none_sound,
+                "note: these backups were kept, because every backup of their servers is corrupt",
+            ),
             (
                 &pruned.from_the_future,
                 "note: these backups are dated in the future, so they were kept and do not count towards --keep",
             ),
             (&pruned.cleaned, leftovers),
-            (&pruned.left, "note: these entries were ignored, because they have no readable manifest"),
+            (
+                &pruned.left,
+                "note: these entries were ignored, because they have no readable manifest",
+            ),
         ] {
             if !names.is_empty() {
                 notice(format_args!("{message}: {}", names.join(", ")));
@@ -280,11 +342,18 @@ impl PruneOptions {
 
     fn text(&self, pruned: &backup::Pruned) -> String {
         let has_valid_backups = pruned.none_valid.is_empty() && pruned.none_sound.is_empty();
-        let word = if has_valid_backups { ResultWord::Ok } else { ResultWord::Warning };
+        let word = if has_valid_backups {
+            ResultWord::Ok
+        } else {
+            ResultWord::Warning
+        };
         let removed = count(pruned.removed.len() as u64, "backup", "backups");
         let kept = pruned.kept.len();
         let (summary, heading) = if self.dry_run {
-            (format!("would remove {removed} and keep {kept} (dry run)"), "Would remove")
+            (
+                format!("would remove {removed} and keep {kept} (dry run)"),
+                "Would remove",
+            )
         } else {
             (format!("removed {removed} and kept {kept}"), "Removed")
         };
@@ -301,12 +370,24 @@ impl PruneOptions {
 
 /// Warns about each corrupt backup that was skipped in a directory of backups.
 pub(crate) fn report_skipped(skipped: &[SkippedBackup]) {
-    for SkippedBackup { backup, reason, blocks_lost, .. } in skipped {
+    for SkippedBackup {
+        backup,
+        reason,
+        blocks_lost,
+        ..
+    } in skipped
+    {
         let cost = match blocks_lost {
-            Some(blocks) => format!("Using an older backup loses {}.", count(*blocks, "block", "blocks")),
+            Some(blocks) => format!(
+                "Using an older backup loses {}.",
+                count(*blocks, "block", "blocks")
+            ),
             None => "Using an older backup may lose blocks.".to_owned(),
         };
-        notice(format_args!("warning: skipped the corrupt backup {}: {reason}. {cost}", backup.display()));
+        notice(format_args!(
+            "warning: skipped the corrupt backup {}: {reason}. {cost}",
+            backup.display()
+        ));
     }
 }
 
@@ -317,6 +398,9 @@ mod tests {
     #[test]
     fn age_is_rounded_down_and_tolerates_clock_skew() {
         let ages = [-60, -59, 59, 60, 3_599, 3_600, 172_799, 172_800].map(age);
-        assert_eq!(ages, ["future", "<1m", "<1m", "1m", "59m", "1h", "47h", "2d"]);
+        assert_eq!(
+            ages,
+            ["future", "<1m", "<1m", "1m", "59m", "1h", "47h", "2d"]
+        );
     }
 }

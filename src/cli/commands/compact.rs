@@ -66,15 +66,27 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let target = self.output_dir.as_deref().map_or(Destination::InPlace, Destination::Directory);
-        let outcome = compact::compact(self.state_dir.path(), target, self.lock_timeout.get(), &Bar::bytes("compact"))?;
+        let target = self
+            .output_dir
+            .as_deref()
+            .map_or(Destination::InPlace, Destination::Directory);
+        let outcome = compact::compact(
+            self.state_dir.path(),
+            target,
+            self.lock_timeout.get(),
+            &Bar::bytes("compact"),
+        )?;
         outcome.recovered.iter().for_each(report_recovery);
         let kept = match outcome.replaced {
-            Some(replaced) if self.discard_replaced => discard(replaced, "the state was compacted")?,
+            Some(replaced) if self.discard_replaced => {
+                discard(replaced, "the state was compacted")?
+            }
             replaced => replaced,
         };
         let (files, kept) = (&outcome.files, kept.as_deref());
-        let printed = self.format.print(|| text(files, kept), || answer::compaction(files, kept));
+        let printed = self
+            .format
+            .print(|| text(files, kept), || answer::compaction(files, kept));
         printed.map_err(|failure| failure.after("the state was compacted"))?;
         Ok(Verdict::Fine)
     }
@@ -87,7 +99,10 @@ pub(crate) fn discard(replaced: PathBuf, done: &str) -> Result<Option<PathBuf>, 
         .with_context(|| format!("{done}, but {} could not be removed", replaced.display()))
         .map_err(Failure::unable)?;
     for path in &kept {
-        notice(format_args!("note: {} was not deleted, because it is not a Raft file", path.display()));
+        notice(format_args!(
+            "note: {} was not deleted, because it is not a Raft file",
+            path.display()
+        ));
     }
     Ok(replaced.exists().then_some(replaced))
 }
@@ -104,7 +119,10 @@ fn text(files: &[Compacted], kept: Option<&Path>) -> String {
     );
     let mut text = result_line(ResultWord::Ok, &summary);
     text.push('\n');
-    text += &table(&["SERVER", "FILE", "OLD SIZE", "NEW SIZE", "RATIO"], files.iter().map(row));
+    text += &table(
+        &["SERVER", "FILE", "OLD SIZE", "NEW SIZE", "RATIO"],
+        files.iter().map(row),
+    );
     if let Some(kept) = kept {
         text.push('\n');
         text += &kept_text(kept);
@@ -114,7 +132,13 @@ fn text(files: &[Compacted], kept: Option<&Path>) -> String {
 }
 
 fn row(file: &Compacted) -> Vec<String> {
-    vec![file.id.clone(), file.file.to_owned(), bytes(file.before), bytes(file.after), percent(file.after, file.before)]
+    vec![
+        file.id.clone(),
+        file.file.to_owned(),
+        bytes(file.before),
+        bytes(file.after),
+        percent(file.after, file.before),
+    ]
 }
 
 fn percent(part: u64, whole: u64) -> String {

@@ -75,7 +75,12 @@ pub(crate) struct Options {
     conductor: Option<Secret>,
 
     /// RPC URL of a running op-conductor other than the one in --conductor. Can be repeated
-    #[arg(long, value_name = "URL", value_delimiter = ',', requires = "conductor")]
+    #[arg(
+        long,
+        value_name = "URL",
+        value_delimiter = ',',
+        requires = "conductor"
+    )]
     follower: Vec<Secret>,
 
     /// HTTP header to send to every op-node and op-conductor, as 'Name: value'. Can be repeated
@@ -110,11 +115,17 @@ impl Listener {
             let value = usize::try_from(number).unwrap_or_default();
             signal_hook::flag::register_usize(number, Arc::clone(&signal), value)?;
         }
-        Ok(Listener { format, steps: Mutex::default(), signal })
+        Ok(Listener {
+            format,
+            steps: Mutex::default(),
+            signal,
+        })
     }
 
     fn signal(&self) -> Option<i32> {
-        i32::try_from(self.signal.load(Ordering::Relaxed)).ok().filter(|signal| *signal != 0)
+        i32::try_from(self.signal.load(Ordering::Relaxed))
+            .ok()
+            .filter(|signal| *signal != 0)
     }
 }
 
@@ -122,12 +133,19 @@ impl Watcher for Listener {
     fn step(&self, step: &Step) {
         let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
         // A call that is repeated gets the same answer many times.
-        if steps.last().is_some_and(|last| (&last.url, last.what, &last.result) == (&step.url, step.what, &step.result))
-        {
+        if steps.last().is_some_and(|last| {
+            (&last.url, last.what, &last.result) == (&step.url, step.what, &step.result)
+        }) {
             return;
         }
         if self.format == Format::Text {
-            notice(format_args!("{:7.2} s  {}  {}: {}", step.elapsed.as_secs_f32(), step.url, step.what, step.result));
+            notice(format_args!(
+                "{:7.2} s  {}  {}: {}",
+                step.elapsed.as_secs_f32(),
+                step.url,
+                step.what,
+                step.result
+            ));
         }
         steps.push(step.clone());
     }
@@ -155,19 +173,28 @@ impl Options {
             }
             return Ok(Verdict::Fine);
         }
-        let limits = Limits { takeover: self.timeout, health: HEALTH };
-        let outcome = handover::run(&nodes, &survey, limits, &listener).map_err(|error| match listener.signal() {
-            Some(signal) if error.is_interrupted() => failure(&error).by_signal(signal),
-            _ => failure(&error),
+        let limits = Limits {
+            takeover: self.timeout,
+            health: HEALTH,
+        };
+        let outcome = handover::run(&nodes, &survey, limits, &listener).map_err(|error| {
+            match listener.signal() {
+                Some(signal) if error.is_interrupted() => failure(&error).by_signal(signal),
+                _ => failure(&error),
+            }
         });
         self.answer(outcome, &listener, survey.leaves_cluster())
     }
 
     fn nodes(&self) -> Result<Nodes, Failure> {
-        let node = |flag, url| self.endpoint(flag, url).map(|endpoint| OpNode::new(endpoint, self.timeout));
+        let node = |flag, url| {
+            self.endpoint(flag, url)
+                .map(|endpoint| OpNode::new(endpoint, self.timeout))
+        };
         let conductors = self.conductor.iter().map(|url| ("--conductor", url));
         let conductors = conductors.chain(self.follower.iter().map(|url| ("--follower", url)));
-        let conductors = conductors.map(|(flag, url)| Ok(Conductor::new(self.endpoint(flag, url)?, self.timeout)));
+        let conductors = conductors
+            .map(|(flag, url)| Ok(Conductor::new(self.endpoint(flag, url)?, self.timeout)));
         Ok(Nodes {
             from: node("--from", &self.from)?,
             to: node("--to", &self.to)?,
@@ -179,13 +206,24 @@ impl Options {
         endpoint_of(flag, url, &self.rpc_header)
     }
 
-    fn answer(&self, outcome: Result<Done, Failure>, listener: &Listener, leaves: bool) -> Result<Verdict, Failure> {
+    fn answer(
+        &self,
+        outcome: Result<Done, Failure>,
+        listener: &Listener,
+        leaves: bool,
+    ) -> Result<Verdict, Failure> {
         if self.format.get() == Format::Text {
-            return outcome.and_then(|done| print(&done_text(&done, leaves))).map(|()| Verdict::Fine);
+            return outcome
+                .and_then(|done| print(&done_text(&done, leaves)))
+                .map(|()| Verdict::Fine);
         }
-        let steps = listener.steps.lock().unwrap_or_else(PoisonError::into_inner);
+        let steps = listener
+            .steps
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         match outcome {
-            Ok(done) => print_json(&answer::handover(&Vec::new(), &steps, Some(Ok(&done)))).map(|()| Verdict::Fine),
+            Ok(done) => print_json(&answer::handover(&Vec::new(), &steps, Some(Ok(&done))))
+                .map(|()| Verdict::Fine),
             Err(failure) => {
                 if let Some(answer) = failure.answer() {
                     print_json(&answer::handover(&Vec::new(), &steps, Some(Err(answer))))?;
@@ -197,13 +235,19 @@ impl Options {
 }
 
 fn dry_run_text(calls: &Calls, now: &Now) -> String {
-    let mut text = result_line(ResultWord::Ok, "all checks passed (dry run, nothing was changed)");
+    let mut text = result_line(
+        ResultWord::Ok,
+        "all checks passed (dry run, nothing was changed)",
+    );
     text += &current_status(now);
     text += "\nThe handover would make these RPC calls:\n";
     for (url, method) in calls {
         text += &format!("  {method:<22}  {url}\n");
     }
-    if !calls.iter().any(|(_, method)| *method == "admin_startSequencer") {
+    if !calls
+        .iter()
+        .any(|(_, method)| *method == "admin_startSequencer")
+    {
         text += "\n";
         text += &paragraph(ALREADY_ACTIVE);
     }
@@ -221,10 +265,14 @@ fn done_text(done: &Done, leaves_cluster: bool) -> String {
         ));
     } else {
         text = result_line(ResultWord::Ok, "the active sequencer was not changed");
-        text += &paragraph(&format!("{ALREADY_ACTIVE} Otherwise, the handover is complete."));
+        text += &paragraph(&format!(
+            "{ALREADY_ACTIVE} Otherwise, the handover is complete."
+        ));
     }
     if done.is_cluster {
-        text += &paragraph("The op-conductors of the new sequencer are resumed, and now select the active sequencer.");
+        text += &paragraph(
+            "The op-conductors of the new sequencer are resumed, and now select the active sequencer.",
+        );
     }
     let steps = remaining_steps(done, leaves_cluster);
     if !steps.is_empty() {
@@ -250,13 +298,23 @@ fn remaining_steps(done: &Done, leaves_cluster: bool) -> Vec<next_steps::Step> {
             "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next restart halts the chain.",
         );
     }
-    instructions.into_iter().map(next_steps::Step::new).collect()
+    instructions
+        .into_iter()
+        .map(next_steps::Step::new)
+        .collect()
 }
 
 /// Renders whether the chain is producing blocks, and the status of each server.
 fn current_status(now: &Now) -> String {
-    let rows = now.servers.iter().map(|(url, status)| vec![url.clone(), status.clone()]);
-    format!("{}\n\n{}", now.summary(), table(&["SERVER", "STATUS"], rows))
+    let rows = now
+        .servers
+        .iter()
+        .map(|(url, status)| vec![url.clone(), status.clone()]);
+    format!(
+        "{}\n\n{}",
+        now.summary(),
+        table(&["SERVER", "STATUS"], rows)
+    )
 }
 
 /// Converts an error into a failure that also shows the current status of the servers.
@@ -270,9 +328,12 @@ fn failure(error: &Error, nodes: &Nodes, survey: Option<&Survey>) -> Failure {
         message += current_status(&Now::of(nodes)).trim_end();
     }
     let specific_hint = match error {
-        Error::BothActive { .. } => survey.and_then(Survey::surplus).map(|url| handover::stop_hint(&[url])),
+        Error::BothActive { .. } => survey
+            .and_then(Survey::surplus)
+            .map(|url| handover::stop_hint(&[url])),
         Error::NoStart { .. } => survey.and_then(Survey::start_hint).map(str::to_owned),
         _ => None,
     };
-    Failure::refused_if(error.is_refusal(), anyhow::Error::msg(message)).with_hint(specific_hint.or(error.hint()))
+    Failure::refused_if(error.is_refusal(), anyhow::Error::msg(message))
+        .with_hint(specific_hint.or(error.hint()))
 }

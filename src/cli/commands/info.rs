@@ -11,7 +11,9 @@ use crate::cli::render::json::{
 };
 use crate::cli::render::progress::Bar;
 use crate::cli::render::stray_files as strays;
-use crate::cli::render::text::{bytes, count, filled, index_range, known, narrow_table, or_dash, paragraph};
+use crate::cli::render::text::{
+    bytes, count, filled, index_range, known, narrow_table, or_dash, paragraph,
+};
 use crate::generate::{StoredRole, stored_role, voted_for};
 use crate::host::Processes;
 use crate::payload::{Release, StoredHead};
@@ -72,22 +74,41 @@ impl Options {
         let single = servers.dirs().len() == 1;
         let most = if single { self.entries } else { 0 };
         let bar = Bar::bytes("info");
-        let len = |dir: &StateDir| dir.log_path().metadata().map_or(0, |metadata| metadata.len());
+        let len = |dir: &StateDir| {
+            dir.log_path()
+                .metadata()
+                .map_or(0, |metadata| metadata.len())
+        };
         servers.dirs().iter().for_each(|dir| bar.expect(len(dir)));
-        let nodes: Vec<_> = servers.dirs().iter().map(|dir| read(dir, most, &bar)).collect::<Result<_, _>>()?;
+        let nodes: Vec<_> = servers
+            .dirs()
+            .iter()
+            .map(|dir| read(dir, most, &bar))
+            .collect::<Result<_, _>>()?;
         drop(bar);
-        let detail = if self.verbose { Detail::Verbose } else { Detail::Normal };
+        let detail = if self.verbose {
+            Detail::Verbose
+        } else {
+            Detail::Normal
+        };
         let text = || match nodes.as_slice() {
             [(node, rows)] => node_text(node, rows, detail),
             _ => cluster_text(self.state_dir.path(), &nodes, detail),
         };
         self.format.print(text, || json::info(&nodes))?;
-        let unreadable: Vec<String> = nodes.iter().flat_map(|(node, _)| unreadable(node)).collect();
+        let unreadable: Vec<String> = nodes
+            .iter()
+            .flat_map(|(node, _)| unreadable(node))
+            .collect();
         if unreadable.is_empty() {
             return Ok(Verdict::Fine);
         }
         let hint = "run `verify` for a diagnosis and the next steps";
-        Err(Failure::unable(anyhow::anyhow!(unreadable.join("\nerror: "))).hint(hint).after_answer())
+        Err(
+            Failure::unable(anyhow::anyhow!(unreadable.join("\nerror: ")))
+                .hint(hint)
+                .after_answer(),
+        )
     }
 }
 
@@ -95,16 +116,30 @@ impl Options {
 fn unreadable(node: &Node) -> Vec<String> {
     let line = |file| {
         let finding = node.unreadable(file)?;
-        Some(format!("{}: {} ({})", node.path.join(file).display(), finding.message, finding.id))
+        Some(format!(
+            "{}: {} ({})",
+            node.path.join(file).display(),
+            finding.message,
+            finding.id
+        ))
     };
-    [LOG_FILE, STABLE_FILE].into_iter().filter_map(line).collect()
+    [LOG_FILE, STABLE_FILE]
+        .into_iter()
+        .filter_map(line)
+        .collect()
 }
 
-fn read(dir: &StateDir, most: usize, progress: &dyn Progress) -> Result<(Node, VecDeque<Row>), Failure> {
+fn read(
+    dir: &StateDir,
+    most: usize,
+    progress: &dyn Progress,
+) -> Result<(Node, VecDeque<Row>), Failure> {
     let mut rows = VecDeque::new();
     // Only to leave out what won't be shown: a running node may go on.
-    let last =
-        Entries::open(dir.path(), Index(0)).ok().and_then(|entries| entries.bounds().ok()?).map(|(_, last)| last.0);
+    let last = Entries::open(dir.path(), Index(0))
+        .ok()
+        .and_then(|entries| entries.bounds().ok()?)
+        .map(|(_, last)| last.0);
     let shown_from = last.map_or(0, |last| last.saturating_sub(most as u64));
     let mut each = |log: Option<&Log<'_>>| {
         let Some(log) = log else { return rows.clear() };
@@ -136,7 +171,11 @@ fn row(log: &Log<'_>) -> Row {
 
 /// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its start.
 fn field(label: &str, value: &str) -> String {
-    filled(&format!("{:<LABEL_WIDTH$}", format!("{label}:")), LABEL_WIDTH, value)
+    filled(
+        &format!("{:<LABEL_WIDTH$}", format!("{label}:")),
+        LABEL_WIDTH,
+        value,
+    )
 }
 
 fn role_name(role: &StoredRole) -> String {
@@ -153,17 +192,26 @@ fn role_text(role: &StoredRole) -> String {
     let name = role_name(role);
     match role {
         StoredRole::InitialLeader => format!("{name} (must be running for the first election)"),
-        StoredRole::Follower { initial_leader: Some(leader) } => {
-            format!("{name} (waits for the initial leader, {})", one_line(leader))
+        StoredRole::Follower {
+            initial_leader: Some(leader),
+        } => {
+            format!(
+                "{name} (waits for the initial leader, {})",
+                one_line(leader)
+            )
         }
-        StoredRole::Follower { initial_leader: None } => format!("{name} (waits for the initial leader)"),
+        StoredRole::Follower {
+            initial_leader: None,
+        } => format!("{name} (waits for the initial leader)"),
         _ => name,
     }
 }
 
 /// Returns the candidate of the last vote: its id, or its address if it is not a member.
 fn candidate(node: &Node, address: &str) -> String {
-    let id = node.members().and_then(|members| voted_for(node, &members.configuration));
+    let id = node
+        .members()
+        .and_then(|members| voted_for(node, &members.configuration));
     one_line(id.as_deref().unwrap_or(address))
 }
 
@@ -177,7 +225,10 @@ fn vote_text(node: &Node) -> String {
 fn log_text(node: &Node) -> String {
     known(node.known_log().map(|log| match (log.first, log.last) {
         (Some((first, _)), Some((last, _))) => {
-            format!("{} (index {first} to {last})", count(log.count, "entry", "entries"))
+            format!(
+                "{} (index {first} to {last})",
+                count(log.count, "entry", "entries")
+            )
         }
         _ => "empty".to_owned(),
     }))
@@ -185,28 +236,46 @@ fn log_text(node: &Node) -> String {
 
 /// Describes the highest stored block. The files do not show whether it was committed.
 fn head_text(node: &Node) -> String {
-    let Some(StoredHead { head, .. }) = node.head else { return known(node.known_log().map(|_| "none")) };
-    let time = head.time().map(|time| format!(" ({time})")).unwrap_or_default();
+    let Some(StoredHead { head, .. }) = node.head else {
+        return known(node.known_log().map(|_| "none"));
+    };
+    let time = head
+        .time()
+        .map(|time| format!(" ({time})"))
+        .unwrap_or_default();
     format!("block {}{time}\n{}", head.number, head.hash)
 }
 
 fn snapshots_text(node: &Node) -> String {
     match node.snapshots.listed.as_slice() {
-        all @ [SnapshotMeta { index, term, size, .. }, ..] => {
-            format!("{} (latest: index {index}, term {term}, {})", all.len(), bytes(*size))
+        all @ [
+            SnapshotMeta {
+                index, term, size, ..
+            },
+            ..,
+        ] => {
+            format!(
+                "{} (latest: index {index}, term {term}, {})",
+                all.len(),
+                bytes(*size)
+            )
         }
         [] => "none".to_owned(),
     }
 }
 
 fn store_text(store: &Store) -> String {
-    let Some(len) = store.file_len else { return "missing".to_owned() };
+    let Some(len) = store.file_len else {
+        return "missing".to_owned();
+    };
     let mut text = format!("{}, transaction {}", bytes(len), store.txid);
     if let Some(free) = store.free_pages {
         text += &format!(", {free} of {} pages free", store.page_count);
     }
     let writer = match store.writer {
-        Some(PageWriter::Transactions) => "written by raft-boltdb or generate (their output is identical)",
+        Some(PageWriter::Transactions) => {
+            "written by raft-boltdb or generate (their output is identical)"
+        }
         Some(PageWriter::Packed) => "written by compact, log import or restore, and not used since",
         Some(PageWriter::Created) => "created by bbolt, with no data stored yet",
         _ => "written by an unknown program",
@@ -223,19 +292,37 @@ fn verbose_fields(node: &Node) -> String {
     if let Some((_, address)) = node.known_stable().and_then(StableState::vote) {
         text += &field("Voted for", &one_line(&address));
     }
-    if let Some(StoredHead { head, index, term, in_snapshot }) = node.head {
+    if let Some(StoredHead {
+        head,
+        index,
+        term,
+        in_snapshot,
+    }) = node.head
+    {
         let source = if in_snapshot { "snapshot" } else { "log entry" };
-        text += &field("Head source", &format!("{source} at index {index}, term {term}"));
+        text += &field(
+            "Head source",
+            &format!("{source} at index {index}, term {term}"),
+        );
         let releases = Release::that_read(head.version);
-        text += &field("Head format", &format!("{}, readable by op-conductor {releases}", head.version));
+        text += &field(
+            "Head format",
+            &format!("{}, readable by op-conductor {releases}", head.version),
+        );
     }
     let candidacy = node.candidacy();
     let ability = if candidacy.will { "can" } else { "cannot" };
-    text += &field("Elections", &format!("{ability} start an election, because {}", candidacy.reason));
+    text += &field(
+        "Elections",
+        &format!("{ability} start an election, because {}", candidacy.reason),
+    );
     text += &field("Log file", &store_text(&node.log_store));
     text += &field("Stable file", &store_text(&node.stable_store));
     for (form, entry_count) in node.known_log().into_iter().flat_map(|log| &log.forms) {
-        text += &field("Encoding", &format!("{} {form}", count(*entry_count, "entry", "entries")));
+        text += &field(
+            "Encoding",
+            &format!("{} {form}", count(*entry_count, "entry", "entries")),
+        );
     }
     if node.is_untouched() {
         text += &field("History", "no leader has appended an entry yet");
@@ -244,7 +331,10 @@ fn verbose_fields(node: &Node) -> String {
 }
 
 fn node_text(node: &Node, rows: &VecDeque<Row>, detail: Detail) -> String {
-    let mut text = field("Server", &one_line(&format!("{} ({})", node.id, node.path.display())));
+    let mut text = field(
+        "Server",
+        &one_line(&format!("{} ({})", node.id, node.path.display())),
+    );
     text += &field("Role", &role_text(&stored_role(node)));
     text += &field("Term", &known(node.known_stable().map(StableState::term)));
     text += &field("Last vote", &vote_text(node));
@@ -284,7 +374,11 @@ fn entry_table(entries: &VecDeque<Row>, detail: Detail) -> String {
     header.push("CONTENT");
     let mut rows = Vec::new();
     for entry in entries {
-        let mut row = vec![entry.index.to_string(), entry.term.to_string(), entry.kind.to_lowercase()];
+        let mut row = vec![
+            entry.index.to_string(),
+            entry.term.to_string(),
+            entry.kind.to_lowercase(),
+        ];
         if detail == Detail::Verbose {
             row.push(bytes(entry.data_len as u64));
         }
@@ -300,14 +394,21 @@ fn entry_table(entries: &VecDeque<Row>, detail: Detail) -> String {
 
 /// Renders the members of the configuration at `index`, under a heading.
 pub(crate) fn members_text(index: Index, configuration: &Configuration) -> String {
-    format!("\nMembers (configuration at index {index}):\n{}", member_table(configuration))
+    format!(
+        "\nMembers (configuration at index {index}):\n{}",
+        member_table(configuration)
+    )
 }
 
 fn member_table(configuration: &Configuration) -> String {
     let (servers, omitted) = members(&configuration.servers);
-    let rows = servers
-        .iter()
-        .map(|server| vec![server.id.clone(), server.address.clone(), server.suffrage.to_string().to_lowercase()]);
+    let rows = servers.iter().map(|server| {
+        vec![
+            server.id.clone(),
+            server.address.clone(),
+            server.suffrage.to_string().to_lowercase(),
+        ]
+    });
     let mut text = narrow_table(&["MEMBER", "ADDRESS", "SUFFRAGE"], rows);
     if omitted > 0 {
         text += &format!("and {omitted} more\n");
@@ -319,7 +420,10 @@ fn findings_line(finding_count: usize) -> String {
     if finding_count == 0 {
         return String::new();
     }
-    format!("\nThis state has {}. Run `verify` for details.\n", count(finding_count as u64, "finding", "findings"))
+    format!(
+        "\nThis state has {}. Run `verify` for details.\n",
+        count(finding_count as u64, "finding", "findings")
+    )
 }
 
 fn cluster_text(path: &Path, nodes: &[(Node, VecDeque<Row>)], detail: Detail) -> String {
@@ -353,7 +457,11 @@ fn cluster_row(node: &Node) -> Vec<String> {
 
 fn election_row(node: &Node) -> Vec<String> {
     let starts_elections = if node.candidacy().will { "yes" } else { "no" };
-    vec![node.id.clone(), starts_elections.to_owned(), vote_text(node)]
+    vec![
+        node.id.clone(),
+        starts_elections.to_owned(),
+        vote_text(node),
+    ]
 }
 
 /// Puts a star after terms, logs and blocks that differ from those of most servers; returns whether there are any.
@@ -361,8 +469,11 @@ fn mark_differences(rows: &mut [Vec<String>]) -> bool {
     let mut marked = false;
     for column in 2..=5 {
         let mut counts = std::collections::BTreeMap::<&str, usize>::new();
-        rows.iter().for_each(|row| *counts.entry(&row[column]).or_default() += 1);
-        let Some((most, count)) = counts.iter().max_by_key(|(_, count)| **count) else { continue };
+        rows.iter()
+            .for_each(|row| *counts.entry(&row[column]).or_default() += 1);
+        let Some((most, count)) = counts.iter().max_by_key(|(_, count)| **count) else {
+            continue;
+        };
         // Without a majority there is no odd one out.
         if 2 * count <= rows.len() || *count == rows.len() {
             continue;

@@ -86,16 +86,35 @@ enum Meta {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let target = self.output_dir.as_deref().map_or(Destination::InPlace, Destination::Directory);
+        let target = self
+            .output_dir
+            .as_deref()
+            .map_or(Destination::InPlace, Destination::Directory);
         let bar = Bar::bytes("salvage");
-        let which = if self.meta == Meta::Older { WhichLog::Older } else { WhichLog::Newest };
-        let salvaged = salvage::salvage(self.state_dir.path(), which, target, self.lock_timeout.get(), &bar);
+        let which = if self.meta == Meta::Older {
+            WhichLog::Older
+        } else {
+            WhichLog::Newest
+        };
+        let salvaged = salvage::salvage(
+            self.state_dir.path(),
+            which,
+            target,
+            self.lock_timeout.get(),
+            &bar,
+        );
         let salvaged = salvaged.map_err(failure)?;
         salvaged.recovered.iter().for_each(report_recovery);
         summarize_for_quiet(salvaged.damage.iter().chain(&salvaged.doubts), "");
-        let printed = self.format.print(|| text(&salvaged), || answer::salvage(&salvaged));
+        let printed = self
+            .format
+            .print(|| text(&salvaged), || answer::salvage(&salvaged));
         printed.map_err(|failure| failure.after("the state was salvaged"))?;
-        Ok(if salvaged.nothing_lost { Verdict::Fine } else { Verdict::Bad })
+        Ok(if salvaged.nothing_lost {
+            Verdict::Fine
+        } else {
+            Verdict::Bad
+        })
     }
 }
 
@@ -116,11 +135,15 @@ fn text(salvaged: &Salvaged) -> String {
         sections.push("No log entries were found.\n".to_owned());
     } else {
         let rows = salvaged.entries.iter().map(span_row);
-        sections.push(table(&["FIRST INDEX", "LAST INDEX", "ENTRIES", "SOURCE"], rows));
+        sections.push(table(
+            &["FIRST INDEX", "LAST INDEX", "ENTRIES", "SOURCE"],
+            rows,
+        ));
     }
-    for (title, findings) in
-        [("Problems in the original files", &salvaged.damage), ("Effects on the salvaged state", &salvaged.doubts)]
-    {
+    for (title, findings) in [
+        ("Problems in the original files", &salvaged.damage),
+        ("Effects on the salvaged state", &salvaged.doubts),
+    ] {
         if !findings.is_empty() {
             let listed: String = findings.iter().map(finding_text).collect();
             sections.push(format!("{title}:\n{}\n", listed.trim_end()));
@@ -138,13 +161,25 @@ fn text(salvaged: &Salvaged) -> String {
 fn outcome_line(salvaged: &Salvaged) -> String {
     let id = &salvaged.id;
     if salvaged.nothing_lost && salvaged.damage.is_empty() {
-        result_line(ResultWord::Ok, &format!("salvaged all data of server {id}. No corruption was found."))
+        result_line(
+            ResultWord::Ok,
+            &format!("salvaged all data of server {id}. No corruption was found."),
+        )
     } else if salvaged.nothing_lost {
-        result_line(ResultWord::Ok, &format!("salvaged all data of server {id}. The corruption caused no data loss."))
+        result_line(
+            ResultWord::Ok,
+            &format!("salvaged all data of server {id}. The corruption caused no data loss."),
+        )
     } else if salvaged.directory.is_some() {
-        result_line(ResultWord::Incomplete, &format!("salvaged server {id}, but log entries or a vote may be lost"))
+        result_line(
+            ResultWord::Incomplete,
+            &format!("salvaged server {id}, but log entries or a vote may be lost"),
+        )
     } else {
-        result_line(ResultWord::Refused, &format!("server {id} may have lost data, so nothing was replaced"))
+        result_line(
+            ResultWord::Refused,
+            &format!("server {id} may have lost data, so nothing was replaced"),
+        )
     }
 }
 
@@ -155,7 +190,12 @@ fn span_row(span: &Span) -> Vec<String> {
         Origin::LostPages => "unreachable pages",
     };
     let entry_count = span.last_index.0 - span.first_index.0 + 1;
-    vec![span.first_index.to_string(), span.last_index.to_string(), entry_count.to_string(), source.to_owned()]
+    vec![
+        span.first_index.to_string(),
+        span.last_index.to_string(),
+        entry_count.to_string(),
+        source.to_owned(),
+    ]
 }
 
 fn steps_after_data_loss() -> String {
@@ -174,7 +214,9 @@ pub(crate) fn failure(error: Error) -> Failure {
     match error {
         Error::Durable(error) => error.into(),
         Error::State(error) => error.into(),
-        Error::Exchanged { .. } => Failure::refused(error).hint("stop the server and swap the names of the two files"),
+        Error::Exchanged { .. } => {
+            Failure::refused(error).hint("stop the server and swap the names of the two files")
+        }
         _ => Failure::unable(error),
     }
 }

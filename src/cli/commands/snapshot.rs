@@ -12,7 +12,9 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::{finding_text, summarize_for_quiet};
 use crate::cli::render::json as answer;
-use crate::cli::render::text::{ResultWord, bytes, count, fields, or_dash, paragraph, result_line, table};
+use crate::cli::render::text::{
+    ResultWord, bytes, count, fields, or_dash, paragraph, result_line, table,
+};
 use crate::raft::SnapshotMeta;
 use crate::report::{Finding, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -67,26 +69,39 @@ enum Verb {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let state_dir = self.state_dir.as_deref().ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))?;
+        let state_dir = self
+            .state_dir
+            .as_deref()
+            .ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))?;
         one_server("--state-dir", state_dir)?;
         let directory = &state_dir.join(SNAPSHOTS_DIR);
         let state = |meta: &SnapshotMeta| StateFile::read(&directory.join(&meta.directory)).ok();
         if let Some(Verb::Check) = self.verb {
-            let (snapshots, findings) = steady(directory, |it| snapshots::check_all(directory, &it.listed))?;
+            let (snapshots, findings) =
+                steady(directory, |it| snapshots::check_all(directory, &it.listed))?;
             return self.check(&snapshots, findings);
         }
-        let (snapshots, states) = steady(directory, |it| it.listed.iter().map(state).collect::<Vec<_>>())?;
+        let (snapshots, states) = steady(directory, |it| {
+            it.listed.iter().map(state).collect::<Vec<_>>()
+        })?;
         match &self.verb {
             Some(Verb::Show { id }) => self.show(directory, &snapshots, &states, id.as_deref()),
             _ => self.list(&snapshots, &states),
         }
     }
 
-    fn list(&self, snapshots: &Snapshots, states: &[Option<StateFile>]) -> Result<Verdict, Failure> {
+    fn list(
+        &self,
+        snapshots: &Snapshots,
+        states: &[Option<StateFile>],
+    ) -> Result<Verdict, Failure> {
         let listed = || snapshots.listed.iter().zip(states);
         let json = || {
             let list = listed().map(|(meta, state)| answer::snapshot(meta, *state));
-            let ignored = snapshots.ignored.iter().map(|(name, why)| (name.clone(), why.to_string()));
+            let ignored = snapshots
+                .ignored
+                .iter()
+                .map(|(name, why)| (name.clone(), why.to_string()));
             answer::snapshots(list.collect(), ignored)
         };
         self.format.print(|| list_text(snapshots, states), json)?;
@@ -100,22 +115,40 @@ impl Options {
         states: &[Option<StateFile>],
         id: Option<&str>,
     ) -> Result<Verdict, Failure> {
-        let is_asked_for = |meta: &SnapshotMeta| id.is_none_or(|id| meta.directory == id || meta.id == id);
-        let Some((meta, state)) = snapshots.listed.iter().zip(states).find(|(meta, _)| is_asked_for(meta)) else {
-            let names: Vec<&str> = snapshots.listed.iter().map(|meta| meta.directory.as_str()).collect();
+        let is_asked_for =
+            |meta: &SnapshotMeta| id.is_none_or(|id| meta.directory == id || meta.id == id);
+        let Some((meta, state)) = snapshots
+            .listed
+            .iter()
+            .zip(states)
+            .find(|(meta, _)| is_asked_for(meta))
+        else {
+            let names: Vec<&str> = snapshots
+                .listed
+                .iter()
+                .map(|meta| meta.directory.as_str())
+                .collect();
             let error = match id {
                 Some(id) => anyhow!("snapshot {id} was not found in {}", directory.display()),
                 None => anyhow!("no snapshots were found in {}", directory.display()),
             };
-            let hint = (!names.is_empty()).then(|| format!("pass one of these snapshot ids: {}", names.join(", ")));
+            let hint = (!names.is_empty())
+                .then(|| format!("pass one of these snapshot ids: {}", names.join(", ")));
             return Err(Failure::unable(error).with_hint(hint));
         };
-        self.format.print(|| text(meta, *state), || answer::snapshot(meta, *state))?;
+        self.format
+            .print(|| text(meta, *state), || answer::snapshot(meta, *state))?;
         Ok(Verdict::Fine)
     }
 
     fn check(&self, snapshots: &Snapshots, mut findings: Vec<Finding>) -> Result<Verdict, Failure> {
-        let (mut is_newest_ignored, newest) = (false, snapshots.listed.first().map(|meta| (meta.term.0, meta.index.0)));
+        let (mut is_newest_ignored, newest) = (
+            false,
+            snapshots
+                .listed
+                .first()
+                .map(|meta| (meta.term.0, meta.index.0)),
+        );
         for (name, reason) in &snapshots.ignored {
             match reason {
                 Ignored::Unfinished => continue,
@@ -127,7 +160,10 @@ impl Options {
             findings.push(reason.finding(name));
             is_newest_ignored |= numbers_in(name).map(|[term, index, _]| (term, index)) > newest;
         }
-        let is_bad = is_newest_ignored || findings.iter().any(|finding| finding.severity == Severity::Error);
+        let is_bad = is_newest_ignored
+            || findings
+                .iter()
+                .any(|finding| finding.severity == Severity::Error);
         let verdict = if is_bad { Verdict::Bad } else { Verdict::Fine };
         let result = check_result_line(verdict, snapshots.listed.len(), &findings);
         summarize_for_quiet(&findings, &result);
@@ -137,7 +173,10 @@ impl Options {
             text += finding_text(finding).trim_end();
             text.push('\n');
         }
-        self.format.print(|| text.clone(), || answer::snapshot_check(verdict, snapshots.listed.len(), &findings))?;
+        self.format.print(
+            || text.clone(),
+            || answer::snapshot_check(verdict, snapshots.listed.len(), &findings),
+        )?;
         Ok(verdict)
     }
 }
@@ -149,7 +188,12 @@ fn steady<T>(directory: &Path, read: impl Fn(&Snapshots) -> T) -> Result<(Snapsh
         let listed = snapshots::list(directory).with_context(|| directory.display().to_string());
         let snapshots = listed.map_err(Failure::unable)?;
         let found = read(&snapshots);
-        if attempt == ATTEMPTS || snapshots.listed.iter().all(|meta| directory.join(&meta.directory).is_dir()) {
+        if attempt == ATTEMPTS
+            || snapshots
+                .listed
+                .iter()
+                .all(|meta| directory.join(&meta.directory).is_dir())
+        {
             return Ok((snapshots, found));
         }
         attempt += 1;
@@ -165,9 +209,15 @@ fn check_result_line(verdict: Verdict, snapshot_count: usize, findings: &[Findin
             &format!("the latest snapshot is unusable ({checked} checked, {problems} found)"),
         )
     } else if findings.is_empty() {
-        result_line(ResultWord::Ok, &format!("{checked} checked, no problems found"))
+        result_line(
+            ResultWord::Ok,
+            &format!("{checked} checked, no problems found"),
+        )
     } else {
-        result_line(ResultWord::Warning, &format!("{checked} checked, {problems} found"))
+        result_line(
+            ResultWord::Warning,
+            &format!("{checked} checked, {problems} found"),
+        )
     }
 }
 
@@ -175,8 +225,17 @@ fn list_text(snapshots: &Snapshots, states: &[Option<StateFile>]) -> String {
     let mut text = if snapshots.listed.is_empty() {
         "No snapshots found.\n".to_owned()
     } else {
-        let rows = snapshots.listed.iter().zip(states).map(|(meta, state)| list_row(meta, *state));
-        table(&["ID", "INDEX", "TERM", "SIZE", "BLOCK", "MEMBERS", "CHECKSUM"], rows)
+        let rows = snapshots
+            .listed
+            .iter()
+            .zip(states)
+            .map(|(meta, state)| list_row(meta, *state));
+        table(
+            &[
+                "ID", "INDEX", "TERM", "SIZE", "BLOCK", "MEMBERS", "CHECKSUM",
+            ],
+            rows,
+        )
     };
     for (name, reason) in &snapshots.ignored {
         text.push('\n');
@@ -221,7 +280,10 @@ fn text(meta: &SnapshotMeta, state: Option<StateFile>) -> String {
         None => details.push(("Unsafe head", "unknown".to_owned())),
         Some(Err(error)) => details.push(("Unsafe head", error.to_string())),
         Some(Ok(head)) => {
-            details.push(("Unsafe head", format!("{} (payload {})", head.number, head.version)));
+            details.push((
+                "Unsafe head",
+                format!("{} (payload {})", head.number, head.version),
+            ));
             details.push(("Block hash", head.hash.to_string()));
             details.push(("Block time", or_dash(head.time())));
         }

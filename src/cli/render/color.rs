@@ -14,7 +14,8 @@ const SEVERITIES: [(&str, &str); 3] = [("error", RED), ("warning", YELLOW), ("no
 /// Returns whether the environment allows color. See <https://no-color.org>.
 pub(crate) fn is_allowed() -> bool {
     let is_disabled = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
-    let is_capable = std::env::var_os("TERM").is_some_and(|value| !value.is_empty() && value != "dumb");
+    let is_capable =
+        std::env::var_os("TERM").is_some_and(|value| !value.is_empty() && value != "dumb");
     is_capable && !is_disabled
 }
 
@@ -34,15 +35,23 @@ fn highlight_line(line: &str) -> String {
 
 /// Returns the color of a label such as `OK`, `warning` or `error[BOLT-006]`.
 fn color_of(label: &str) -> Option<&'static str> {
-    if let Some(word) = ResultWord::ALL.into_iter().find(|word| word.as_str() == label) {
+    if let Some(word) = ResultWord::ALL
+        .into_iter()
+        .find(|word| word.as_str() == label)
+    {
         return Some(match word {
             ResultWord::Ok => GREEN,
             ResultWord::Warning | ResultWord::Incomplete => YELLOW,
             ResultWord::Failed | ResultWord::Refused => RED,
         });
     }
-    let severity = label.split_once('[').map_or(label, |(severity, _id)| severity);
-    SEVERITIES.into_iter().find(|(name, _)| *name == severity).map(|(_, color)| color)
+    let severity = label
+        .split_once('[')
+        .map_or(label, |(severity, _id)| severity);
+    SEVERITIES
+        .into_iter()
+        .find(|(name, _)| *name == severity)
+        .map(|(_, color)| color)
 }
 
 #[cfg(test)]
@@ -52,7 +61,10 @@ mod tests {
     #[test]
     fn only_result_words_and_severities_are_colored() {
         assert_eq!(highlight("OK: done\n"), format!("{GREEN}OK{RESET}: done\n"));
-        assert_eq!(highlight("error[BOLT-006]: x"), format!("{RED}error[BOLT-006]{RESET}: x"));
+        assert_eq!(
+            highlight("error[BOLT-006]: x"),
+            format!("{RED}error[BOLT-006]{RESET}: x")
+        );
         let plain = "Term: 4\n  error: indented\nOKAY: no\n";
         assert_eq!(highlight(plain), plain);
     }

@@ -14,7 +14,9 @@ pub(crate) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>)
             None => all.push((finding, Vec::from_iter(node))),
         }
     }
-    all.into_iter().map(|(finding, nodes)| finding_text(&locate_on_servers(finding, &nodes))).collect()
+    all.into_iter()
+        .map(|(finding, nodes)| finding_text(&locate_on_servers(finding, &nodes)))
+        .collect()
 }
 
 /// Returns the finding with a place that names `servers`. Only the file of a single server is shown as a path.
@@ -34,13 +36,23 @@ fn locate_on_servers(mut finding: Finding, servers: &[String]) -> Finding {
 
 /// Returns the errors, or the warnings if there is no error.
 pub(crate) fn most_severe<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> Vec<Finding> {
-    let problems: Vec<&Finding> = findings.into_iter().filter(|finding| finding.severity > Severity::Note).collect();
+    let problems: Vec<&Finding> = findings
+        .into_iter()
+        .filter(|finding| finding.severity > Severity::Note)
+        .collect();
     let worst = problems.iter().map(|finding| finding.severity).max();
-    problems.into_iter().filter(|finding| Some(finding.severity) == worst).cloned().collect()
+    problems
+        .into_iter()
+        .filter(|finding| Some(finding.severity) == worst)
+        .cloned()
+        .collect()
 }
 
 /// Chooses what `--quiet` prints if the command fails: the most severe findings, followed by `verdict_line`.
-pub(crate) fn summarize_for_quiet<'a>(findings: impl IntoIterator<Item = &'a Finding>, verdict_line: &str) {
+pub(crate) fn summarize_for_quiet<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+    verdict_line: &str,
+) {
     let worst = most_severe(findings);
     if !worst.is_empty() {
         set_quiet_summary(findings_text(&worst) + verdict_line);
@@ -60,7 +72,10 @@ pub(crate) fn finding_text(finding: &Finding) -> String {
     }
     let mut text = filled("", 2, &headline);
     if let Some(hint) = &finding.hint {
-        let flags = finding.kind().and_then(flags).map_or_else(String::new, |flags| format!(" ({flags})"));
+        let flags = finding
+            .kind()
+            .and_then(flags)
+            .map_or_else(String::new, |flags| format!(" ({flags})"));
         text += &filled("  fix: ", 7, &format!("{hint}{flags}"));
     }
     text + "\n"

@@ -56,12 +56,22 @@ pub(crate) type Annotation = (Severity, String, String);
 /// cluster precede those about one server. Kinds of errors that still do not fit are named at the end.
 pub(crate) fn annotations(findings: &[Finding]) -> String {
     let mut seen = HashSet::new();
-    let mut ranked: Vec<(bool, &Finding)> =
-        findings.iter().map(|finding| (!seen.insert((finding.id, finding.severity)), finding)).collect();
-    ranked.sort_by_key(|(is_repeat, finding)| (Reverse(finding.severity), *is_repeat, finding.place.node.is_some()));
+    let mut ranked: Vec<(bool, &Finding)> = findings
+        .iter()
+        .map(|finding| (!seen.insert((finding.id, finding.severity)), finding))
+        .collect();
+    ranked.sort_by_key(|(is_repeat, finding)| {
+        (
+            Reverse(finding.severity),
+            *is_repeat,
+            finding.place.node.is_some(),
+        )
+    });
 
     let mut text = annotations_of(ranked.iter().map(|(_, finding)| {
-        let title = format!("{} {}", finding.id, finding.place).trim_end().to_owned();
+        let title = format!("{} {}", finding.id, finding.place)
+            .trim_end()
+            .to_owned();
         (finding.severity, title, with_hint(finding))
     }));
     let omitted_errors: Vec<&str> = ranked
@@ -79,10 +89,21 @@ pub(crate) fn annotations(findings: &[Finding]) -> String {
 /// As many as are shown, and how many more there are.
 pub(crate) fn annotations_of(all: impl IntoIterator<Item = Annotation>) -> String {
     let mut all = all.into_iter();
-    let shown: String = all.by_ref().take(MOST).map(|(level, title, text)| annotation(level, &title, &text)).collect();
+    let shown: String = all
+        .by_ref()
+        .take(MOST)
+        .map(|(level, title, text)| annotation(level, &title, &text))
+        .collect();
     match all.count() {
         0 => shown,
-        more => shown + &annotation(Severity::Note, "and more", &format!("{more} more in the job summary")),
+        more => {
+            shown
+                + &annotation(
+                    Severity::Note,
+                    "and more",
+                    &format!("{more} more in the job summary"),
+                )
+        }
     }
 }
 
@@ -91,12 +112,21 @@ pub(crate) fn add_failure(failure: &Failure) {
     let message = &failure.message_and_hint();
     // The log says it too, and why these can't be written would hide why the verb failed.
     _ = print_commands(&annotation(Severity::Error, "op-conductor-init", message));
-    _ = add_summary(&format!("## op-conductor-init: {}\n\n{}\n", failure.title(), cell_text(message)));
+    _ = add_summary(&format!(
+        "## op-conductor-init: {}\n\n{}\n",
+        failure.title(),
+        cell_text(message)
+    ));
 }
 
 /// The message of a finding, and its hint in a line of its own.
 pub(crate) fn with_hint(finding: &Finding) -> String {
-    finding.message.clone() + &finding.hint.as_ref().map(|hint| format!("\nfix: {hint}")).unwrap_or_default()
+    finding.message.clone()
+        + &finding
+            .hint
+            .as_ref()
+            .map(|hint| format!("\nfix: {hint}"))
+            .unwrap_or_default()
 }
 
 /// Renders the result and the findings of `verify` as the summary of a job, in Markdown.
@@ -104,7 +134,12 @@ pub(crate) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> S
     let mut text = format!("## verify: {}\n\n{}\n", word.as_str(), cell_text(result));
     if !findings.is_empty() {
         let rows = findings.iter().map(|finding| {
-            [finding.severity.to_string(), finding.id.to_owned(), finding.place.to_string(), finding.message.clone()]
+            [
+                finding.severity.to_string(),
+                finding.id.to_owned(),
+                finding.place.to_string(),
+                finding.message.clone(),
+            ]
         });
         text += "\n";
         text += &table(["Severity", "Code", "Location", "Message"], rows);
@@ -114,14 +149,30 @@ pub(crate) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> S
 
 /// A line that GitHub shows as an annotation. (actions/toolkit core/src/command.ts escapeData, escapeProperty)
 fn annotation(level: Severity, title: &str, message: &str) -> String {
-    let data = |text: &str| text.replace('%', "%25").replace('\r', "%0D").replace('\n', "%0A");
-    let command = if level == Severity::Note { "notice".to_owned() } else { level.to_string() };
-    format!("::{command} title={}::{}\n", data(title).replace(':', "%3A").replace(',', "%2C"), data(message))
+    let data = |text: &str| {
+        text.replace('%', "%25")
+            .replace('\r', "%0D")
+            .replace('\n', "%0A")
+    };
+    let command = if level == Severity::Note {
+        "notice".to_owned()
+    } else {
+        level.to_string()
+    };
+    format!(
+        "::{command} title={}::{}\n",
+        data(title).replace(':', "%3A").replace(',', "%2C"),
+        data(message)
+    )
 }
 
 /// A table in Markdown.
-pub(crate) fn table<const N: usize>(head: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
-    let row = |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell_text(&cell)).join(" | "));
+pub(crate) fn table<const N: usize>(
+    head: [&str; N],
+    rows: impl IntoIterator<Item = [String; N]>,
+) -> String {
+    let row =
+        |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell_text(&cell)).join(" | "));
     let mut text = row(head.map(str::to_owned));
     text += &row([const { "---" }; N].map(str::to_owned));
     text.extend(rows.into_iter().map(row));
@@ -131,7 +182,11 @@ pub(crate) fn table<const N: usize>(head: [&str; N], rows: impl IntoIterator<Ite
 /// Text that stays in its cell, and is shown as it is.
 pub(crate) fn cell_text(text: &str) -> String {
     // A name could be a link.
-    let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('\\', "\\\\").replace('|', "\\|");
+    let escaped = text
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('\\', "\\\\")
+        .replace('|', "\\|");
     printable(&escaped.replace('[', "\\[").replace(['\r', '\n'], " "))
 }
 
@@ -142,16 +197,28 @@ pub(crate) fn add_summary(markdown: &str) -> Result<(), Failure> {
 
 /// Gives later steps of the job these values, each of one line.
 pub(crate) fn add_output(values: &[(&str, String)]) -> Result<(), Failure> {
-    let line = |(name, value): &(&str, String)| format!("{name}={}", value.replace(['\r', '\n'], " "));
-    append(OUTPUT, &values.iter().map(line).collect::<Vec<_>>().join("\n")).map_err(Failure::unable)
+    let line =
+        |(name, value): &(&str, String)| format!("{name}={}", value.replace(['\r', '\n'], " "));
+    append(
+        OUTPUT,
+        &values.iter().map(line).collect::<Vec<_>>().join("\n"),
+    )
+    .map_err(Failure::unable)
 }
 
 /// Appends lines to the file that a variable names, where there is one.
 fn append(variable: &str, lines: &str) -> anyhow::Result<()> {
-    let Some(path) = std::env::var_os(variable).filter(|path| !path.is_empty()).map(PathBuf::from) else {
+    let Some(path) = std::env::var_os(variable)
+        .filter(|path| !path.is_empty())
+        .map(PathBuf::from)
+    else {
         return Ok(());
     };
-    let appended = OpenOptions::new().append(true).create(true).open(&path).and_then(|mut it| writeln!(it, "{lines}"));
+    let appended = OpenOptions::new()
+        .append(true)
+        .create(true)
+        .open(&path)
+        .and_then(|mut it| writeln!(it, "{lines}"));
     appended.with_context(|| format!("{variable}: {}", path.display()))
 }
 
@@ -174,7 +241,10 @@ mod tests {
         let text = annotations(&findings);
         let lines: Vec<&str> = text.lines().collect();
         assert!(lines[0].starts_with("::error title=CLUSTER"), "{text}");
-        assert_eq!((lines.len(), lines[4]), (5, "::notice title=and more::13 more in the job summary"));
+        assert_eq!(
+            (lines.len(), lines[4]),
+            (5, "::notice title=and more::13 more in the job summary")
+        );
     }
 
     #[test]
@@ -187,6 +257,9 @@ mod tests {
     #[test]
     fn a_cell_keeps_its_row() {
         let text = table(["CHECK"], [["a|b\n<c>[d](e)\u{1b}".to_owned()]]);
-        assert_eq!(text, "| CHECK |\n| --- |\n| a\\|b &lt;c>\\[d](e)\\u{1b} |\n");
+        assert_eq!(
+            text,
+            "| CHECK |\n| --- |\n| a\\|b &lt;c>\\[d](e)\\u{1b} |\n"
+        );
     }
 }

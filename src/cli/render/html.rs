@@ -25,18 +25,34 @@ pub(crate) fn failure(verb: &str, failure: &Failure) -> String {
 
 /// Returns a page that shows plain text.
 pub(crate) fn text_page(verb: &str, title: &str, text: &str) -> String {
-    page(verb, title, &format!("</header>\n<main>\n<pre>{}</pre>\n", escape(text)))
+    page(
+        verb,
+        title,
+        &format!("</header>\n<main>\n<pre>{}</pre>\n", escape(text)),
+    )
 }
 
 /// A table of cells that are markup.
-pub(crate) fn table<const N: usize>(head: [&str; N], rows: impl Iterator<Item = [String; N]>) -> String {
-    let rows: String = rows.map(|cells| format!("<tr><td>{}</td></tr>\n", cells.join("</td><td>"))).collect();
-    format!("<table>\n<tr><th>{}</th></tr>\n{rows}</table>\n", head.join("</th><th>"))
+pub(crate) fn table<const N: usize>(
+    head: [&str; N],
+    rows: impl Iterator<Item = [String; N]>,
+) -> String {
+    let rows: String = rows
+        .map(|cells| format!("<tr><td>{}</td></tr>\n", cells.join("</td><td>")))
+        .collect();
+    format!(
+        "<table>\n<tr><th>{}</th></tr>\n{rows}</table>\n",
+        head.join("</th><th>")
+    )
 }
 
 /// Text in which nothing is markup, and nothing invisible.
 pub(crate) fn escape(text: &str) -> String {
-    printable(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
+    printable(text)
+        .replace('&', "&amp;")
+        .replace('<', "&lt;")
+        .replace('>', "&gt;")
+        .replace('"', "&quot;")
 }
 
 #[cfg(test)]

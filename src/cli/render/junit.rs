@@ -22,35 +22,64 @@ pub(crate) fn suite(report: &Verified, fails_from: Severity) -> TestSuite {
     for finding in &report.findings {
         let file = finding.place.file.as_deref().unwrap_or_default();
         let name = format!("{} {file}", finding.id).trim_end().to_owned();
-        let number = seen.entry((finding.place.node.as_deref(), name.clone())).or_default();
+        let number = seen
+            .entry((finding.place.node.as_deref(), name.clone()))
+            .or_default();
         *number += 1;
-        let name = if *number == 1 { name } else { format!("{name} ({number})") };
+        let name = if *number == 1 {
+            name
+        } else {
+            format!("{name} ({number})")
+        };
         suite.add_test_case(of_finding(finding, &name, fails_from));
     }
-    let found = |id: &str| report.findings.iter().any(|finding| finding.place.node.as_deref() == Some(id));
+    let found = |id: &str| {
+        report
+            .findings
+            .iter()
+            .any(|finding| finding.place.node.as_deref() == Some(id))
+    };
     for node in report.nodes.iter().filter(|node| !found(&node.id)) {
-        suite.add_test_case(case(&node.id, "nothing found", TestCaseStatus::success(), ""));
+        suite.add_test_case(case(
+            &node.id,
+            "nothing found",
+            TestCaseStatus::success(),
+            "",
+        ));
     }
     suite
 }
 
 fn of_finding(finding: &Finding, name: &str, fails_from: Severity) -> TestCase {
     let place = finding.place.to_string();
-    let place = if place.is_empty() { place } else { format!("{place}: ") };
+    let place = if place.is_empty() {
+        place
+    } else {
+        format!("{place}: ")
+    };
     let words = format!("{}: {place}{}", finding.severity, with_hint(finding));
     let mut status = TestCaseStatus::success();
     if finding.severity >= fails_from {
         status = TestCaseStatus::non_success(NonSuccessKind::Failure);
         status.set_type(finding.id).set_description(words.as_str());
     }
-    let mut case = case(finding.place.node.as_deref().unwrap_or("cluster"), name, status, &finding.message);
+    let mut case = case(
+        finding.place.node.as_deref().unwrap_or("cluster"),
+        name,
+        status,
+        &finding.message,
+    );
     case.set_system_out(words);
     case
 }
 
 /// A suite whose only case says why nothing was looked at: a failure when that speaks against the state.
 pub(crate) fn failed(name: &str, failure: &Failure) -> TestSuite {
-    let verdict = if failure.exit_code() == REFUSED { Verdict::Bad } else { Verdict::Inconclusive };
+    let verdict = if failure.exit_code() == REFUSED {
+        Verdict::Bad
+    } else {
+        Verdict::Inconclusive
+    };
     of_verdict(name, "state", verdict, &failure.to_string())
 }
 

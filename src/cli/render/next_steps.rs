@@ -10,7 +10,10 @@ pub(crate) struct Step {
 
 impl Step {
     pub(crate) fn new(instruction: impl Into<String>) -> Step {
-        Step { instruction: instruction.into(), commands: Vec::new() }
+        Step {
+            instruction: instruction.into(),
+            commands: Vec::new(),
+        }
     }
 
     pub(crate) fn with_command(mut self, command: String) -> Step {

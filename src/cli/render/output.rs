@@ -40,7 +40,10 @@ struct Versioned<'a, T> {
 
 impl<T> Versioned<'_, T> {
     fn new(answer: &T) -> Versioned<'_, T> {
-        Versioned { format_version: FORMAT_VERSION, answer }
+        Versioned {
+            format_version: FORMAT_VERSION,
+            answer,
+        }
     }
 }
 
@@ -74,7 +77,9 @@ pub(crate) fn print_quiet_summary() {
 
 /// Prints to stderr why a quiet run ends with a bad verdict: its summary, or else its whole report.
 pub(crate) fn print_quiet_verdict() {
-    let Some(held) = held_back().clone() else { return };
+    let Some(held) = held_back().clone() else {
+        return;
+    };
     let text = held.summary.unwrap_or(held.report);
     if text.is_empty() {
         error("FAILED: run the command again without --quiet to see why");
@@ -100,7 +105,11 @@ pub(crate) fn print_before_question(text: &str) -> Result<(), Failure> {
 
 /// Writes commands for GitHub to stdout, which `github` has made.
 pub(crate) fn print_commands(text: &str) -> Result<(), Failure> {
-    if is_quiet() { Ok(()) } else { write_stdout(without_old_commands(text).as_bytes()) }
+    if is_quiet() {
+        Ok(())
+    } else {
+        write_stdout(without_old_commands(text).as_bytes())
+    }
 }
 
 /// Writes an answer for programs to stdout: one JSON object, with `format_version`.
@@ -108,7 +117,8 @@ pub(crate) fn print_json(answer: &impl Serialize) -> Result<(), Failure> {
     if is_quiet() {
         return Ok(());
     }
-    let text = serde_json::to_string_pretty(&Versioned::new(answer)).context("cannot encode the output as JSON");
+    let text = serde_json::to_string_pretty(&Versioned::new(answer))
+        .context("cannot encode the output as JSON");
     // Control characters are escaped already.
     write_stdout((text.map_err(Failure::unable)? + "\n").as_bytes())
 }
@@ -193,7 +203,11 @@ fn plain_text(text: &str) -> String {
         false => line.to_owned(),
     };
     let text = without_old_commands(text);
-    if text.contains("::") { text.split('\n').map(line).collect::<Vec<_>>().join("\n") } else { text }
+    if text.contains("::") {
+        text.split('\n').map(line).collect::<Vec<_>>().join("\n")
+    } else {
+        text
+    }
 }
 
 /// Text without the commands that GitHub reads from the middle of a line.
@@ -221,8 +235,14 @@ impl Lines {
 
     /// A line for people.
     pub(crate) fn text(&mut self, line: &str) -> Result<Reader, Failure> {
-        let Some(stdout) = &mut self.0 else { return Ok(Reader::Present) };
-        reader(stdout.write_all(plain_text(line).as_bytes()).and_then(|()| stdout.write_all(b"\n")))
+        let Some(stdout) = &mut self.0 else {
+            return Ok(Reader::Present);
+        };
+        reader(
+            stdout
+                .write_all(plain_text(line).as_bytes())
+                .and_then(|()| stdout.write_all(b"\n")),
+        )
     }
 
     /// A line for programs: one JSON object, with `format_version`.
@@ -232,7 +252,9 @@ impl Lines {
 
     /// A line of JSON that has a form of its own.
     pub(crate) fn raw_json(&mut self, line: &impl Serialize) -> Result<Reader, Failure> {
-        let Some(stdout) = &mut self.0 else { return Ok(Reader::Present) };
+        let Some(stdout) = &mut self.0 else {
+            return Ok(Reader::Present);
+        };
         let written = serde_json::to_writer(&mut *stdout, line).map_err(io::Error::from);
         reader(written.and_then(|()| stdout.write_all(b"\n")))
     }
@@ -247,7 +269,9 @@ fn reader(written: io::Result<()>) -> Result<Reader, Failure> {
         Ok(()) => Ok(Reader::Present),
         // `| head` has had enough.
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
-        Err(error) => Err(Failure::unable(anyhow::Error::new(error).context("cannot write to standard output"))),
+        Err(error) => Err(Failure::unable(
+            anyhow::Error::new(error).context("cannot write to standard output"),
+        )),
     }
 }
 
@@ -257,13 +281,19 @@ mod tests {
 
     #[test]
     fn a_name_is_no_command_of_github() {
-        assert_eq!(plain_text("  ::error::x  1\na::b"), "  \\u{3a}:error::x  1\na::b");
+        assert_eq!(
+            plain_text("  ::error::x  1\na::b"),
+            "  \\u{3a}:error::x  1\na::b"
+        );
         assert_eq!(plain_text("of ##[error]x"), "of #\\u{23}[error]x");
     }
 
     #[test]
     fn an_answer_begins_with_the_version_of_its_form() {
         let answer = serde_json::json!({"a": 1});
-        assert_eq!(serde_json::to_string(&Versioned::new(&answer)).unwrap(), r#"{"format_version":1,"a":1}"#);
+        assert_eq!(
+            serde_json::to_string(&Versioned::new(&answer)).unwrap(),
+            r#"{"format_version":1,"a":1}"#
+        );
     }
 }

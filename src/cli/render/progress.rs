@@ -31,12 +31,22 @@ pub(crate) struct Bar {
 impl Bar {
     /// For a job that is measured in bytes; their number becomes known as it goes.
     pub(crate) fn bytes(job: &'static str) -> Bar {
-        Bar::new(job, 0, "{binary_bytes} of {binary_total_bytes}, {binary_bytes_per_sec}", BYTES_A_STEP)
+        Bar::new(
+            job,
+            0,
+            "{binary_bytes} of {binary_total_bytes}, {binary_bytes_per_sec}",
+            BYTES_A_STEP,
+        )
     }
 
     /// For a job over `count` entries that prints nothing before its end.
     pub(crate) fn entries(job: &'static str, count: u64) -> Bar {
-        Bar::new(job, count, "{human_pos} of {human_len} entries", ENTRIES_A_STEP)
+        Bar::new(
+            job,
+            count,
+            "{human_pos} of {human_len} entries",
+            ENTRIES_A_STEP,
+        )
     }
 
     /// For one that prints as it goes: there is no bar on the terminal that it prints to.
@@ -50,11 +60,21 @@ impl Bar {
 
     fn new(job: &'static str, len: u64, amount: &str, step: u64) -> Bar {
         let bar = ProgressBar::with_draw_target(Some(len), ProgressDrawTarget::hidden());
-        let style = ProgressStyle::with_template(&format!("{{msg}} {{wide_bar}} {amount}, {{eta}} left"));
+        let style =
+            ProgressStyle::with_template(&format!("{{msg}} {{wide_bar}} {amount}, {{eta}} left"));
         bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
         bar.set_message(job);
-        let step = if io::stderr().is_terminal() { step } else { NEVER };
-        Bar { bar, start: Instant::now(), step, done: AtomicU64::new(0) }
+        let step = if io::stderr().is_terminal() {
+            step
+        } else {
+            NEVER
+        };
+        Bar {
+            bar,
+            start: Instant::now(),
+            step,
+            done: AtomicU64::new(0),
+        }
     }
 }
 
@@ -67,7 +87,10 @@ impl Progress for Bar {
         if self.step == NEVER {
             return;
         }
-        let done = self.done.fetch_add(bytes, Ordering::Relaxed).saturating_add(bytes);
+        let done = self
+            .done
+            .fetch_add(bytes, Ordering::Relaxed)
+            .saturating_add(bytes);
         if done < self.step {
             return;
         }

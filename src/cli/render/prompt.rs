@@ -24,19 +24,30 @@ enum Event {
 /// Asks on stderr; anything but yes is no. A signal is an error that the caller returns with, so that it cleans up on its
 /// way; after the answer signals end the process as ever.
 pub(crate) fn confirmed(question: &str) -> Result<bool, Failure> {
-    let fail = |error: io::Error| Failure::unable(anyhow::Error::new(error).context("cannot ask for confirmation"));
+    let fail = |error: io::Error| {
+        Failure::unable(anyhow::Error::new(error).context("cannot ask for confirmation"))
+    };
     let (send, events) = channel();
     let is_answered = Arc::new(AtomicBool::new(false));
     // First: an answer may come as soon as the question is there.
     watch_signals(send.clone(), Arc::clone(&is_answered)).map_err(fail)?;
     let mut stderr = io::stderr().lock();
-    write!(stderr, "{question} [y/N] ").and_then(|()| stderr.flush()).map_err(fail)?;
+    write!(stderr, "{question} [y/N] ")
+        .and_then(|()| stderr.flush())
+        .map_err(fail)?;
     let read = move || drop(send.send(Event::Line(read_line())));
     // Without a thread to spare a signal ends the process at once, and the next command cleans up.
-    let line = match Builder::new().spawn(read).ok().and_then(|_| events.recv().ok()) {
+    let line = match Builder::new()
+        .spawn(read)
+        .ok()
+        .and_then(|_| events.recv().ok())
+    {
         Some(Event::Line(line)) => line,
         Some(Event::Signal(signal)) => {
-            return Err(Failure::unable(anyhow!("interrupted by a signal. Nothing was changed")).by_signal(signal));
+            return Err(
+                Failure::unable(anyhow!("interrupted by a signal. Nothing was changed"))
+                    .by_signal(signal),
+            );
         }
         None => read_line(),
     };

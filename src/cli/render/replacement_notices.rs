@@ -9,7 +9,10 @@ use crate::state::{not_rafts, others_in};
 
 /// Says where the old state is, and how it comes back.
 pub(crate) fn kept_text(replaced: &Path) -> String {
-    format!("The old state is kept. To undo this:\n  op-conductor-init restore {}\n", path_word(replaced))
+    format!(
+        "The old state is kept. To undo this:\n  op-conductor-init restore {}\n",
+        path_word(replaced)
+    )
 }
 
 pub(crate) fn report_recovery(recovery: &Recovery) {
@@ -32,9 +35,18 @@ pub(crate) fn report_recovery(recovery: &Recovery) {
 
 /// Names what isn't raft's, and was moved to the directory `replaced` with a server's directory: somebody may miss it.
 pub(crate) fn report_moved(replaced: &Path) {
-    let Ok(moved) = not_rafts(replaced) else { return };
-    let names: Vec<String> =
-        moved.iter().map(|path| path.strip_prefix(replaced).unwrap_or(path).display().to_string()).collect();
+    let Ok(moved) = not_rafts(replaced) else {
+        return;
+    };
+    let names: Vec<String> = moved
+        .iter()
+        .map(|path| {
+            path.strip_prefix(replaced)
+                .unwrap_or(path)
+                .display()
+                .to_string()
+        })
+        .collect();
     if !names.is_empty() {
         notice(format_args!(
             "note: these files are not Raft state, but were moved together with the old state: {}",

@@ -25,8 +25,13 @@ pub(crate) enum ResultWord {
 }
 
 impl ResultWord {
-    pub(crate) const ALL: [ResultWord; 5] =
-        [ResultWord::Ok, ResultWord::Warning, ResultWord::Failed, ResultWord::Refused, ResultWord::Incomplete];
+    pub(crate) const ALL: [ResultWord; 5] = [
+        ResultWord::Ok,
+        ResultWord::Warning,
+        ResultWord::Failed,
+        ResultWord::Refused,
+        ResultWord::Incomplete,
+    ];
 
     pub(crate) fn as_str(self) -> &'static str {
         match self {
@@ -52,14 +57,20 @@ pub(crate) fn paragraph(text: &str) -> String {
 /// Renders a table without borders.
 pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let mut table = Table::new();
-    table.load_style(presets::NOTHING).set_header(header.to_vec());
+    table
+        .load_style(presets::NOTHING)
+        .set_header(header.to_vec());
     for row in rows {
         table.add_row(row.iter().map(|cell| one_line(cell)));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
-    let lines: Vec<String> = table.to_string().lines().map(|line| format!("{}\n", line.trim_end())).collect();
+    let lines: Vec<String> = table
+        .to_string()
+        .lines()
+        .map(|line| format!("{}\n", line.trim_end()))
+        .collect();
     lines.concat()
 }
 
@@ -69,14 +80,30 @@ pub(crate) fn narrow_table(header: &[&str], rows: impl IntoIterator<Item = Vec<S
     let mut below = vec![String::new(); rows.len() + 1];
     loop {
         let text = table(&header, rows.clone());
-        let width = |column: &usize| rows.iter().filter_map(|row| Some(row.get(*column)?.len())).max();
+        let width = |column: &usize| {
+            rows.iter()
+                .filter_map(|row| Some(row.get(*column)?.len()))
+                .max()
+        };
         let is_wide = text.lines().any(|line| line.chars().count() > 80);
         let Some(widest) = (1..header.len()).max_by_key(width).filter(|_| is_wide) else {
-            return text.lines().zip(below).map(|(line, below)| format!("{line}\n{below}")).collect();
+            return text
+                .lines()
+                .zip(below)
+                .map(|(line, below)| format!("{line}\n{below}"))
+                .collect();
         };
         let name = header.remove(widest).to_lowercase();
-        for (row, below) in rows.iter_mut().zip(&mut below[1..]).filter(|(row, _)| widest < row.len()) {
-            *below += &filled("  ", 4, &format!("{name}: {}", one_line(&row.remove(widest))));
+        for (row, below) in rows
+            .iter_mut()
+            .zip(&mut below[1..])
+            .filter(|(row, _)| widest < row.len())
+        {
+            *below += &filled(
+                "  ",
+                4,
+                &format!("{name}: {}", one_line(&row.remove(widest))),
+            );
         }
     }
 }
@@ -88,10 +115,18 @@ pub(crate) fn or_dash(value: Option<impl std::fmt::Display>) -> String {
 
 /// Renders one `Name:  value` line per field, with the values aligned.
 pub(crate) fn fields(fields: &[(&str, String)]) -> String {
-    let width = fields.iter().map(|(name, _)| name.len() + 1).max().unwrap_or_default();
+    let width = fields
+        .iter()
+        .map(|(name, _)| name.len() + 1)
+        .max()
+        .unwrap_or_default();
     let mut text = String::new();
     for (name, value) in fields {
-        let label = if name.is_empty() { String::new() } else { format!("{name}:") };
+        let label = if name.is_empty() {
+            String::new()
+        } else {
+            format!("{name}:")
+        };
         text += &format!("{label:<width$}  {value}\n");
     }
     text
@@ -113,7 +148,11 @@ const MOST_NAMES: usize = 20;
 
 /// Names in one line, as many as somebody would read.
 pub(crate) fn listed(names: &[impl AsRef<str>]) -> String {
-    let shown: Vec<String> = names.iter().take(MOST_NAMES).map(|name| one_line(name.as_ref())).collect();
+    let shown: Vec<String> = names
+        .iter()
+        .take(MOST_NAMES)
+        .map(|name| one_line(name.as_ref()))
+        .collect();
     match names.len().saturating_sub(MOST_NAMES) {
         0 => shown.join(", "),
         more => format!("{} and {more} more", shown.join(", ")),
@@ -129,7 +168,11 @@ pub(crate) fn lines<T>(many: &[T], line: impl Fn(&T) -> String) -> Vec<String> {
 
 /// First and last index of a log.
 pub(crate) fn index_range(log: &LogSummary) -> String {
-    or_dash(log.first.zip(log.last).map(|((first, _), (last, _))| format!("{first}..{last}")))
+    or_dash(
+        log.first
+            .zip(log.last)
+            .map(|((first, _), (last, _))| format!("{first}..{last}")),
+    )
 }
 
 /// `1 entry`, `2 entries`.

@@ -5,7 +5,14 @@ use super::*;
 const RECORD: &str = "the record";
 
 fn before() -> Tree {
-    tree(&[("a/", ""), ("a/db", "old"), ("gone/", ""), ("gone/db", "old"), ("stays/", ""), ("stays/gone", "old")])
+    tree(&[
+        ("a/", ""),
+        ("a/db", "old"),
+        ("gone/", ""),
+        ("gone/db", "old"),
+        ("stays/", ""),
+        ("stays/gone", "old"),
+    ])
 }
 
 fn after() -> Tree {
@@ -13,7 +20,11 @@ fn after() -> Tree {
     let mut expected = tree(&state);
     expected.insert(".replaced/".to_owned(), String::new());
     expected.insert(format!(".replaced/{RECORD_FILE}"), RECORD.to_owned());
-    expected.extend(before().into_iter().map(|(path, text)| (format!(".replaced/{path}"), text)));
+    expected.extend(
+        before()
+            .into_iter()
+            .map(|(path, text)| (format!(".replaced/{path}"), text)),
+    );
     expected
 }
 

@@ -10,7 +10,9 @@ impl CheckContext<'_> {
         let leader = self.first_leader_id().to_owned();
         let number = self.commit_next_block(&leader).await?;
         if self.nodes.make_blocks() {
-            Ok(format!("{leader} produced block {number}, and all execution clients have it"))
+            Ok(format!(
+                "{leader} produced block {number}, and all execution clients have it"
+            ))
         } else {
             Ok(format!("block {number} committed"))
         }
@@ -23,7 +25,8 @@ impl CheckContext<'_> {
         } else {
             self.commit_empty_block(leader).await?
         };
-        self.nodes.note(leader, Happened::Committed { block: head.number });
+        self.nodes
+            .note(leader, Happened::Committed { block: head.number });
         self.tip = Some(bytes);
         Ok(head.number)
     }
@@ -43,13 +46,19 @@ impl CheckContext<'_> {
 
     /// Waits until the leader's op-node produces a block, and every running execution client has it without a reorg.
     async fn wait_for_produced_block(&self, leader: &str) -> CheckResult<(Head, Vec<u8>)> {
-        let previous = self.last_block().or(self.staged.head.as_ref().map(|(head, _)| *head));
+        let previous = self
+            .last_block()
+            .or(self.staged.head.as_ref().map(|(head, _)| *head));
         let previous_number = previous.map_or(0, |head| head.number);
         let producer = self.nodes.companion(leader)?;
         let block = self
-            .require(&format!("{leader} produced no block after block {previous_number}"), || async {
-                Ok(Some(producer.newest_block().await?).filter(|block| block.head.number > previous_number))
-            })
+            .require(
+                &format!("{leader} produced no block after block {previous_number}"),
+                || async {
+                    Ok(Some(producer.newest_block().await?)
+                        .filter(|block| block.head.number > previous_number))
+                },
+            )
             .await?;
 
         for (id, companion) in &self.nodes.companions {
@@ -57,13 +66,19 @@ impl CheckContext<'_> {
                 continue;
             }
             let Head { number, hash, .. } = block.head;
-            let failure = format!("the execution client of {id} did not receive block {number} {hash}");
-            self.require(&failure, || async { Ok(companion.has_block(&block.head).await?.then_some(())) }).await?;
+            let failure =
+                format!("the execution client of {id} did not receive block {number} {hash}");
+            self.require(&failure, || async {
+                Ok(companion.has_block(&block.head).await?.then_some(()))
+            })
+            .await?;
             if let Some(previous) = &previous
                 && !companion.has_block(previous).await?
             {
                 let Head { number, hash, .. } = previous;
-                return fail(format!("the execution client of {id} lost block {number} {hash} in a reorg"));
+                return fail(format!(
+                    "the execution client of {id} lost block {number} {hash} in a reorg"
+                ));
             }
         }
         Ok((block.head, block.bytes))

@@ -35,16 +35,27 @@ impl CheckContext<'_> {
     pub(super) async fn copy_cluster_state(&self) -> Result<TempDir, Error> {
         let directory = temp_dir()?;
         let root = directory.path();
-        try_join_all(self.staged.nodes.iter().map(|id| async move { self.nodes.copy_out(id, &root.join(id)).await }))
-            .await?;
+        try_join_all(
+            self.staged
+                .nodes
+                .iter()
+                .map(|id| async move { self.nodes.copy_out(id, &root.join(id)).await }),
+        )
+        .await?;
         Ok(directory)
     }
 
     fn evaluate_report(&self, report: &Report) -> CheckResult {
-        if let Some(error) = report.findings.iter().find(|finding| finding.severity == Severity::Error) {
+        if let Some(error) = report
+            .findings
+            .iter()
+            .find(|finding| finding.severity == Severity::Error)
+        {
             return fail(format!("verify reports {}", describe_finding(error)));
         }
-        let Some(expected) = self.last_block() else { return fail("no block was committed") };
+        let Some(expected) = self.last_block() else {
+            return fail("no block was committed");
+        };
         // Real op-nodes keep producing blocks while the state is copied.
         let allows_newer = self.nodes.make_blocks();
         for node in &report.nodes {
@@ -52,9 +63,15 @@ impl CheckContext<'_> {
                 stored.head == expected || (allows_newer && stored.head.number > expected.number)
             });
             if !has_block {
-                return fail(format!("block {} is not the unsafe head of {}", expected.number, node.id));
+                return fail(format!(
+                    "block {} is not the unsafe head of {}",
+                    expected.number, node.id
+                ));
             }
         }
-        Ok(format!("no errors, block {} on all servers", expected.number))
+        Ok(format!(
+            "no errors, block {} on all servers",
+            expected.number
+        ))
     }
 }

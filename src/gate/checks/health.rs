@@ -13,7 +13,9 @@ impl CheckContext<'_> {
     /// Waits until every server reports that its sequencer is healthy. Every RPC server must already be up.
     pub(super) async fn check_health(&self) -> CheckResult {
         if !self.can_be_healthy() {
-            return Err(CheckError::Skipped("a single op-node has no peers, so it cannot be healthy".to_owned()));
+            return Err(CheckError::Skipped(
+                "a single op-node has no peers, so it cannot be healthy".to_owned(),
+            ));
         }
         // Every release reports `true` until its first health check has run, one interval after the RPC server
         // starts. (op-conductor/conductor/service.go NewOpConductor, health/monitor.go loop)
@@ -27,8 +29,14 @@ impl CheckContext<'_> {
         let duration = self.options.soak.unwrap_or_default();
         let start = Instant::now();
         match self.soak(duration).await {
-            Ok(block) => Ok(format!("ran for {} s, up to block {block}", start.elapsed().as_secs())),
-            Err(error) => Err(error.after(&format!("the cluster ran for {} s", start.elapsed().as_secs()))),
+            Ok(block) => Ok(format!(
+                "ran for {} s, up to block {block}",
+                start.elapsed().as_secs()
+            )),
+            Err(error) => Err(error.after(&format!(
+                "the cluster ran for {} s",
+                start.elapsed().as_secs()
+            ))),
         }
     }
 
@@ -57,7 +65,14 @@ impl CheckContext<'_> {
 
     async fn wait_until_healthy(&self) -> CheckResult<()> {
         for id in &self.staged.nodes {
-            let healthy = self.poll(|| async { Ok(self.nodes.is_healthy(id).await.ok().filter(|healthy| *healthy)) });
+            let healthy = self.poll(|| async {
+                Ok(self
+                    .nodes
+                    .is_healthy(id)
+                    .await
+                    .ok()
+                    .filter(|healthy| *healthy))
+            });
             if healthy.await?.is_some() {
                 continue;
             }

@@ -96,7 +96,11 @@ impl CheckKind {
 }
 
 /// Returns the checks of a job in order. Each check relies on the ones before it.
-pub(in crate::gate) fn plan(job: &Job, options: GateOptions, server_count: usize) -> Vec<CheckKind> {
+pub(in crate::gate) fn plan(
+    job: &Job,
+    options: GateOptions,
+    server_count: usize,
+) -> Vec<CheckKind> {
     let mut checks = vec![
         CheckKind::State,
         CheckKind::Boot,
@@ -131,7 +135,9 @@ pub(in crate::gate) fn plan(job: &Job, options: GateOptions, server_count: usize
 }
 
 fn replacement_round(direction: Direction, server_count: usize) -> impl Iterator<Item = CheckKind> {
-    (1..=server_count).map(move |step| CheckKind::Replace(direction, step)).chain([CheckKind::OwnLog(direction)])
+    (1..=server_count)
+        .map(move |step| CheckKind::Replace(direction, step))
+        .chain([CheckKind::OwnLog(direction)])
 }
 
 #[cfg(test)]
@@ -143,9 +149,20 @@ mod tests {
 
     #[test]
     fn every_check_is_explained() {
-        let options = GateOptions { stack: Stack::Real, soak: Some(Duration::ZERO), ..GateOptions::default() };
-        let jobs = [Job::Boot("v0.9.4".parse().unwrap()), Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap())];
-        for check in jobs.iter().flat_map(|job| plan(job, options, 12)).chain([CheckKind::CleanUp]) {
+        let options = GateOptions {
+            stack: Stack::Real,
+            soak: Some(Duration::ZERO),
+            ..GateOptions::default()
+        };
+        let jobs = [
+            Job::Boot("v0.9.4".parse().unwrap()),
+            Job::Upgrade("v0.9.3..v0.9.4".parse().unwrap()),
+        ];
+        for check in jobs
+            .iter()
+            .flat_map(|job| plan(job, options, 12))
+            .chain([CheckKind::CleanUp])
+        {
             assert!(find_check(&check.to_string()).is_some(), "{check}");
         }
     }

@@ -56,7 +56,9 @@ impl CheckError {
     fn after(self, step: &str) -> CheckError {
         match self {
             CheckError::Failed(reason) => CheckError::Failed(format!("{step}, but {reason}")),
-            CheckError::InvalidState(_) | CheckError::Skipped(_) | CheckError::Inconclusive(_) => self,
+            CheckError::InvalidState(_) | CheckError::Skipped(_) | CheckError::Inconclusive(_) => {
+                self
+            }
         }
     }
 }
@@ -137,7 +139,9 @@ impl<'a> CheckContext<'a> {
             CheckKind::Replace(direction, _) => self.replace_next_server(direction).await,
             CheckKind::OwnLog(direction) => self.check_own_log(direction).await,
             CheckKind::StateLeft => self.check_final_state().await,
-            CheckKind::CleanUp => Err(CheckError::Skipped("the cluster is still in use".to_owned())),
+            CheckKind::CleanUp => Err(CheckError::Skipped(
+                "the cluster is still in use".to_owned(),
+            )),
         }
     }
 
@@ -147,7 +151,10 @@ impl<'a> CheckContext<'a> {
         self.check_first_leader().await?;
         self.check_members().await?;
         self.check_sequencing().await?;
-        Ok(format!("on a test chain, {}", self.check_next_block().await?))
+        Ok(format!(
+            "on a test chain, {}",
+            self.check_next_block().await?
+        ))
     }
 
     /// Returns the release that servers run after they were replaced in this direction.
@@ -173,7 +180,11 @@ impl<'a> CheckContext<'a> {
 
     /// Returns the name of the leader's role, for messages.
     fn leader_role(&self) -> &'static str {
-        if self.expects_sequencer() { "active sequencer" } else { "leader" }
+        if self.expects_sequencer() {
+            "active sequencer"
+        } else {
+            "leader"
+        }
     }
 
     /// Returns the leader. If a sequencer is expected, the leader's must be the only active one.
@@ -190,15 +201,29 @@ impl<'a> CheckContext<'a> {
         if let Some(leader) = self.poll(|| self.working_leader()).await? {
             return Ok(leader);
         }
-        let limit = self.job.known_limit().map(|limit| format!("; {limit}")).unwrap_or_default();
-        fail(format!("there was no {} within {} s{limit}", self.leader_role(), self.timeout_secs()))
+        let limit = self
+            .job
+            .known_limit()
+            .map(|limit| format!("; {limit}"))
+            .unwrap_or_default();
+        fail(format!(
+            "there was no {} within {} s{limit}",
+            self.leader_role(),
+            self.timeout_secs()
+        ))
     }
 
     /// Waits until a server other than `previous` is the working leader. `event` is what happened to `previous`.
     async fn wait_for_next_leader(&self, previous: &str, event: &str) -> CheckResult {
-        self.require(&format!("{previous} {event}, and no other server took over"), || async {
-            Ok(self.working_leader().await?.filter(|leader| leader != previous))
-        })
+        self.require(
+            &format!("{previous} {event}, and no other server took over"),
+            || async {
+                Ok(self
+                    .working_leader()
+                    .await?
+                    .filter(|leader| leader != previous))
+            },
+        )
         .await
     }
 
@@ -241,7 +266,10 @@ impl<'a> CheckContext<'a> {
 /// Fails if a server has exited without being stopped.
 async fn ensure_running(nodes: &Conductors) -> CheckResult<()> {
     match nodes.find_exited().await? {
-        Some((id, code)) => fail(format!("{id} exited with code {code}: {}", nodes.exit_reason(&id).await?)),
+        Some((id, code)) => fail(format!(
+            "{id} exited with code {code}: {}",
+            nodes.exit_reason(&id).await?
+        )),
         None => Ok(()),
     }
 }

@@ -33,10 +33,16 @@ impl Watermarks {
     fn read(directory: &Path) -> CheckResult<Watermarks> {
         let node = match Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}) {
             Ok(node) => node,
-            Err(error) => return fail(format!("the state is unreadable: {}", with_sources(&error))),
+            Err(error) => {
+                return fail(format!("the state is unreadable: {}", with_sources(&error)));
+            }
         };
         let log_index = node.log.last.map_or(0, |(index, _)| index.0);
-        let snapshot_index = node.snapshots.listed.first().map_or(0, |snapshot| snapshot.index.0);
+        let snapshot_index = node
+            .snapshots
+            .listed
+            .first()
+            .map_or(0, |snapshot| snapshot.index.0);
         Ok(Watermarks {
             last_index: log_index.max(snapshot_index),
             term: node.stable.current_term.map_or(0, |term| term.0),
@@ -47,9 +53,15 @@ impl Watermarks {
     /// Describes what was lost since `before`, if anything was.
     fn describe_loss(self, before: Watermarks) -> Option<String> {
         if self.last_index < before.last_index {
-            Some(format!("its last index went from {} to {}", before.last_index, self.last_index))
+            Some(format!(
+                "its last index went from {} to {}",
+                before.last_index, self.last_index
+            ))
         } else if self.term < before.term {
-            Some(format!("its term went from {} to {}", before.term, self.term))
+            Some(format!(
+                "its term went from {} to {}",
+                before.term, self.term
+            ))
         } else if self.head < before.head {
             Some("its unsafe head was lost".to_owned())
         } else {
@@ -63,12 +75,22 @@ impl CheckContext<'_> {
     pub(super) async fn check_own_log(&mut self, direction: Direction) -> CheckResult {
         let states = std::mem::take(&mut self.replaced);
         let mut isolated = Conductors::new(Site::create().await?);
-        let result = self.load_in_isolation(&mut isolated, self.program(direction), &states).await;
+        let result = self
+            .load_in_isolation(&mut isolated, self.program(direction), &states)
+            .await;
         if result.is_err() {
-            self.isolated_logs = format!("==== servers started in isolation\n{}", isolated.logs().await);
+            self.isolated_logs = format!(
+                "==== servers started in isolation\n{}",
+                isolated.logs().await
+            );
         }
         let removal = isolated.end().await;
-        result.map_err(|error| error.after(&format!("{} was started without peers", self.target_name(direction))))?;
+        result.map_err(|error| {
+            error.after(&format!(
+                "{} was started without peers",
+                self.target_name(direction)
+            ))
+        })?;
         removal?;
         Ok("every server loaded its own log without peers".to_owned())
     }
@@ -89,7 +111,10 @@ impl CheckContext<'_> {
                 CheckResult::Ok(isolated.members(id).await.ok())
             });
             let Some(members) = members.await? else {
-                return fail(format!("{id} did not report its members within {} s", self.timeout_secs()));
+                return fail(format!(
+                    "{id} did not report its members within {} s",
+                    self.timeout_secs()
+                ));
             };
             if let Some(difference) = describe_difference(&members, &self.expected_members()) {
                 return fail(format!("{id} {difference}"));
@@ -118,22 +143,38 @@ impl CheckContext<'_> {
         if !program.is_raft() {
             let image = Image::stub(&|_| ()).await?;
             let host = isolated.site().next_name("stub");
-            let stub =
-                Companion::stub(isolated.site(), &host, &image, self.staged.payload(), ChainHead::Seeded).await?;
+            let stub = Companion::stub(
+                isolated.site(),
+                &host,
+                &image,
+                self.staged.payload(),
+                ChainHead::Seeded,
+            )
+            .await?;
             urls = stub.urls();
             isolated.companions.insert("all servers".to_owned(), stub);
         }
 
-        let hosts: Vec<String> = (1..=states.len()).map(|number| format!("isolated-{number}.gate.test")).collect();
-        let directories: Vec<_> = states.iter().map(|(id, state)| state.path().join(id)).collect();
+        let hosts: Vec<String> = (1..=states.len())
+            .map(|number| format!("isolated-{number}.gate.test"))
+            .collect();
+        let directories: Vec<_> = states
+            .iter()
+            .map(|(id, state)| state.path().join(id))
+            .collect();
         let mut launches = Vec::new();
         for (index, (id, _)) in states.iter().enumerate() {
             let (_, port) = self.staged.address(id)?;
             let address = (hosts[index].as_str(), port);
             let arguments = program.arguments(id, address, &urls, &["--paused"]);
-            launches.push(((id.as_str(), address, Storage::Copy(&directories[index])), arguments));
+            launches.push((
+                (id.as_str(), address, Storage::Copy(&directories[index])),
+                arguments,
+            ));
         }
-        isolated.launch_each(&program.image, launches, &[(ROLLUP_PATH, &program.rollup)]).await
+        isolated
+            .launch_each(&program.image, launches, &[(ROLLUP_PATH, &program.rollup)])
+            .await
     }
 }
 
@@ -143,13 +184,31 @@ mod tests {
 
     #[test]
     fn any_decrease_is_a_loss_and_progress_is_not() {
-        let before = Watermarks { last_index: 20, term: 5, head: Some(110) };
+        let before = Watermarks {
+            last_index: 20,
+            term: 5,
+            head: Some(110),
+        };
         assert_eq!(before.describe_loss(before), None);
-        assert_eq!(Watermarks { last_index: 21, term: 6, ..before }.describe_loss(before), None);
+        assert_eq!(
+            Watermarks {
+                last_index: 21,
+                term: 6,
+                ..before
+            }
+            .describe_loss(before),
+            None
+        );
         for after in [
-            Watermarks { last_index: 19, ..before },
+            Watermarks {
+                last_index: 19,
+                ..before
+            },
             Watermarks { term: 0, ..before },
-            Watermarks { head: None, ..before },
+            Watermarks {
+                head: None,
+                ..before
+            },
         ] {
             assert!(after.describe_loss(before).is_some(), "{after:?}");
         }

@@ -21,15 +21,24 @@ impl CheckContext<'_> {
         // Elections are counted rather than timed, because the daemon's clock may differ from ours.
         let election_count = self.nodes.leaders().await?.len();
         self.nodes.start_all().await?;
-        let leader =
-            self.wait_for_recovery(election_count).await.map_err(|error| error.after("all servers restarted"))?;
-        Ok(format!("{leader} is the {}{shutdown_note}", self.leader_role()))
+        let leader = self
+            .wait_for_recovery(election_count)
+            .await
+            .map_err(|error| error.after("all servers restarted"))?;
+        Ok(format!(
+            "{leader} is the {}{shutdown_note}",
+            self.leader_role()
+        ))
     }
 
     /// Waits for an election after the first `election_count`, for every server's RPC, and for a working leader.
     async fn wait_for_recovery(&self, election_count: usize) -> CheckResult {
-        let election = self.poll(|| async { Ok(self.nodes.leaders().await?.into_iter().nth(election_count)) }).await?;
-        let Some(election) = election else { return Err(self.no_leader_error().await) };
+        let election = self
+            .poll(|| async { Ok(self.nodes.leaders().await?.into_iter().nth(election_count)) })
+            .await?;
+        let Some(election) = election else {
+            return Err(self.no_leader_error().await);
+        };
         // This also keeps a later SIGTERM from reaching a server that is still starting, which would exit with an error.
         self.check_members().await?;
         if let Some(leader) = self.poll(|| self.working_leader()).await? {
@@ -37,7 +46,11 @@ impl CheckContext<'_> {
         }
         let leader = election.node;
         let active = self.nodes.active().await?;
-        let active = if active.is_empty() { "none".to_owned() } else { active.join(", ") };
+        let active = if active.is_empty() {
+            "none".to_owned()
+        } else {
+            active.join(", ")
+        };
         fail(format!(
             "the leader {leader} was not the only active sequencer within {} s (active: {active}); it logged: {}",
             self.timeout_secs(),
@@ -48,7 +61,10 @@ impl CheckContext<'_> {
     /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an empty string.
     pub(super) async fn stop_cluster(&self) -> CheckResult {
         // Give the last block time to reach every log. If it does not, a later check reports that.
-        wait(SETTLE, || async { Ok::<_, Error>(self.verify_cluster_state().await.ok()) }).await?;
+        wait(SETTLE, || async {
+            Ok::<_, Error>(self.verify_cluster_state().await.ok())
+        })
+        .await?;
         ensure_running(&self.nodes).await?;
         self.nodes.stop_all().await?;
         let mut notes = String::new();
@@ -64,9 +80,10 @@ impl CheckContext<'_> {
             Shutdown::Clean => Ok(String::new()),
             // Raft waits for connection attempts to stopped peers, so a slow shutdown does not prove a fault.
             Shutdown::Killed => Ok(format!("; {id} did not exit on SIGTERM and was killed")),
-            Shutdown::Crashed { code } => {
-                fail(format!("{id} crashed at shutdown with exit code {code}: {}", self.nodes.exit_reason(id).await?))
-            }
+            Shutdown::Crashed { code } => fail(format!(
+                "{id} crashed at shutdown with exit code {code}: {}",
+                self.nodes.exit_reason(id).await?
+            )),
         }
     }
 
@@ -83,31 +100,49 @@ impl CheckContext<'_> {
     /// Kills the leader with its op-node and execution client, and starts them again after the failover.
     pub(super) async fn check_failover(&mut self) -> CheckResult {
         if self.started_voter_count() <= self.staged.members.quorum() {
-            return Err(CheckError::Skipped("the quorum requires every started voter".to_owned()));
+            return Err(CheckError::Skipped(
+                "the quorum requires every started voter".to_owned(),
+            ));
         }
         let leader = self.wait_for_leader().await?;
         self.nodes.kill(&leader).await?;
         self.nodes.companion(&leader)?.kill().await?;
         let killed_at = Instant::now();
         let next = self.wait_for_next_leader(&leader, "was killed").await?;
-        let failover = format!("{leader} was killed, {next} took over in {:.1} s", killed_at.elapsed().as_secs_f64());
+        let failover = format!(
+            "{leader} was killed, {next} took over in {:.1} s",
+            killed_at.elapsed().as_secs_f64()
+        );
         let detail = self.expect_block_after(&failover).await?;
 
         self.nodes.companion(&leader)?.restart().await?;
         self.nodes.restart(&leader).await?;
-        self.expect_block_after(&format!("{leader} was restarted after the failover")).await?;
+        self.expect_block_after(&format!("{leader} was restarted after the failover"))
+            .await?;
         Ok(format!("{detail}; {leader} rejoined"))
     }
 
     pub(super) fn started_voter_count(&self) -> usize {
-        self.staged.members.voters().filter(|voter| self.staged.nodes.contains(&voter.id)).count()
+        self.staged
+            .members
+            .voters()
+            .filter(|voter| self.staged.nodes.contains(&voter.id))
+            .count()
     }
 
     /// Checks that the current leader produces a block without a reorg. `step` describes what preceded it.
     async fn expect_block_after(&mut self, step: &str) -> CheckResult {
-        let leader = self.wait_for_leader().await.map_err(|error| error.after(step))?;
-        let number = self.commit_next_block(&leader).await.map_err(|error| error.after(step))?;
-        Ok(format!("{step}, and {leader} produced block {number} without a reorg"))
+        let leader = self
+            .wait_for_leader()
+            .await
+            .map_err(|error| error.after(step))?;
+        let number = self
+            .commit_next_block(&leader)
+            .await
+            .map_err(|error| error.after(step))?;
+        Ok(format!(
+            "{step}, and {leader} produced block {number} without a reorg"
+        ))
     }
 
     /// Kills all servers, backs up their state, restores it elsewhere, and starts new servers on it.
@@ -119,13 +154,19 @@ impl CheckContext<'_> {
         let restored = temp_dir()?;
         try_join_all(self.staged.nodes.iter().map(|id| self.nodes.kill(id))).await?;
         for id in &self.staged.nodes {
-            self.nodes.remove_stopped(id, &state.path().join(id)).await?;
+            self.nodes
+                .remove_stopped(id, &state.path().join(id))
+                .await?;
         }
-        back_up_and_restore(state.path(), backups.path(), restored.path()).map_err(CheckError::Failed)?;
+        back_up_and_restore(state.path(), backups.path(), restored.path())
+            .map_err(CheckError::Failed)?;
         for id in &self.staged.nodes {
-            self.start_server(id, &restored.path().join(id), self.old_program, &[]).await?;
+            self.start_server(id, &restored.path().join(id), self.old_program, &[])
+                .await?;
         }
-        let detail = self.expect_block_after("all servers were restored from a backup").await?;
+        let detail = self
+            .expect_block_after("all servers were restored from a backup")
+            .await?;
         // The next check sends SIGTERM, so every server must have finished starting.
         self.check_members().await?;
         Ok(detail)
@@ -138,7 +179,10 @@ fn back_up_and_restore(state: &Path, backups: &Path, destination: &Path) -> Resu
         .map_err(|error| format!("the backup failed: {}", with_sources(&error)))?;
     // The report already states that a server is missing.
     let allow = [FindingId::RestoreSingleServer.code().to_owned()];
-    let options = restore::RestoreOptions { allow: &allow, ..restore::RestoreOptions::new(&backup.path, destination) };
+    let options = restore::RestoreOptions {
+        allow: &allow,
+        ..restore::RestoreOptions::new(&backup.path, destination)
+    };
     let plan = restore::prepare(&options, &())
         .and_then(|prepared| {
             let (plan, committed) = prepared.commit();
@@ -148,6 +192,9 @@ fn back_up_and_restore(state: &Path, backups: &Path, destination: &Path) -> Resu
     if plan.refused_by.is_empty() {
         Ok(())
     } else {
-        Err(format!("the restore was refused: {}", plan.refused_by.join(", ")))
+        Err(format!(
+            "the restore was refused: {}",
+            plan.refused_by.join(", ")
+        ))
     }
 }

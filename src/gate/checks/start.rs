@@ -12,21 +12,35 @@ use crate::raft::Configuration;
 impl CheckContext<'_> {
     /// Waits for the first leader, because a server that cannot use its state exits before there is one.
     pub(super) async fn check_boot(&mut self) -> CheckResult {
-        self.first_leader = self.poll(|| async { Ok(self.nodes.leaders().await?.into_iter().next()) }).await?;
+        self.first_leader = self
+            .poll(|| async { Ok(self.nodes.leaders().await?.into_iter().next()) })
+            .await?;
         self.elected_at = Instant::now();
-        Ok(format!("{} of {} servers started", self.staged.nodes.len(), self.staged.members.servers.len()))
+        Ok(format!(
+            "{} of {} servers started",
+            self.staged.nodes.len(),
+            self.staged.members.servers.len()
+        ))
     }
 
     /// Checks that the first leader is a server that the state allows to win.
     pub(super) async fn check_first_leader(&self) -> CheckResult {
-        let Some(election) = &self.first_leader else { return Err(self.no_leader_error().await) };
+        let Some(election) = &self.first_leader else {
+            return Err(self.no_leader_error().await);
+        };
         let leader = &election.node;
         let candidates = &self.staged.candidates;
         if !candidates.contains(leader) {
-            return fail(format!("{leader} won the first election, but only {} should win", candidates.join(", ")));
+            return fail(format!(
+                "{leader} won the first election, but only {} should win",
+                candidates.join(", ")
+            ));
         }
         if candidates.len() > 1 {
-            return Ok(format!("{leader}, one of {} possible winners", candidates.len()));
+            return Ok(format!(
+                "{leader}, one of {} possible winners",
+                candidates.len()
+            ));
         }
 
         let campaigns = self.nodes.campaigns().await?;
@@ -37,10 +51,14 @@ impl CheckContext<'_> {
             .collect();
         if !rivals.is_empty() {
             let rivals = Vec::from_iter(rivals).join(", ");
-            return fail(format!("{leader} won the first election, but {rivals} requested votes earlier"));
+            return fail(format!(
+                "{leader} won the first election, but {rivals} requested votes earlier"
+            ));
         }
         if !self.nodes.logs_raft_states(leader).await? {
-            return Ok(format!("{leader}, as expected (read over RPC, because the release has no Raft log lines)"));
+            return Ok(format!(
+                "{leader}, as expected (read over RPC, because the release has no Raft log lines)"
+            ));
         }
         Ok(format!("{leader}, as expected"))
     }
@@ -49,7 +67,12 @@ impl CheckContext<'_> {
     pub(super) async fn no_leader_error(&self) -> CheckError {
         let timeout = format!("no leader was elected within {} s", self.timeout_secs());
         for id in &self.staged.nodes {
-            if self.nodes.members(id).await.is_ok_and(|members| members.is_empty()) {
+            if self
+                .nodes
+                .members(id)
+                .await
+                .is_ok_and(|members| members.is_empty())
+            {
                 return CheckError::Failed(format!("{timeout}: {id} {NO_MEMBERS}"));
             }
         }
@@ -62,7 +85,14 @@ impl CheckContext<'_> {
         for id in &self.staged.nodes {
             // The RPC server starts shortly after Raft, so an error is retried.
             let agreement = self
-                .poll(|| async { Ok(self.nodes.members(id).await.ok().filter(|members| *members == expected)) })
+                .poll(|| async {
+                    Ok(self
+                        .nodes
+                        .members(id)
+                        .await
+                        .ok()
+                        .filter(|members| *members == expected))
+                })
                 .await?;
             if agreement.is_some() {
                 continue;
@@ -71,14 +101,24 @@ impl CheckContext<'_> {
                 Ok(members) => members,
                 Err(error) => return Err(self.call_error(error).await),
             };
-            let Some(difference) = describe_difference(&reported, &expected) else { continue };
+            let Some(difference) = describe_difference(&reported, &expected) else {
+                continue;
+            };
             // A membership that the state itself contains is not the release's fault.
-            if !self.staged.stored_configurations.iter().any(|stored| member_set(stored) == reported) {
+            if !self
+                .staged
+                .stored_configurations
+                .iter()
+                .any(|stored| member_set(stored) == reported)
+            {
                 return fail(format!("{id} {difference}"));
             }
-            let cause = membership_warning(self.staged)
-                .unwrap_or_else(|| "the servers' logs disagree about the last membership change".to_owned());
-            return Err(CheckError::InvalidState(format!("{id} {difference}; {cause}")));
+            let cause = membership_warning(self.staged).unwrap_or_else(|| {
+                "the servers' logs disagree about the last membership change".to_owned()
+            });
+            return Err(CheckError::InvalidState(format!(
+                "{id} {difference}; {cause}"
+            )));
         }
         Ok("same on all servers".to_owned())
     }
@@ -93,41 +133,72 @@ impl CheckContext<'_> {
         let Some((head, _)) = &self.staged.head else {
             sleep_until(self.elected_at + SETTLE).await;
             if let Some(start) = self.nodes.sequencing().await?.first() {
-                return fail(format!("{} started its sequencer although op-conductor is paused", start.node));
+                return fail(format!(
+                    "{} started its sequencer although op-conductor is paused",
+                    start.node
+                ));
             }
-            return Err(CheckError::Skipped("the state has no unsafe head".to_owned()));
+            return Err(CheckError::Skipped(
+                "the state has no unsafe head".to_owned(),
+            ));
         };
-        let first_start = self.poll(|| async { Ok(self.nodes.sequencing().await?.into_iter().next()) }).await?;
+        let first_start = self
+            .poll(|| async { Ok(self.nodes.sequencing().await?.into_iter().next()) })
+            .await?;
         let Some(first_start) = first_start else {
             let log_line = self.nodes.exit_reason(leader).await?;
-            return fail(format!("no sequencer started within {} s; {leader} logged: {log_line}", self.timeout_secs()));
+            return fail(format!(
+                "no sequencer started within {} s; {leader} logged: {log_line}",
+                self.timeout_secs()
+            ));
         };
 
         // A second sequencer would start at its next health check.
         sleep_until(self.elected_at + SETTLE).await;
-        if let Some(other) = self.nodes.sequencing().await?.iter().find(|start| start.node != leader) {
-            return fail(format!("{} started its sequencer, but {leader} is the leader", other.node));
+        if let Some(other) = self
+            .nodes
+            .sequencing()
+            .await?
+            .iter()
+            .find(|start| start.node != leader)
+        {
+            return fail(format!(
+                "{} started its sequencer, but {leader} is the leader",
+                other.node
+            ));
         }
         if first_start.hash != head.hash.to_string() {
             let expected = format!("block {} {}", head.number, head.hash);
-            return fail(format!("the sequencer started on {}, expected {expected}", first_start.hash));
+            return fail(format!(
+                "the sequencer started on {}, expected {expected}",
+                first_start.hash
+            ));
         }
         Ok(format!("{leader}, from block {}", head.number))
     }
 
     pub(super) fn first_leader_id(&self) -> &str {
-        self.first_leader.as_ref().map_or("", |election| &election.node)
+        self.first_leader
+            .as_ref()
+            .map_or("", |election| &election.node)
     }
 }
 
 fn member_set(configuration: &Configuration) -> BTreeSet<Member> {
-    configuration.servers.iter().map(|server| Member::of(server)).collect()
+    configuration
+        .servers
+        .iter()
+        .map(|server| Member::of(server))
+        .collect()
 }
 
 const NO_MEMBERS: &str = "has no members, so it did not load its state";
 
 /// Describes how a server's membership differs from the expected one. The text continues after the server's id.
-pub(super) fn describe_difference(reported: &BTreeSet<Member>, expected: &BTreeSet<Member>) -> Option<String> {
+pub(super) fn describe_difference(
+    reported: &BTreeSet<Member>,
+    expected: &BTreeSet<Member>,
+) -> Option<String> {
     if reported == expected {
         return None;
     }
@@ -142,7 +213,11 @@ pub(super) fn describe_difference(reported: &BTreeSet<Member>, expected: &BTreeS
             Some(other) if other.address != member.address => {
                 format!("{id} at {} instead of {}", other.address, member.address)
             }
-            Some(other) => format!("{id} as a {} instead of a {}", other.suffrage_name(), member.suffrage_name()),
+            Some(other) => format!(
+                "{id} as a {} instead of a {}",
+                other.suffrage_name(),
+                member.suffrage_name()
+            ),
         });
     }
     for member in reported {
@@ -158,15 +233,27 @@ mod tests {
     use super::*;
 
     fn member(id: &str, suffrage: u8) -> Member {
-        Member { id: id.to_owned(), address: format!("{id}:1"), suffrage }
+        Member {
+            id: id.to_owned(),
+            address: format!("{id}:1"),
+            suffrage,
+        }
     }
 
     #[test]
     fn a_difference_names_only_the_members_that_differ() {
-        let expected = BTreeSet::from([member("same", 0), member("demoted", 1), member("absent", 0)]);
-        let reported = BTreeSet::from([member("same", 0), member("demoted", 0), member("added", 0)]);
+        let expected =
+            BTreeSet::from([member("same", 0), member("demoted", 1), member("absent", 0)]);
+        let reported =
+            BTreeSet::from([member("same", 0), member("demoted", 0), member("added", 0)]);
         let text = describe_difference(&reported, &expected).unwrap();
-        assert!(["demoted", "absent", "added"].iter().all(|id| text.contains(id)) && !text.contains("same"), "{text}");
+        assert!(
+            ["demoted", "absent", "added"]
+                .iter()
+                .all(|id| text.contains(id))
+                && !text.contains("same"),
+            "{text}"
+        );
         assert_eq!(describe_difference(&expected, &expected), None);
     }
 }

@@ -8,16 +8,26 @@ use crate::report::FindingId;
 /// Checks that `verify` finds no error, and that this program and the job's releases can decode the unsafe head.
 pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult {
     if let [first, others @ ..] = staged.errors.as_slice() {
-        let more = if others.is_empty() { String::new() } else { format!(" (and {} more)", others.len()) };
+        let more = if others.is_empty() {
+            String::new()
+        } else {
+            format!(" (and {} more)", others.len())
+        };
         return Err(CheckError::InvalidState(format!("{first}{more}")));
     }
     if let Some(reason) = &staged.head_error {
-        return Err(Error::UndecodableHead { reason: reason.clone() }.into());
+        return Err(Error::UndecodableHead {
+            reason: reason.clone(),
+        }
+        .into());
     }
     if let Some((head, _)) = &staged.head {
         for release in job.targets().iter().filter_map(|target| target.release()) {
             if !release.can_read(head.version) {
-                return fail(format!("{} cannot decode {} blocks", release.name, head.version));
+                return fail(format!(
+                    "{} cannot decode {} blocks",
+                    release.name, head.version
+                ));
             }
         }
     }

@@ -14,8 +14,11 @@ use crate::state::snapshots;
 /// The number of blocks that triggers a snapshot: more than the threshold in [`SNAPSHOT_FLAGS`].
 const SNAPSHOT_BLOCK_COUNT: usize = 10;
 /// Flags that make op-conductor take a snapshot soon and truncate its log.
-pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] =
-    ["--raft.snapshot-interval=1s", "--raft.snapshot-threshold=8", "--raft.trailing-logs=4"];
+pub(in crate::gate) const SNAPSHOT_FLAGS: [&str; 3] = [
+    "--raft.snapshot-interval=1s",
+    "--raft.snapshot-threshold=8",
+    "--raft.trailing-logs=4",
+];
 
 impl CheckContext<'_> {
     /// Commits blocks, and waits until every server has taken a new snapshot.
@@ -25,10 +28,17 @@ impl CheckContext<'_> {
         for _ in 0..SNAPSHOT_BLOCK_COUNT {
             self.commit_next_block(&leader).await?;
         }
-        self.require(&format!("after {SNAPSHOT_BLOCK_COUNT} blocks, not every server took a snapshot"), || async {
-            let now = self.latest_snapshot_indexes().await?;
-            Ok(now.iter().zip(&before).all(|(now, before)| now > before).then_some(()))
-        })
+        self.require(
+            &format!("after {SNAPSHOT_BLOCK_COUNT} blocks, not every server took a snapshot"),
+            || async {
+                let now = self.latest_snapshot_indexes().await?;
+                Ok(now
+                    .iter()
+                    .zip(&before)
+                    .all(|(now, before)| now > before)
+                    .then_some(()))
+            },
+        )
         .await?;
         Ok("all servers took a new snapshot".to_owned())
     }
@@ -36,14 +46,25 @@ impl CheckContext<'_> {
     /// Returns the index of each server's latest snapshot, in the order of the servers.
     async fn latest_snapshot_indexes(&self) -> CheckResult<Vec<Option<u64>>> {
         let directory = self.copy_cluster_state().await?;
-        Ok(self.staged.nodes.iter().map(|id| latest_snapshot_index(&directory.path().join(id))).collect())
+        Ok(self
+            .staged
+            .nodes
+            .iter()
+            .map(|id| latest_snapshot_index(&directory.path().join(id)))
+            .collect())
     }
 
     /// Replaces the next server with the other release, and checks that the cluster still commits blocks.
     pub(super) async fn replace_next_server(&mut self, direction: Direction) -> CheckResult {
         let leader = self.wait_for_leader().await?;
         if self.to_replace.is_empty() {
-            self.to_replace = self.staged.nodes.iter().filter(|id| **id != leader).cloned().collect();
+            self.to_replace = self
+                .staged
+                .nodes
+                .iter()
+                .filter(|id| **id != leader)
+                .cloned()
+                .collect();
             self.to_replace.push(leader.clone());
         }
         let id = self.to_replace.remove(0);
@@ -58,19 +79,27 @@ impl CheckContext<'_> {
         let state = temp_dir()?;
         let directory = state.path().join(&id);
         self.nodes.remove_stopped(&id, &directory).await?;
-        self.start_server(&id, &directory, self.program(direction), &SNAPSHOT_FLAGS).await?;
+        self.start_server(&id, &directory, self.program(direction), &SNAPSHOT_FLAGS)
+            .await?;
         step += &format!("{id} now runs {}", self.target_name(direction));
         self.replaced.push((id, state));
 
-        let block = self.commit_to_all_servers().await.map_err(|error| error.after(&step))?;
-        Ok(format!("{step}, block {block} on all servers{shutdown_note}"))
+        let block = self
+            .commit_to_all_servers()
+            .await
+            .map_err(|error| error.after(&step))?;
+        Ok(format!(
+            "{step}, block {block} on all servers{shutdown_note}"
+        ))
     }
 
     /// Returns the name of the target that servers run after they were replaced in this direction.
     pub(super) fn target_name(&self, direction: Direction) -> String {
         match (self.job, direction) {
             (Job::Upgrade(upgrade), Direction::Upgrade) => upgrade.to.to_string(),
-            (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => self.job.from().to_string(),
+            (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => {
+                self.job.from().to_string()
+            }
         }
     }
 
@@ -83,23 +112,38 @@ impl CheckContext<'_> {
         flags: &[&str],
     ) -> Result<(), Error> {
         let place = (id, self.staged.address(id)?, Storage::Copy(state));
-        self.nodes.start_each(program, &[place], &[flags, self.staged.flags()].concat()).await
+        self.nodes
+            .start_each(program, &[place], &[flags, self.staged.flags()].concat())
+            .await
     }
 
     /// Transfers leadership to another voter, and describes the transfer.
     pub(super) async fn transfer_leadership(&self, leader: &str) -> CheckResult {
         if let Err(error) = self.nodes.transfer_leadership(leader).await {
-            return Err(self.call_error(error).await.after(&format!("{leader} was asked to transfer leadership")));
+            return Err(self
+                .call_error(error)
+                .await
+                .after(&format!("{leader} was asked to transfer leadership")));
         }
-        let next = self.wait_for_next_leader(leader, "transferred leadership").await?;
+        let next = self
+            .wait_for_next_leader(leader, "transferred leadership")
+            .await?;
         // Real op-nodes may have produced further blocks. For them, the next block's check detects a reorg.
         if !self.nodes.make_blocks()
             && let Some(start) = self.nodes.sequencing().await?.pop()
-            && self.last_block().is_none_or(|block| start.hash != block.hash.to_string())
+            && self
+                .last_block()
+                .is_none_or(|block| start.hash != block.hash.to_string())
         {
-            return fail(format!("{next} started sequencing on {}, which is not the last block", start.hash));
+            return fail(format!(
+                "{next} started sequencing on {}, which is not the last block",
+                start.hash
+            ));
         }
-        Ok(format!("leadership moved from {leader} to {next}{}", self.describe_sequencer_gap().await?))
+        Ok(format!(
+            "leadership moved from {leader} to {next}{}",
+            self.describe_sequencer_gap().await?
+        ))
     }
 
     /// Commits a block, waits until every server has it and serves RPC calls, and returns the block's number.
@@ -107,7 +151,11 @@ impl CheckContext<'_> {
         let leader = self.wait_for_leader().await?;
         let number = self.commit_next_block(&leader).await?;
         // A restarted server needs time to catch up, and a copy of a running server's files may be torn.
-        if self.poll(|| async { Ok(self.verify_cluster_state().await.ok()) }).await?.is_none() {
+        if self
+            .poll(|| async { Ok(self.verify_cluster_state().await.ok()) })
+            .await?
+            .is_none()
+        {
             self.verify_cluster_state().await?;
         }
         self.check_members().await?;
@@ -117,9 +165,15 @@ impl CheckContext<'_> {
     /// Describes how long no sequencer was active during the last leadership transfer.
     async fn describe_sequencer_gap(&self) -> CheckResult {
         let timeline = self.nodes.timeline().await?;
-        let stopped = timeline.iter().rfind(|event| event.what == Happened::SequencingStopped);
-        let started = timeline.iter().rfind(|event| event.what == Happened::Sequencing);
-        let (Some(stopped), Some(started)) = (stopped, started) else { return Ok(String::new()) };
+        let stopped = timeline
+            .iter()
+            .rfind(|event| event.what == Happened::SequencingStopped);
+        let started = timeline
+            .iter()
+            .rfind(|event| event.what == Happened::Sequencing);
+        let (Some(stopped), Some(started)) = (stopped, started) else {
+            return Ok(String::new());
+        };
         let seconds = started.time.duration_since(stopped.time).as_secs_f64();
         if seconds < 0.0 {
             Ok(format!(" (both sequenced for {:.2} s)", -seconds))

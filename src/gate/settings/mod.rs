@@ -66,7 +66,10 @@ impl FromStr for VerbatimFlag {
     type Err = ParseFlagError;
 
     fn from_str(argument: &str) -> Result<VerbatimFlag, ParseFlagError> {
-        let flag = argument.strip_prefix("--").or(argument.strip_prefix('-')).ok_or(ParseFlagError::Syntax)?;
+        let flag = argument
+            .strip_prefix("--")
+            .or(argument.strip_prefix('-'))
+            .ok_or(ParseFlagError::Syntax)?;
         let name = flag.split_once('=').map_or(flag, |(name, _)| name);
         if name.is_empty() || name.contains(char::is_whitespace) {
             return Err(ParseFlagError::Syntax);
@@ -74,7 +77,10 @@ impl FromStr for VerbatimFlag {
         if RESERVED_FLAGS.contains(&name) {
             return Err(ParseFlagError::Reserved(name.to_owned()));
         }
-        Ok(VerbatimFlag { name: name.to_owned(), argument: argument.to_owned() })
+        Ok(VerbatimFlag {
+            name: name.to_owned(),
+            argument: argument.to_owned(),
+        })
     }
 }
 
@@ -93,7 +99,9 @@ impl fmt::Display for IgnoreReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             IgnoreReason::SetByGate => "gate uses its own value",
-            IgnoreReason::NotRaftTuning => "not a Raft tuning setting; use --conductor-flag to pass one",
+            IgnoreReason::NotRaftTuning => {
+                "not a Raft tuning setting; use --conductor-flag to pass one"
+            }
             IgnoreReason::NoValue => "the file does not contain the value",
             IgnoreReason::Overridden => "another setting takes precedence",
             IgnoreReason::Unsupported => "a tested release has no such flag",
@@ -127,10 +135,22 @@ impl Settings {
         verbatim: Vec<VerbatimFlag>,
     ) -> Result<Settings, SettingsError> {
         let file = parse::parse(text)?;
-        if let Some(setting) = file.settings.iter().find(|setting| has_invalid_value(setting)) {
-            return Err(SettingsError::InvalidValue { line: setting.line, name: setting.name.clone() });
+        if let Some(setting) = file
+            .settings
+            .iter()
+            .find(|setting| has_invalid_value(setting))
+        {
+            return Err(SettingsError::InvalidValue {
+                line: setting.line,
+                name: setting.name.clone(),
+            });
         }
-        Ok(Settings { rollup, from_file: file.settings, other_lines: file.other_lines, verbatim })
+        Ok(Settings {
+            rollup,
+            from_file: file.settings,
+            other_lines: file.other_lines,
+            verbatim,
+        })
     }
 
     /// Returns the numbers of the file's lines that contain no op-conductor setting.
@@ -143,7 +163,10 @@ impl Settings {
     /// `releases` holds the flags that each release supports, in the order of the upgrade; the set is empty for Raft
     /// alone. `gate_flags` are further arguments that the gate passes for this job.
     pub(super) fn select(&self, releases: &[&BTreeSet<String>], gate_flags: &[&str]) -> Selection {
-        let mut selection = Selection { arguments: vec![Vec::new(); releases.len()], ..Selection::default() };
+        let mut selection = Selection {
+            arguments: vec![Vec::new(); releases.len()],
+            ..Selection::default()
+        };
         for (index, setting) in self.from_file.iter().enumerate() {
             let value = match self.value_to_apply(index, gate_flags) {
                 Ok(value) => value,
@@ -186,14 +209,21 @@ impl Settings {
         self.from_file
             .iter()
             .map(|setting| setting.name.as_str())
-            .find(|name| name.strip_prefix("--").is_some_and(|flag| !flags.contains(flag) && !self.is_verbatim(name)))
+            .find(|name| {
+                name.strip_prefix("--")
+                    .is_some_and(|flag| !flags.contains(flag) && !self.is_verbatim(name))
+            })
     }
 
     /// Returns the value of the file's setting at `index`, or the reason why no release receives the setting.
     fn value_to_apply(&self, index: usize, gate_flags: &[&str]) -> Result<&str, IgnoreReason> {
         let setting = &self.from_file[index];
         let name = canonical_name(&setting.name);
-        if RESERVED_FLAGS.iter().chain(gate_flags).any(|flag| canonical_name(flag) == name) {
+        if RESERVED_FLAGS
+            .iter()
+            .chain(gate_flags)
+            .any(|flag| canonical_name(flag) == name)
+        {
             return Err(IgnoreReason::SetByGate);
         }
         if self.is_verbatim(&setting.name) || self.is_overridden(index) {
@@ -215,13 +245,19 @@ impl Settings {
     fn is_overridden(&self, index: usize) -> bool {
         let setting = &self.from_file[index];
         let name = canonical_name(&setting.name);
-        self.from_file.iter().enumerate().any(|(other_index, other)| {
-            (is_flag(other), other_index) > (is_flag(setting), index) && canonical_name(&other.name) == name
-        })
+        self.from_file
+            .iter()
+            .enumerate()
+            .any(|(other_index, other)| {
+                (is_flag(other), other_index) > (is_flag(setting), index)
+                    && canonical_name(&other.name) == name
+            })
     }
 
     fn is_verbatim(&self, name: &str) -> bool {
-        self.verbatim.iter().any(|flag| canonical_name(&flag.name) == canonical_name(name))
+        self.verbatim
+            .iter()
+            .any(|flag| canonical_name(&flag.name) == canonical_name(name))
     }
 }
 
@@ -234,7 +270,10 @@ impl Selection {
     }
 
     fn ignore(&mut self, name: &str, reason: IgnoreReason) {
-        let setting = IgnoredSetting { name: name.to_owned(), reason };
+        let setting = IgnoredSetting {
+            name: name.to_owned(),
+            reason,
+        };
         if !self.ignored.contains(&setting) {
             self.ignored.push(setting);
         }
@@ -247,20 +286,25 @@ fn is_flag(setting: &Setting) -> bool {
 
 /// Returns the release's flag that corresponds to a flag or an environment variable.
 fn find_flag<'a>(flags: &'a BTreeSet<String>, name: &str) -> Option<&'a String> {
-    flags.iter().find(|flag| canonical_name(flag) == canonical_name(name))
+    flags
+        .iter()
+        .find(|flag| canonical_name(flag) == canonical_name(name))
 }
 
 /// Returns the name that a flag and its environment variable have in common, such as `RAFT_TRAILING_LOGS`.
 fn canonical_name(setting: &str) -> String {
     let name = setting.split_once('=').map_or(setting, |(name, _)| name);
     let name = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
-    name.trim_start_matches('-').to_ascii_uppercase().replace(['.', '-'], "_")
+    name.trim_start_matches('-')
+        .to_ascii_uppercase()
+        .replace(['.', '-'], "_")
 }
 
 /// Returns whether a numeric Raft setting has a value that no release can parse.
 fn has_invalid_value(setting: &Setting) -> bool {
     let name = canonical_name(&setting.name);
-    let is_numeric = name.starts_with("RAFT_") && NUMERIC_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
+    let is_numeric =
+        name.starts_with("RAFT_") && NUMERIC_SUFFIXES.iter().any(|suffix| name.ends_with(suffix));
     match &setting.value {
         // An empty variable counts as unset.
         Value::Literal(value) if value.is_empty() => is_numeric && is_flag(setting),
@@ -271,7 +315,10 @@ fn has_invalid_value(setting: &Setting) -> bool {
 
 /// Returns whether `value` is a number, a duration or a boolean in Go's syntax, and so cannot be an address or a path.
 fn is_plain_value(value: &str) -> bool {
-    let is_boolean = matches!(value, "t" | "T" | "true" | "True" | "TRUE" | "f" | "F" | "false" | "False" | "FALSE");
+    let is_boolean = matches!(
+        value,
+        "t" | "T" | "true" | "True" | "TRUE" | "f" | "F" | "false" | "False" | "FALSE"
+    );
     let is_number = match value.strip_prefix("0x") {
         Some(digits) => u64::from_str_radix(digits, 16).is_ok(),
         None => value.replace('_', "").parse::<u64>().is_ok(),
@@ -287,7 +334,9 @@ fn is_go_duration(text: &str) -> bool {
     loop {
         let after_number = rest.trim_start_matches(|c: char| c.is_ascii_digit() || c == '.');
         let number = &rest[..rest.len() - after_number.len()];
-        let after_unit = UNITS.iter().find_map(|unit| after_number.strip_prefix(unit));
+        let after_unit = UNITS
+            .iter()
+            .find_map(|unit| after_number.strip_prefix(unit));
         match after_unit {
             Some(_) if number.parse::<f64>().is_err() => return false,
             Some("") => return true,
@@ -306,7 +355,11 @@ mod tests {
     }
 
     fn ignored(selection: &Selection) -> Vec<(&str, IgnoreReason)> {
-        selection.ignored.iter().map(|setting| (setting.name.as_str(), setting.reason)).collect()
+        selection
+            .ignored
+            .iter()
+            .map(|setting| (setting.name.as_str(), setting.reason))
+            .collect()
     }
 
     #[test]
@@ -327,7 +380,10 @@ mod tests {
             "node.rpc",
         ]);
         let selection = settings.select(&[&release], &[]);
-        assert_eq!(selection.arguments, [["--raft.snapshot-interval=30s", "--raft.trailing-logs=7"]]);
+        assert_eq!(
+            selection.arguments,
+            [["--raft.snapshot-interval=30s", "--raft.trailing-logs=7"]]
+        );
         assert_eq!(
             ignored(&selection),
             [
@@ -341,19 +397,40 @@ mod tests {
             ]
         );
         assert_eq!(settings.other_lines(), [6]);
-        assert_eq!(settings.find_unsupported_flag(&release), Some("--future.flag"));
+        assert_eq!(
+            settings.find_unsupported_flag(&release),
+            Some("--future.flag")
+        );
     }
 
     #[test]
     fn every_go_duration_is_applied_and_an_invalid_one_is_an_error() {
         let release = flags(&["raft.lease-timeout"]);
-        for value in ["1.5s", "0.25s", ".5s", "1m30.5s", "+1h", "-5ms", "250000\u{b5}s", "0"] {
+        for value in [
+            "1.5s",
+            "0.25s",
+            ".5s",
+            "1m30.5s",
+            "+1h",
+            "-5ms",
+            "250000\u{b5}s",
+            "0",
+        ] {
             let flag = format!("--raft.lease-timeout={value}");
-            assert_eq!(Settings::new(None, &flag, Vec::new()).unwrap().select(&[&release], &[]).applied, [flag]);
+            assert_eq!(
+                Settings::new(None, &flag, Vec::new())
+                    .unwrap()
+                    .select(&[&release], &[])
+                    .applied,
+                [flag]
+            );
         }
         for value in ["host", "1e9", "5sec", "1..5s", "s", "10,240", ""] {
             let result = Settings::new(None, &format!("--raft.lease-timeout={value}"), Vec::new());
-            assert!(matches!(result, Err(SettingsError::InvalidValue { line: 1, .. })), "{value}");
+            assert!(
+                matches!(result, Err(SettingsError::InvalidValue { line: 1, .. })),
+                "{value}"
+            );
         }
     }
 
@@ -362,7 +439,10 @@ mod tests {
         let text = "--raft.trailing-logs=1\nOP_CONDUCTOR_RAFT_TRAILING_LOGS=2\nOP_CONDUCTOR_RAFT_LEASE_TIMEOUT=1s\n\
                     OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT=$TIMEOUT\nOP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL=9s";
         let settings = Settings::new(None, text, Vec::new()).unwrap();
-        let selection = settings.select(&[&flags(&["raft.trailing-logs"])], &["--raft.snapshot-interval=1s"]);
+        let selection = settings.select(
+            &[&flags(&["raft.trailing-logs"])],
+            &["--raft.snapshot-interval=1s"],
+        );
         assert_eq!(selection.applied, ["--raft.trailing-logs=1"]);
         assert_eq!(
             ignored(&selection),
@@ -370,18 +450,27 @@ mod tests {
                 ("OP_CONDUCTOR_RAFT_TRAILING_LOGS", IgnoreReason::Overridden),
                 ("OP_CONDUCTOR_RAFT_LEASE_TIMEOUT", IgnoreReason::Unsupported),
                 ("OP_CONDUCTOR_RAFT_HEARTBEAT_TIMEOUT", IgnoreReason::NoValue),
-                ("OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL", IgnoreReason::SetByGate),
+                (
+                    "OP_CONDUCTOR_RAFT_SNAPSHOT_INTERVAL",
+                    IgnoreReason::SetByGate
+                ),
             ]
         );
     }
 
     #[test]
     fn a_new_verbatim_flag_goes_only_to_the_new_release() {
-        let verbatim = vec!["--cluster.name=prod".parse().unwrap(), "--hidden".parse().unwrap()];
+        let verbatim = vec![
+            "--cluster.name=prod".parse().unwrap(),
+            "--hidden".parse().unwrap(),
+        ];
         let settings = Settings::new(None, "--cluster.name=prod", verbatim).unwrap();
         let old = flags(&["raft.server.id"]);
         let selection = settings.select(&[&old, &flags(&["cluster.name"])], &[]);
-        assert_eq!(selection.arguments, [vec![], vec!["--cluster.name=prod", "--hidden"]]);
+        assert_eq!(
+            selection.arguments,
+            [vec![], vec!["--cluster.name=prod", "--hidden"]]
+        );
         assert_eq!(selection.applied, ["--cluster.name", "--hidden"]);
         assert_eq!(settings.find_unsupported_flag(&old), None);
     }
@@ -389,9 +478,16 @@ mod tests {
     #[test]
     fn a_verbatim_flag_cannot_replace_one_of_the_gate() {
         let reserved = "-raft.bootstrap=true".parse::<VerbatimFlag>();
-        assert_eq!(reserved, Err(ParseFlagError::Reserved("raft.bootstrap".to_owned())));
+        assert_eq!(
+            reserved,
+            Err(ParseFlagError::Reserved("raft.bootstrap".to_owned()))
+        );
         for text in ["name=value", "--name value", "--"] {
-            assert_eq!(text.parse::<VerbatimFlag>(), Err(ParseFlagError::Syntax), "{text}");
+            assert_eq!(
+                text.parse::<VerbatimFlag>(),
+                Err(ParseFlagError::Syntax),
+                "{text}"
+            );
         }
     }
 }

@@ -13,7 +13,13 @@ const OWN_VARIABLE_PREFIX: &str = "OP_CONDUCTOR_INIT_";
 /// The flags of op-conductor whose names contain no dot. (op-conductor/flags/flags.go)
 const UNDOTTED_FLAGS: [&str; 2] = ["paused", "network"];
 /// Keys of a systemd unit whose commands are not op-conductor.
-const OTHER_COMMANDS: [&str; 5] = ["ExecCondition", "ExecStartPre", "ExecStartPost", "ExecReload", "ExecStop"];
+const OTHER_COMMANDS: [&str; 5] = [
+    "ExecCondition",
+    "ExecStartPre",
+    "ExecStartPost",
+    "ExecReload",
+    "ExecStop",
+];
 /// The token for the start of a YAML list item or of an inline map.
 const ITEM_START: &str = "-";
 
@@ -66,11 +72,17 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
     let mut tokens = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         if !skipped.contains(&index) {
-            tokens.extend(split_words(line).into_iter().map(|text| Token { text, line: index + 1 }));
+            tokens.extend(split_words(line).into_iter().map(|text| Token {
+                text,
+                line: index + 1,
+            }));
         }
     }
 
-    let mut parser = Parser { tokens: &tokens, ..Parser::default() };
+    let mut parser = Parser {
+        tokens: &tokens,
+        ..Parser::default()
+    };
     parser.run()?;
 
     let is_script = text.starts_with("#!");
@@ -84,7 +96,10 @@ pub(super) fn parse(text: &str) -> Result<ParsedFile, SettingsError> {
         }
         other_lines.push(number);
     }
-    Ok(ParsedFile { settings: parser.settings, other_lines })
+    Ok(ParsedFile {
+        settings: parser.settings,
+        other_lines,
+    })
 }
 
 /// A Kubernetes `env` item whose `name` or `value` has not been read yet.
@@ -130,7 +145,13 @@ impl<'a> Parser<'a> {
     }
 
     fn finish_env_item(&mut self) {
-        let EnvItem { name: Some(name), value } = std::mem::take(&mut self.env_item) else { return };
+        let EnvItem {
+            name: Some(name),
+            value,
+        } = std::mem::take(&mut self.env_item)
+        else {
+            return;
+        };
         if is_variable(&name.text) {
             let (value, value_line) = value.unwrap_or((Value::Literal(String::new()), name.line));
             self.used_lines.insert(value_line);
@@ -140,7 +161,9 @@ impl<'a> Parser<'a> {
 
     /// Reads `NAME=value`, `NAME: value`, `NAME = value`, or a bare `NAME` that passes a variable through.
     fn read_variable(&mut self, word: &str, line: usize) -> Result<(), SettingsError> {
-        let name_len = word.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(word.len());
+        let name_len = word
+            .find(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+            .unwrap_or(word.len());
         let (name, rest) = word.split_at(name_len);
         let value = match rest {
             "" => match self.next_on_line(line).map(|token| token.text.as_str()) {
@@ -149,7 +172,10 @@ impl<'a> Parser<'a> {
                 Some(_) => return Err(SettingsError::Syntax { line }),
             },
             ":" => self.value_on_line(line),
-            _ => parse_value(rest.strip_prefix(['=', ':']).ok_or(SettingsError::Syntax { line })?),
+            _ => parse_value(
+                rest.strip_prefix(['=', ':'])
+                    .ok_or(SettingsError::Syntax { line })?,
+            ),
         };
         self.add(name.to_owned(), value, line);
         Ok(())
@@ -163,8 +189,14 @@ impl<'a> Parser<'a> {
         if name == word || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
             return false;
         }
-        let follows_flag = self.settings.last().is_some_and(|last| last.line == line && last.name.starts_with('-'));
-        word.starts_with("--") || name.contains(['.', '=']) || UNDOTTED_FLAGS.contains(&name) || follows_flag
+        let follows_flag = self
+            .settings
+            .last()
+            .is_some_and(|last| last.line == line && last.name.starts_with('-'));
+        word.starts_with("--")
+            || name.contains(['.', '='])
+            || UNDOTTED_FLAGS.contains(&name)
+            || follows_flag
     }
 
     /// Reads `--name=value`, `--name value` or a boolean `--name`.
@@ -179,7 +211,10 @@ impl<'a> Parser<'a> {
 
     /// Takes the next word if it can be a flag's value. In a YAML list, the value is the next item.
     fn next_flag_value(&mut self) -> Option<&'a str> {
-        let position = self.tokens.iter().position(|token| token.text != ITEM_START)?;
+        let position = self
+            .tokens
+            .iter()
+            .position(|token| token.text != ITEM_START)?;
         let token = &self.tokens[position];
         if token.text.starts_with('-') || token.text.ends_with(':') || token.text.contains('=') {
             return None;
@@ -212,7 +247,11 @@ impl<'a> Parser<'a> {
 }
 
 fn parse_value(text: &str) -> Value {
-    if text.contains('$') { Value::External } else { Value::Literal(text.to_owned()) }
+    if text.contains('$') {
+        Value::External
+    } else {
+        Value::Literal(text.to_owned())
+    }
 }
 
 fn is_variable(word: &str) -> bool {
@@ -221,14 +260,16 @@ fn is_variable(word: &str) -> bool {
 
 /// Returns whether `word` names a setting in a form that this parser does not support.
 fn is_malformed_setting(word: &str) -> bool {
-    let is_flag_without_dashes = word.starts_with("raft.") && (word.contains('=') || word.ends_with(':'));
+    let is_flag_without_dashes =
+        word.starts_with("raft.") && (word.contains('=') || word.ends_with(':'));
     let contains_variable = word.contains(VARIABLE_PREFIX) && !word.contains(OWN_VARIABLE_PREFIX);
     is_flag_without_dashes || (contains_variable && !word.contains('$'))
 }
 
 /// Returns whether `line` is a sentence rather than a line of any supported format.
 fn is_prose(line: &str) -> bool {
-    let has_syntax = line.starts_with([' ', '\t']) || line.contains(['=', ':', '[', '{', '\\', '/', '$', '-']);
+    let has_syntax =
+        line.starts_with([' ', '\t']) || line.contains(['=', ':', '[', '{', '\\', '/', '$', '-']);
     !has_syntax && line.split_whitespace().count() > 1
 }
 
@@ -237,7 +278,11 @@ fn strip_wrapper(word: &str) -> &str {
     match word.split_once('=') {
         Some((key, rest)) if !key.contains('.') && !is_variable(key) => {
             let is_flag = rest.starts_with('-') && rest.contains('.') && !key.starts_with('-');
-            if is_variable(rest) || (is_flag && !rest.starts_with("-/")) { rest } else { word }
+            if is_variable(rest) || (is_flag && !rest.starts_with("-/")) {
+                rest
+            } else {
+                word
+            }
         }
         _ => word,
     }
@@ -247,20 +292,28 @@ fn strip_comment(line: &str) -> &str {
     if line.trim_start().starts_with(['#', ';']) {
         return "";
     }
-    let comment_start = [" #", "\t#"].iter().filter_map(|marker| line.find(marker)).min();
+    let comment_start = [" #", "\t#"]
+        .iter()
+        .filter_map(|marker| line.find(marker))
+        .min();
     &line[..comment_start.unwrap_or(line.len())]
 }
 
 /// Splits a line into words, without quotes, brackets and commas. A template becomes `$`.
 fn split_words(line: &str) -> Vec<String> {
-    let line = line.replace("${", "$").replace("{{", "$").replace("\":", "\": ").replace('{', " - ");
+    let line = line
+        .replace("${", "$")
+        .replace("{{", "$")
+        .replace("\":", "\": ")
+        .replace('{', " - ");
     let characters: Vec<char> = line.chars().filter(|c| !matches!(c, '"' | '\'')).collect();
     let mut spaced = String::new();
     for (index, &character) in characters.iter().enumerate() {
         // `10,240` is one invalid number, not the number 10.
         let is_within_number = spaced.ends_with(|c: char| c.is_ascii_digit())
             && characters.get(index + 1).is_some_and(char::is_ascii_digit);
-        let is_separator = matches!(character, '[' | ']' | '}' | '\\') || (character == ',' && !is_within_number);
+        let is_separator =
+            matches!(character, '[' | ']' | '}' | '\\') || (character == ',' && !is_within_number);
         spaced.push(if is_separator { ' ' } else { character });
     }
     spaced.split_whitespace().map(str::to_owned).collect()
@@ -272,13 +325,21 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
     let mut skipped = BTreeSet::new();
     let mut container_end = 0;
     for (index, line) in lines.iter().enumerate() {
-        let is_continuation = index > 0 && skipped.contains(&(index - 1)) && lines[index - 1].ends_with('\\');
-        if is_continuation || OTHER_COMMANDS.iter().any(|key| line.trim_start().starts_with(key)) {
+        let is_continuation =
+            index > 0 && skipped.contains(&(index - 1)) && lines[index - 1].ends_with('\\');
+        if is_continuation
+            || OTHER_COMMANDS
+                .iter()
+                .any(|key| line.trim_start().starts_with(key))
+        {
             skipped.insert(index);
         } else if index >= container_end && line[key_column(line)..].starts_with("image:") {
             let container = enclosing_map(lines, index);
             container_end = container.end;
-            if !lines[container.clone()].iter().any(|line| configures_conductor(line)) {
+            if !lines[container.clone()]
+                .iter()
+                .any(|line| configures_conductor(line))
+            {
                 skipped.extend(container);
             }
         }
@@ -287,8 +348,11 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
 }
 
 fn configures_conductor(line: &str) -> bool {
-    let is_conductor_image = line.contains("image:") && line.contains("conductor") && !line.contains("conductor-init");
-    is_conductor_image || line.contains("-raft.") || split_words(line).iter().any(|word| is_variable(word))
+    let is_conductor_image =
+        line.contains("image:") && line.contains("conductor") && !line.contains("conductor-init");
+    is_conductor_image
+        || line.contains("-raft.")
+        || split_words(line).iter().any(|word| is_variable(word))
 }
 
 /// Returns the lines of the YAML map that contains the key in line `index`.
@@ -303,7 +367,10 @@ fn enclosing_map(lines: &[&str], index: usize) -> Range<usize> {
         }
         start -= 1;
     }
-    let following_count = lines[index + 1..].iter().take_while(|line| is_indented_to(line, column)).count();
+    let following_count = lines[index + 1..]
+        .iter()
+        .take_while(|line| is_indented_to(line, column))
+        .count();
     start..index + 1 + following_count
 }
 
@@ -314,7 +381,12 @@ fn is_indented_to(line: &str, column: usize) -> bool {
 /// Returns the offset of a YAML line's key, after the indentation and a list item's dash.
 fn key_column(line: &str) -> usize {
     let content = line.trim_start();
-    line.len() - content.strip_prefix("- ").unwrap_or(content).trim_start().len()
+    line.len()
+        - content
+            .strip_prefix("- ")
+            .unwrap_or(content)
+            .trim_start()
+            .len()
 }
 
 #[cfg(test)]
@@ -352,7 +424,11 @@ mod tests {
             "docker run -e NAME=5s image",
         ] {
             let text = form.replace("NAME", "OP_CONDUCTOR_RAFT_LEASE_TIMEOUT");
-            assert_eq!(settings(&text), ["OP_CONDUCTOR_RAFT_LEASE_TIMEOUT=5s"], "{form}");
+            assert_eq!(
+                settings(&text),
+                ["OP_CONDUCTOR_RAFT_LEASE_TIMEOUT=5s"],
+                "{form}"
+            );
         }
     }
 
@@ -367,7 +443,11 @@ mod tests {
             "args: [\"--raft.lease-timeout=5s\",\"--paused\"]",
             "FLAGS=\"--raft.lease-timeout=5s --paused\"",
         ] {
-            assert_eq!(settings(form), ["--raft.lease-timeout=5s", "--paused=true"], "{form}");
+            assert_eq!(
+                settings(form),
+                ["--raft.lease-timeout=5s", "--paused=true"],
+                "{form}"
+            );
         }
     }
 
@@ -379,16 +459,29 @@ mod tests {
             "- NAME",
             "- name: NAME\n  valueFrom:\n    configMapKeyRef: { name: settings, key: NAME, optional: true }",
         ] {
-            assert_eq!(settings(&form.replace("NAME", "OP_CONDUCTOR_X")), ["OP_CONDUCTOR_X=$"], "{form}");
+            assert_eq!(
+                settings(&form.replace("NAME", "OP_CONDUCTOR_X")),
+                ["OP_CONDUCTOR_X=$"],
+                "{form}"
+            );
         }
     }
 
     #[test]
     fn the_shipped_manifests_yield_only_settings_of_op_conductor() {
         let found = settings(include_str!("../../../deploy/kubernetes/statefulset.yaml"));
-        assert!(found.contains(&"OP_CONDUCTOR_RAFT_BOOTSTRAP=false".to_owned()), "{found:?}");
-        assert!(found.iter().all(|setting| is_variable(setting)), "{found:?}");
-        assert_eq!(settings(include_str!("../../../deploy/systemd/op-conductor.service")), [""; 0]);
+        assert!(
+            found.contains(&"OP_CONDUCTOR_RAFT_BOOTSTRAP=false".to_owned()),
+            "{found:?}"
+        );
+        assert!(
+            found.iter().all(|setting| is_variable(setting)),
+            "{found:?}"
+        );
+        assert_eq!(
+            settings(include_str!("../../../deploy/systemd/op-conductor.service")),
+            [""; 0]
+        );
     }
 
     #[test]
@@ -400,7 +493,12 @@ mod tests {
 
     #[test]
     fn a_line_that_cannot_be_parsed_is_an_error() {
-        for line in ["OP_CONDUCTOR_X 5s", "raft.lease-timeout=5s", "env.OP_CONDUCTOR_X: 5s", "lease of five seconds"] {
+        for line in [
+            "OP_CONDUCTOR_X 5s",
+            "raft.lease-timeout=5s",
+            "env.OP_CONDUCTOR_X: 5s",
+            "lease of five seconds",
+        ] {
             let error = parse(&format!("# comment\n{line}")).unwrap_err();
             assert_eq!(error, SettingsError::Syntax { line: 2 }, "{line}");
         }

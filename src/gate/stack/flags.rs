@@ -43,15 +43,19 @@ impl Place<'_> {
     /// Arguments of the op-geth that makes the blocks of the L1 by itself, in a directory that `geth init` has made.
     pub fn l1(&self) -> Vec<String> {
         let mut arguments = self.geth(900);
-        arguments.extend(["--dev", "--dev.period=2", "--maxpeers=0", "--port=0"].map(str::to_owned));
+        arguments
+            .extend(["--dev", "--dev.period=2", "--maxpeers=0", "--port=0"].map(str::to_owned));
         arguments
     }
 
     /// Arguments of an execution client.
     pub fn client(&self) -> Vec<String> {
-        let Place { files, peer_port, .. } = self;
+        let Place {
+            files, peer_port, ..
+        } = self;
         let mut arguments = self.geth(901);
-        arguments.extend(["--syncmode=full", "--maxpeers=9", "--authrpc.vhosts=*"].map(str::to_owned));
+        arguments
+            .extend(["--syncmode=full", "--maxpeers=9", "--authrpc.vhosts=*"].map(str::to_owned));
         arguments.extend([
             format!("--override.genesis={files}/l2.json"),
             format!("--authrpc.port={ENGINE_PORT}"),
@@ -89,8 +93,14 @@ impl Place<'_> {
     /// URL, and `client` the host of its execution client.
     pub fn node(&self, number: usize, peers: &[String], l1: &str, client: &str) -> Vec<String> {
         let Place { listen, files, .. } = self;
-        let others = peers.iter().zip(PEERS).enumerate().filter(|(other, _)| *other != number);
-        let others: Vec<String> = others.map(|(_, (host, peer))| format!("{host}/tcp/{P2P_PORT}/p2p/{peer}")).collect();
+        let others = peers
+            .iter()
+            .zip(PEERS)
+            .enumerate()
+            .filter(|(other, _)| *other != number);
+        let others: Vec<String> = others
+            .map(|(_, (host, peer))| format!("{host}/tcp/{P2P_PORT}/p2p/{peer}"))
+            .collect();
         let mut arguments = vec![
             format!("--l1={l1}"),
             format!("--l2=http://{client}:{ENGINE_PORT}"),

@@ -22,14 +22,23 @@ impl Genesis {
     }
 
     fn at(time: i64) -> Genesis {
-        let with_time = |text: &str| text.replace("\"TIME\"", &format!("\"{time:#x}\"")).into_bytes();
-        Genesis { time, l1: with_time(L1), l2: with_time(L2) }
+        let with_time = |text: &str| {
+            text.replace("\"TIME\"", &format!("\"{time:#x}\""))
+                .into_bytes()
+        };
+        Genesis {
+            time,
+            l1: with_time(L1),
+            l2: with_time(L2),
+        }
     }
 
     /// The rollup configuration, once the hashes of both first blocks are known.
     pub fn rollup(&self, l1: &str, l2: &str) -> Vec<u8> {
         let text = ROLLUP.replace("\"TIME\"", &self.time.to_string());
-        text.replace("L1_HASH", l1).replace("L2_HASH", l2).into_bytes()
+        text.replace("L1_HASH", l1)
+            .replace("L2_HASH", l2)
+            .into_bytes()
     }
 }
 
@@ -44,13 +53,19 @@ mod tests {
         let genesis = Genesis::at(0x6abc);
         let json = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).unwrap();
         assert_eq!(
-            (&json(&genesis.l1)["timestamp"], &json(&genesis.l2)["timestamp"]),
+            (
+                &json(&genesis.l1)["timestamp"],
+                &json(&genesis.l2)["timestamp"]
+            ),
             (&"0x6abc".into(), &"0x6abc".into())
         );
         let rollup = json(&genesis.rollup("0x1", "0x2"));
         assert_eq!(rollup["genesis"]["l2_time"], 0x6abc);
         assert_eq!(
-            (&rollup["genesis"]["l1"]["hash"], &rollup["genesis"]["l2"]["hash"]),
+            (
+                &rollup["genesis"]["l1"]["hash"],
+                &rollup["genesis"]["l2"]["hash"]
+            ),
             (&"0x1".into(), &"0x2".into())
         );
     }

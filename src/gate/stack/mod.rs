@@ -29,7 +29,12 @@ const SYNC_STATUS: &str = "optimism_syncStatus";
 const BLOCK: &str = "eth_getBlockByNumber";
 const PEER_PORT: u16 = 30303;
 /// In a container, files are at its root.
-const IN_CONTAINER: Place<'_> = Place { listen: "0.0.0.0", files: "", data: "/data", peer_port: PEER_PORT };
+const IN_CONTAINER: Place<'_> = Place {
+    listen: "0.0.0.0",
+    files: "",
+    data: "/data",
+    peer_port: PEER_PORT,
+};
 
 /// The companions of all servers, in their order, and the block that they begin on.
 pub(super) struct Chain {
@@ -41,19 +46,39 @@ pub(super) struct Chain {
 
 impl Chain {
     /// Starts a companion for each op-conductor, which will be at this host name and port.
-    pub(super) async fn start(site: &Site, conductors: &[&str], progress: OnProgress<'_>) -> Result<Chain, Error> {
+    pub(super) async fn start(
+        site: &Site,
+        conductors: &[&str],
+        progress: OnProgress<'_>,
+    ) -> Result<Chain, Error> {
         let images = Image::stack(progress).await?;
         let [op_geth, op_node] = &images;
-        progress(&format!("starting an L1, and {} op-geth and op-node", conductors.len()));
+        progress(&format!(
+            "starting an L1, and {} op-geth and op-node",
+            conductors.len()
+        ));
         let genesis = Genesis::now();
-        let clients = try_join_all(conductors.iter().map(|_| start_client(site, op_geth, &genesis)));
+        let clients = try_join_all(
+            conductors
+                .iter()
+                .map(|_| start_client(site, op_geth, &genesis)),
+        );
         let (l1, clients) = try_join(start_l1(site, op_geth, &genesis), clients).await?;
-        let first = clients.first().ok_or_else(|| Error::NotStarted { node: "an execution client".to_owned() })?;
+        let first = clients.first().ok_or_else(|| Error::NotStarted {
+            node: "an execution client".to_owned(),
+        })?;
         let rollup = genesis.rollup(&first_hash(&l1).await?, &first_hash(first).await?);
         let head = newest(first).await?;
-        let nodes: Vec<String> = conductors.iter().map(|_| site.next_name("op-node")).collect();
+        let nodes: Vec<String> = conductors
+            .iter()
+            .map(|_| site.next_name("op-node"))
+            .collect();
         let peers: Vec<String> = nodes.iter().map(|host| format!("/dns4/{host}")).collect();
-        let files: [(&str, &[u8]); 3] = [("rollup.json", &rollup), ("l1.json", &genesis.l1), ("jwt", SECRET)];
+        let files: [(&str, &[u8]); 3] = [
+            ("rollup.json", &rollup),
+            ("l1.json", &genesis.l1),
+            ("jwt", SECRET),
+        ];
         let start = |(number, (client, conductor)): (usize, (&Container, &&str))| {
             let mut command = IN_CONTAINER.node(number, &peers, &l1.url(), &client.host);
             let conductor = format!("--conductor.rpc=http://{conductor}:{RPC_PORT}");
@@ -64,21 +89,40 @@ impl Chain {
         let started = try_join_all(clients.iter().zip(conductors).enumerate().map(start)).await?;
         let urls = try_join_all(clients.iter().map(peer_url)).await?;
         let companion = |(client, node): (Container, Container)| {
-            let peers = urls.iter().filter(|url| !url.contains(&format!("@{}:", client.host))).cloned().collect();
-            Companion { node, client: Some(client), peers }
+            let peers = urls
+                .iter()
+                .filter(|url| !url.contains(&format!("@{}:", client.host)))
+                .cloned()
+                .collect();
+            Companion {
+                node,
+                client: Some(client),
+                peers,
+            }
         };
         let companions: Vec<Companion> = clients.into_iter().zip(started).map(companion).collect();
         try_join_all(companions.iter().map(Companion::join_peers)).await?;
         // op-conductor ends when its op-node doesn't answer yet.
-        try_join_all(companions.iter().map(|companion| companion.node.answers(SYNC_STATUS))).await?;
-        Ok(Chain { companions, head, images })
+        try_join_all(
+            companions
+                .iter()
+                .map(|companion| companion.node.answers(SYNC_STATUS)),
+        )
+        .await?;
+        Ok(Chain {
+            companions,
+            head,
+            images,
+        })
     }
 }
 
 /// Of the real stack alone.
 impl Companion {
     fn client(&self) -> Result<&Container, Error> {
-        self.client.as_ref().ok_or_else(|| Error::NotStarted { node: "an execution client".to_owned() })
+        self.client.as_ref().ok_or_else(|| Error::NotStarted {
+            node: "an execution client".to_owned(),
+        })
     }
 
     /// Connects its execution client to the others.
@@ -118,13 +162,30 @@ impl Companion {
 /// op-geth makes the blocks of the L1 by itself, but only on a genesis that is in its directory already.
 async fn start_l1(site: &Site, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
     let directory = temp_dir()?;
-    let command = ["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"].map(str::to_owned).into();
-    let init =
-        Container::serve(site, &site.next_name("l1-genesis"), image, command, &[("l1.json", &genesis.l1)]).await?;
+    let command = ["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"]
+        .map(str::to_owned)
+        .into();
+    let init = Container::serve(
+        site,
+        &site.next_name("l1-genesis"),
+        image,
+        command,
+        &[("l1.json", &genesis.l1)],
+    )
+    .await?;
     wait_for("the genesis of the L1", START_TIMEOUT, || init.exit_code()).await?;
     init.download("/data", directory.path()).await?;
-    let (host, directory) = (site.next_name("l1"), Some(("data", Storage::Copy(directory.path()))));
-    let launch = Launch { image, command: IN_CONTAINER.l1(), host: Some(&host), files: &[], directory };
+    let (host, directory) = (
+        site.next_name("l1"),
+        Some(("data", Storage::Copy(directory.path()))),
+    );
+    let launch = Launch {
+        image,
+        command: IN_CONTAINER.l1(),
+        host: Some(&host),
+        files: &[],
+        directory,
+    };
     let l1 = Container::start(site, &host, launch).await?;
     l1.answers("eth_blockNumber").await?;
     Ok(l1)
@@ -142,26 +203,42 @@ async fn start_client(site: &Site, image: &Image, genesis: &Genesis) -> Result<C
 
 /// The header with this number; null when there is none.
 async fn block_at(client: &Container, number: u64) -> Result<Value, Error> {
-    client.call(BLOCK, &json!([format!("{number:#x}"), false])).await
+    client
+        .call(BLOCK, &json!([format!("{number:#x}"), false]))
+        .await
 }
 
 async fn first_hash(client: &Container) -> Result<String, Error> {
     let block = block_at(client, 0).await?;
-    block["hash"].as_str().map(str::to_owned).ok_or_else(|| Error::unexpected(&client.host, BLOCK, "a block", &block))
+    block["hash"]
+        .as_str()
+        .map(str::to_owned)
+        .ok_or_else(|| Error::unexpected(&client.host, BLOCK, "a block", &block))
 }
 
 /// The URL by which other execution clients connect to this one.
 async fn peer_url(client: &Container) -> Result<String, Error> {
     let info = client.call("admin_nodeInfo", &json!([])).await?;
-    let key = info["enode"].as_str().and_then(|url| url.split_once('@')).map(|(key, _)| key);
-    let key = key.ok_or_else(|| Error::unexpected(&client.host, "admin_nodeInfo", "its own URL", &info))?;
+    let key = info["enode"]
+        .as_str()
+        .and_then(|url| url.split_once('@'))
+        .map(|(key, _)| key);
+    let key =
+        key.ok_or_else(|| Error::unexpected(&client.host, "admin_nodeInfo", "its own URL", &info))?;
     Ok(format!("{key}@{}:{PEER_PORT}", client.host))
 }
 
 /// As `generate --execution-rpc` asks for it.
 async fn newest(client: &Container) -> Result<UnsafeHead, Error> {
-    let fail = |error: &dyn ToString| Error::unexpected(&client.host, BLOCK, "the newest block", error);
-    let endpoint = Endpoint::new(&format!("http://{}", client.address().await?), []).map_err(|error| fail(&error))?;
-    let asked = tokio::task::spawn_blocking(move || head::load(&Source::Rpc(endpoint, BlockId::Latest), true)).await;
-    asked.map_err(|error| fail(&error))?.map_err(|error| fail(&error))
+    let fail =
+        |error: &dyn ToString| Error::unexpected(&client.host, BLOCK, "the newest block", error);
+    let endpoint = Endpoint::new(&format!("http://{}", client.address().await?), [])
+        .map_err(|error| fail(&error))?;
+    let asked = tokio::task::spawn_blocking(move || {
+        head::load(&Source::Rpc(endpoint, BlockId::Latest), true)
+    })
+    .await;
+    asked
+        .map_err(|error| fail(&error))?
+        .map_err(|error| fail(&error))
 }

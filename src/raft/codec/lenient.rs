@@ -56,7 +56,11 @@ pub(super) fn decode_servers(bytes: &[u8]) -> Result<Vec<(i64, String, String)>,
 
 /// A list of addresses, or nil.
 pub(super) fn decode_peers(bytes: &[u8]) -> Result<Vec<String>, DecodeError> {
-    Value::decode(bytes)?.list()?.into_iter().map(Value::text).collect()
+    Value::decode(bytes)?
+        .list()?
+        .into_iter()
+        .map(Value::text)
+        .collect()
 }
 
 impl<'a> Value<'a> {
@@ -70,20 +74,30 @@ impl<'a> Value<'a> {
     fn fields<const N: usize>(self, names: [&str; N]) -> Result<[Value<'a>; N], DecodeError> {
         let mut fields = std::array::from_fn(|_| Value::Nil);
         match self {
-            Value::List(values) => fields.iter_mut().zip(values).for_each(|(field, value)| *field = value),
+            Value::List(values) => fields
+                .iter_mut()
+                .zip(values)
+                .for_each(|(field, value)| *field = value),
             Value::Map(pairs) => {
                 for (name, value) in pairs {
                     let name = name.bytes()?.unwrap_or_default();
                     // It looks at a name's first byte before it asks for the length, and gives up.
                     if name.is_empty() {
-                        return Err(DecodeError::new("a field name is empty, which Raft's msgpack decoder rejects"));
+                        return Err(DecodeError::new(
+                            "a field name is empty, which Raft's msgpack decoder rejects",
+                        ));
                     }
-                    if let Some(at) = names.iter().position(|known| known.as_bytes() == name.as_ref()) {
+                    if let Some(at) = names
+                        .iter()
+                        .position(|known| known.as_bytes() == name.as_ref())
+                    {
                         fields[at] = value;
                     }
                 }
             }
-            other => return Err(other.unlike(&format!("a map or an array with {}", names.join(", ")))),
+            other => {
+                return Err(other.unlike(&format!("a map or an array with {}", names.join(", "))));
+            }
         }
         Ok(fields)
     }
@@ -91,7 +105,9 @@ impl<'a> Value<'a> {
     fn integer<T: TryFrom<i128> + Default>(&self) -> Result<T, DecodeError> {
         match self {
             Value::Nil => Ok(T::default()),
-            Value::Integer(number) => T::try_from(*number).map_err(|_| self.unlike("a smaller number")),
+            Value::Integer(number) => {
+                T::try_from(*number).map_err(|_| self.unlike("a smaller number"))
+            }
             other => Err(other.unlike("a number")),
         }
     }
@@ -101,7 +117,9 @@ impl<'a> Value<'a> {
         match self {
             Value::Nil => Ok(None),
             Value::Bytes(bytes) => Ok(Some(Cow::Borrowed(bytes))),
-            Value::List(bytes) => Ok(Some(bytes.iter().map(Value::integer).collect::<Result<_, _>>()?)),
+            Value::List(bytes) => Ok(Some(
+                bytes.iter().map(Value::integer).collect::<Result<_, _>>()?,
+            )),
             other => Err(other.unlike("bytes, a string, nil, or an array of integers below 256")),
         }
     }
@@ -129,18 +147,32 @@ impl<'a> Value<'a> {
         };
         // Only a fixstr is tried as MarshalBinary: its marker, the byte before it, holds the length.
         let start = (bytes.as_ptr() as usize).wrapping_sub(whole.as_ptr() as usize);
-        let marker = start.checked_sub(1).and_then(|at| whole.get(at)).map(|marker| usize::from(*marker));
+        let marker = start
+            .checked_sub(1)
+            .and_then(|at| whole.get(at))
+            .map(|marker| usize::from(*marker));
         if let Some(time) = decode_time(bytes).filter(|_| marker == Some(0xa0 | bytes.len())) {
             return Ok(time);
         }
-        let number = |bytes: &[u8]| bytes.iter().fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte));
+        let number = |bytes: &[u8]| {
+            bytes
+                .iter()
+                .fold(0_u64, |sum, byte| sum << 8 | u64::from(*byte))
+        };
         let (seconds, nanos) = match bytes.len() {
             4 => (number(bytes), 0),
             8 => (number(bytes) & 0x3_ffff_ffff, number(bytes) >> 34),
             12 => (number(&bytes[4..]), number(&bytes[..4])),
-            len => return Err(DecodeError::new(format_args!("expected a time of 4, 8, 12 or 15 bytes, found {len}"))),
+            len => {
+                return Err(DecodeError::new(format_args!(
+                    "expected a time of 4, 8, 12 or 15 bytes, found {len}"
+                )));
+            }
         };
-        Ok(AppendedAt::from_unix(seconds.cast_signed(), u32::try_from(nanos).map_err(DecodeError::new)?))
+        Ok(AppendedAt::from_unix(
+            seconds.cast_signed(),
+            u32::try_from(nanos).map_err(DecodeError::new)?,
+        ))
     }
 
     fn unlike(&self, expected: &str) -> DecodeError {
@@ -150,7 +182,9 @@ impl<'a> Value<'a> {
                 Ok(number) => Unexpected::Unsigned(number),
                 Err(_) => Unexpected::Signed(i64::try_from(*number).unwrap_or(i64::MIN)),
             },
-            Value::Bytes(bytes) => str::from_utf8(bytes).map_or(Unexpected::Bytes(bytes), Unexpected::Str),
+            Value::Bytes(bytes) => {
+                str::from_utf8(bytes).map_or(Unexpected::Bytes(bytes), Unexpected::Str)
+            }
             Value::Extension(..) => Unexpected::Other("an extension"),
             Value::List(_) => Unexpected::Seq,
             Value::Map(_) => Unexpected::Map,
@@ -203,7 +237,10 @@ impl<'de> Visitor<'de> for AnyVisitor {
         Ok(Value::Bytes(text.as_bytes()))
     }
 
-    fn visit_newtype_struct<D: Deserializer<'de>>(self, deserializer: D) -> Result<Value<'de>, D::Error> {
+    fn visit_newtype_struct<D: Deserializer<'de>>(
+        self,
+        deserializer: D,
+    ) -> Result<Value<'de>, D::Error> {
         let (tag, bytes) = <(i8, ByteBuf)>::deserialize(deserializer)?;
         Ok(Value::Extension(tag, bytes.into_vec()))
     }

@@ -6,21 +6,38 @@ use super::*;
 fn a_plan_is_applied_once_and_again_and_after_the_cluster_went_on() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let apply = || apply(&file, Destination::InPlace(left.path()), &ApplyOptions::default()).unwrap();
+    let apply = || {
+        apply(
+            &file,
+            Destination::InPlace(left.path()),
+            &ApplyOptions::default(),
+        )
+        .unwrap()
+    };
     let applied = apply();
     assert_eq!(changes(&applied), [Change::Written; 3]);
     let replaced = applied.replaced.unwrap();
-    assert!(replaced.join("a").join(LOG_FILE).exists(), "the old state is kept");
+    assert!(
+        replaced.join("a").join(LOG_FILE).exists(),
+        "the old state is kept"
+    );
     for id in ["a", "b", "c"] {
         let node = left.node(id);
         assert!(node.is_recovered() && !node.has_run(), "{id}");
         assert_eq!(applied_state(&file, &node).unwrap(), AppliedState::Planned);
-        let bad: Vec<_> = node.findings.iter().filter(|finding| finding.severity > Severity::Note).collect();
+        let bad: Vec<_> = node
+            .findings
+            .iter()
+            .filter(|finding| finding.severity > Severity::Note)
+            .collect();
         assert!(bad.is_empty(), "{bad:?}");
     }
     assert_eq!(changes(&apply()), [Change::Unchanged; 3]);
     go_on(&left, "a", &file);
-    assert_eq!(changes(&apply()), [Change::GoneOn, Change::Unchanged, Change::Unchanged]);
+    assert_eq!(
+        changes(&apply()),
+        [Change::GoneOn, Change::Unchanged, Change::Unchanged]
+    );
 }
 
 /// op-conductor must be able to write to what comes in the place of its own.
@@ -32,8 +49,15 @@ fn recovered_servers_belong_to_who_had_them() {
     for id in ["a", "b", "c"] {
         chown(left.path().join(id), Some(1000), None).unwrap();
     }
-    apply(&file, Destination::InPlace(left.path()), &ApplyOptions::default()).unwrap();
-    let owner = fs::metadata(left.path().join("b").join(LOG_FILE)).unwrap().uid();
+    apply(
+        &file,
+        Destination::InPlace(left.path()),
+        &ApplyOptions::default(),
+    )
+    .unwrap();
+    let owner = fs::metadata(left.path().join("b").join(LOG_FILE))
+        .unwrap()
+        .uid();
     assert_eq!(owner, 1000);
 }
 
@@ -41,8 +65,15 @@ fn recovered_servers_belong_to_who_had_them() {
 fn recovered_servers_of_the_current_user_keep_their_owner() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    apply(&file, Destination::InPlace(left.path()), &ApplyOptions::default()).unwrap();
-    let owner = fs::metadata(left.path().join("b").join(LOG_FILE)).unwrap().uid();
+    apply(
+        &file,
+        Destination::InPlace(left.path()),
+        &ApplyOptions::default(),
+    )
+    .unwrap();
+    let owner = fs::metadata(left.path().join("b").join(LOG_FILE))
+        .unwrap()
+        .uid();
     assert_eq!(owner, rustix::process::geteuid().as_raw());
 }
 
@@ -50,13 +81,32 @@ fn recovered_servers_of_the_current_user_keep_their_owner() {
 fn a_server_that_ran_after_the_plan_is_refused_and_one_that_was_only_opened_is_not() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let only = |id| ApplyOptions { only: Some(id), ..ApplyOptions::default() };
+    let only = |id| ApplyOptions {
+        only: Some(id),
+        ..ApplyOptions::default()
+    };
     let stable = left.path().join("a").join(STABLE_FILE);
-    put(&stable, CONF_BUCKET, CURRENT_TERM.as_bytes(), &5_u64.to_be_bytes());
-    assert_eq!(changes(&apply(&file, Destination::InPlace(left.path()), &only("a")).unwrap()), [Change::Written]);
-    put(&left.path().join("b").join(STABLE_FILE), CONF_BUCKET, CURRENT_TERM.as_bytes(), &6_u64.to_be_bytes());
+    put(
+        &stable,
+        CONF_BUCKET,
+        CURRENT_TERM.as_bytes(),
+        &5_u64.to_be_bytes(),
+    );
+    assert_eq!(
+        changes(&apply(&file, Destination::InPlace(left.path()), &only("a")).unwrap()),
+        [Change::Written]
+    );
+    put(
+        &left.path().join("b").join(STABLE_FILE),
+        CONF_BUCKET,
+        CURRENT_TERM.as_bytes(),
+        &6_u64.to_be_bytes(),
+    );
     let error = apply(&file, Destination::InPlace(left.path()), &only("b")).unwrap_err();
-    assert!(matches!(&error, Error::RanAgain { id, .. } if id == "b") && error.is_refusal(), "{error}");
+    assert!(
+        matches!(&error, Error::RanAgain { id, .. } if id == "b") && error.is_refusal(),
+        "{error}"
+    );
 }
 
 #[test]
@@ -64,26 +114,46 @@ fn a_server_that_runs_is_not_recovered() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
     let _held = crate::state::lock(&[StateDir::new(left.path().join("b"))], LOCK).unwrap();
-    let options = ApplyOptions { lock_timeout: std::time::Duration::ZERO, ..ApplyOptions::default() };
+    let options = ApplyOptions {
+        lock_timeout: std::time::Duration::ZERO,
+        ..ApplyOptions::default()
+    };
     let error = apply(&file, Destination::InPlace(left.path()), &options).unwrap_err();
-    assert!(matches!(error, Error::State(dir::Error::Locked { .. })) && error.is_refusal(), "{error}");
+    assert!(
+        matches!(error, Error::State(dir::Error::Locked { .. })) && error.is_refusal(),
+        "{error}"
+    );
 }
 
 #[test]
 fn a_server_that_is_not_in_the_plan_is_refused_by_its_name() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let only = ApplyOptions { only: Some("x"), ..ApplyOptions::default() };
+    let only = ApplyOptions {
+        only: Some("x"),
+        ..ApplyOptions::default()
+    };
     let error = apply(&file, Destination::InPlace(left.path()), &only).unwrap_err();
-    assert!(matches!(&error, Error::UnknownServer { id, .. } if id == "x"), "{error}");
+    assert!(
+        matches!(&error, Error::UnknownServer { id, .. } if id == "x"),
+        "{error}"
+    );
 }
 
 #[test]
 fn the_directory_of_one_server_is_no_place_for_all() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let error = apply(&file, Destination::InPlace(&left.path().join("a")), &ApplyOptions::default()).unwrap_err();
-    assert!(matches!(&error, Error::OneDirectory { servers: 3, .. }), "{error}");
+    let error = apply(
+        &file,
+        Destination::InPlace(&left.path().join("a")),
+        &ApplyOptions::default(),
+    )
+    .unwrap_err();
+    assert!(
+        matches!(&error, Error::OneDirectory { servers: 3, .. }),
+        "{error}"
+    );
 }
 
 /// op-conductor finds it by the server's id only.
@@ -93,16 +163,32 @@ fn a_directory_of_another_name_has_no_storage_directory() {
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
     let disk = left.path().join("disk");
     fs::rename(left.path().join("a"), &disk).unwrap();
-    let only = ApplyOptions { only: Some("a"), ..ApplyOptions::default() };
-    assert_eq!(apply(&file, Destination::InPlace(&disk), &only).unwrap().storage_dir, None);
+    let only = ApplyOptions {
+        only: Some("a"),
+        ..ApplyOptions::default()
+    };
+    assert_eq!(
+        apply(&file, Destination::InPlace(&disk), &only)
+            .unwrap()
+            .storage_dir,
+        None
+    );
 }
 
 #[test]
 fn state_that_the_plan_never_saw_is_refused() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b"])).file;
-    let error = apply(&file, Destination::InPlace(left.path()), &ApplyOptions::default()).unwrap_err();
-    assert!(matches!(&error, Error::Unseen { id, .. } if id == "c"), "{error}");
+    let error = apply(
+        &file,
+        Destination::InPlace(left.path()),
+        &ApplyOptions::default(),
+    )
+    .unwrap_err();
+    assert!(
+        matches!(&error, Error::Unseen { id, .. } if id == "c"),
+        "{error}"
+    );
     assert!(left.node("a").has_run(), "all servers or none");
 }
 
@@ -111,14 +197,27 @@ fn the_same_plan_gives_the_same_bytes_in_a_new_directory_and_in_a_servers_own() 
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
     let new = tempfile::tempdir().unwrap();
-    apply(&file, Destination::New(&new.path().join("state")), &ApplyOptions::default()).unwrap();
+    apply(
+        &file,
+        Destination::New(&new.path().join("state")),
+        &ApplyOptions::default(),
+    )
+    .unwrap();
     let own = left.path().join("b");
-    let options = ApplyOptions { only: Some("b"), ..ApplyOptions::default() };
+    let options = ApplyOptions {
+        only: Some("b"),
+        ..ApplyOptions::default()
+    };
     apply(&file, Destination::InPlace(&own), &options).unwrap();
-    assert!(new.path().join("state").join(CLUSTER_FILE).exists() && !own.join(CLUSTER_FILE).exists());
+    assert!(
+        new.path().join("state").join(CLUSTER_FILE).exists() && !own.join(CLUSTER_FILE).exists()
+    );
     // As op-conductor makes them.
     let mode = |path: &str| fs::metadata(own.join(path)).unwrap().permissions().mode() & 0o7777;
-    assert_eq!([LOG_FILE, STABLE_FILE, dir::SNAPSHOTS_DIR].map(mode), [0o600, 0o600, 0o755]);
+    assert_eq!(
+        [LOG_FILE, STABLE_FILE, dir::SNAPSHOTS_DIR].map(mode),
+        [0o600, 0o600, 0o755]
+    );
     for path in file.servers[1].files.keys() {
         assert_eq!(
             fs::read(own.join(path)).unwrap(),
@@ -126,7 +225,12 @@ fn the_same_plan_gives_the_same_bytes_in_a_new_directory_and_in_a_servers_own() 
             "{path}"
         );
     }
-    let error = apply(&file, Destination::New(left.path()), &ApplyOptions::default()).unwrap_err();
+    let error = apply(
+        &file,
+        Destination::New(left.path()),
+        &ApplyOptions::default(),
+    )
+    .unwrap_err();
     assert!(matches!(error, Error::Existing { .. }), "{error}");
 }
 
@@ -134,16 +238,34 @@ fn the_same_plan_gives_the_same_bytes_in_a_new_directory_and_in_a_servers_own() 
 fn a_server_without_state_gets_none_while_others_have_run_on_the_plan() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let apply =
-        |only| apply(&file, Destination::InPlace(left.path()), &ApplyOptions { only, ..ApplyOptions::default() });
+    let apply = |only| {
+        apply(
+            &file,
+            Destination::InPlace(left.path()),
+            &ApplyOptions {
+                only,
+                ..ApplyOptions::default()
+            },
+        )
+    };
     apply(None).unwrap();
     go_on(&left, "a", &file);
     fs::remove_dir_all(left.path().join("c")).unwrap();
     let error = apply(None).unwrap_err();
-    assert!(matches!(&error, Error::Forgotten { id, .. } if id == "c") && error.is_refusal(), "{error}");
+    assert!(
+        matches!(&error, Error::Forgotten { id, .. } if id == "c") && error.is_refusal(),
+        "{error}"
+    );
     fs::create_dir(left.path().join("c")).unwrap();
-    assert!(matches!(apply(None).unwrap_err(), Error::Forgotten { .. }), "nor does an empty directory have any");
-    assert_eq!(changes(&apply(Some("c")).unwrap()), [Change::Written], "whoever knows better says so");
+    assert!(
+        matches!(apply(None).unwrap_err(), Error::Forgotten { .. }),
+        "nor does an empty directory have any"
+    );
+    assert_eq!(
+        changes(&apply(Some("c")).unwrap()),
+        [Change::Written],
+        "whoever knows better says so"
+    );
 }
 
 /// A volume that is mounted there is empty.
@@ -152,7 +274,10 @@ fn a_servers_own_directory_is_known_by_its_name() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b"])).file;
     let place = tempfile::tempdir().unwrap();
-    let only = ApplyOptions { only: Some("c"), ..ApplyOptions::default() };
+    let only = ApplyOptions {
+        only: Some("c"),
+        ..ApplyOptions::default()
+    };
     for name in ["new", "mounted"] {
         let storage_dir = place.path().join(name);
         let own = storage_dir.join("c");
@@ -161,7 +286,10 @@ fn a_servers_own_directory_is_known_by_its_name() {
         assert_eq!(applied.storage_dir.as_ref(), Some(&storage_dir));
         assert!(own.join(LOG_FILE).exists(), "{name}");
         let again = apply(&file, Destination::InPlace(&storage_dir), &only).unwrap();
-        assert_eq!((changes(&again), again.storage_dir), (vec![Change::Unchanged], Some(storage_dir)));
+        assert_eq!(
+            (changes(&again), again.storage_dir),
+            (vec![Change::Unchanged], Some(storage_dir))
+        );
     }
 }
 
@@ -170,13 +298,20 @@ fn a_servers_own_directory_is_judged_and_replaced_like_that_of_all() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
     let own = left.path().join("b");
-    let options = ApplyOptions { only: Some("b"), lock_timeout: LOCK, ..ApplyOptions::default() };
+    let options = ApplyOptions {
+        only: Some("b"),
+        lock_timeout: LOCK,
+        ..ApplyOptions::default()
+    };
     let apply_to = |target| apply(&file, target, &options);
     let error = apply_to(Destination::New(&own)).unwrap_err();
     assert!(matches!(error, Error::Existing { .. }), "{error}");
     let held = crate::state::lock(&[StateDir::new(&own)], LOCK).unwrap();
     let error = apply_to(Destination::InPlace(&own)).unwrap_err();
-    assert!(matches!(error, Error::State(dir::Error::Locked { .. })), "{error}");
+    assert!(
+        matches!(error, Error::State(dir::Error::Locked { .. })),
+        "{error}"
+    );
     drop(held);
     let again = || changes(&apply_to(Destination::InPlace(&own)).unwrap());
     assert_eq!(again(), [Change::Written]);
@@ -195,18 +330,32 @@ fn a_recovery_is_finished_when_no_old_quorum_can_be_left() {
     let left = three();
     let file = plan_of(left.inputs(&["a", "b", "c"])).file;
     let apply = |id| {
-        let only = ApplyOptions { only: Some(id), ..ApplyOptions::default() };
+        let only = ApplyOptions {
+            only: Some(id),
+            ..ApplyOptions::default()
+        };
         apply(&file, Destination::InPlace(left.path()), &only).unwrap();
     };
-    let others = || match crate::verify::verify(left.path(), None, &()).unwrap().advice() {
+    let others = || match crate::verify::verify(left.path(), None, &())
+        .unwrap()
+        .advice()
+    {
         Advice::FinishRecovery { others, .. } => others,
         _ => Vec::new(),
     };
     apply("a");
     assert_eq!(others(), ["b", "c"]);
-    let found = crate::verify::verify(left.path(), None, &()).unwrap().findings;
-    let finding = found.iter().find(|finding| finding.id == "CLUSTER-003").unwrap();
-    assert_eq!((finding.severity, finding.place.node.as_deref()), (Severity::Error, Some("a")));
+    let found = crate::verify::verify(left.path(), None, &())
+        .unwrap()
+        .findings;
+    let finding = found
+        .iter()
+        .find(|finding| finding.id == "CLUSTER-003")
+        .unwrap();
+    assert_eq!(
+        (finding.severity, finding.place.node.as_deref()),
+        (Severity::Error, Some("a"))
+    );
     let away = left.path().join("away");
     fs::create_dir(&away).unwrap();
     fs::rename(left.path().join("c"), away.join("c")).unwrap();
@@ -224,16 +373,33 @@ fn what_is_in_a_servers_own_volume_is_replaced_within_it() {
     let before = ["b", "c"].map(inode);
     let target = Destination::InPlace(left.path());
     let mounted = |path: &Path| Ok(!path.ends_with("a"));
-    let apply = |options: &ApplyOptions<'_>| apply::apply_where(&file, target, options, &mounted).unwrap();
-    let only_b = ApplyOptions { only: Some("b"), ..ApplyOptions::default() };
-    assert_eq!(apply(&only_b).0.servers, [("b".to_owned(), Change::Written)]);
+    let apply =
+        |options: &ApplyOptions<'_>| apply::apply_where(&file, target, options, &mounted).unwrap();
+    let only_b = ApplyOptions {
+        only: Some("b"),
+        ..ApplyOptions::default()
+    };
+    assert_eq!(
+        apply(&only_b).0.servers,
+        [("b".to_owned(), Change::Written)]
+    );
     let (applied, in_volumes) = apply(&ApplyOptions::default());
     let changes: Vec<Change> = applied.servers.iter().map(|(_, change)| *change).collect();
-    assert_eq!(changes, [Change::Written, Change::Unchanged, Change::Written]);
+    assert_eq!(
+        changes,
+        [Change::Written, Change::Unchanged, Change::Written]
+    );
     assert_eq!(["b", "c"].map(inode), before, "a mount point stays");
     assert!(applied.replaced.unwrap().join("a").join(LOG_FILE).exists());
-    let [in_volume] = in_volumes.as_slice() else { panic!("c has a volume") };
+    let [in_volume] = in_volumes.as_slice() else {
+        panic!("c has a volume")
+    };
     assert!(in_volume.starts_with(left.path().join("c")) && in_volume.join(LOG_FILE).exists());
     let report = crate::verify::verify(left.path(), None, &()).unwrap();
-    assert_eq!((report.nodes.len(), report.counts().errors), (3, 0), "{:?}", report.findings);
+    assert_eq!(
+        (report.nodes.len(), report.counts().errors),
+        (3, 0),
+        "{:?}",
+        report.findings
+    );
 }

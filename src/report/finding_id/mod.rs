@@ -112,7 +112,10 @@ impl FindingId {
 
     /// Returns whether the finding is about the pages of a bolt file.
     pub(crate) const fn is_about_pages(self) -> bool {
-        matches!(self.category(), Category::BoltContent | Category::BoltAllocation)
+        matches!(
+            self.category(),
+            Category::BoltContent | Category::BoltAllocation
+        )
     }
 
     /// Returns whether an error with this id is a fault of the stored state, as opposed to the
@@ -146,9 +149,11 @@ impl FindingId {
     pub(crate) const fn makes_directory_unusable(self) -> bool {
         match self.category() {
             // A summary adds nothing, because every kind of error that it counts is also listed.
-            Category::Cluster | Category::Availability | Category::BlockHash | Category::Chain | Category::Summary => {
-                false
-            }
+            Category::Cluster
+            | Category::Availability
+            | Category::BlockHash
+            | Category::Chain
+            | Category::Summary => false,
             Category::BackupContent
             | Category::BackupMetadata
             | Category::BoltContent
@@ -214,7 +219,11 @@ mod tests {
     use crate::report::explain;
 
     fn codes_of(category: Category) -> Vec<&'static str> {
-        FindingId::ALL.iter().filter(|id| id.category() == category).map(|id| id.code()).collect()
+        FindingId::ALL
+            .iter()
+            .filter(|id| id.category() == category)
+            .map(|id| id.code())
+            .collect()
     }
 
     #[test]

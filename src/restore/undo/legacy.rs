@@ -25,21 +25,43 @@ pub(super) fn infer(path: &Path, provenance: Provenance) -> Result<KeptState, Er
     let ids = if is_inside_server {
         vec![directory_name(root)?]
     } else {
-        backup.manifest().nodes.iter().map(|node| node.id.clone()).collect()
+        backup
+            .manifest()
+            .nodes
+            .iter()
+            .map(|node| node.id.clone())
+            .collect()
     };
-    let places = Places { root: root.to_owned(), is_within: is_inside_server, names: ids.clone() };
+    let places = Places {
+        root: root.to_owned(),
+        is_within: is_inside_server,
+        names: ids.clone(),
+    };
 
     let mut entries = Vec::new();
     for id in &ids {
         entries.extend(infer_server_entries(path, &places, id)?);
     }
     if !is_inside_server && path.join(CLUSTER_FILE).is_file() {
-        entries.push(ReplacedEntry { name: CLUSTER_FILE.to_owned(), old: OldEntry::Kept });
+        entries.push(ReplacedEntry {
+            name: CLUSTER_FILE.to_owned(),
+            old: OldEntry::Kept,
+        });
     }
-    Ok(KeptState { path: path.to_owned(), is_inside_server, ids, entries, provenance })
+    Ok(KeptState {
+        path: path.to_owned(),
+        is_inside_server,
+        ids,
+        entries,
+        provenance,
+    })
 }
 
-fn infer_server_entries(kept: &Path, places: &Places, id: &str) -> Result<Vec<ReplacedEntry>, IoError> {
+fn infer_server_entries(
+    kept: &Path,
+    places: &Places,
+    id: &str,
+) -> Result<Vec<ReplacedEntry>, IoError> {
     let old = StateDir::new(kept.join(places.path(id, "")));
     let reading = IoError::when("reading", old.path());
     let mut has_only_databases = true;
@@ -48,7 +70,10 @@ fn infer_server_entries(kept: &Path, places: &Places, id: &str) -> Result<Vec<Re
         has_only_databases &= Part::of(&name).is_database() || name == RECORD_FILE;
     }
     if !has_only_databases && !places.is_within {
-        return Ok(vec![ReplacedEntry { name: id.to_owned(), old: OldEntry::Kept }]);
+        return Ok(vec![ReplacedEntry {
+            name: id.to_owned(),
+            old: OldEntry::Kept,
+        }]);
     }
 
     // `compact`, `salvage` and `log cut` replace only databases. The other parts then still belong to the old state.
@@ -65,7 +90,10 @@ fn infer_server_entries(kept: &Path, places: &Places, id: &str) -> Result<Vec<Re
         } else {
             continue;
         };
-        entries.push(ReplacedEntry { name: places.entry_name(id, part), old: old_entry });
+        entries.push(ReplacedEntry {
+            name: places.entry_name(id, part),
+            old: old_entry,
+        });
     }
     Ok(entries)
 }
@@ -81,9 +109,15 @@ fn missing_snapshots_entry(places: &Places) -> OldEntry {
 
 /// Returns whether the snapshots of the `current` directory can belong to the log in the `old` one.
 fn snapshots_belong_to(old: &StateDir, current: &StateDir) -> bool {
-    let Ok(current_node) = Node::look(current, Depth::Content) else { return true };
-    let Ok(old_node) = Node::look(old, Depth::Content) else { return true };
-    let Some(old_last) = last_entry(&old_node) else { return true };
+    let Ok(current_node) = Node::look(current, Depth::Content) else {
+        return true;
+    };
+    let Ok(old_node) = Node::look(old, Depth::Content) else {
+        return true;
+    };
+    let Some(old_last) = last_entry(&old_node) else {
+        return true;
+    };
     let current_last = last_entry(&current_node);
     if current_last == Some(old_last) {
         return true;
@@ -92,7 +126,11 @@ fn snapshots_belong_to(old: &StateDir, current: &StateDir) -> bool {
     if current_last > Some(old_last) {
         return false;
     }
-    current_node.snapshots.listed.iter().all(|snapshot| log_continues(old, snapshot.index, snapshot.term))
+    current_node
+        .snapshots
+        .listed
+        .iter()
+        .all(|snapshot| log_continues(old, snapshot.index, snapshot.term))
 }
 
 fn last_entry(node: &Node) -> Option<(Index, Term)> {
@@ -101,7 +139,9 @@ fn last_entry(node: &Node) -> Option<(Index, Term)> {
 
 /// Returns whether the log of `dir` has the entry that a snapshot ends with, or begins after it.
 fn log_continues(dir: &StateDir, index: Index, term: Term) -> bool {
-    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else { return false };
+    let Ok(mut entries) = Entries::open(dir.path(), index).map(Entries::one) else {
+        return false;
+    };
     match entries.next_log() {
         Ok(Some(entry)) if entry.index == index => entry.term == term,
         Ok(Some(entry)) => entry.term >= term,
@@ -118,7 +158,10 @@ pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
     // The kept directory was last modified when the old state was moved into it.
     let replaced_at = modified(kept);
     let root = parent(kept);
-    if replaced_in(root).iter().any(|other| modified(&root.join(other)) > replaced_at) {
+    if replaced_in(root)
+        .iter()
+        .any(|other| modified(&root.join(other)) > replaced_at)
+    {
         // After a later replacement, file times do not show whether the server has run.
         return ServerStatus::Unknown;
     }
@@ -132,13 +175,20 @@ pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
 /// Returns whether the log has an entry from after the time in the name of `kept`. This works on a copy of the volume,
 /// whose file times may differ.
 fn has_later_entry(kept: &Path, current: &StateDir) -> bool {
-    let replaced_at = kept.file_name().and_then(|name| time_in_name(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
-    let appended_at = Node::look(current, Depth::Content).ok().and_then(|node| node.log.times).map(|(_, last)| last);
+    let replaced_at = kept
+        .file_name()
+        .and_then(|name| time_in_name(name.to_str()?.strip_prefix(REPLACED_PREFIX)?));
+    let appended_at = Node::look(current, Depth::Content)
+        .ok()
+        .and_then(|node| node.log.times)
+        .map(|(_, last)| last);
     appended_at.map(jiff::Timestamp::as_second) > replaced_at.map(jiff::Timestamp::as_second)
 }
 
 fn modified(path: &Path) -> Option<SystemTime> {
-    path.metadata().and_then(|metadata| metadata.modified()).ok()
+    path.metadata()
+        .and_then(|metadata| metadata.modified())
+        .ok()
 }
 
 /// Returns the databases that the server `id` would lack after the undo. They may have been deleted from `kept`.
@@ -146,7 +196,11 @@ pub(super) fn missing_databases(kept: &KeptState, places: &Places, id: &str) -> 
     let mut missing = Vec::new();
     for database in [LOG_FILE, STABLE_FILE] {
         let name = places.entry_name(id, database);
-        let source = if is_replaced_by(&kept.entries, &name) { &kept.path } else { &places.root };
+        let source = if is_replaced_by(&kept.entries, &name) {
+            &kept.path
+        } else {
+            &places.root
+        };
         if !source.join(name).is_file() {
             missing.push(database.to_owned());
         }

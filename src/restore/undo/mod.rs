@@ -31,7 +31,10 @@ use stage::StagePlan;
 
 /// Returns whether `path` has the name of a directory that keeps replaced state.
 pub(crate) fn is_replaced(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(REPLACED_PREFIX.as_bytes()))
+    path.file_name().is_some_and(|name| {
+        name.as_encoded_bytes()
+            .starts_with(REPLACED_PREFIX.as_bytes())
+    })
 }
 
 /// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if it has no database.
@@ -83,7 +86,12 @@ impl KeptState {
     }
 
     fn from_record(path: &Path, record: ReplacementRecord) -> Result<KeptState, Error> {
-        let ReplacementRecord { is_inside_server, entries, mut servers, .. } = record;
+        let ReplacementRecord {
+            is_inside_server,
+            entries,
+            mut servers,
+            ..
+        } = record;
         let mut ids = Vec::new();
         for server in &mut servers {
             if is_inside_server {
@@ -132,7 +140,12 @@ impl Undo {
             None => kept.ids.clone(),
             Some(node) => match member_meant(node, kept.ids.iter().map(String::as_str)) {
                 Some(id) => vec![id.to_owned()],
-                None => return Err(Error::UnknownNode { id: node.to_owned(), known: kept.ids }),
+                None => {
+                    return Err(Error::UnknownNode {
+                        id: node.to_owned(),
+                        known: kept.ids,
+                    });
+                }
             },
         };
 
@@ -141,8 +154,8 @@ impl Undo {
             options.state_dir.to_owned()
         } else {
             // The user may name the directory of the only server in place of its parent.
-            let (above, name) =
-                parent_and_name(options.state_dir).map_err(IoError::when("resolving", options.state_dir))?;
+            let (above, name) = parent_and_name(options.state_dir)
+                .map_err(IoError::when("resolving", options.state_dir))?;
             let is_only_server = matches!(ids.as_slice(), [id] if name == id.as_str());
             if kept.is_inside_server || !is_only_server || !is_same_directory(&above, origin) {
                 return Ok(None);
@@ -153,7 +166,8 @@ impl Undo {
         if !kept.is_inside_server {
             let has_cluster_file = options.node.is_none();
             kept.entries.retain(|entry| {
-                ids.iter().any(|id| id == server_of(entry)) || (has_cluster_file && entry.name == CLUSTER_FILE)
+                ids.iter().any(|id| id == server_of(entry))
+                    || (has_cluster_file && entry.name == CLUSTER_FILE)
             });
         }
         let place = Destinations::for_undo(&root, kept.is_inside_server, ids);
@@ -161,13 +175,23 @@ impl Undo {
     }
 
     /// Stages and verifies the old state, and runs the safety checks. The present state is not changed.
-    pub(super) fn prepare(&self, options: &RestoreOptions<'_>, progress: &dyn Progress) -> Result<Prepared, Error> {
+    pub(super) fn prepare(
+        &self,
+        options: &RestoreOptions<'_>,
+        progress: &dyn Progress,
+    ) -> Result<Prepared, Error> {
         let Undo { kept, place } = self;
         let mut stage_plan = StagePlan::from_kept_entries(kept)?;
-        let mut replacement = Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
+        let mut replacement =
+            Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
         let mut plan = lock_and_check_space(&mut replacement, options, stage_plan.total_len())?;
         if !plan.refused_by.is_empty() {
-            return Ok(Prepared { plan, names: None, held: None, is_lossless_undo: false });
+            return Ok(Prepared {
+                plan,
+                names: None,
+                held: None,
+                is_lossless_undo: false,
+            });
         }
 
         // The servers are locked from here on, so the evidence holds until the commit.
@@ -175,22 +199,43 @@ impl Undo {
         stage_plan.add_unreplaced_parts(kept, &place.places, replacement.root())?;
         progress.expect(stage_plan.total_len());
         let mut stage = replacement.stage()?;
-        stage_plan.write(&mut stage, progress).map_err(|error| place.refusal(error))?;
+        stage_plan
+            .write(&mut stage, progress)
+            .map_err(|error| place.refusal(error))?;
         let report = verify_old_state(&stage, place)?;
 
         let nodes = node_entries(&report);
-        let staged = Staged { new: stage, found: Vec::new(), report, owner: None };
-        Comparison { nodes: &nodes, place, staged: &staged, options }.add_to(&mut plan, stage_plan.files())?;
+        let staged = Staged {
+            new: stage,
+            found: Vec::new(),
+            report,
+            owner: None,
+        };
+        Comparison {
+            nodes: &nodes,
+            place,
+            staged: &staged,
+            options,
+        }
+        .add_to(&mut plan, stage_plan.files())?;
         plan.left_out = stage_plan.into_left_out();
         evidence.apply(&mut plan);
         plan.judge(options.allow);
-        Ok(Prepared { plan, names: None, held: Some(staged.new), is_lossless_undo: evidence.is_proof() })
+        Ok(Prepared {
+            plan,
+            names: None,
+            held: Some(staged.new),
+            is_lossless_undo: evidence.is_proof(),
+        })
     }
 }
 
 /// Verifies the staged state. The report is empty if no server had any state before the replacement.
 fn verify_old_state(stage: &Stage, place: &Destinations) -> Result<Report, Error> {
-    if Servers::find_any(&stage.files.staged(""))?.dirs().is_empty() {
+    if Servers::find_any(&stage.files.staged(""))?
+        .dirs()
+        .is_empty()
+    {
         return Ok(Report::of_findings(Vec::new()));
     }
     verify_stage(stage, place)
@@ -200,13 +245,21 @@ fn verify_old_state(stage: &Stage, place: &Destinations) -> Result<Report, Error
 fn node_entries(report: &Report) -> Vec<NodeEntry> {
     let nodes = report.nodes.iter();
     nodes
-        .map(|node| NodeEntry { id: node.id.clone(), running: false, rewritten: Vec::new(), info: node.into() })
+        .map(|node| NodeEntry {
+            id: node.id.clone(),
+            running: false,
+            rewritten: Vec::new(),
+            info: node.into(),
+        })
         .collect()
 }
 
 /// Returns the first component of an entry's name, which is a server's id unless the entry is inside the server.
 fn server_of(entry: &ReplacedEntry) -> &str {
-    entry.name.split_once('/').map_or(&entry.name, |(directory, _)| directory)
+    entry
+        .name
+        .split_once('/')
+        .map_or(&entry.name, |(directory, _)| directory)
 }
 
 fn directory_name(path: &Path) -> Result<String, IoError> {

@@ -22,7 +22,10 @@ const WAIVED_IF_UNCHANGED: [FindingId; 6] = [
 ];
 
 /// Further checks that do not matter if a record proves that the result is exactly the old state.
-const WAIVED_ON_PROOF: [FindingId; 2] = [FindingId::RestoreDirectoryNameMismatch, FindingId::RestoreLogStartUncovered];
+const WAIVED_ON_PROOF: [FindingId; 2] = [
+    FindingId::RestoreDirectoryNameMismatch,
+    FindingId::RestoreLogStartUncovered,
+];
 
 /// The facts on which the safety of an undo depends.
 #[derive(Debug)]
@@ -37,28 +40,43 @@ pub(super) struct Evidence {
 impl Evidence {
     /// Compares the present state and the kept state with the record. `places` are the servers that the undo restores.
     pub(super) fn gather(kept: &KeptState, places: &Places, root: &Root) -> Evidence {
-        let mut evidence = Evidence { servers: Vec::new(), defects: Vec::new(), has_record: false };
+        let mut evidence = Evidence {
+            servers: Vec::new(),
+            defects: Vec::new(),
+            has_record: false,
+        };
         match &kept.provenance {
             Provenance::Recorded(servers) => {
                 evidence.has_record = true;
                 let other_operations = recorded_servers_in(root);
                 for server in servers {
-                    let current = StateFingerprint::read(|part| root.path_after(&places.entry_name(&server.id, part)));
-                    evidence.servers.push((server.id.clone(), server_status(server, &current, &other_operations)));
+                    let current = StateFingerprint::read(|part| {
+                        root.path_after(&places.entry_name(&server.id, part))
+                    });
+                    evidence.servers.push((
+                        server.id.clone(),
+                        server_status(server, &current, &other_operations),
+                    ));
                     if places.names.contains(&server.id) {
-                        evidence.add_lost_files(&server.id, &lost_files(kept, server, places, root));
+                        evidence
+                            .add_lost_files(&server.id, &lost_files(kept, server, places, root));
                     }
                 }
             }
             Provenance::Legacy => {
                 for id in &kept.ids {
-                    evidence.servers.push((id.clone(), legacy::server_status(&kept.path, &places.dir(id))));
+                    evidence.servers.push((
+                        id.clone(),
+                        legacy::server_status(&kept.path, &places.dir(id)),
+                    ));
                 }
                 for id in &places.names {
                     evidence.add_lost_files(id, &legacy::missing_databases(kept, places, id));
                 }
             }
-            Provenance::InvalidRecord(reason) => evidence.defects.push(guard::invalid_record(reason)),
+            Provenance::InvalidRecord(reason) => {
+                evidence.defects.push(guard::invalid_record(reason))
+            }
         }
         evidence
     }
@@ -80,12 +98,18 @@ impl Evidence {
         }
         let mut changed = Vec::new();
         for node in &plan.nodes {
-            let status = self.servers.iter().find(|(id, _)| *id == node.id).map(|(_, status)| *status);
+            let status = self
+                .servers
+                .iter()
+                .find(|(id, _)| *id == node.id)
+                .map(|(_, status)| *status);
             match status {
                 Some(ServerStatus::Unchanged) => {}
                 Some(ServerStatus::Changed) => changed.push(node.id.as_str()),
                 // No other check compares a present state with the absence of one.
-                _ if node.now.is_some() && node.after.is_none() => plan.findings.push(guard::state_removed(&node.id)),
+                _ if node.now.is_some() && node.after.is_none() => {
+                    plan.findings.push(guard::state_removed(&node.id))
+                }
                 _ => {}
             }
         }
@@ -96,7 +120,11 @@ impl Evidence {
     }
 
     fn is_lossless(&self) -> bool {
-        self.defects.is_empty() && self.servers.iter().all(|(_, status)| *status == ServerStatus::Unchanged)
+        self.defects.is_empty()
+            && self
+                .servers
+                .iter()
+                .all(|(_, status)| *status == ServerStatus::Unchanged)
     }
 
     fn add_lost_files(&mut self, id: &str, paths: &[String]) {
@@ -107,7 +135,11 @@ impl Evidence {
 }
 
 /// Classifies the `current` state of a server. `operations` holds the records of all replacements in the same directory.
-fn server_status(server: &ServerRecord, current: &StateFingerprint, operations: &[ServerRecord]) -> ServerStatus {
+fn server_status(
+    server: &ServerRecord,
+    current: &StateFingerprint,
+    operations: &[ServerRecord],
+) -> ServerStatus {
     if !current.has_database() || !current.is_complete() {
         return ServerStatus::Unknown;
     }
@@ -117,11 +149,21 @@ fn server_status(server: &ServerRecord, current: &StateFingerprint, operations: 
 
     // Follow the replacements that began exactly where an earlier one ended. The server has not run between them.
     let mut explained = vec![&server.after];
-    let mut remaining: Vec<&ServerRecord> = operations.iter().filter(|other| other.id == server.id).collect();
-    while let Some(position) = remaining.iter().position(|other| explained.contains(&&other.before)) {
+    let mut remaining: Vec<&ServerRecord> = operations
+        .iter()
+        .filter(|other| other.id == server.id)
+        .collect();
+    while let Some(position) = remaining
+        .iter()
+        .position(|other| explained.contains(&&other.before))
+    {
         explained.push(&remaining.swap_remove(position).after);
     }
-    if explained.contains(&current) { ServerStatus::Unknown } else { ServerStatus::Changed }
+    if explained.contains(&current) {
+        ServerStatus::Unknown
+    } else {
+        ServerStatus::Changed
+    }
 }
 
 /// Returns the server records of every `.replaced-*` directory in `root` that has a valid record.
@@ -138,10 +180,19 @@ fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
 /// Returns the files of a server's old state that the undo cannot bring back as they were.
 ///
 /// The parts that were replaced come from the kept directory. The other parts must still be in the server's directory.
-fn lost_files(kept: &KeptState, server: &ServerRecord, places: &Places, root: &Root) -> Vec<String> {
+fn lost_files(
+    kept: &KeptState,
+    server: &ServerRecord,
+    places: &Places,
+    root: &Root,
+) -> Vec<String> {
     let available = StateFingerprint::read(|part| {
         let name = places.entry_name(&server.id, part);
-        if is_replaced_by(&kept.entries, &name) { kept.path.join(name) } else { root.path_after(&name) }
+        if is_replaced_by(&kept.entries, &name) {
+            kept.path.join(name)
+        } else {
+            root.path_after(&name)
+        }
     });
     let mut lost = Vec::new();
     for path in server.before.differences(&available) {

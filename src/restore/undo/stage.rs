@@ -61,13 +61,21 @@ impl StagePlan {
             match entry.old {
                 OldEntry::Absent => plan.removals.push(entry.name.clone()),
                 OldEntry::EmptyDirectory(attributes) => {
-                    plan.items.push(Item { path, content: Content::Directory, attributes });
+                    plan.items.push(Item {
+                        path,
+                        content: Content::Directory,
+                        attributes,
+                    });
                 }
-                OldEntry::Kept => match plan.add_tree(&kept.path.join(&path), path, kept.is_inside_server) {
-                    // The safety checks report an entry that was deleted from the kept directory.
-                    Err(error) if error.is_not_found() => plan.removals.push(entry.name.clone()),
-                    added => added?,
-                },
+                OldEntry::Kept => {
+                    match plan.add_tree(&kept.path.join(&path), path, kept.is_inside_server) {
+                        // The safety checks report an entry that was deleted from the kept directory.
+                        Err(error) if error.is_not_found() => {
+                            plan.removals.push(entry.name.clone())
+                        }
+                        added => added?,
+                    }
+                }
             }
         }
         Ok(plan)
@@ -110,7 +118,10 @@ impl StagePlan {
 
     /// Returns the number of bytes to copy.
     pub(super) fn total_len(&self) -> u64 {
-        self.files().iter().map(|(_, len)| *len).fold(0, u64::saturating_add)
+        self.files()
+            .iter()
+            .map(|(_, len)| *len)
+            .fold(0, u64::saturating_add)
     }
 
     /// Returns the path and the length of each file to copy.
@@ -135,7 +146,9 @@ impl StagePlan {
         }
         for (id, attributes) in &self.missing_directories {
             stage.create_directory(id)?;
-            stage.files.set_attributes(id, attributes.mode, owner_to_set(*attributes))?;
+            stage
+                .files
+                .set_attributes(id, attributes.mode, owner_to_set(*attributes))?;
         }
         for item in &self.items {
             item.create(stage, progress)?;
@@ -156,9 +169,16 @@ impl StagePlan {
     /// Plans to create the directory of the server `id`, with the owner of its kept files.
     fn add_missing_directory(&mut self, id: &str) {
         if let Some(item) = self.items.iter().find(|item| item.path.starts_with(id)) {
-            self.missing_directories.push((id.to_owned(), Attributes { mode: DIR_MODE, ..item.attributes }));
+            self.missing_directories.push((
+                id.to_owned(),
+                Attributes {
+                    mode: DIR_MODE,
+                    ..item.attributes
+                },
+            ));
         }
-        self.removals.retain(|name| !Path::new(name).starts_with(id));
+        self.removals
+            .retain(|name| !Path::new(name).starts_with(id));
     }
 
     /// Plans for a `snapshots/` directory that was not replaced. Snapshots that were added since belong to another log,
@@ -177,22 +197,39 @@ impl StagePlan {
         }
         let path = PathBuf::from(name);
         self.add_tree(current, path.clone(), places.is_within)?;
-        self.items.retain(|item| !later.iter().any(|snapshot| item.path.starts_with(path.join(snapshot))));
+        self.items.retain(|item| {
+            !later
+                .iter()
+                .any(|snapshot| item.path.starts_with(path.join(snapshot)))
+        });
         Ok(())
     }
 
     /// Plans to copy `source`, with everything below it, to `path`. Symbolic links are copied and not followed.
-    fn add_tree(&mut self, source: &Path, path: PathBuf, is_inside_server: bool) -> Result<(), IoError> {
+    fn add_tree(
+        &mut self,
+        source: &Path,
+        path: PathBuf,
+        is_inside_server: bool,
+    ) -> Result<(), IoError> {
         let reading = IoError::when("reading", source);
         let metadata = source.symlink_metadata().map_err(&reading)?;
         let attributes = Attributes::from(&metadata);
         if metadata.is_symlink() {
             let target = source.read_link().map_err(&reading)?;
-            self.items.push(Item { path, content: Content::Symlink { target }, attributes });
+            self.items.push(Item {
+                path,
+                content: Content::Symlink { target },
+                attributes,
+            });
             return Ok(());
         }
 
-        let part = Part::of(path.iter().skip(usize::from(!is_inside_server)).collect::<PathBuf>());
+        let part = Part::of(
+            path.iter()
+                .skip(usize::from(!is_inside_server))
+                .collect::<PathBuf>(),
+        );
         let is_rafts = part.is_file() || part.is_directory();
         let is_special = !metadata.is_file() && !metadata.is_dir();
         let is_too_deep = path.iter().count() > MAX_DEPTH;
@@ -201,12 +238,23 @@ impl StagePlan {
             return Ok(());
         }
         if metadata.is_file() {
-            let content = Content::File { source: source.to_owned(), len: metadata.len() };
-            self.items.push(Item { path, content, attributes });
+            let content = Content::File {
+                source: source.to_owned(),
+                len: metadata.len(),
+            };
+            self.items.push(Item {
+                path,
+                content,
+                attributes,
+            });
             return Ok(());
         }
 
-        self.items.push(Item { path: path.clone(), content: Content::Directory, attributes });
+        self.items.push(Item {
+            path: path.clone(),
+            content: Content::Directory,
+            attributes,
+        });
         let mut names = Vec::new();
         for entry in fs::read_dir(source).map_err(&reading)? {
             names.push(entry.map_err(&reading)?.file_name());
@@ -224,12 +272,15 @@ impl Item {
         match &self.content {
             Content::Directory => stage.files.create_dir(&self.path, 0o700)?,
             Content::Symlink { target } => {
-                stage.files.create_symlink(&self.path, target, owner_to_set(self.attributes))?;
+                stage
+                    .files
+                    .create_symlink(&self.path, target, owner_to_set(self.attributes))?;
             }
             Content::File { source, .. } => {
                 let copying = IoError::when("copying", source);
                 let mut file = open_file_itself(source).map_err(&copying)?;
-                let len = io::copy(&mut file, &mut stage.files.create_file(&self.path)?).map_err(copying)?;
+                let len = io::copy(&mut file, &mut stage.files.create_file(&self.path)?)
+                    .map_err(copying)?;
                 progress.advance(len);
             }
         }
@@ -242,11 +293,20 @@ impl Item {
             Content::File { .. } => self.attributes.mode & FILE_PERMISSIONS,
             Content::Symlink { .. } => return Ok(()),
         };
-        Ok(stage.files.set_attributes(&self.path, mode, owner_to_set(self.attributes))?)
+        Ok(stage
+            .files
+            .set_attributes(&self.path, mode, owner_to_set(self.attributes))?)
     }
 }
 
 /// Returns the old owner if this process can restore it, which only root can.
 fn owner_to_set(attributes: Attributes) -> Option<Owner> {
-    if rustix::process::geteuid().is_root() { Some(Owner { uid: attributes.uid, gid: attributes.gid }) } else { None }
+    if rustix::process::geteuid().is_root() {
+        Some(Owner {
+            uid: attributes.uid,
+            gid: attributes.gid,
+        })
+    } else {
+        None
+    }
 }

@@ -78,47 +78,88 @@ pub fn compact(
     for dir in dirs {
         match target {
             Destination::InPlace => stage.keep_directory(dir.id())?,
-            Destination::Directory(_) => carry(dir.path(), Path::new(dir.id()), Path::new(""), &mut stage)?,
+            Destination::Directory(_) => {
+                carry(dir.path(), Path::new(dir.id()), Path::new(""), &mut stage)?
+            }
         }
         for file in [LOG_FILE, STABLE_FILE] {
             let to = stage.path(dir.id(), file);
-            let (before, after) =
-                rewrite(&dir.path().join(file), &dir.snapshots_path(), &to, &mut stage.files, progress)?;
-            files.push(Compacted { id: dir.id().to_owned(), file, before, after });
+            let (before, after) = rewrite(
+                &dir.path().join(file),
+                &dir.snapshots_path(),
+                &to,
+                &mut stage.files,
+                progress,
+            )?;
+            files.push(Compacted {
+                id: dir.id().to_owned(),
+                file,
+                before,
+                after,
+            });
         }
         if let Destination::Directory(_) = target {
             // At last: the directory may be one that we could not write to with its own mode.
-            stage.files.copy_attributes(dir.id(), &metadata(dir.path())?)?;
+            stage
+                .files
+                .copy_attributes(dir.id(), &metadata(dir.path())?)?;
         }
     }
-    let Committed { replaced, recovered } = stage.commit()?;
-    Ok(CompactedState { files, replaced, recovered })
+    let Committed {
+        replaced,
+        recovered,
+    } = stage.commit()?;
+    Ok(CompactedState {
+        files,
+        replaced,
+        recovered,
+    })
 }
 
 /// Refuses what would be refused after an interrupted replacement was settled: a refusal settles nothing.
 fn refuse_damaged(servers: &Servers, root: &Root) -> Result<(), Error> {
     for dir in servers.dirs() {
-        let within = if root.path() == dir.path() { String::new() } else { format!("{}/", dir.id()) };
+        let within = if root.path() == dir.path() {
+            String::new()
+        } else {
+            format!("{}/", dir.id())
+        };
         let snapshots_dir = root.path_after(&format!("{within}{SNAPSHOTS_DIR}"));
         for file in [LOG_FILE, STABLE_FILE] {
-            open_for_rewrite(&root.path_after(&format!("{within}{file}")), &snapshots_dir, KEEP_ALL)?;
+            open_for_rewrite(
+                &root.path_after(&format!("{within}{file}")),
+                &snapshots_dir,
+                KEEP_ALL,
+            )?;
         }
     }
     Ok(())
 }
 
 /// Total length of the files. Only their used pages must fit: most of a file can be free pages.
-fn space(dirs: &[StateDir], replacement: &Replacement, target: Destination<'_>) -> Result<u64, Error> {
+fn space(
+    dirs: &[StateDir],
+    replacement: &Replacement,
+    target: Destination<'_>,
+) -> Result<u64, Error> {
     let (mut len, mut needed) = (0, 0);
-    for file in dirs.iter().flat_map(|dir| [dir.log_path(), dir.stable_path()]) {
+    for file in dirs
+        .iter()
+        .flat_map(|dir| [dir.log_path(), dir.stable_path()])
+    {
         let of_file = metadata(&file)?.len();
         len += of_file;
         needed += Store::read(&file).map_or(of_file, |store| store.used_len().min(of_file));
     }
     // A copy has the snapshots too.
-    let snapshots = dirs.iter().filter_map(|dir| snapshots::list(&dir.snapshots_path()).ok()).flat_map(|it| it.listed);
+    let snapshots = dirs
+        .iter()
+        .filter_map(|dir| snapshots::list(&dir.snapshots_path()).ok())
+        .flat_map(|it| it.listed);
     let copied = snapshots.filter(|_| matches!(target, Destination::Directory(_)));
-    replacement.needs(copied.fold(needed, |sum, meta| meta.size.saturating_add(sum))).map(|()| len)
+    replacement
+        .needs(copied.fold(needed, |sum, meta| meta.size.saturating_add(sum)))
+        .map(|()| len)
 }
 
 fn metadata(path: &Path) -> Result<Metadata, IoError> {
@@ -168,14 +209,24 @@ mod tests {
         let directory = dir.path().join("a");
         fs::create_dir_all(directory.join("snapshots/1-2-3")).unwrap();
         fs::write(directory.join("snapshots/1-2-3/state.bin"), "state").unwrap();
-        fs::set_permissions(directory.join("snapshots"), fs::Permissions::from_mode(0o750)).unwrap();
+        fs::set_permissions(
+            directory.join("snapshots"),
+            fs::Permissions::from_mode(0o750),
+        )
+        .unwrap();
         for file in [LOG_FILE, STABLE_FILE] {
-            let file = File::options().read(true).write(true).create_new(true).open(directory.join(file)).unwrap();
+            let file = File::options()
+                .read(true)
+                .write(true)
+                .create_new(true)
+                .open(directory.join(file))
+                .unwrap();
             let mut db = Db::create(file, 4096).unwrap();
             for index in 0..200_u64 {
                 let mut tx = db.begin().unwrap();
                 tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
-                tx.put(LOGS_BUCKET, &index.to_be_bytes(), &[7; 900]).unwrap();
+                tx.put(LOGS_BUCKET, &index.to_be_bytes(), &[7; 900])
+                    .unwrap();
                 tx.commit().unwrap();
             }
         }
@@ -190,9 +241,26 @@ mod tests {
         let outcome = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap();
         let after = Reader::open(open_file(&directory.join(LOG_FILE)).unwrap()).unwrap();
         assert!(contents_equal(&before, &after, KEEP_ALL, &()).unwrap());
-        assert!(outcome.files.iter().all(|file| file.after * 2 < file.before), "{:?}", outcome.files);
-        assert_eq!(fs::read(directory.join("snapshots/1-2-3/state.bin")).unwrap(), b"state");
-        assert_eq!(metadata(&directory.join("snapshots")).unwrap().permissions().mode() & 0o777, 0o750);
+        assert!(
+            outcome
+                .files
+                .iter()
+                .all(|file| file.after * 2 < file.before),
+            "{:?}",
+            outcome.files
+        );
+        assert_eq!(
+            fs::read(directory.join("snapshots/1-2-3/state.bin")).unwrap(),
+            b"state"
+        );
+        assert_eq!(
+            metadata(&directory.join("snapshots"))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            0o750
+        );
         let kept = outcome.replaced.unwrap().join("a").join(LOG_FILE);
         assert_eq!(metadata(&kept).unwrap().len(), before.file_len());
     }
@@ -209,9 +277,13 @@ mod tests {
             Reader::open(writer.finish().unwrap()).unwrap()
         };
         let one = store(&[(b"a", 1, b"x")]);
-        let same = |other: &[(&[u8], u64, &[u8])]| contents_equal(&one, &store(other), KEEP_ALL, &()).unwrap();
+        let same = |other: &[(&[u8], u64, &[u8])]| {
+            contents_equal(&one, &store(other), KEEP_ALL, &()).unwrap()
+        };
         assert!(same(&[(b"a", 1, b"x")]));
-        assert!(!same(&[(b"a", 1, b"y")]) && !same(&[(b"a", 2, b"x")]) && !same(&[(b"b", 1, b"x")]));
+        assert!(
+            !same(&[(b"a", 1, b"y")]) && !same(&[(b"a", 2, b"x")]) && !same(&[(b"b", 1, b"x")])
+        );
         assert!(!same(&[(b"a", 1, b"x"), (b"b", 1, b"x")]));
     }
 
@@ -223,9 +295,22 @@ mod tests {
         let outcome = compact(dir.path(), target, Duration::ZERO, &()).unwrap();
         assert_eq!((outcome.replaced, outcome.files.len()), (None, 2));
         assert!(out.join("a").join(LOG_FILE).is_file());
-        assert_eq!(fs::read(out.join("a/snapshots/1-2-3/state.bin")).unwrap(), b"state");
-        assert_eq!(metadata(&out.join("a/snapshots")).unwrap().permissions().mode() & 0o777, 0o750);
-        assert!(matches!(compact(&dir.path().join("a"), target, Duration::ZERO, &()), Err(Error::Existing { .. })));
+        assert_eq!(
+            fs::read(out.join("a/snapshots/1-2-3/state.bin")).unwrap(),
+            b"state"
+        );
+        assert_eq!(
+            metadata(&out.join("a/snapshots"))
+                .unwrap()
+                .permissions()
+                .mode()
+                & 0o777,
+            0o750
+        );
+        assert!(matches!(
+            compact(&dir.path().join("a"), target, Duration::ZERO, &()),
+            Err(Error::Existing { .. })
+        ));
     }
 
     #[test]
@@ -239,7 +324,13 @@ mod tests {
         drop(held);
         let mut bytes = fs::read(directory.join(LOG_FILE)).unwrap();
         let reader = Reader::open(&bytes[..]).unwrap();
-        let page = reader.survey().unwrap().runs().find(|(kind, ..)| *kind == crate::bolt::PageUse::Leaf).unwrap().1;
+        let page = reader
+            .survey()
+            .unwrap()
+            .runs()
+            .find(|(kind, ..)| *kind == crate::bolt::PageUse::Leaf)
+            .unwrap()
+            .1;
         bytes[usize::try_from(page.0).unwrap() * 4096 + 8] = 0x40;
         fs::write(directory.join(LOG_FILE), &bytes).unwrap();
         let error = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap_err();

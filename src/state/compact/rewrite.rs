@@ -14,7 +14,11 @@ use crate::state::Scan;
 pub(super) const KEEP_ALL: Index = Index(u64::MAX);
 
 /// Opens a database whose entries up to `last_index` can be rewritten without losing anything.
-pub(crate) fn open_for_rewrite(path: &Path, snapshots_dir: &Path, last_index: Index) -> Result<Reader<File>, Error> {
+pub(crate) fn open_for_rewrite(
+    path: &Path,
+    snapshots_dir: &Path,
+    last_index: Index,
+) -> Result<Reader<File>, Error> {
     let file = open_file(path).map_err(IoError::when("opening", path))?;
     let reader = Reader::open(file).map_err(bolt_error(path))?;
     let scan = Scan::new(&reader, &(Index(0)..=last_index)).map_err(bolt_error(path))?;
@@ -23,7 +27,10 @@ pub(crate) fn open_for_rewrite(path: &Path, snapshots_dir: &Path, last_index: In
 }
 
 fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
-    move |source| Error::Bolt { path: path.to_owned(), source }
+    move |source| Error::Bolt {
+        path: path.to_owned(),
+        source,
+    }
 }
 
 /// Rewrites a database and verifies the copy. Returns the file lengths before and after.
@@ -36,14 +43,22 @@ pub(super) fn rewrite(
 ) -> Result<(u64, u64), Error> {
     let original = open_for_rewrite(from, snapshots_dir, KEEP_ALL)?;
     let mut nested = None;
-    let copy = copy_pairs(&original, staging.create_file(to)?, progress, &mut |bucket, pair| {
-        if nested.is_none() && pair.is_bucket() {
-            nested = Some(String::from_utf8_lossy(bucket).into_owned());
-        }
-        nested.is_none()
-    });
+    let copy = copy_pairs(
+        &original,
+        staging.create_file(to)?,
+        progress,
+        &mut |bucket, pair| {
+            if nested.is_none() && pair.is_bucket() {
+                nested = Some(String::from_utf8_lossy(bucket).into_owned());
+            }
+            nested.is_none()
+        },
+    );
     if let Some(bucket) = nested {
-        return Err(Error::Nested { path: from.to_owned(), bucket });
+        return Err(Error::Nested {
+            path: from.to_owned(),
+            bucket,
+        });
     }
     let copy = copy.and_then(Reader::open).map_err(bolt_error(from))?;
     verify_copy(from, &original, &copy, KEEP_ALL, progress)?;
@@ -61,15 +76,21 @@ pub(crate) fn verify_copy(
     progress: &dyn Progress,
 ) -> Result<(), Error> {
     let has_valid_pages = copy.check().map_err(bolt_error(path))?.problems.is_empty();
-    if has_valid_pages && contents_equal(original, copy, last_index, progress).map_err(bolt_error(path))? {
+    if has_valid_pages
+        && contents_equal(original, copy, last_index, progress).map_err(bolt_error(path))?
+    {
         return Ok(());
     }
-    Err(Error::Differs { path: path.to_owned() })
+    Err(Error::Differs {
+        path: path.to_owned(),
+    })
 }
 
 /// Returns the index of a pair if it is a log entry after `last_index`.
 pub(crate) fn index_after(bucket: &[u8], key: &[u8], last_index: Index) -> Option<Index> {
-    Index::from_key(key).ok().filter(|index| bucket == LOGS_BUCKET && *index > last_index)
+    Index::from_key(key)
+        .ok()
+        .filter(|index| bucket == LOGS_BUCKET && *index > last_index)
 }
 
 /// Packs all buckets into `file`, with the pairs that `keeps` wants of each.
@@ -79,11 +100,17 @@ pub(crate) fn copy_pairs<R: ReadAt>(
     progress: &dyn Progress,
     keeps: &mut dyn FnMut(&[u8], LeafElement<'_>) -> bool,
 ) -> Result<File, bolt::Error> {
-    let (mut writer, root) = (BulkWriter::new(file, reader.metas().page_size)?, reader.root());
+    let (mut writer, root) = (
+        BulkWriter::new(file, reader.metas().page_size)?,
+        reader.root(),
+    );
     let mut names = root.cursor();
     while let Some(LeafElement { key: name, .. }) = names.next()? {
         let bucket = reader.needed(name)?;
-        let (mut copy, mut cursor) = (writer.bucket(name, bucket.header().sequence)?, bucket.cursor());
+        let (mut copy, mut cursor) = (
+            writer.bucket(name, bucket.header().sequence)?,
+            bucket.cursor(),
+        );
         while let Some(pair) = cursor.next()? {
             if keeps(name, pair) {
                 copy.push(pair.key, pair.value)?;
@@ -116,7 +143,9 @@ pub(super) fn contents_equal(
         let mut original_pairs = original_bucket.cursor();
         let mut copied_pairs = copied_bucket.cursor();
         while let Some(pair) = original_pairs.next()? {
-            if index_after(name, pair.key, last_index).is_none() && copied_pairs.next()? != Some(pair) {
+            if index_after(name, pair.key, last_index).is_none()
+                && copied_pairs.next()? != Some(pair)
+            {
                 return Ok(false);
             }
             progress.advance(pair.value.len() as u64);

@@ -107,7 +107,13 @@ impl FromStr for Span {
             Some(digits) if !digits.starts_with('+') => u64::from_str_radix(digits, 16),
             _ => text.parse(),
         };
-        let number = |text: &str, open: u64| if text.is_empty() { Ok(open) } else { parse(text) };
+        let number = |text: &str, open: u64| {
+            if text.is_empty() {
+                Ok(open)
+            } else {
+                parse(text)
+            }
+        };
         let bounds = match text.split_once("..") {
             Some((from, to)) => number(from, 0).and_then(|from| Ok((from, number(to, u64::MAX)?))),
             None => parse(text).map(|one| (one, one)),
@@ -127,9 +133,13 @@ impl FromStr for WantedBlock {
         let text = text.to_ascii_lowercase();
         let plain = text.strip_prefix("0x");
         let digits = plain.unwrap_or(&text);
-        let is_hex = |digits: &str| digits.len() <= 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let is_hex = |digits: &str| {
+            digits.len() <= 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+        };
         // As explorers shorten a hash, and as the table of `log` does.
-        let cut = ["\u{2026}", "..."].into_iter().find_map(|dots| digits.split_once(dots));
+        let cut = ["\u{2026}", "..."]
+            .into_iter()
+            .find_map(|dots| digits.split_once(dots));
         let cut = cut.or_else(|| Some((plain?.strip_suffix("..")?, "")));
         if let Some((start, end)) = cut {
             let is_hash = !start.is_empty() && is_hex(start) && is_hex(end);
@@ -140,11 +150,13 @@ impl FromStr for WantedBlock {
             return Err(FilterError::Hash);
         }
         match (text.parse(), plain) {
-            (Ok(Span(numbers)), Some(digits)) if is_hex(digits) => Ok(match digits.starts_with('0') {
-                // No number begins so.
-                true if digits.len() > 1 => WantedBlock::Hash(digits.to_owned()),
-                _ => WantedBlock::Either(*numbers.start(), digits.to_owned()),
-            }),
+            (Ok(Span(numbers)), Some(digits)) if is_hex(digits) => {
+                Ok(match digits.starts_with('0') {
+                    // No number begins so.
+                    true if digits.len() > 1 => WantedBlock::Hash(digits.to_owned()),
+                    _ => WantedBlock::Either(*numbers.start(), digits.to_owned()),
+                })
+            }
             (Err(FilterError::Span), Some(digits)) if !digits.is_empty() && is_hex(digits) => {
                 Ok(WantedBlock::Hash(digits.to_owned()))
             }
@@ -169,7 +181,9 @@ impl WantedBlock {
                 let digits = digits_of(head.hash);
                 digits.starts_with(start) && digits.ends_with(end)
             }
-            WantedBlock::Either(number, digits) => *number == head.number || digits_of(head.hash).starts_with(digits),
+            WantedBlock::Either(number, digits) => {
+                *number == head.number || digits_of(head.hash).starts_with(digits)
+            }
         }
     }
 
@@ -177,7 +191,9 @@ impl WantedBlock {
     #[must_use]
     pub fn decided(self, is_number: bool) -> WantedBlock {
         match self {
-            WantedBlock::Either(number, _) if is_number => WantedBlock::Numbers(Span(number..=number)),
+            WantedBlock::Either(number, _) if is_number => {
+                WantedBlock::Numbers(Span(number..=number))
+            }
             WantedBlock::Either(_, digits) => WantedBlock::Hash(digits),
             decided => decided,
         }
@@ -193,16 +209,28 @@ impl Filter {
     pub fn wants(&self, log: &Log<'_>) -> bool {
         let Term(term) = log.term;
         let kind = self.kinds.is_empty() || self.kinds.contains(&log.kind);
-        let since = |since| log.appended_at.timestamp().is_some_and(|time| time >= since);
-        kind && self.terms.as_ref().is_none_or(|Span(terms)| terms.contains(&term))
+        let since = |since| {
+            log.appended_at
+                .timestamp()
+                .is_some_and(|time| time >= since)
+        };
+        kind && self
+            .terms
+            .as_ref()
+            .is_none_or(|Span(terms)| terms.contains(&term))
             && self.since.is_none_or(since)
-            && self.block.as_ref().is_none_or(|block| head(log).is_some_and(|head| block.is(&head)))
+            && self
+                .block
+                .as_ref()
+                .is_none_or(|block| head(log).is_some_and(|head| block.is(&head)))
     }
 }
 
 /// The block that an entry carries.
 pub(crate) fn head(log: &Log<'_>) -> Option<Head> {
-    (log.kind == LogType::Command).then(|| Head::peek(log.data.as_deref()?).ok()).flatten()
+    (log.kind == LogType::Command)
+        .then(|| Head::peek(log.data.as_deref()?).ok())
+        .flatten()
 }
 
 #[cfg(test)]
@@ -217,7 +245,10 @@ mod tests {
         assert_eq!(span("10.."), Ok(10..=u64::MAX));
         assert_eq!(span("..20"), Ok(0..=20));
         assert_eq!(span("15"), Ok(15..=15));
-        assert_eq!(span("20..10"), Err(FilterError::Backwards { start: 20, end: 10 }));
+        assert_eq!(
+            span("20..10"),
+            Err(FilterError::Backwards { start: 20, end: 10 })
+        );
         for bad in ["", "a", "1..2..3", "-1", "18446744073709551616"] {
             assert!(span(bad).is_err(), "{bad:?}");
         }
@@ -227,24 +258,46 @@ mod tests {
     fn a_block_is_named_as_any_program_shows_it() {
         let block = |text: &str| text.parse::<WantedBlock>();
         let hash = |digits: &str| Ok(WantedBlock::Hash(digits.to_owned()));
-        let shortened = |start: &str, end: &str| Ok(WantedBlock::Shortened(start.to_owned(), end.to_owned()));
+        let shortened =
+            |start: &str, end: &str| Ok(WantedBlock::Shortened(start.to_owned(), end.to_owned()));
         assert_eq!(block("0X65"), Ok(WantedBlock::Either(101, "65".to_owned())));
-        assert_eq!(block("0x64..0x65"), Ok(WantedBlock::Numbers(Span(100..=101))));
+        assert_eq!(
+            block("0x64..0x65"),
+            Ok(WantedBlock::Numbers(Span(100..=101)))
+        );
         assert_eq!(block("0x6E12255d.."), shortened("6e12255d", ""));
-        assert_eq!(block("0x6e12255d\u{2026}540a"), shortened("6e12255d", "540a"));
+        assert_eq!(
+            block("0x6e12255d\u{2026}540a"),
+            shortened("6e12255d", "540a")
+        );
         assert_eq!(block("6e12255d...540a"), shortened("6e12255d", "540a"));
         assert_eq!(block("6E12255D0F29DD4F"), hash("6e12255d0f29dd4f"));
         assert_eq!(block("0x0065"), hash("0065"));
-        assert_eq!(block(&format!("0x{}", "a".repeat(64))), hash(&"a".repeat(64)));
-        assert_eq!([block("latest"), block("ten"), block("12a")], [const { Err(FilterError::WantedBlock) }; 3]);
-        assert_eq!(block("0x65").unwrap().decided(true), WantedBlock::Numbers(Span(101..=101)));
-        assert_eq!(block("0x65").unwrap().decided(false), WantedBlock::Hash("65".to_owned()));
+        assert_eq!(
+            block(&format!("0x{}", "a".repeat(64))),
+            hash(&"a".repeat(64))
+        );
+        assert_eq!(
+            [block("latest"), block("ten"), block("12a")],
+            [const { Err(FilterError::WantedBlock) }; 3]
+        );
+        assert_eq!(
+            block("0x65").unwrap().decided(true),
+            WantedBlock::Numbers(Span(101..=101))
+        );
+        assert_eq!(
+            block("0x65").unwrap().decided(false),
+            WantedBlock::Hash("65".to_owned())
+        );
     }
 
     #[test]
     fn the_last_ones_are_counted_from_the_end() {
         let last: Indexes = "~10".parse().unwrap();
-        assert_eq!(last.within(Some((Index(5), Index(100)))), Index(91)..=Index(u64::MAX));
+        assert_eq!(
+            last.within(Some((Index(5), Index(100)))),
+            Index(91)..=Index(u64::MAX)
+        );
         assert_eq!(last.within(Some((Index(5), Index(7)))).start(), &Index(1));
         assert_eq!(last.within(None).start(), &Index(1));
         assert!("~0".parse::<Indexes>().is_err() && "~".parse::<Indexes>().is_err());
@@ -257,23 +310,61 @@ mod tests {
             appended_at: AppendedAt::from_unix(1_000, 0),
             ..Log::new(Index(2), Term(3), LogType::Command, Some(data[..].into()))
         };
-        let block = |text: &str| Filter { block: Some(text.parse().unwrap()), ..Filter::default() }.wants(&log);
+        let block = |text: &str| {
+            Filter {
+                block: Some(text.parse().unwrap()),
+                ..Filter::default()
+            }
+            .wants(&log)
+        };
         assert!(Filter::default().wants(&log));
-        assert!(block("100") && block("90..100") && block("0xE3ce35") && !block("101") && !block("0x00"));
+        assert!(
+            block("100")
+                && block("90..100")
+                && block("0xE3ce35")
+                && !block("101")
+                && !block("0x00")
+        );
         for bad in ["0x", "0xzz", &format!("0x{:065}", 0), "ten"] {
             assert!(bad.parse::<WantedBlock>().is_err(), "{bad}");
         }
-        let terms = |text: &str| Filter { terms: Some(text.parse().unwrap()), ..Filter::default() }.wants(&log);
+        let terms = |text: &str| {
+            Filter {
+                terms: Some(text.parse().unwrap()),
+                ..Filter::default()
+            }
+            .wants(&log)
+        };
         assert!(terms("3") && terms("..3") && !terms("4.."));
-        let kinds = |kinds: &[LogType]| Filter { kinds: kinds.to_vec(), ..Filter::default() }.wants(&log);
+        let kinds = |kinds: &[LogType]| {
+            Filter {
+                kinds: kinds.to_vec(),
+                ..Filter::default()
+            }
+            .wants(&log)
+        };
         assert!(kinds(&[LogType::Noop, LogType::Command]) && !kinds(&[LogType::Noop]));
         let since = |at| {
             let since = jiff::Timestamp::from_second(at).ok();
             (
-                Filter { since, ..Filter::default() }.wants(&log),
-                Filter { since, ..Filter::default() }.wants(&Log { appended_at: AppendedAt::ZERO, ..log.clone() }),
+                Filter {
+                    since,
+                    ..Filter::default()
+                }
+                .wants(&log),
+                Filter {
+                    since,
+                    ..Filter::default()
+                }
+                .wants(&Log {
+                    appended_at: AppendedAt::ZERO,
+                    ..log.clone()
+                }),
             )
         };
-        assert_eq!((since(1_000), since(1_001)), ((true, false), (false, false)));
+        assert_eq!(
+            (since(1_000), since(1_001)),
+            ((true, false), (false, false))
+        );
     }
 }

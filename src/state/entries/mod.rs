@@ -37,7 +37,11 @@ pub enum Error {
     #[error("{}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
     #[error("{}: cannot decode the entry at index {index}", path.display())]
-    Entry { path: PathBuf, index: Index, source: raft::Error },
+    Entry {
+        path: PathBuf,
+        index: Index,
+        source: raft::Error,
+    },
     #[error("{}: the server replaced the entries from index {index} onwards while they were being read; run the command again", path.display())]
     Replaced { path: PathBuf, index: Index },
     #[error("cannot read entries from {} because the file changed during each of {attempts} attempts", path.display())]
@@ -85,7 +89,16 @@ impl Entries {
     pub fn open_file(path: &Path, from: Index) -> Result<Entries, Error> {
         let file = open_file(path).map_err(IoError::when("opening", path))?;
         let (path, chunk) = (path.to_owned(), Chunk::default());
-        Ok(Entries { path, file, chunk, from: from.0, last: None, end: None, chunk_len: CHUNK_LEN, at_end: false })
+        Ok(Entries {
+            path,
+            file,
+            chunk,
+            from: from.0,
+            last: None,
+            end: None,
+            chunk_len: CHUNK_LEN,
+            at_end: false,
+        })
     }
 
     /// Reads few entries at first, for those who want no more. Not for a whole log: between two chunks a running node may cut
@@ -111,7 +124,9 @@ impl Entries {
     /// First and last index now. A running node may append more.
     pub fn bounds(&self) -> Result<Bounds, Error> {
         self.committed(|reader, _| {
-            let Some(bucket) = reader.bucket(LOGS_BUCKET)? else { return Ok(None) };
+            let Some(bucket) = reader.bucket(LOGS_BUCKET)? else {
+                return Ok(None);
+            };
             let index = |key: &[u8]| Index::from_key(key).ok();
             let first = bucket.cursor().first()?.and_then(|entry| index(entry.key));
             let last = bucket.cursor().last()?.and_then(|entry| index(entry.key));
@@ -122,9 +137,13 @@ impl Entries {
     /// An entry with block `number`, found without reading the whole log. `None` doesn't say that there is none: blocks rise
     /// with the index, but for those that a new leader builds again.
     pub fn find_block(&self, number: u64) -> Result<Option<Index>, Error> {
-        let Some((Index(mut low), Index(mut high))) = self.bounds()? else { return Ok(None) };
+        let Some((Index(mut low), Index(mut high))) = self.bounds()? else {
+            return Ok(None);
+        };
         self.committed(|reader, _| {
-            let Some(bucket) = reader.bucket(LOGS_BUCKET)? else { return Ok(None) };
+            let Some(bucket) = reader.bucket(LOGS_BUCKET)? else {
+                return Ok(None);
+            };
             let mut cursor = bucket.cursor();
             while low <= high {
                 let middle = low + (high - low) / 2;
@@ -157,18 +176,26 @@ impl Entries {
     ///
     /// The key decides, because the index inside a corrupt entry can be anything.
     pub(crate) fn next_log_up_to(&mut self, last: Index) -> Result<Option<Log<'_>>, Error> {
-        let Some(position) = self.advance()? else { return Ok(None) };
+        let Some(position) = self.advance()? else {
+            return Ok(None);
+        };
         let index = self.chunk.ends[position].0;
         if index > last {
             return Ok(None);
         }
         let decoded = decode_log(self.chunk.entry(position));
-        decoded.map(Some).map_err(|source| Error::Entry { path: self.path.clone(), index, source })
+        decoded.map(Some).map_err(|source| Error::Entry {
+            path: self.path.clone(),
+            index,
+            source,
+        })
     }
 
     /// The next entry as it is stored.
     pub fn next_bytes(&mut self) -> Result<Option<(Index, &[u8])>, Error> {
-        let Some(at) = self.advance()? else { return Ok(None) };
+        let Some(at) = self.advance()? else {
+            return Ok(None);
+        };
         Ok(Some((self.chunk.ends[at].0, self.chunk.entry(at))))
     }
 
@@ -192,7 +219,9 @@ impl Entries {
             let term = decode_log(self.chunk.entry(at)).map_or(Term(0), |log| log.term);
             let (index, end_now) = (self.chunk.ends[at].0, || Some(self.bounds().ok()??.1));
             let end = self.end.or_else(end_now);
-            if end.is_some_and(|end| index >= end && end_now() > Some(Index(end.0.saturating_add(MOST_NEW)))) {
+            if end.is_some_and(|end| {
+                index >= end && end_now() > Some(Index(end.0.saturating_add(MOST_NEW)))
+            }) {
                 return Ok(false);
             }
             (self.last, self.end) = (Some((index, term)), end);
@@ -203,7 +232,10 @@ impl Entries {
         self.chunk = chunk;
         self.chunk_len = CHUNK_LEN;
         match found {
-            Found::Replaced(index) => Err(Error::Replaced { path: self.path.clone(), index }),
+            Found::Replaced(index) => Err(Error::Replaced {
+                path: self.path.clone(),
+                index,
+            }),
             Found::Some => Ok(true),
             Found::Last => {
                 self.at_end = true;
@@ -213,15 +245,25 @@ impl Entries {
     }
 
     /// Result of `read` within one committed state; it gets the maximum number of bytes to read.
-    fn committed<T>(&self, mut read: impl FnMut(&LogStore<'_>, usize) -> Result<T, bolt::Error>) -> Result<T, Error> {
+    fn committed<T>(
+        &self,
+        mut read: impl FnMut(&LogStore<'_>, usize) -> Result<T, bolt::Error>,
+    ) -> Result<T, Error> {
         let open = || Ok(&self.file);
-        let result =
-            read_committed(Limits::SHRINKING_PART, open, |reader, earlier| read(reader, self.chunk_len >> earlier));
+        let result = read_committed(Limits::SHRINKING_PART, open, |reader, earlier| {
+            read(reader, self.chunk_len >> earlier)
+        });
         let path = || self.path.clone();
         result.map_err(|error| match error {
             bolt::Error::Open(source) => IoError::when("opening", &self.path)(source).into(),
-            bolt::Error::Moving { attempts } => Error::Moving { path: path(), attempts },
-            source => Error::Bolt { path: path(), source },
+            bolt::Error::Moving { attempts } => Error::Moving {
+                path: path(),
+                attempts,
+            },
+            source => Error::Bolt {
+                path: path(),
+                source,
+            },
         })
     }
 }
@@ -286,11 +328,16 @@ impl Chunk {
 }
 
 /// The first entry from index `from` on that has a block, and the block's number. Leaders add few others.
-fn next_block<R: bolt::ReadAt>(cursor: &mut Cursor<'_, R>, from: u64) -> Result<Option<(Index, u64)>, bolt::Error> {
+fn next_block<R: bolt::ReadAt>(
+    cursor: &mut Cursor<'_, R>,
+    from: u64,
+) -> Result<Option<(Index, u64)>, bolt::Error> {
     let mut entry = cursor.seek(&from.to_be_bytes())?;
     for _ in 0..MOST_OTHERS {
         let Some(found) = entry else { return Ok(None) };
-        let head = decode_log(found.value).ok().and_then(|log| filter::head(&log));
+        let head = decode_log(found.value)
+            .ok()
+            .and_then(|log| filter::head(&log));
         if let (Ok(index), Some(head)) = (Index::from_key(found.key), head) {
             return Ok(Some((index, head.number)));
         }
@@ -309,13 +356,27 @@ mod tests {
 
     /// Puts entries of `len` bytes each, in one transaction.
     fn put(path: &Path, indexes: std::ops::Range<u64>, term: u64, len: usize) {
-        let file = File::options().read(true).write(true).create(true).truncate(false).open(path).unwrap();
-        let mut db =
-            if file.metadata().unwrap().len() == 0 { Db::create(file, 4096).unwrap() } else { Db::open(file).unwrap() };
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .open(path)
+            .unwrap();
+        let mut db = if file.metadata().unwrap().len() == 0 {
+            Db::create(file, 4096).unwrap()
+        } else {
+            Db::open(file).unwrap()
+        };
         let mut tx = db.begin().unwrap();
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
         for index in indexes {
-            let log = Log::new(Index(index), Term(term), LogType::Command, Some(vec![7; len].into()));
+            let log = Log::new(
+                Index(index),
+                Term(term),
+                LogType::Command,
+                Some(vec![7; len].into()),
+            );
             let mut bytes = Vec::new();
             encode_log(&log, &mut bytes);
             tx.put(LOGS_BUCKET, &index.to_be_bytes(), &bytes).unwrap();
@@ -351,7 +412,11 @@ mod tests {
         for from in [0, 5, 100, 204, 205] {
             let mut entries = Entries::open(directory.path(), Index(from)).unwrap();
             assert_eq!(entries.bounds().unwrap(), Some((Index(5), Index(204))));
-            assert_eq!(indexes(&mut entries), (from.max(5)..205).collect::<Vec<_>>(), "from {from}");
+            assert_eq!(
+                indexes(&mut entries),
+                (from.max(5)..205).collect::<Vec<_>>(),
+                "from {from}"
+            );
         }
     }
 
@@ -386,7 +451,11 @@ mod tests {
     /// A log with block 1000 + n at index `first` + n; each seventh entry has none, and 1030 was built twice.
     fn with_blocks(first: u64) -> (tempfile::TempDir, Entries) {
         let directory = tempfile::tempdir().unwrap();
-        let mut db = Db::create(File::create_new(directory.path().join(LOG_FILE)).unwrap(), 4096).unwrap();
+        let mut db = Db::create(
+            File::create_new(directory.path().join(LOG_FILE)).unwrap(),
+            4096,
+        )
+        .unwrap();
         let mut tx = db.begin().unwrap();
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
         for number in 0..60_u64 {
@@ -395,8 +464,14 @@ mod tests {
             payload[BLOCK_NUMBER..BLOCK_NUMBER + 8].copy_from_slice(&block.to_le_bytes());
             let (index, term, appended_at) = (Index(first + number), Term(1), AppendedAt::ZERO);
             let log = match number % 7 {
-                0 => Log { appended_at, ..Log::new(index, term, LogType::Noop, None) },
-                _ => Log { appended_at, ..Log::new(index, term, LogType::Command, Some(payload.into())) },
+                0 => Log {
+                    appended_at,
+                    ..Log::new(index, term, LogType::Noop, None)
+                },
+                _ => Log {
+                    appended_at,
+                    ..Log::new(index, term, LogType::Command, Some(payload.into()))
+                },
             };
             let mut bytes = Vec::new();
             encode_log(&log, &mut bytes);
@@ -412,10 +487,19 @@ mod tests {
         // Raft's logs have no entry 0, but a damaged one may.
         for first in [0, 10] {
             let (_directory, entries) = with_blocks(first);
-            for number in (0..60_u64).filter(|number| number % 7 != 0 && ![30, 31].contains(number)) {
-                assert_eq!(entries.find_block(1000 + number).unwrap(), Some(Index(first + number)), "{number}");
+            for number in (0..60_u64).filter(|number| number % 7 != 0 && ![30, 31].contains(number))
+            {
+                assert_eq!(
+                    entries.find_block(1000 + number).unwrap(),
+                    Some(Index(first + number)),
+                    "{number}"
+                );
             }
-            assert!([30, 31].map(|number| Some(Index(first + number))).contains(&entries.find_block(1030).unwrap()));
+            assert!(
+                [30, 31]
+                    .map(|number| Some(Index(first + number)))
+                    .contains(&entries.find_block(1030).unwrap())
+            );
             for absent in [0, 999, 1000, 1007, 1060, u64::MAX] {
                 assert_eq!(entries.find_block(absent).unwrap(), None, "{absent}");
             }
@@ -426,8 +510,16 @@ mod tests {
     fn what_is_no_log_store_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(LOG_FILE);
-        assert!(matches!(Entries::open(directory.path(), Index(0)), Err(Error::Io(_))));
+        assert!(matches!(
+            Entries::open(directory.path(), Index(0)),
+            Err(Error::Io(_))
+        ));
         std::fs::write(&path, vec![1; 10_000]).unwrap();
-        assert!(matches!(Entries::open(directory.path(), Index(0)).unwrap().next_log(), Err(Error::Bolt { .. })));
+        assert!(matches!(
+            Entries::open(directory.path(), Index(0))
+                .unwrap()
+                .next_log(),
+            Err(Error::Bolt { .. })
+        ));
     }
 }

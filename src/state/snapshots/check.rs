@@ -29,14 +29,19 @@ impl StateFile {
     /// Reads it to its end.
     pub fn read(snapshot: &Path) -> io::Result<StateFile> {
         let file = open_file(&snapshot.join(STATE_FILE))?;
-        let (mut digest, mut chunk, mut len, mut head) = (CRC64.digest(), Vec::new(), 0, Head::peek(&[]));
+        let (mut digest, mut chunk, mut len, mut head) =
+            (CRC64.digest(), Vec::new(), 0, Head::peek(&[]));
         while (&file).take(PEEK_LEN).read_to_end(&mut chunk)? > 0 {
             head = if len == 0 { Head::peek(&chunk) } else { head };
             digest.update(&chunk);
             len += chunk.len() as u64;
             chunk.clear();
         }
-        Ok(StateFile { len, crc: digest.finalize(), head })
+        Ok(StateFile {
+            len,
+            crc: digest.finalize(),
+            head,
+        })
     }
 }
 
@@ -45,7 +50,13 @@ pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Findin
     let found = |(at, meta): (usize, &SnapshotMeta)| {
         Some(check(directory, meta, at == 0)).filter(|_| directory.join(&meta.directory).is_dir())
     };
-    listed.iter().enumerate().take(MOST_CHECKED).filter_map(found).flatten().collect()
+    listed
+        .iter()
+        .enumerate()
+        .take(MOST_CHECKED)
+        .filter_map(found)
+        .flatten()
+        .collect()
 }
 
 /// Checks a snapshot in `directory`, the snapshot store. `is_newest`: op-conductor keeps one and tries no other, so what is
@@ -53,8 +64,13 @@ pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Findin
 pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Finding> {
     let name = meta.directory.as_str();
     let mut found = Vec::new();
-    let bad = if is_newest { Severity::Error } else { Severity::Warning };
-    let mut add = |id, severity, message: String| found.push(Finding::with_severity(id, severity, message));
+    let bad = if is_newest {
+        Severity::Error
+    } else {
+        Severity::Warning
+    };
+    let mut add =
+        |id, severity, message: String| found.push(Finding::with_severity(id, severity, message));
     if name != meta.id {
         add(
             FindingId::SnapshotIdMismatch,
@@ -65,7 +81,10 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
             ),
         );
     }
-    if !meta.id.starts_with(&format!("{}-{}-", meta.term, meta.index)) {
+    if !meta
+        .id
+        .starts_with(&format!("{}-{}-", meta.term, meta.index))
+    {
         let message = format!(
             "the snapshot's name does not start with the term ({}) and the index ({}) in meta.json",
             meta.term, meta.index
@@ -86,14 +105,23 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
         );
         add(FindingId::SnapshotConfigurationTooNew, bad, message);
     }
-    let voters: Vec<&str> = meta.configuration.voters().map(|server| server.address.as_str()).collect();
+    let voters: Vec<&str> = meta
+        .configuration
+        .voters()
+        .map(|server| server.address.as_str())
+        .collect();
     // raft reads them in version 0 only, but always writes them. (snapshot.go, configuration.go encodePeers)
     if !decode_peers(&meta.peers).is_ok_and(|peers| peers == voters) {
-        let severity = if meta.version == 0 { bad } else { Severity::Warning };
+        let severity = if meta.version == 0 {
+            bad
+        } else {
+            Severity::Warning
+        };
         add(
             FindingId::SnapshotPeersMismatch,
             severity,
-            "the Peers field in meta.json differs from the addresses of the snapshot's voters".to_owned(),
+            "the Peers field in meta.json differs from the addresses of the snapshot's voters"
+                .to_owned(),
         );
     }
     match StateFile::read(&directory.join(name)) {
@@ -101,7 +129,9 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
             add(
                 FindingId::SnapshotStateUnreadable,
                 bad,
-                format!("Raft cannot load the snapshot, because {STATE_FILE} cannot be read: {error}"),
+                format!(
+                    "Raft cannot load the snapshot, because {STATE_FILE} cannot be read: {error}"
+                ),
             );
         }
         Ok(state) => check_state(meta, state, bad, &mut add),
@@ -114,7 +144,12 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
     found.into_iter().map(placed).collect()
 }
 
-fn check_state(meta: &SnapshotMeta, state: StateFile, bad: Severity, add: &mut dyn FnMut(FindingId, Severity, String)) {
+fn check_state(
+    meta: &SnapshotMeta,
+    state: StateFile,
+    bad: Severity,
+    add: &mut dyn FnMut(FindingId, Severity, String),
+) {
     if meta.crc != state.crc.to_be_bytes() {
         let stored = const_hex::encode(&meta.crc);
         let message = format!(
@@ -156,7 +191,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let snapshot = directory.path().join("3-77-1");
         fs::create_dir(&snapshot).unwrap();
-        let crc = base64::Engine::encode(&base64::prelude::BASE64_STANDARD, CRC64.checksum(STATE).to_be_bytes());
+        let crc = base64::Engine::encode(
+            &base64::prelude::BASE64_STANDARD,
+            CRC64.checksum(STATE).to_be_bytes(),
+        );
         let meta = format!(
             r#"{{"Version":1,"ID":"3-77-1","Index":77,"Term":3,"Peers":"kalhZGRyZXNzLTA=","Configuration":{{"Servers":[{{"Suffrage":0,"ID":"a","Address":"address-0"}}]}},"ConfigurationIndex":2,"Size":{},"CRC":"{crc}"}}"#,
             STATE.len()
@@ -164,7 +202,10 @@ mod tests {
         fs::write(snapshot.join(META_FILE), change(meta)).unwrap();
         fs::write(snapshot.join(STATE_FILE), state).unwrap();
         let listed = list(directory.path()).unwrap().listed;
-        check(directory.path(), &listed[0], true).iter().map(|finding| (finding.id, finding.severity)).collect()
+        check(directory.path(), &listed[0], true)
+            .iter()
+            .map(|finding| (finding.id, finding.severity))
+            .collect()
     }
 
     #[test]
@@ -175,15 +216,43 @@ mod tests {
         let mut flipped = STATE.to_vec();
         flipped[600] ^= 1;
         assert_eq!(ids(same, &flipped), [("SNAP-003", Error)]);
-        assert_eq!(ids(same, &STATE[..100]), [("SNAP-003", Error), ("SNAP-004", Warning), ("SNAP-010", Error)]);
-        assert_eq!(ids(|meta| meta.replace("\"Size\":", "\"Size\":1"), STATE), [("SNAP-004", Warning)]);
-        assert_eq!(ids(|meta| meta.replace("3-77-1", "3-77-2"), STATE), [("SNAP-005", Error)]);
-        assert_eq!(ids(|meta| meta.replace("\"Term\":3", "\"Term\":4"), STATE), [("SNAP-006", Warning)]);
+        assert_eq!(
+            ids(same, &STATE[..100]),
+            [
+                ("SNAP-003", Error),
+                ("SNAP-004", Warning),
+                ("SNAP-010", Error)
+            ]
+        );
+        assert_eq!(
+            ids(|meta| meta.replace("\"Size\":", "\"Size\":1"), STATE),
+            [("SNAP-004", Warning)]
+        );
+        assert_eq!(
+            ids(|meta| meta.replace("3-77-1", "3-77-2"), STATE),
+            [("SNAP-005", Error)]
+        );
+        assert_eq!(
+            ids(|meta| meta.replace("\"Term\":3", "\"Term\":4"), STATE),
+            [("SNAP-006", Warning)]
+        );
         let nobody = |meta: String| meta.replace("\"Suffrage\":0", "\"Suffrage\":1");
-        assert_eq!(ids(nobody, STATE), [("SNAP-007", Error), ("SNAP-009", Warning)]);
-        assert_eq!(ids(|meta| meta.replace("Index\":2,", "Index\":78,"), STATE), [("SNAP-008", Error)]);
-        assert_eq!(ids(|meta| meta.replace("kalh", "kalj"), STATE), [("SNAP-009", Warning)]);
-        let old = |meta: String| meta.replace("kalh", "kalj").replace("\"Version\":1", "\"Version\":0");
+        assert_eq!(
+            ids(nobody, STATE),
+            [("SNAP-007", Error), ("SNAP-009", Warning)]
+        );
+        assert_eq!(
+            ids(|meta| meta.replace("Index\":2,", "Index\":78,"), STATE),
+            [("SNAP-008", Error)]
+        );
+        assert_eq!(
+            ids(|meta| meta.replace("kalh", "kalj"), STATE),
+            [("SNAP-009", Warning)]
+        );
+        let old = |meta: String| {
+            meta.replace("kalh", "kalj")
+                .replace("\"Version\":1", "\"Version\":0")
+        };
         assert_eq!(ids(old, STATE), [("SNAP-009", Error)]);
     }
 }

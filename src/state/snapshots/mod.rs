@@ -27,8 +27,12 @@ const MAX_META_LEN: u64 = 16 << 20;
 const PEEK_LEN: u64 = 32 << 10;
 
 /// Before a directory without a meta.json is looked at again: removing it takes less.
-const PAUSES: [Duration; 4] =
-    [Duration::from_millis(1), Duration::from_millis(5), Duration::from_millis(20), Duration::from_millis(100)];
+const PAUSES: [Duration; 4] = [
+    Duration::from_millis(1),
+    Duration::from_millis(5),
+    Duration::from_millis(20),
+    Duration::from_millis(100),
+];
 
 /// The snapshots of a server.
 #[derive(Debug, Clone, Default)]
@@ -58,7 +62,8 @@ impl Ignored {
     /// That raft passes over the directory `name`.
     pub fn finding(&self, name: &str) -> Finding {
         let message = format!("Raft ignores this snapshot: {self}");
-        Finding::warning(FindingId::SnapshotIgnored, message).in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
+        Finding::warning(FindingId::SnapshotIgnored, message)
+            .in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
     }
 
     /// Whether there is no meta.json.
@@ -103,14 +108,19 @@ fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
             Err(Ignored::Unreadable(_)) if name == LOST_FOUND || name.starts_with('.') => {}
             // Another user may read it, and for that one raft loads it.
             Err(Ignored::Unreadable(error))
-                if error.source.kind() == io::ErrorKind::PermissionDenied && numbers_in(&name).is_some() =>
+                if error.source.kind() == io::ErrorKind::PermissionDenied
+                    && numbers_in(&name).is_some() =>
             {
-                return Err(IoError::when("reading", &error.path)(io::ErrorKind::PermissionDenied.into()));
+                return Err(IoError::when("reading", &error.path)(
+                    io::ErrorKind::PermissionDenied.into(),
+                ));
             }
             Err(reason) => found.ignored.push((name, reason)),
         }
     }
-    found.listed.sort_by(|a, b| (b.term, b.index, &b.id).cmp(&(a.term, a.index, &a.id)));
+    found
+        .listed
+        .sort_by(|a, b| (b.term, b.index, &b.id).cmp(&(a.term, a.index, &a.id)));
     found.ignored.sort_by(|a, b| a.0.cmp(&b.0));
     Ok(found)
 }
@@ -118,7 +128,11 @@ fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
 /// The heads in the snapshots of the server's directory `path`, the newest first.
 pub fn heads_of_snapshots(path: &Path) -> Result<Vec<StoredHead>, Error> {
     let snapshots = list(&path.join(SNAPSHOTS_DIR))?;
-    Ok(snapshots.listed.iter().filter_map(|meta| head_in_snapshot(path, meta)).collect())
+    Ok(snapshots
+        .listed
+        .iter()
+        .filter_map(|meta| head_in_snapshot(path, meta))
+        .collect())
 }
 
 /// The head in the newest snapshot.
@@ -132,22 +146,32 @@ fn head_in_snapshot(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
     let mut bytes = Vec::new();
     file.take(PEEK_LEN).read_to_end(&mut bytes).ok()?;
     let head = Head::peek(&bytes).ok()?;
-    Some(StoredHead { head, index: meta.index.0, term: meta.term.0, in_snapshot: true })
+    Some(StoredHead {
+        head,
+        index: meta.index.0,
+        term: meta.term.0,
+        in_snapshot: true,
+    })
 }
 
 /// Term, index and time in a name that raft gives a snapshot. (snapshotName)
 pub(crate) fn numbers_in(name: &str) -> Option<[u64; 3]> {
-    name.split('-').map(|part| part.parse().ok()).collect::<Option<Vec<u64>>>()?.try_into().ok()
+    name.split('-')
+        .map(|part| part.parse().ok())
+        .collect::<Option<Vec<u64>>>()?
+        .try_into()
+        .ok()
 }
 
 fn read_meta(directory: &Path, name: &str) -> Result<SnapshotMeta, Ignored> {
     if name.ends_with(".tmp") {
         return Err(Ignored::Unfinished);
     }
-    let text = read_file(&directory.join(META_FILE), MAX_META_LEN).map_err(|error| match error {
-        ReadError::Io(error) => Ignored::Unreadable(Arc::new(error)),
-        ReadError::TooLarge { limit, .. } => Ignored::TooLarge { limit },
-    })?;
+    let text =
+        read_file(&directory.join(META_FILE), MAX_META_LEN).map_err(|error| match error {
+            ReadError::Io(error) => Ignored::Unreadable(Arc::new(error)),
+            ReadError::TooLarge { limit, .. } => Ignored::TooLarge { limit },
+        })?;
     Ok(decode_meta(&text, name)?)
 }
 
@@ -169,20 +193,37 @@ mod tests {
     #[test]
     fn snapshots_are_listed_as_raft_lists_them() {
         let directory = tempfile::tempdir().unwrap();
-        let named =
-            |id: &str, index: u64| GO_META.replace("3-77-1795395401949", id).replace(":77,", &format!(":{index},"));
+        let named = |id: &str, index: u64| {
+            GO_META
+                .replace("3-77-1795395401949", id)
+                .replace(":77,", &format!(":{index},"))
+        };
         add(directory.path(), "3-9-1", &named("3-9-1", 9));
         add(directory.path(), "3-77-1", &named("3-77-1", 77));
         add(directory.path(), "3-78-1.tmp", &named("3-78-1", 78));
         add(directory.path(), "3-79-1", "{");
-        add(directory.path(), "3-80-1", &named("3-80-1", 80).replace("\"Version\":1", "\"Version\":2"));
+        add(
+            directory.path(),
+            "3-80-1",
+            &named("3-80-1", 80).replace("\"Version\":1", "\"Version\":2"),
+        );
         let found = list(directory.path()).unwrap();
         let ids: Vec<&str> = found.listed.iter().map(|meta| meta.id.as_str()).collect();
         assert_eq!(ids, ["3-77-1", "3-9-1"]);
-        let ignored: Vec<&str> = found.ignored.iter().map(|(name, _)| name.as_str()).collect();
+        let ignored: Vec<&str> = found
+            .ignored
+            .iter()
+            .map(|(name, _)| name.as_str())
+            .collect();
         assert_eq!(ignored, ["3-78-1.tmp", "3-79-1", "3-80-1"]);
-        assert_eq!(found.listed[0].configuration.servers[0].address, "address-0");
-        assert_eq!((found.listed[0].size, found.listed[0].configuration_index), (9, Index(2)));
+        assert_eq!(
+            found.listed[0].configuration.servers[0].address,
+            "address-0"
+        );
+        assert_eq!(
+            (found.listed[0].size, found.listed[0].configuration_index),
+            (9, Index(2))
+        );
     }
 
     /// Only root may look into the first, so that reading it would fail for others.
@@ -191,20 +232,34 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         for name in [LOST_FOUND, ".Trash-0"] {
             fs::create_dir(directory.path().join(name)).unwrap();
-            fs::set_permissions(directory.path().join(name), fs::Permissions::from_mode(0o000)).unwrap();
+            fs::set_permissions(
+                directory.path().join(name),
+                fs::Permissions::from_mode(0o000),
+            )
+            .unwrap();
         }
         let found = list(directory.path()).unwrap();
-        assert!(found.listed.is_empty() && found.ignored.is_empty(), "{found:?}");
+        assert!(
+            found.listed.is_empty() && found.ignored.is_empty(),
+            "{found:?}"
+        );
     }
 
     #[test]
     fn a_meta_is_read_as_leniently_as_go_reads_it() {
         let directory = tempfile::tempdir().unwrap();
-        let lenient = GO_META.replace("Index\":77", "iNDEX\":77").replace("\"Size\":9", "\"Size\":null,\"New\":{}");
+        let lenient = GO_META
+            .replace("Index\":77", "iNDEX\":77")
+            .replace("\"Size\":9", "\"Size\":null,\"New\":{}");
         add(directory.path(), "3-77-1", &lenient);
         let found = list(directory.path()).unwrap();
-        let [meta] = found.listed.as_slice() else { panic!("{found:?}") };
-        assert_eq!((meta.index, meta.configuration_index, meta.size), (Index(77), Index(2), 0));
+        let [meta] = found.listed.as_slice() else {
+            panic!("{found:?}")
+        };
+        assert_eq!(
+            (meta.index, meta.configuration_index, meta.size),
+            (Index(77), Index(2), 0)
+        );
     }
 
     #[test]
@@ -227,18 +282,30 @@ mod tests {
         let same = listed(&str::to_owned);
         assert_eq!(listed(&|meta| format!("{meta}\0garbage")), same);
         assert_eq!(listed(&|meta| meta.replace("mV3J", "mV\\r\\n3J")), same);
-        assert_eq!(listed(&|meta| meta.replace("\"Size\":9", "\"Size\":-1")).unwrap().size, 0);
+        assert_eq!(
+            listed(&|meta| meta.replace("\"Size\":9", "\"Size\":-1"))
+                .unwrap()
+                .size,
+            0
+        );
         let last = listed(&|meta| meta.replace("\"Term\":3", "\"Term\":3,\"INDEX\":5")).unwrap();
         assert_eq!(last.index, Index(5), "the last of two keys");
         let suffrage = |text: &str| {
-            let meta = listed(&|meta| meta.replace("\"Suffrage\":0", &format!("\"Suffrage\":{text}")));
+            let meta =
+                listed(&|meta| meta.replace("\"Suffrage\":0", &format!("\"Suffrage\":{text}")));
             meta.unwrap().configuration.servers[0].suffrage
         };
-        assert_eq!([suffrage("300"), suffrage("-1")], [Suffrage::Unknown(u8::MAX); 2]);
+        assert_eq!(
+            [suffrage("300"), suffrage("-1")],
+            [Suffrage::Unknown(u8::MAX); 2]
+        );
         let nobody = listed(&|meta| meta.replace("[{", "[null,{")).unwrap();
         assert_eq!(nobody.configuration.servers.len(), 2);
         assert_eq!(listed(&|_| "null".to_owned()).unwrap().id, "");
-        assert_eq!(listed(&|meta| meta.replace("\"Version\":1", "\"Version\":-1")), None);
+        assert_eq!(
+            listed(&|meta| meta.replace("\"Version\":1", "\"Version\":-1")),
+            None
+        );
         assert_eq!(listed(&|_| String::new()), None);
     }
 
@@ -247,7 +314,11 @@ mod tests {
     fn an_index_that_is_no_whole_number_is_not_read() {
         for index in ["true", "7.5"] {
             let directory = tempfile::tempdir().unwrap();
-            add(directory.path(), "3-77-1", &GO_META.replace("\"Index\":77", &format!("\"Index\":{index}")));
+            add(
+                directory.path(),
+                "3-77-1",
+                &GO_META.replace("\"Index\":77", &format!("\"Index\":{index}")),
+            );
             assert!(list(directory.path()).unwrap().listed.is_empty(), "{index}");
         }
     }
@@ -255,19 +326,30 @@ mod tests {
     #[test]
     fn a_snapshot_that_is_removed_for_the_next_one_is_not_ignored() {
         let directory = tempfile::tempdir().unwrap();
-        let (old, new) = (directory.path().join("3-9-1"), directory.path().join("3-77-1"));
+        let (old, new) = (
+            directory.path().join("3-9-1"),
+            directory.path().join("3-77-1"),
+        );
         // Its meta.json is gone already.
         fs::create_dir(&old).unwrap();
         let found = std::thread::scope(|scope| {
             scope.spawn(|| {
                 sleep(Duration::from_millis(3));
-                add(directory.path(), "3-77-1.tmp", &GO_META.replace("3-77-1795395401949", "3-77-1"));
+                add(
+                    directory.path(),
+                    "3-77-1.tmp",
+                    &GO_META.replace("3-77-1795395401949", "3-77-1"),
+                );
                 fs::rename(directory.path().join("3-77-1.tmp"), &new).unwrap();
                 fs::remove_dir(&old).unwrap();
             });
             list(directory.path()).unwrap()
         });
-        assert_eq!((found.listed.len(), found.ignored.len()), (1, 0), "{found:?}");
+        assert_eq!(
+            (found.listed.len(), found.ignored.len()),
+            (1, 0),
+            "{found:?}"
+        );
     }
 
     #[test]

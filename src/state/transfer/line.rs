@@ -54,7 +54,9 @@ pub struct Digits<'a>(#[serde(borrow)] Cow<'a, str>);
 impl Serialize for Digits<'_> {
     /// As text of which nothing has to be escaped: to look for that takes longer than all else that an export does.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        RawValue::from_string(format!("\"{}\"", self.0)).map_err(S::Error::custom)?.serialize(serializer)
+        RawValue::from_string(format!("\"{}\"", self.0))
+            .map_err(S::Error::custom)?
+            .serialize(serializer)
     }
 }
 
@@ -67,7 +69,9 @@ impl Digits<'_> {
     fn decode(&self, field: &'static str) -> Result<Vec<u8>, LineError> {
         // const-hex ignores a prefix, which no export writes.
         let digits = Some(&*self.0).filter(|text| !text.starts_with("0x"));
-        digits.and_then(|text| const_hex::decode(text).ok()).ok_or(LineError::Digits { field })
+        digits
+            .and_then(|text| const_hex::decode(text).ok())
+            .ok_or(LineError::Digits { field })
     }
 }
 
@@ -97,12 +101,19 @@ impl From<AppendedAt> for Time {
 impl From<Time> for AppendedAt {
     fn from(time: Time) -> AppendedAt {
         match time {
-            Time::Exact(seconds, nanos, zone) => AppendedAt { seconds, nanos, zone },
+            Time::Exact(seconds, nanos, zone) => AppendedAt {
+                seconds,
+                nanos,
+                zone,
+            },
             Time::Utc(time) => {
                 // Before 1970 seconds and nanoseconds are both negative in jiff, never in Go.
                 let nanos = time.subsec_nanosecond();
-                let (seconds, nanos) =
-                    if nanos < 0 { (time.as_second() - 1, nanos + 1_000_000_000) } else { (time.as_second(), nanos) };
+                let (seconds, nanos) = if nanos < 0 {
+                    (time.as_second() - 1, nanos + 1_000_000_000)
+                } else {
+                    (time.as_second(), nanos)
+                };
                 AppendedAt::from_unix(seconds, nanos.unsigned_abs())
             }
         }
@@ -116,9 +127,13 @@ impl From<Time> for AppendedAt {
 pub enum LineError {
     #[error("the line is not a valid JSON log entry: {}", without_position(cause))]
     Json { cause: serde_json::Error },
-    #[error("the entry has no data because it comes from `log --format json`; use the output of `log export` instead")]
+    #[error(
+        "the entry has no data because it comes from `log --format json`; use the output of `log export` instead"
+    )]
     Listing,
-    #[error("expected one entry per line, but found a JSON array; convert the array with `jq -c '.[]'`")]
+    #[error(
+        "expected one entry per line, but found a JSON array; convert the array with `jq -c '.[]'`"
+    )]
     List,
     #[error(transparent)]
     Newer(#[from] Newer),
@@ -135,22 +150,37 @@ pub enum LineError {
     #[error("cannot read the data_file")]
     Payload { source: ReadError },
     #[error("the payload file {name} has {found} bytes instead of {expected}; copy the file again")]
-    PayloadLen { name: String, expected: u64, found: u64 },
+    PayloadLen {
+        name: String,
+        expected: u64,
+        found: u64,
+    },
     #[error("the entry has index 0, but indexes start at 1")]
     IndexZero,
     #[error("index {index} appears twice")]
     Repeated { index: Index },
     #[error("index {missing} is missing before index {index}")]
     Gap { index: Index, missing: u64 },
-    #[error("index {index} has term {term}, which is lower than the term of the previous entry ({before})")]
-    Term { index: Index, term: Term, before: Term },
+    #[error(
+        "index {index} has term {term}, which is lower than the term of the previous entry ({before})"
+    )]
+    Term {
+        index: Index,
+        term: Term,
+        before: Term,
+    },
     #[error(transparent)]
     Decode(#[from] raft::Error),
 }
 
 /// Without the position within the line, which is no help.
 fn without_position(error: &serde_json::Error) -> String {
-    error.to_string().split(" at line ").next().unwrap_or_default().to_owned()
+    error
+        .to_string()
+        .split(" at line ")
+        .next()
+        .unwrap_or_default()
+        .to_owned()
 }
 
 impl<'a> Line<'a> {
@@ -173,7 +203,10 @@ impl<'a> Line<'a> {
         if line.is_err() && serde_json::from_str::<Listed>(text).is_ok() {
             return Err(LineError::Listing);
         }
-        if !line.as_ref().is_ok_and(|line| line.format_version <= Line::VERSION) {
+        if !line
+            .as_ref()
+            .is_ok_and(|line| line.format_version <= Line::VERSION)
+        {
             check_version(text.as_bytes(), Line::VERSION)?;
         }
         line.map_err(|cause| LineError::Json { cause })
@@ -192,7 +225,10 @@ impl<'a> Line<'a> {
             data_len: None,
             extensions: log.extensions.as_deref().map(Digits::of),
         };
-        match (log.data.as_deref(), payloads.filter(|_| log.kind == LogType::Command)) {
+        match (
+            log.data.as_deref(),
+            payloads.filter(|_| log.kind == LogType::Command),
+        ) {
             (Some(data), Some(directory)) => {
                 let name = format!("{}.ssz", log.index);
                 File::create_new(directory.join(&name))?.write_all(data)?;
@@ -210,7 +246,10 @@ impl<'a> Line<'a> {
             (data, None) => data.map(|it| it.decode("data")).transpose()?,
             (None, Some(name)) => Some(read_payload(name, self.data_len, payloads)?),
         };
-        let extensions = self.extensions.map(|it| it.decode("extensions")).transpose()?;
+        let extensions = self
+            .extensions
+            .map(|it| it.decode("extensions"))
+            .transpose()?;
         Ok(Log {
             index: Index(self.index),
             term: Term(self.term),
@@ -222,15 +261,24 @@ impl<'a> Line<'a> {
     }
 }
 
-fn read_payload(name: String, len: Option<u64>, payloads: Option<&Path>) -> Result<Vec<u8>, LineError> {
+fn read_payload(
+    name: String,
+    len: Option<u64>,
+    payloads: Option<&Path>,
+) -> Result<Vec<u8>, LineError> {
     let directory = payloads.ok_or(LineError::NoPayloads)?;
     if name.is_empty() || name.contains('/') || name == ".." {
         return Err(LineError::OutsidePayloads { name });
     }
-    let data = read_file(&directory.join(&name), MAX_PAYLOAD_LEN).map_err(|source| LineError::Payload { source })?;
+    let data = read_file(&directory.join(&name), MAX_PAYLOAD_LEN)
+        .map_err(|source| LineError::Payload { source })?;
     let found = data.len() as u64;
     match len.filter(|expected| *expected != found) {
-        Some(expected) => Err(LineError::PayloadLen { name, expected, found }),
+        Some(expected) => Err(LineError::PayloadLen {
+            name,
+            expected,
+            found,
+        }),
         None => Ok(data),
     }
 }

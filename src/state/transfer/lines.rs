@@ -31,8 +31,18 @@ pub(super) struct Entry {
 }
 
 impl<'a, R: BufRead> Lines<'a, R> {
-    pub(super) fn new(lines: R, payloads: Option<&'a Path>, progress: &'a dyn Progress) -> Lines<'a, R> {
-        Lines { lines, payloads, progress, number: 0, text: String::new() }
+    pub(super) fn new(
+        lines: R,
+        payloads: Option<&'a Path>,
+        progress: &'a dyn Progress,
+    ) -> Lines<'a, R> {
+        Lines {
+            lines,
+            payloads,
+            progress,
+            number: 0,
+            text: String::new(),
+        }
     }
 
     /// Adds the next line to the text; returns its length.
@@ -41,7 +51,10 @@ impl<'a, R: BufRead> Lines<'a, R> {
         let most = MAX_LINE_LEN.saturating_sub(self.text.len() as u64);
         let read = (&mut self.lines).take(most).read_line(&mut self.text);
         match read.map_err(|source| Error::Read { line, source })? {
-            read if read as u64 == most => Err(Error::Line { line, source: LineError::TooLong { most: MAX_LINE_LEN } }),
+            read if read as u64 == most => Err(Error::Line {
+                line,
+                source: LineError::TooLong { most: MAX_LINE_LEN },
+            }),
             read => Ok(read),
         }
     }
@@ -73,7 +86,11 @@ impl<'a, R: BufRead> Lines<'a, R> {
                 let log = log.map_err(|source| Error::Line { line, source })?;
                 value.clear();
                 encode_log(&log, value);
-                return Ok(Some(Entry { line, index: log.index, term: log.term }));
+                return Ok(Some(Entry {
+                    line,
+                    index: log.index,
+                    term: log.term,
+                }));
             }
         }
     }

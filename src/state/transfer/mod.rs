@@ -40,7 +40,10 @@ pub enum Error {
     #[error("cannot create the temporary database (set TMPDIR to use another directory)")]
     Directory(#[from] IoError),
     #[error("cannot use the temporary database in {} (set TMPDIR to use another directory)", path.display())]
-    Scratch { path: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
+    Scratch {
+        path: PathBuf,
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     #[error("cannot write the log")]
     Bolt(#[from] bolt::Error),
 }
@@ -96,11 +99,21 @@ pub fn import(
 
 /// Writes a stable store with nothing but the term.
 pub fn stable(term: Term, file: File, page_size: usize) -> Result<(), bolt::Error> {
-    write_stable(&StableState { current_term: Some(term), ..StableState::default() }, file, page_size)
+    write_stable(
+        &StableState {
+            current_term: Some(term),
+            ..StableState::default()
+        },
+        file,
+        page_size,
+    )
 }
 
 fn bolt_io(source: io::Error) -> Error {
-    Error::Bolt(bolt::Error::Io { what: "I/O error", source })
+    Error::Bolt(bolt::Error::Io {
+        what: "I/O error",
+        source,
+    })
 }
 
 #[cfg(test)]
@@ -120,38 +133,66 @@ mod tests {
         Log {
             index: Index(index),
             term: Term(term),
-            kind: if index.is_multiple_of(5) { LogType::Noop } else { LogType::Command },
+            kind: if index.is_multiple_of(5) {
+                LogType::Noop
+            } else {
+                LogType::Command
+            },
             data: (!index.is_multiple_of(5)).then(|| bytes(index, 40).into()),
             extensions: index.is_multiple_of(3).then(|| bytes(index, 4).into()),
             appended_at: match index % 4 {
                 0 => AppendedAt::ZERO,
                 1 => AppendedAt::from_unix(1_800_000_000, 123_456_789),
-                2 => AppendedAt { seconds: 1, nanos: 2, zone: 60 },
+                2 => AppendedAt {
+                    seconds: 1,
+                    nanos: 2,
+                    zone: 60,
+                },
                 _ => AppendedAt::from_unix(-5, 999_999_999),
             },
         }
     }
 
     fn lines(logs: impl Iterator<Item = Log<'static>>) -> String {
-        logs.map(|log| serde_json::to_string(&Line::new(&log, None).unwrap()).unwrap() + "\n").collect()
+        logs.map(|log| serde_json::to_string(&Line::new(&log, None).unwrap()).unwrap() + "\n")
+            .collect()
     }
 
     fn try_import(text: &str) -> Result<(Imported, Vec<Log<'static>>), String> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft-log.db");
-        let file = File::options().read(true).write(true).create_new(true).open(&path).unwrap();
+        let file = File::options()
+            .read(true)
+            .write(true)
+            .create_new(true)
+            .open(&path)
+            .unwrap();
         let imported = import(text.as_bytes(), None, file, 4096, &());
         let imported = imported.map_err(|error| format!("{:#}", anyhow::Error::new(error)))?;
-        assert_eq!(bolt::check(File::open(&path).unwrap()).unwrap().problems, []);
-        assert!(bolt::Reader::open(File::open(&path).unwrap()).unwrap().bucket(CONF_BUCKET).unwrap().is_some());
+        assert_eq!(
+            bolt::check(File::open(&path).unwrap()).unwrap().problems,
+            []
+        );
+        assert!(
+            bolt::Reader::open(File::open(&path).unwrap())
+                .unwrap()
+                .bucket(CONF_BUCKET)
+                .unwrap()
+                .is_some()
+        );
         let mut entries = Entries::open(dir.path(), Index(0)).unwrap();
         let mut found = Vec::new();
         while let Some(log) = entries.next_log().unwrap() {
-            let owned = |bytes: Option<Cow<'_, [u8]>>| bytes.map(|bytes| Cow::Owned(bytes.into_owned()));
+            let owned =
+                |bytes: Option<Cow<'_, [u8]>>| bytes.map(|bytes| Cow::Owned(bytes.into_owned()));
             found.push(Log {
                 data: owned(log.data),
                 extensions: owned(log.extensions),
-                ..Log { data: None, extensions: None, ..log }
+                ..Log {
+                    data: None,
+                    extensions: None,
+                    ..log
+                }
             });
         }
         Ok((imported, found))
@@ -162,10 +203,19 @@ mod tests {
         let logs = || (7..1007).map(|index| log(index, index / 10));
         let expected: Vec<_> = logs().collect();
         let (imported, found) = try_import(&lines(logs())).unwrap();
-        assert_eq!((imported.first_index, imported.last_index, imported.reordered), (Index(7), Index(1006), 0));
+        assert_eq!(
+            (
+                imported.first_index,
+                imported.last_index,
+                imported.reordered
+            ),
+            (Index(7), Index(1006), 0)
+        );
         assert_eq!(found, expected);
         // Each once, far from its neighbours; the first line is not the lowest.
-        let shuffled = (0..1000).map(|number| 7 + number * 379 % 1000).map(|index| log(index, index / 10));
+        let shuffled = (0..1000)
+            .map(|number| 7 + number * 379 % 1000)
+            .map(|index| log(index, index / 10));
         let (imported, found) = try_import(&lines(shuffled)).unwrap();
         assert!(imported.reordered > 900, "{imported:?}");
         assert_eq!(found, expected);
@@ -179,35 +229,71 @@ mod tests {
         let file = tempfile::tempfile().unwrap();
         stable(Term(7), file.try_clone().unwrap(), 4096).unwrap();
         let reader = bolt::Reader::open(file).unwrap();
-        let [conf, logs] = [CONF_BUCKET, LOGS_BUCKET].map(|name| reader.bucket(name).unwrap().unwrap());
-        assert_eq!(conf.get(CURRENT_TERM.as_bytes()).unwrap().unwrap()[..], 7_u64.to_be_bytes());
+        let [conf, logs] =
+            [CONF_BUCKET, LOGS_BUCKET].map(|name| reader.bucket(name).unwrap().unwrap());
+        assert_eq!(
+            conf.get(CURRENT_TERM.as_bytes()).unwrap().unwrap()[..],
+            7_u64.to_be_bytes()
+        );
         assert!(logs.cursor().next().unwrap().is_none());
         assert_eq!([conf.header().sequence, logs.header().sequence], [0, 0]);
     }
 
     #[test]
     fn what_is_no_log_is_refused_with_its_line() {
-        assert!(matches!(reject_entries(&[(1, 1), (2, 1), (2, 1)]), (3, LineError::Repeated { index: Index(2) })));
+        assert!(matches!(
+            reject_entries(&[(1, 1), (2, 1), (2, 1)]),
+            (3, LineError::Repeated { index: Index(2) })
+        ));
         assert!(matches!(
             reject_entries(&[(1, 1), (4, 1), (2, 1)]),
-            (2, LineError::Gap { index: Index(4), missing: 3 })
+            (
+                2,
+                LineError::Gap {
+                    index: Index(4),
+                    missing: 3
+                }
+            )
         ));
         assert!(matches!(
             reject_entries(&[(1, 2), (2, 1)]),
-            (2, LineError::Term { index: Index(2), term: Term(1), before: Term(2) })
+            (
+                2,
+                LineError::Term {
+                    index: Index(2),
+                    term: Term(1),
+                    before: Term(2)
+                }
+            )
         ));
         assert!(matches!(
             reject_entries(&[(3, 3), (1, 1), (2, 4)]),
-            (1, LineError::Term { index: Index(3), term: Term(3), before: Term(4) })
+            (
+                1,
+                LineError::Term {
+                    index: Index(3),
+                    term: Term(3),
+                    before: Term(4)
+                }
+            )
         ));
-        assert!(matches!(reject_entries(&[(0, 1)]), (1, LineError::IndexZero)));
-        assert!(matches!(import(&b"\n\n"[..], None, tempfile::tempfile().unwrap(), 4096, &()), Err(Error::Empty)));
+        assert!(matches!(
+            reject_entries(&[(0, 1)]),
+            (1, LineError::IndexZero)
+        ));
+        assert!(matches!(
+            import(&b"\n\n"[..], None, tempfile::tempfile().unwrap(), 4096, &()),
+            Err(Error::Empty)
+        ));
         assert!(matches!(reject("{}", None), (1, LineError::Json { .. })));
         let later = r#"{"format_version":2,"index":1,"kind":"command"}"#;
         assert!(matches!(reject(later, None), (1, LineError::Newer(_))));
         for wrong in ["abc", "0xab", "ag"] {
             let line = format!(r#"{{"index":1,"term":1,"type":0,"data":"{wrong}"}}"#);
-            assert!(matches!(reject(&line, None), (1, LineError::Digits { field: "data" })));
+            assert!(matches!(
+                reject(&line, None),
+                (1, LineError::Digits { field: "data" })
+            ));
         }
         let apart = r#"{"index":1,"term":1,"type":0,"data_file":"x"}"#;
         assert!(matches!(reject(apart, None), (1, LineError::NoPayloads)));
@@ -215,7 +301,13 @@ mod tests {
 
     /// Imports `text`, and returns the number of the rejected line and the reason.
     fn reject(text: &str, payloads: Option<&Path>) -> (u64, LineError) {
-        match import(text.as_bytes(), payloads, tempfile::tempfile().unwrap(), 4096, &()) {
+        match import(
+            text.as_bytes(),
+            payloads,
+            tempfile::tempfile().unwrap(),
+            4096,
+            &(),
+        ) {
             Err(Error::Line { line, source }) => (line, source),
             other => panic!("expected a rejected line: {other:?}"),
         }
@@ -223,7 +315,10 @@ mod tests {
 
     /// Like [`reject`], for entries that are given as index and term.
     fn reject_entries(entries: &[(u64, u64)]) -> (u64, LineError) {
-        reject(&lines(entries.iter().map(|(index, term)| log(*index, *term))), None)
+        reject(
+            &lines(entries.iter().map(|(index, term)| log(*index, *term))),
+            None,
+        )
     }
 
     #[test]
@@ -236,7 +331,13 @@ mod tests {
         }
         let import_file = |name: &str| {
             let line = format!(r#"{{"index":1,"term":1,"type":0,"data_file":"{name}"}}"#);
-            import(io::Cursor::new(line), Some(&payloads), tempfile::tempfile().unwrap(), 4096, &())
+            import(
+                io::Cursor::new(line),
+                Some(&payloads),
+                tempfile::tempfile().unwrap(),
+                4096,
+                &(),
+            )
         };
         assert_eq!(import_file("x").unwrap().last_index, Index(1));
         for outside in ["../x", "in/x", "..", "", "/etc/hostname"] {
@@ -252,21 +353,36 @@ mod tests {
     fn a_payload_that_was_cut_off_is_refused_and_any_that_was_exported_is_taken() {
         let payloads = tempfile::tempdir().unwrap();
         // Not a block, which an export takes all the same.
-        let line = serde_json::to_string(&Line::new(&log(6, 1), Some(payloads.path())).unwrap()).unwrap();
+        let line =
+            serde_json::to_string(&Line::new(&log(6, 1), Some(payloads.path())).unwrap()).unwrap();
         let import = |line: &str| {
-            import(line.as_bytes(), Some(payloads.path()), tempfile::tempfile().unwrap(), 4096, &())
-                .map_err(|error| format!("{:#}", anyhow::Error::new(error)))
+            import(
+                line.as_bytes(),
+                Some(payloads.path()),
+                tempfile::tempfile().unwrap(),
+                4096,
+                &(),
+            )
+            .map_err(|error| format!("{:#}", anyhow::Error::new(error)))
         };
         import(&line).unwrap();
-        File::options().write(true).open(payloads.path().join("6.ssz")).unwrap().set_len(1).unwrap();
+        File::options()
+            .write(true)
+            .open(payloads.path().join("6.ssz"))
+            .unwrap()
+            .set_len(1)
+            .unwrap();
         let rejected = reject(&line, Some(payloads.path()));
-        assert!(matches!(rejected, (1, LineError::PayloadLen { name, expected: 2, found: 1 }) if name == "6.ssz"));
+        assert!(
+            matches!(rejected, (1, LineError::PayloadLen { name, expected: 2, found: 1 }) if name == "6.ssz")
+        );
         import(&line.replace(r#","data_len":2"#, "")).expect("a line of an earlier release");
     }
 
     #[test]
     fn an_entry_may_have_several_lines() {
-        let pretty = |log| serde_json::to_string_pretty(&Line::new(&log, None).unwrap()).unwrap() + "\n";
+        let pretty =
+            |log| serde_json::to_string_pretty(&Line::new(&log, None).unwrap()).unwrap() + "\n";
         let text = pretty(log(1, 1)) + &lines([log(2, 1)].into_iter()) + &pretty(log(3, 1));
         assert_eq!(try_import(&text).unwrap().1.len(), 3);
         assert_eq!(try_import(&text.replace('\n', "\r\n")).unwrap().1.len(), 3);
@@ -275,7 +391,8 @@ mod tests {
 
     #[test]
     fn what_log_shows_is_no_export() {
-        let error = try_import(r#"{"index":1,"term":1,"type":"Command","data_len":3}"#).unwrap_err();
+        let error =
+            try_import(r#"{"index":1,"term":1,"type":"Command","data_len":3}"#).unwrap_err();
         assert!(error.contains("`log export`"), "{error}");
     }
 
@@ -284,6 +401,10 @@ mod tests {
     fn a_mark_before_the_first_line_is_no_part_of_it() {
         let text = lines([log(1, 1), log(2, 1)].into_iter());
         assert_eq!(try_import(&format!("\u{feff}{text}")).unwrap().1.len(), 2);
-        assert!(try_import(&text.replace('\n', "\n\u{feff}")).unwrap_err().starts_with("line 2: "));
+        assert!(
+            try_import(&text.replace('\n', "\n\u{feff}"))
+                .unwrap_err()
+                .starts_with("line 2: ")
+        );
     }
 }

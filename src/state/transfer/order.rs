@@ -85,7 +85,10 @@ impl Order {
     }
 
     /// Pushes what was set aside, in order, if it continues the log.
-    pub(super) fn rest(self, mut push: impl FnMut(Index, &[u8]) -> Result<(), Error>) -> Result<Imported, Error> {
+    pub(super) fn rest(
+        self,
+        mut push: impl FnMut(Index, &[u8]) -> Result<(), Error>,
+    ) -> Result<Imported, Error> {
         let mut written = self.written;
         let mut append = |index: Index, kept: &[u8]| {
             let (number, value) = kept.split_at(8);
@@ -102,7 +105,12 @@ impl Order {
             scratch.each(|index, kept| append(Index(index), kept))?;
         }
         let (first_index, last_index, last_term) = written.ok_or(Error::Empty)?;
-        Ok(Imported { first_index, last_index, last_term, reordered: self.set_aside })
+        Ok(Imported {
+            first_index,
+            last_index,
+            last_term,
+            reordered: self.set_aside,
+        })
     }
 }
 
@@ -111,7 +119,11 @@ fn check_next(index: Index, term: Term, last: Index, before: Term) -> Result<(),
     match last.0.saturating_add(1) {
         _ if index <= last => Err(LineError::Repeated { index }),
         missing if index.0 > missing => Err(LineError::Gap { index, missing }),
-        _ if term < before => Err(LineError::Term { index, term, before }),
+        _ if term < before => Err(LineError::Term {
+            index,
+            term,
+            before,
+        }),
         _ => Ok(()),
     }
 }

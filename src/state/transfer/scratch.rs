@@ -31,7 +31,12 @@ pub struct Scratch {
 impl Scratch {
     /// Makes one in the temporary directory.
     pub fn create() -> Result<Scratch, Error> {
-        Ok(Scratch { directory: temp_dir("scratch")?, pairs: Vec::new(), pairs_len: 0, count: 0 })
+        Ok(Scratch {
+            directory: temp_dir("scratch")?,
+            pairs: Vec::new(),
+            pairs_len: 0,
+            count: 0,
+        })
     }
 
     /// Adds a pair. Those of one key stay in their order.
@@ -39,11 +44,18 @@ impl Scratch {
         self.count += 1;
         self.pairs_len += value.len() + PAIR_LEN;
         self.pairs.push((key, self.count, value));
-        if self.pairs_len >= MOST_LEN { self.store().map_err(|error| self.failed(error)) } else { Ok(()) }
+        if self.pairs_len >= MOST_LEN {
+            self.store().map_err(|error| self.failed(error))
+        } else {
+            Ok(())
+        }
     }
 
     /// Calls `each` for all pairs in the order of their keys, until it fails.
-    pub fn each<E: From<Error>>(mut self, mut each: impl FnMut(u64, &[u8]) -> Result<(), E>) -> Result<(), E> {
+    pub fn each<E: From<Error>>(
+        mut self,
+        mut each: impl FnMut(u64, &[u8]) -> Result<(), E>,
+    ) -> Result<(), E> {
         self.store().map_err(|error| self.failed(error))?;
         let fail = |error| self.failed(error);
         let db = self.open().map_err(fail)?;
@@ -51,7 +63,10 @@ impl Scratch {
         let tx = db.tx(false).map_err(fail)?;
         let bucket = tx.get_bucket(BUCKET).map_err(fail)?;
         for pair in bucket.kv_pairs() {
-            let key = pair.key().first_chunk().expect("a key begins with a number");
+            let key = pair
+                .key()
+                .first_chunk()
+                .expect("a key begins with a number");
             each(u64::from_be_bytes(*key), pair.value())?;
         }
         Ok(())
@@ -75,11 +90,16 @@ impl Scratch {
 
     /// It is open only while it is used: jammdb maps its file into memory.
     fn open(&self) -> Result<DB, jammdb::Error> {
-        OpenOptions::new().pagesize(PAGE_SIZE).open(self.directory.path().join("pairs.jammdb"))
+        OpenOptions::new()
+            .pagesize(PAGE_SIZE)
+            .open(self.directory.path().join("pairs.jammdb"))
     }
 
     fn failed(&self, error: jammdb::Error) -> Error {
-        Error::Scratch { path: self.directory.path().to_owned(), source: error.into() }
+        Error::Scratch {
+            path: self.directory.path().to_owned(),
+            source: error.into(),
+        }
     }
 }
 
@@ -92,7 +112,13 @@ mod tests {
         let mut scratch = Scratch::create().unwrap();
         // Several transactions.
         let count = 25_000_u64;
-        let value = |key: u64| key.to_le_bytes().repeat(if key.is_multiple_of(5_000) { 20_000 } else { 100 });
+        let value = |key: u64| {
+            key.to_le_bytes().repeat(if key.is_multiple_of(5_000) {
+                20_000
+            } else {
+                100
+            })
+        };
         for number in 0..count {
             // 7919 is prime to the count: each key once, far from its neighbours.
             let key = number * 7919 % count;
@@ -129,6 +155,9 @@ mod tests {
 
     #[test]
     fn an_empty_one_gives_nothing() {
-        Scratch::create().unwrap().each(|key, _| -> Result<(), Error> { panic!("{key}") }).unwrap();
+        Scratch::create()
+            .unwrap()
+            .each(|key, _| -> Result<(), Error> { panic!("{key}") })
+            .unwrap();
     }
 }

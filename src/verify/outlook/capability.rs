@@ -59,10 +59,19 @@ impl Capabilities {
         unreached: &[Unreached],
         findings: impl IntoIterator<Item = &'a Finding>,
     ) -> Capabilities {
-        let mut servers: BTreeMap<String, ServerFacts> =
-            nodes.into_iter().map(|node| (node.id.clone(), ServerFacts::new(node))).collect();
+        let mut servers: BTreeMap<String, ServerFacts> = nodes
+            .into_iter()
+            .map(|node| (node.id.clone(), ServerFacts::new(node)))
+            .collect();
         for finding in findings {
-            let Some(facts) = finding.place.node.as_ref().and_then(|id| servers.get_mut(id)) else { continue };
+            let Some(facts) = finding
+                .place
+                .node
+                .as_ref()
+                .and_then(|id| servers.get_mut(id))
+            else {
+                continue;
+            };
             if prevents_append(finding) {
                 facts.can_append = false;
             }
@@ -71,12 +80,20 @@ impl Capabilities {
             }
         }
         let unreachable = unreached.iter().map(|member| member.id.clone()).collect();
-        Capabilities { servers, unreachable, unnamed_clients: Vec::new() }
+        Capabilities {
+            servers,
+            unreachable,
+            unnamed_clients: Vec::new(),
+        }
     }
 
     /// Returns whether the server counts towards a quorum.
     pub(crate) fn can_vote(&self, id: &str) -> bool {
-        self.acknowledges_entries(id) && self.servers.get(id).is_some_and(|facts| facts.startup == Startup::Succeeds)
+        self.acknowledges_entries(id)
+            && self
+                .servers
+                .get(id)
+                .is_some_and(|facts| facts.startup == Startup::Succeeds)
     }
 
     /// Returns whether the server would produce blocks as the leader.
@@ -86,7 +103,9 @@ impl Capabilities {
 
     /// Returns whether op-conductor starts, safely or not.
     pub(super) fn starts(&self, id: &str) -> bool {
-        self.servers.get(id).is_some_and(|facts| facts.startup != Startup::Fails)
+        self.servers
+            .get(id)
+            .is_some_and(|facts| facts.startup != Startup::Fails)
     }
 
     /// Returns whether the server would store a leader's entries once started, safely or not.
@@ -106,18 +125,26 @@ impl Capabilities {
 
     /// Returns whether the server's execution client is at neither the unsafe head nor its parent.
     fn has_mismatched_client(&self, id: &str) -> bool {
-        self.servers.get(id).is_some_and(|facts| facts.client == Some(ClientPosition::Elsewhere))
+        self.servers
+            .get(id)
+            .is_some_and(|facts| facts.client == Some(ClientPosition::Elsewhere))
     }
 
     /// Returns the number of voters of `members` that can vote.
     pub(crate) fn voting_count(&self, members: &Configuration) -> usize {
-        members.voters().filter(|voter| self.can_vote(&voter.id)).count()
+        members
+            .voters()
+            .filter(|voter| self.can_vote(&voter.id))
+            .count()
     }
 
     /// Returns the number of voters of `members` that could be elected, whatever their execution
     /// clients do.
     pub(super) fn electable_count(&self, members: &Configuration) -> usize {
-        members.voters().filter(|voter| self.can_vote(&voter.id) && self.has_entries(&voter.id)).count()
+        members
+            .voters()
+            .filter(|voter| self.can_vote(&voter.id) && self.has_entries(&voter.id))
+            .count()
     }
 
     /// Returns the number of voters of `members` that could be elected and would then sequence.
@@ -125,16 +152,28 @@ impl Capabilities {
     /// A mismatched client without a server id is assumed to belong to a voter, unless the matching
     /// clients account for the voters. If clients were queried and none matches, the result is 0.
     pub(super) fn sequencing_count(&self, members: &Configuration) -> usize {
-        let able = members.voters().filter(|voter| self.can_sequence(&voter.id) && self.has_entries(&voter.id)).count();
+        let able = members
+            .voters()
+            .filter(|voter| self.can_sequence(&voter.id) && self.has_entries(&voter.id))
+            .count();
         let named_clients = self.servers.values().filter_map(|facts| facts.client);
-        let clients: Vec<ClientPosition> = named_clients.chain(self.unnamed_clients.iter().copied()).collect();
-        let matching = clients.iter().filter(|position| **position == ClientPosition::AtHead).count();
+        let clients: Vec<ClientPosition> = named_clients
+            .chain(self.unnamed_clients.iter().copied())
+            .collect();
+        let matching = clients
+            .iter()
+            .filter(|position| **position == ClientPosition::AtHead)
+            .count();
         if matching == 0 && !clients.is_empty() {
             return 0;
         }
-        let unnamed_mismatches =
-            self.unnamed_clients.iter().filter(|position| **position == ClientPosition::Elsewhere).count();
-        able.saturating_sub(unnamed_mismatches).max(matching.min(able))
+        let unnamed_mismatches = self
+            .unnamed_clients
+            .iter()
+            .filter(|position| **position == ClientPosition::Elsewhere)
+            .count();
+        able.saturating_sub(unnamed_mismatches)
+            .max(matching.min(able))
     }
 
     fn has_entries(&self, id: &str) -> bool {
@@ -149,7 +188,10 @@ impl Capabilities {
     }
 
     /// Replaces what is known about the execution clients. Each may name the server it belongs to.
-    pub(super) fn set_clients<'a>(&mut self, clients: impl IntoIterator<Item = (Option<&'a str>, ClientPosition)>) {
+    pub(super) fn set_clients<'a>(
+        &mut self,
+        clients: impl IntoIterator<Item = (Option<&'a str>, ClientPosition)>,
+    ) {
         self.unnamed_clients.clear();
         for facts in self.servers.values_mut() {
             facts.client = None;
@@ -179,13 +221,19 @@ impl ServerFacts {
             Startup::Succeeds
         };
         let can_append = !node.findings.iter().any(prevents_append);
-        ServerFacts { startup, can_append, has_entries: !node.is_empty(), client: None }
+        ServerFacts {
+            startup,
+            can_append,
+            has_entries: !node.is_empty(),
+            client: None,
+        }
     }
 }
 
 /// Returns whether the finding means that its server cannot store a leader's entries.
 fn prevents_append(finding: &Finding) -> bool {
     // Any write to a corrupt database can panic. An empty file is different: bbolt initializes it.
-    let is_corrupt = finding.is_error_that(FindingId::is_about_pages) && !finding.is(FindingId::EmptyFile);
+    let is_corrupt =
+        finding.is_error_that(FindingId::is_about_pages) && !finding.is(FindingId::EmptyFile);
     is_corrupt || FindingId::from_code(finding.id).is_some_and(FindingId::prevents_append)
 }

@@ -44,7 +44,10 @@ impl Lead {
     pub fn candidates(&self) -> Vec<String> {
         match self {
             Lead::One(ids) => ids.clone(),
-            Lead::Votes(needed) => needed.iter().map(|needed| needed.candidate.clone()).collect(),
+            Lead::Votes(needed) => needed
+                .iter()
+                .map(|needed| needed.candidate.clone())
+                .collect(),
             Lead::Turns(_) | Lead::Elsewhere(_) | Lead::Nobody => Vec::new(),
         }
     }
@@ -62,10 +65,23 @@ struct Elector<'a> {
 }
 
 impl<'a> Elector<'a> {
-    fn all(nodes: &'a [Node], own: &'a [Option<ConfigurationAt>], capabilities: &Capabilities) -> Vec<Elector<'a>> {
+    fn all(
+        nodes: &'a [Node],
+        own: &'a [Option<ConfigurationAt>],
+        capabilities: &Capabilities,
+    ) -> Vec<Elector<'a>> {
         let elector = |(node, own): (&'a Node, &'a Option<ConfigurationAt>)| {
-            let voters = own.iter().flat_map(|at| at.configuration.voters()).map(|voter| voter.id.as_str()).collect();
-            Elector { node, own: own.as_ref(), voters, starts: capabilities.starts(&node.id) }
+            let voters = own
+                .iter()
+                .flat_map(|at| at.configuration.voters())
+                .map(|voter| voter.id.as_str())
+                .collect();
+            Elector {
+                node,
+                own: own.as_ref(),
+                voters,
+                starts: capabilities.starts(&node.id),
+            }
         };
         nodes.iter().zip(own).map(elector).collect()
     }
@@ -90,7 +106,9 @@ impl<'a> Elector<'a> {
 
     /// The address at which it listens.
     fn address(&self) -> Option<String> {
-        Some(canonical_address(&self.own?.configuration.server(&self.node.id)?.address))
+        Some(canonical_address(
+            &self.own?.configuration.server(&self.node.id)?.address,
+        ))
     }
 }
 
@@ -113,19 +131,41 @@ pub(in crate::verify) fn rivals(nodes: &[Node]) -> Vec<[Rival; 2]> {
     let elects = |voter: &Elector<'_>, candidate: &Elector<'_>| {
         candidate.voters.contains(voter.node.id.as_str()) && voter.grants(candidate)
     };
-    let voters = |candidate: &Elector<'_>| electors.iter().filter(|voter| elects(voter, candidate)).count();
+    let voters = |candidate: &Elector<'_>| {
+        electors
+            .iter()
+            .filter(|voter| elects(voter, candidate))
+            .count()
+    };
     let wins = |candidate: &&Elector<'_>| {
-        candidate.campaigns() && candidate.own.is_some_and(|own| voters(candidate) >= own.configuration.quorum())
+        candidate.campaigns()
+            && candidate
+                .own
+                .is_some_and(|own| voters(candidate) >= own.configuration.quorum())
     };
     let winners: Vec<&Elector<'_>> = electors.iter().filter(wins).collect();
-    let Some(newest) = winners.iter().max_by_key(|winner| rank(winner.node)) else { return Vec::new() };
-    let is_apart = |winner: &&&Elector<'_>| !electors.iter().any(|it| elects(it, winner) && elects(it, newest));
+    let Some(newest) = winners.iter().max_by_key(|winner| rank(winner.node)) else {
+        return Vec::new();
+    };
+    let is_apart = |winner: &&&Elector<'_>| {
+        !electors
+            .iter()
+            .any(|it| elects(it, winner) && elects(it, newest))
+    };
     let rival = |winner: &Elector<'_>| Rival {
         id: winner.node.id.clone(),
-        voters: electors.iter().filter(|it| elects(it, winner)).map(|it| it.node.id.clone()).collect(),
+        voters: electors
+            .iter()
+            .filter(|it| elects(it, winner))
+            .map(|it| it.node.id.clone())
+            .collect(),
         members: winner.own.map(|at| at.index).unwrap_or_default(),
     };
-    winners.iter().filter(is_apart).map(|winner| [rival(winner), rival(newest)]).collect()
+    winners
+        .iter()
+        .filter(is_apart)
+        .map(|winner| [rival(winner), rival(newest)])
+        .collect()
 }
 
 /// Outcome of the next election: it is won by voters whose log is at least as up-to-date as the logs of a quorum that
@@ -140,15 +180,28 @@ pub(super) fn next(
 ) -> Lead {
     let own: Vec<Option<ConfigurationAt>> = nodes.iter().map(Node::latest_configuration).collect();
     let electors = Elector::all(nodes, &own, capabilities);
-    let by_id: HashMap<&str, &Elector<'_>> = electors.iter().map(|it| (it.node.id.as_str(), it)).collect();
-    let listening: HashMap<String, &Elector<'_>> = electors.iter().filter_map(|it| Some((it.address()?, it))).collect();
+    let by_id: HashMap<&str, &Elector<'_>> = electors
+        .iter()
+        .map(|it| (it.node.id.as_str(), it))
+        .collect();
+    let listening: HashMap<String, &Elector<'_>> = electors
+        .iter()
+        .filter_map(|it| Some((it.address()?, it)))
+        .collect();
     // Where no server here has the id, one with its address gets what is sent to that: a restore gives servers other ids.
     let answering = |voter: &Server| {
-        by_id.get(voter.id.as_str()).or_else(|| listening.get(&canonical_address(&voter.address))).copied()
+        by_id
+            .get(voter.id.as_str())
+            .or_else(|| listening.get(&canonical_address(&voter.address)))
+            .copied()
     };
     let members = members_of(nodes);
     let is_voter = |id: &str| members.voters().any(|voter| voter.id == id);
-    let itself: Vec<String> = unreached.iter().filter(|it| it.is_own).map(|it| it.id.clone()).collect();
+    let itself: Vec<String> = unreached
+        .iter()
+        .filter(|it| it.is_own)
+        .map(|it| it.id.clone())
+        .collect();
     let silent: HashSet<&str> = unreached.iter().map(|it| it.id.as_str()).collect();
     let votes = |elector: &Elector<'_>| {
         let own = elector.own.filter(|_| elector.campaigns())?;
@@ -162,17 +215,37 @@ pub(super) fn next(
                 Some(voter) => {
                     here += usize::from(voter.grants(elector));
                     let is_candidate = voter.node.id == elector.node.id;
-                    acknowledging += usize::from(is_candidate || capabilities.acknowledges_entries(&voter.node.id));
+                    acknowledging += usize::from(
+                        is_candidate || capabilities.acknowledges_entries(&voter.node.id),
+                    );
                 }
-                None if elsewhere.get(id).is_some_and(|last| *last > rank(elector.node)) => better += 1,
+                None if elsewhere
+                    .get(id)
+                    .is_some_and(|last| *last > rank(elector.node)) =>
+                {
+                    better += 1
+                }
                 None => unknown.push(id.to_owned()),
             }
         }
-        let count = own.configuration.quorum().saturating_sub(here.min(acknowledging));
+        let count = own
+            .configuration
+            .quorum()
+            .saturating_sub(here.min(acknowledging));
         let id = &elector.node.id;
         // One that knows better votes for it, too, if it comes back without its state; but who was removed isn't asked back.
-        let is_possible = unknown.len() + if better > 0 && is_voter(id) { better } else { 0 } >= count;
-        let needed = Needed { candidate: id.clone(), voters: unknown, count };
+        let is_possible = unknown.len()
+            + if better > 0 && is_voter(id) {
+                better
+            } else {
+                0
+            }
+            >= count;
+        let needed = Needed {
+            candidate: id.clone(),
+            voters: unknown,
+            count,
+        };
         is_possible.then_some(needed)
     };
     let mut able: Vec<Needed> = electors.iter().filter_map(votes).collect();
@@ -187,11 +260,15 @@ pub(super) fn next(
 /// The voters that were not looked at, if they can elect one of them: a quorum, or the one that must lead first.
 fn able_elsewhere(nodes: &[Node], members: &Configuration, silent: &HashSet<&str>) -> Vec<String> {
     let here: HashSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let absent =
-        members.voters().map(|voter| voter.id.as_str()).filter(|id| !here.contains(id) && !silent.contains(id));
+    let absent = members
+        .voters()
+        .map(|voter| voter.id.as_str())
+        .filter(|id| !here.contains(id) && !silent.contains(id));
     let absent: Vec<String> = absent.map(str::to_owned).collect();
     match named_leader(nodes).filter(|id| absent.contains(id)) {
-        Some(named) if absent.len() + usable(nodes, members).len() >= members.quorum() => vec![named],
+        Some(named) if absent.len() + usable(nodes, members).len() >= members.quorum() => {
+            vec![named]
+        }
         None if absent.len() >= members.quorum() => absent,
         _ => Vec::new(),
     }
@@ -200,8 +277,13 @@ fn able_elsewhere(nodes: &[Node], members: &Configuration, silent: &HashSet<&str
 /// The server that must lead first, on state that never ran: each has voted for it, and votes for it again.
 fn named_leader(nodes: &[Node]) -> Option<String> {
     // raft itself begins with one entry, and a vote beside that was cast in an election.
-    let is_planned = |node: &Node| node.is_recovered() || (node.is_untouched() && node.log.count > 1);
-    let vote = nodes.iter().all(is_planned).then(|| nodes.iter().find_map(recorded_vote)).flatten();
+    let is_planned =
+        |node: &Node| node.is_recovered() || (node.is_untouched() && node.log.count > 1);
+    let vote = nodes
+        .iter()
+        .all(is_planned)
+        .then(|| nodes.iter().find_map(recorded_vote))
+        .flatten();
     vote.map(|(id, _)| id)
 }
 
@@ -214,7 +296,10 @@ fn judge(able: Vec<Needed>, itself: Vec<String>, others: Vec<String>) -> Lead {
     if able.iter().any(|it| it.count == 0) {
         return Lead::One(able.into_iter().map(|it| it.candidate).collect());
     }
-    let able: Vec<Needed> = able.into_iter().filter(|it| it.voters.len() >= it.count).collect();
+    let able: Vec<Needed> = able
+        .into_iter()
+        .filter(|it| it.voters.len() >= it.count)
+        .collect();
     match (able.is_empty(), others.is_empty()) {
         (false, _) => Lead::Votes(able),
         (true, false) => Lead::Elsewhere(others),
@@ -230,18 +315,33 @@ pub(super) type KnownElsewhere = HashMap<String, (Term, Index)>;
 pub(super) fn known_elsewhere<'h>(nodes: &[Node], histories: &'h [History]) -> KnownElsewhere {
     let is_elsewhere = |id: &str| nodes.iter().all(|node| node.id != id);
     // The later of two terms that one server led comes last.
-    let leaders = elected(nodes).into_iter().filter(|leader| is_elsewhere(&leader.id));
-    let mut known: KnownElsewhere = leaders.map(|leader| (leader.id, rank(leader.newest))).collect();
-    let committed = |(node, history): (&Node, &'h History)| node.known_log().and(history.committed_members());
-    let committed = nodes.iter().zip(histories).filter_map(committed).map(|(committed, _)| committed);
-    let Some(newest) = committed.max_by_key(|at| (at.term, at.index)) else { return known };
+    let leaders = elected(nodes)
+        .into_iter()
+        .filter(|leader| is_elsewhere(&leader.id));
+    let mut known: KnownElsewhere = leaders
+        .map(|leader| (leader.id, rank(leader.newest)))
+        .collect();
+    let committed =
+        |(node, history): (&Node, &'h History)| node.known_log().and(history.committed_members());
+    let committed = nodes
+        .iter()
+        .zip(histories)
+        .filter_map(committed)
+        .map(|(committed, _)| committed);
+    let Some(newest) = committed.max_by_key(|at| (at.term, at.index)) else {
+        return known;
+    };
     let (index, term, members) = (newest.index, newest.term, &newest.configuration);
     let lacks = |id: &str| {
         let here = nodes.iter().zip(histories).find(|(node, _)| node.id == id);
-        here.is_some_and(|(node, history)| node.known_log().is_some() && !has_entry(node, history, index, term))
+        here.is_some_and(|(node, history)| {
+            node.known_log().is_some() && !has_entry(node, history, index, term)
+        })
     };
-    let (lacking, others): (Vec<&str>, Vec<&str>) =
-        members.voters().map(|voter| voter.id.as_str()).partition(|id| lacks(id));
+    let (lacking, others): (Vec<&str>, Vec<&str>) = members
+        .voters()
+        .map(|voter| voter.id.as_str())
+        .partition(|id| lacks(id));
     if lacking.len() + members.quorum() >= members.voters().count() {
         for id in others.into_iter().filter(|id| is_elsewhere(id)) {
             let last = known.entry(id.to_owned()).or_default();
@@ -259,16 +359,40 @@ mod tests {
     fn votes_that_are_here_count_before_those_that_may_be_elsewhere() {
         let needs = |candidate: &str, count| {
             let voters = vec!["x".to_owned(); count];
-            Needed { candidate: candidate.to_owned(), voters, count }
+            Needed {
+                candidate: candidate.to_owned(),
+                voters,
+                count,
+            }
         };
         let one = |ids: &[&str]| Lead::One(ids.iter().map(|id| (*id).to_owned()).collect());
         let ids = |ids: &[&str]| ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
         for (able, itself, others, expected) in [
-            (vec![needs("a", 0), needs("b", 1), needs("c", 0)], vec![], vec![], one(&["a", "b", "c"])),
-            (vec![needs("b", 1)], vec![], ids(&["a", "c"]), Lead::Votes(vec![needs("b", 1)])),
+            (
+                vec![needs("a", 0), needs("b", 1), needs("c", 0)],
+                vec![],
+                vec![],
+                one(&["a", "b", "c"]),
+            ),
+            (
+                vec![needs("b", 1)],
+                vec![],
+                ids(&["a", "c"]),
+                Lead::Votes(vec![needs("b", 1)]),
+            ),
             (vec![], vec![], vec![], Lead::Nobody),
-            (vec![], vec![], ids(&["a", "c"]), Lead::Elsewhere(ids(&["a", "c"]))),
-            (vec![needs("a", 0)], ids(&["b"]), vec![], Lead::Turns(ids(&["b"]))),
+            (
+                vec![],
+                vec![],
+                ids(&["a", "c"]),
+                Lead::Elsewhere(ids(&["a", "c"])),
+            ),
+            (
+                vec![needs("a", 0)],
+                ids(&["b"]),
+                vec![],
+                Lead::Turns(ids(&["b"])),
+            ),
         ] {
             assert_eq!(judge(able, itself, others), expected);
         }

@@ -35,13 +35,16 @@ pub struct OnlyOn {
 
 /// Returns how many voters can be lost while the rest are a quorum with an electable server.
 pub(super) fn quorum_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
-    let beyond_quorum = capabilities.voting_count(members).saturating_sub(members.quorum());
+    let beyond_quorum = capabilities
+        .voting_count(members)
+        .saturating_sub(members.quorum());
     beyond_quorum.min(capabilities.electable_count(members).saturating_sub(1))
 }
 
 /// Returns how many voters can be lost while the rest are a quorum with a server that can sequence.
 pub(super) fn fault_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
-    quorum_tolerance(members, capabilities).min(capabilities.sequencing_count(members).saturating_sub(1))
+    quorum_tolerance(members, capabilities)
+        .min(capabilities.sequencing_count(members).saturating_sub(1))
 }
 
 impl OneLost {
@@ -55,19 +58,33 @@ impl OneLost {
         findings: &[Finding],
     ) -> OneLost {
         let first = match lead {
-            Lead::One(ids) | Lead::Elsewhere(ids) if must_be_first && members.voters().count() > 1 => {
+            Lead::One(ids) | Lead::Elsewhere(ids)
+                if must_be_first && members.voters().count() > 1 =>
+            {
                 <[String; 1]>::try_from(ids.clone()).ok().map(|[only]| only)
             }
             _ => None,
         };
         let only_on = |finding: &Finding| {
             let (first, last) = (finding.place.first_index?, finding.place.last_index?);
-            Some(OnlyOn { id: finding.place.node.clone()?, first: Index(first), last: Index(last) })
+            Some(OnlyOn {
+                id: finding.place.node.clone()?,
+                first: Index(first),
+                last: Index(last),
+            })
         };
-        let end_of_log = findings.iter().find(|finding| finding.is(FindingId::LogEndUnderReplicated));
+        let end_of_log = findings
+            .iter()
+            .find(|finding| finding.is(FindingId::LogEndUnderReplicated));
         let (quorum, voters) = (members.quorum(), members.voters().count());
 
-        OneLost { spare, quorum, voters, first, only_on: end_of_log.and_then(only_on) }
+        OneLost {
+            spare,
+            quorum,
+            voters,
+            first,
+            only_on: end_of_log.and_then(only_on),
+        }
     }
 }
 
@@ -80,11 +97,18 @@ mod tests {
     /// Returns the fault tolerance of `voters`, of which `working` have entries and `empty` have none.
     fn tolerance(voters: usize, working: usize, empty: usize) -> usize {
         let members: Configuration = (0..voters)
-            .map(|id| Server { suffrage: Suffrage::Voter, id: id.to_string(), address: String::new() })
+            .map(|id| Server {
+                suffrage: Suffrage::Voter,
+                id: id.to_string(),
+                address: String::new(),
+            })
             .collect();
         let mut nodes = Vec::new();
         for id in 0..working + empty {
-            let mut node = Node { id: id.to_string(), ..Node::default() };
+            let mut node = Node {
+                id: id.to_string(),
+                ..Node::default()
+            };
             node.log_store.file_len = Some(4096);
             node.stable_store.file_len = Some(4096);
             node.log.count = u64::from(id < working);
@@ -95,20 +119,39 @@ mod tests {
 
     #[test]
     fn as_many_can_be_lost_as_a_quorum_does_without() {
-        for (voters, working, spare) in [(1, 1, 0), (2, 2, 0), (3, 3, 1), (3, 2, 0), (3, 1, 0), (4, 4, 1), (5, 5, 2)] {
-            assert_eq!(tolerance(voters, working, 0), spare, "{working} of {voters}");
+        for (voters, working, spare) in [
+            (1, 1, 0),
+            (2, 2, 0),
+            (3, 3, 1),
+            (3, 2, 0),
+            (3, 1, 0),
+            (4, 4, 1),
+            (5, 5, 2),
+        ] {
+            assert_eq!(
+                tolerance(voters, working, 0),
+                spare,
+                "{working} of {voters}"
+            );
         }
     }
 
     #[test]
     fn who_is_empty_votes_and_does_not_lead() {
-        assert_eq!([tolerance(3, 2, 1), tolerance(3, 1, 2), tolerance(3, 1, 1)], [1, 0, 0]);
+        assert_eq!(
+            [tolerance(3, 2, 1), tolerance(3, 1, 2), tolerance(3, 1, 1)],
+            [1, 0, 0]
+        );
     }
 
     #[test]
     fn only_a_named_leader_that_has_not_led_yet_must_be_first() {
         let members: Configuration = ["a", "b"]
-            .map(|id| Server { suffrage: Suffrage::Voter, id: id.to_owned(), address: String::new() })
+            .map(|id| Server {
+                suffrage: Suffrage::Voter,
+                id: id.to_owned(),
+                address: String::new(),
+            })
             .into_iter()
             .collect();
         let first = |ids: &[&str], must_be_first| {
@@ -116,6 +159,9 @@ mod tests {
             OneLost::of(0, &members, &lead, must_be_first, &[]).first
         };
         assert_eq!(first(&["a"], true).as_deref(), Some("a"));
-        assert_eq!((first(&["a"], false), first(&["a", "b"], true)), (None, None));
+        assert_eq!(
+            (first(&["a"], false), first(&["a", "b"], true)),
+            (None, None)
+        );
     }
 }

@@ -82,23 +82,41 @@ pub struct Start {
 }
 
 fn obstacle(finding: &Finding) -> String {
-    finding.place.file.as_ref().map_or_else(|| finding.id.to_owned(), |file| format!("{} in {file}", finding.id))
+    finding.place.file.as_ref().map_or_else(
+        || finding.id.to_owned(),
+        |file| format!("{} in {file}", finding.id),
+    )
 }
 
 /// Returns the members from before the last change, if that change is on fewer than a quorum.
-fn previous_members(kin: &[&Node], members: &Configuration, findings: &[Finding]) -> Option<Arc<Configuration>> {
-    let log_end = findings.iter().find(|finding| finding.is(FindingId::LogEndUnderReplicated))?;
+fn previous_members(
+    kin: &[&Node],
+    members: &Configuration,
+    findings: &[Finding],
+) -> Option<Arc<Configuration>> {
+    let log_end = findings
+        .iter()
+        .find(|finding| finding.is(FindingId::LogEndUnderReplicated))?;
     let first_unreplicated = log_end.place.first_index?;
     let configurations = kin.iter().filter_map(|node| node.latest_configuration());
-    let previous = configurations.filter(|at| at.index.0 < first_unreplicated).max_by_key(|at| at.index)?;
+    let previous = configurations
+        .filter(|at| at.index.0 < first_unreplicated)
+        .max_by_key(|at| at.index)?;
     (previous.servers != members.servers).then_some(previous.configuration)
 }
 
 /// Returns the lowest head of `leaders`, unless all of them have the same block number.
 fn lowest_head(leaders: &[&Node]) -> Option<Head> {
-    let heads: Vec<Head> = leaders.iter().filter_map(|node| node.head).map(|stored| stored.head).collect();
+    let heads: Vec<Head> = leaders
+        .iter()
+        .filter_map(|node| node.head)
+        .map(|stored| stored.head)
+        .collect();
     let lowest = *heads.iter().min_by_key(|head| head.number)?;
-    heads.iter().any(|head| head.number > lowest.number).then_some(lowest)
+    heads
+        .iter()
+        .any(|head| head.number > lowest.number)
+        .then_some(lowest)
 }
 
 impl Outlook {
@@ -106,7 +124,12 @@ impl Outlook {
     ///
     /// `all` also has the directories of other clusters, because they take part in elections.
     /// `histories` has one element for each of `all`.
-    pub(super) fn of(kin: &[&Node], all: &[Node], histories: &[History], findings: &[Finding]) -> Outlook {
+    pub(super) fn of(
+        kin: &[&Node],
+        all: &[Node],
+        histories: &[History],
+        findings: &[Finding],
+    ) -> Outlook {
         let members = members_of(kin.iter().copied());
         let reach = reach::unreached(&members, kin);
         let capabilities = Capabilities::new(all, &reach, findings);
@@ -117,13 +140,23 @@ impl Outlook {
         if let Lead::One(candidates) = &lead
             && let [only] = candidates.as_slice()
         {
-            let others: Vec<Node> = all.iter().filter(|node| node.id != *only).cloned().collect();
-            must_be_first |= !matches!(lead::next(&others, &reach, &known_elsewhere, &capabilities), Lead::One(_));
+            let others: Vec<Node> = all
+                .iter()
+                .filter(|node| node.id != *only)
+                .cloned()
+                .collect();
+            must_be_first |= !matches!(
+                lead::next(&others, &reach, &known_elsewhere, &capabilities),
+                Lead::One(_)
+            );
         }
         let mut one_lost = OneLost::of(0, &members, &lead, must_be_first, findings);
         if let Some(only_on) = &one_lost.only_on {
             // Logs that end with the same entry are equal, so a second such voter has the entries too.
-            let last = kin.iter().find(|node| node.id == only_on.id).map(|node| node.last());
+            let last = kin
+                .iter()
+                .find(|node| node.id == only_on.id)
+                .map(|node| node.last());
             let holders = kin.iter().copied().filter(|node| Some(node.last()) == last);
             if usable(holders, &members).len() > 1 {
                 one_lost.only_on = None;
@@ -132,25 +165,38 @@ impl Outlook {
 
         // Only the head of a server that can be elected matters.
         let candidates = lead.candidates();
-        let mut leaders: Vec<&Node> = kin.iter().copied().filter(|node| candidates.contains(&node.id)).collect();
+        let mut leaders: Vec<&Node> = kin
+            .iter()
+            .copied()
+            .filter(|node| candidates.contains(&node.id))
+            .collect();
         if leaders.is_empty() {
             leaders = kin.to_vec();
         }
-        let lowest = if matches!(lead, Lead::One(_)) { lowest_head(&leaders) } else { None };
+        let lowest = if matches!(lead, Lead::One(_)) {
+            lowest_head(&leaders)
+        } else {
+            None
+        };
 
         let previous = previous_members(kin, &members, findings);
         let mut outlook = Outlook {
             is_of_one: all.len() == 1,
             start: all
                 .iter()
-                .map(|node| Start { id: node.id.clone(), obstacle: node.start_failure().map(obstacle) })
+                .map(|node| Start {
+                    id: node.id.clone(),
+                    obstacle: node.start_failure().map(obstacle),
+                })
                 .collect(),
             one_lost,
             lead,
             sequence: Sequence::of(&leaders),
             lowest,
             reach,
-            has_errors: findings.iter().any(|finding| finding.severity == Severity::Error),
+            has_errors: findings
+                .iter()
+                .any(|finding| finding.severity == Severity::Error),
             pending_change: PendingChange::find(all, histories, &capabilities),
             capabilities,
             volume_faults: Vec::new(),
@@ -163,7 +209,11 @@ impl Outlook {
 
     /// Records that the servers `ids` cannot start for a reason outside their state.
     pub(super) fn block_start(&mut self, ids: &[String], reason: &Finding) {
-        for server in self.start.iter_mut().filter(|server| ids.contains(&server.id)) {
+        for server in self
+            .start
+            .iter_mut()
+            .filter(|server| ids.contains(&server.id))
+        {
             server.obstacle.get_or_insert_with(|| obstacle(reason));
             self.capabilities.block_start(&server.id);
         }
@@ -172,29 +222,47 @@ impl Outlook {
 
     /// Forecasts the election again, after [`Outlook::block_start`] has excluded servers.
     pub(super) fn update_lead(&mut self, nodes: &[Node]) {
-        self.lead = lead::next(nodes, &self.reach, &self.known_elsewhere, &self.capabilities);
+        self.lead = lead::next(
+            nodes,
+            &self.reach,
+            &self.known_elsewhere,
+            &self.capabilities,
+        );
     }
 
     /// Records which execution clients are at the unsafe head or its parent.
     pub(super) fn set_clients(&mut self, clients: &[Client]) {
-        let Some(head) = self.sequence.head() else { return };
+        let Some(head) = self.sequence.head() else {
+            return;
+        };
         self.capabilities.set_clients(clients.iter().map(|client| {
-            let position =
-                if head.sequences_on(&client.latest) { ClientPosition::AtHead } else { ClientPosition::Elsewhere };
+            let position = if head.sequences_on(&client.latest) {
+                ClientPosition::AtHead
+            } else {
+                ClientPosition::Elsewhere
+            };
             (client.server.as_deref(), position)
         }));
         self.update_fault_tolerance();
     }
 
     fn update_fault_tolerance(&mut self) {
-        let tolerances = self.configurations.iter().map(|members| lost::fault_tolerance(members, &self.capabilities));
+        let tolerances = self
+            .configurations
+            .iter()
+            .map(|members| lost::fault_tolerance(members, &self.capabilities));
         self.one_lost.spare = tolerances.min().unwrap_or(0);
     }
 
     /// Returns whether execution clients make the fault tolerance lower than Raft's own.
     pub(crate) fn is_limited_by_clients(&self) -> bool {
-        let tolerances = self.configurations.iter().map(|members| lost::quorum_tolerance(members, &self.capabilities));
-        tolerances.min().is_some_and(|tolerance| self.one_lost.spare < tolerance)
+        let tolerances = self
+            .configurations
+            .iter()
+            .map(|members| lost::quorum_tolerance(members, &self.capabilities));
+        tolerances
+            .min()
+            .is_some_and(|tolerance| self.one_lost.spare < tolerance)
     }
 
     /// Returns whether a finding with this id reports a volume that has this fault.
@@ -218,7 +286,9 @@ impl Outlook {
             Lead::Turns(_) | Lead::Nobody => false,
         };
         leads
-            && self.start.iter().all(|server| server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id))
+            && self.start.iter().all(|server| {
+                server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
+            })
             && !self.is_limited_by_clients()
             && self.reach.is_empty()
             && matches!(self.sequence, Sequence::On { .. })

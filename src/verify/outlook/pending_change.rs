@@ -27,13 +27,22 @@ pub(crate) struct PendingChange {
 
 impl PendingChange {
     /// Looks for such a change in the newest log. `histories` has one element for each of `nodes`.
-    pub(super) fn find(nodes: &[Node], histories: &[History], capabilities: &Capabilities) -> Option<PendingChange> {
+    pub(super) fn find(
+        nodes: &[Node],
+        histories: &[History],
+        capabilities: &Capabilities,
+    ) -> Option<PendingChange> {
         let newest = knowing(nodes).filter(|node| node.has_run())?;
-        let (_, history) = nodes.iter().zip(histories).find(|(node, _)| node.id == newest.id)?;
+        let (_, history) = nodes
+            .iter()
+            .zip(histories)
+            .find(|(node, _)| node.id == newest.id)?;
         let (previous, change) = uncommitted_change(newest, history)?;
         let members = &change.configuration;
         // Raft changes one server at a time.
-        let server = members.voters().find(|voter| previous.server(&voter.id) != Some(voter))?;
+        let server = members
+            .voters()
+            .find(|voter| previous.server(&voter.id) != Some(voter))?;
 
         let mut holders = Vec::new();
         let mut was_reached = false;
@@ -44,17 +53,25 @@ impl PendingChange {
             }
             if node.id == server.id {
                 // A new server learns the leader's term before it receives any entry.
-                was_reached = has_change || (node.is_empty() && node.seen_term() >= Some(change.term));
+                was_reached =
+                    has_change || (node.is_empty() && node.seen_term() >= Some(change.term));
             }
         }
-        let other_votes =
-            members.voters().filter(|voter| voter.id != server.id && capabilities.can_vote(&voter.id)).count();
+        let other_votes = members
+            .voters()
+            .filter(|voter| voter.id != server.id && capabilities.can_vote(&voter.id))
+            .count();
         let had_quorum = usable(nodes, previous).len() >= previous.quorum();
         if was_reached || !had_quorum || other_votes >= members.quorum() {
             return None;
         }
         let is_last_entry = newest.last().0 == change.index;
-        Some(PendingChange { index: change.index, server: server.clone(), holders, is_last_entry })
+        Some(PendingChange {
+            index: change.index,
+            server: server.clone(),
+            holders,
+            is_last_entry,
+        })
     }
 
     /// Returns the warning about this change.
@@ -71,7 +88,10 @@ impl PendingChange {
 }
 
 /// Returns the previous configuration and the last one, unless the log proves the last one committed.
-fn uncommitted_change<'a>(node: &'a Node, history: &'a History) -> Option<(&'a Configuration, &'a ConfigurationAt)> {
+fn uncommitted_change<'a>(
+    node: &'a Node,
+    history: &'a History,
+) -> Option<(&'a Configuration, &'a ConfigurationAt)> {
     let (change, earlier) = history.configurations().split_last()?;
     let snapshot = node.snapshots.listed.first();
     let (last_index, last_term) = node.last();

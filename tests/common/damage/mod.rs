@@ -27,13 +27,16 @@ pub(crate) fn store() -> Vec<u8> {
         let mut tx = db.begin().unwrap();
         for index in batch * 10..batch * 10 + 10 {
             let len = if index == 25 { 40_000 } else { 900 };
-            tx.put(b"logs", &index.to_be_bytes(), &vec![7; len]).unwrap();
+            tx.put(b"logs", &index.to_be_bytes(), &vec![7; len])
+                .unwrap();
         }
         tx.commit().unwrap();
     }
     let mut tx = db.begin().unwrap();
-    tx.put(b"conf", b"CurrentTerm", &4_u64.to_be_bytes()).unwrap();
-    tx.put(b"conf", b"LastVoteTerm", &4_u64.to_be_bytes()).unwrap();
+    tx.put(b"conf", b"CurrentTerm", &4_u64.to_be_bytes())
+        .unwrap();
+    tx.put(b"conf", b"LastVoteTerm", &4_u64.to_be_bytes())
+        .unwrap();
     tx.commit().unwrap();
     db.into_storage()
 }
@@ -125,9 +128,13 @@ impl File {
     /// The leaf with the long value.
     pub(crate) fn long_leaf(&mut self) -> PageId {
         let branch = self.branch();
-        let mut children = (0..usize::from(self.header(branch).count)).map(|index| self.child(index));
+        let mut children =
+            (0..usize::from(self.header(branch).count)).map(|index| self.child(index));
         let leaves: Vec<PageId> = children.by_ref().collect();
-        leaves.into_iter().find(|leaf| self.header(*leaf).overflow > 0).unwrap()
+        leaves
+            .into_iter()
+            .find(|leaf| self.header(*leaf).overflow > 0)
+            .unwrap()
     }
 
     /// Where the key of element `index` of a leaf begins, from the start of the page.
@@ -165,7 +172,13 @@ impl File {
     /// Writes a branch page of `count` one-byte keys that all lead to `child`.
     pub(crate) fn write_branch(&mut self, page: PageId, count: u8, child: PageId) {
         let elements = usize::from(count);
-        PageHeader { id: page, flags: 1, count: u16::from(count), overflow: 0 }.encode(self.page(page));
+        PageHeader {
+            id: page,
+            flags: 1,
+            count: u16::from(count),
+            overflow: 0,
+        }
+        .encode(self.page(page));
         for index in 0..count {
             let element = 16 + 16 * usize::from(index);
             let data = 16 + 16 * elements + usize::from(index);
@@ -181,7 +194,11 @@ impl File {
         let (leaf, first) = (self.child(0), self.grow(levels));
         for level in 0..levels {
             let page = PageId(first.0 + level);
-            let child = if level + 1 == levels { leaf } else { PageId(page.0 + 1) };
+            let child = if level + 1 == levels {
+                leaf
+            } else {
+                PageId(page.0 + 1)
+            };
             self.write_branch(page, count, child);
         }
         self.set_child(0, first);

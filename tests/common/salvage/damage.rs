@@ -66,7 +66,9 @@ pub(crate) fn damage(
         }
         "pages of zeros" => each_page(random, pages, |page, _| bytes[at(page)].fill(0)),
         "pages of noise" => {
-            each_page(random, pages, |page, random| bytes[at(page)].copy_from_slice(&random.bytes(page_size)));
+            each_page(random, pages, |page, random| {
+                bytes[at(page)].copy_from_slice(&random.bytes(page_size))
+            });
         }
         "pages of others" => each_page(random, pages, |page, random| {
             let from = at(2 + random.index(pages - 2));
@@ -75,7 +77,11 @@ pub(crate) fn damage(
         "truncated" => bytes.truncate(2 * page_size + random.index(bytes.len() - 2 * page_size)),
         "last writes lost" | "last writes torn" => {
             // Blocks of the disk that the last transaction changed, of which it kept some.
-            let block = if kind == "last writes torn" { 512 } else { page_size };
+            let block = if kind == "last writes torn" {
+                512
+            } else {
+                page_size
+            };
             let both = before.len().min(after.len());
             for start in (0..both).step_by(block) {
                 let range = start..(start + block).min(both);

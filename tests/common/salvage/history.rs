@@ -7,7 +7,8 @@ use op_conductor_init::bolt::Db;
 use op_conductor_init::payload::{Envelope, EnvelopeError};
 use op_conductor_init::raft::codec::encode_log;
 use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, Log, LogType, Term,
+    AppendedAt, CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, Log,
+    LogType, Term,
 };
 
 use super::super::SplitMix;
@@ -36,7 +37,9 @@ fn block(number: u64, parent: &[u8], transaction: &[u8]) -> Vec<u8> {
     bytes[NUMBER..NUMBER + 8].copy_from_slice(&number.to_le_bytes());
     bytes[PARENT..PARENT + 32].copy_from_slice(parent);
     match Envelope::decode(&bytes).unwrap().check_hash() {
-        Err(EnvelopeError::Hash { computed, .. }) => bytes[HASH..HASH + 32].copy_from_slice(&computed.0),
+        Err(EnvelopeError::Hash { computed, .. }) => {
+            bytes[HASH..HASH + 32].copy_from_slice(&computed.0)
+        }
         other => panic!("{other:?}"),
     }
     bytes
@@ -67,18 +70,35 @@ impl Leader {
     pub(crate) fn new(random: &mut SplitMix) -> Leader {
         let first_block = random.below(3) * 10_000;
         let seconds = 1_800_000_000 + i64::try_from(random.below(1_000_000)).unwrap();
-        Leader { first_block, seconds, hashes: BTreeMap::new() }
+        Leader {
+            first_block,
+            seconds,
+            hashes: BTreeMap::new(),
+        }
     }
 
     /// An entry with the next block.
     pub(crate) fn value(&mut self, index: u64, term: u64, random: &mut SplitMix) -> Vec<u8> {
-        let parent = self.hashes.get(&(index - 1)).cloned().unwrap_or_else(|| vec![0; 32]);
-        let data = block(self.first_block + index, &parent, &POOL[random.index(POOL.len())]);
+        let parent = self
+            .hashes
+            .get(&(index - 1))
+            .cloned()
+            .unwrap_or_else(|| vec![0; 32]);
+        let data = block(
+            self.first_block + index,
+            &parent,
+            &POOL[random.index(POOL.len())],
+        );
         self.hashes.insert(index, data[HASH..HASH + 32].to_vec());
         self.seconds += 2;
         let log = Log {
             appended_at: AppendedAt::from_unix(self.seconds, 0),
-            ..Log::new(Index(index), Term(term), LogType::Command, Some(data.into()))
+            ..Log::new(
+                Index(index),
+                Term(term),
+                LogType::Command,
+                Some(data.into()),
+            )
         };
         let mut bytes = Vec::new();
         encode_log(&log, &mut bytes);
@@ -94,12 +114,20 @@ impl LogHistory {
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
         tx.create_bucket_if_not_exists(CONF_BUCKET).unwrap();
         tx.commit().unwrap();
-        let (mut last, mut ever, mut before) = (Entries::new(), BTreeMap::new(), (Vec::new(), Entries::new()));
+        let (mut last, mut ever, mut before) = (
+            Entries::new(),
+            BTreeMap::new(),
+            (Vec::new(), Entries::new()),
+        );
         let mut leader = Leader::new(random);
         let (mut term, count) = (1, 2 + random.below(30));
         for number in 0..count {
             let end = last.len() as u64;
-            let replaced = if number + 4 < count && random.below(8) == 0 { random.below(4).min(end) } else { 0 };
+            let replaced = if number + 4 < count && random.below(8) == 0 {
+                random.below(4).min(end)
+            } else {
+                0
+            };
             term += u64::from(replaced > 0 || random.below(10) == 0);
             let storage = db.into_storage();
             before = (storage.clone(), last.clone());
@@ -113,7 +141,12 @@ impl LogHistory {
             }
             tx.commit().unwrap();
         }
-        LogHistory { images: [before.0, db.into_storage()], before: before.1, last, ever }
+        LogHistory {
+            images: [before.0, db.into_storage()],
+            before: before.1,
+            last,
+            ever,
+        }
     }
 }
 
@@ -159,6 +192,10 @@ impl StableHistory {
                 }
             }
         }
-        StableHistory { images: [before.0, db.into_storage()], last, before: before.1 }
+        StableHistory {
+            images: [before.0, db.into_storage()],
+            last,
+            before: before.1,
+        }
     }
 }

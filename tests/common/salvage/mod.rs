@@ -35,7 +35,9 @@ fn entries(path: &Path) -> Entries {
 
 /// Whether a doubt of this kind names the entry.
 fn names(doubts: &[Finding], id: &str, index: u64) -> bool {
-    let within = |doubt: &Finding| doubt.place.first_index <= Some(index) && Some(index) <= doubt.place.last_index;
+    let within = |doubt: &Finding| {
+        doubt.place.first_index <= Some(index) && Some(index) <= doubt.place.last_index
+    };
     doubts.iter().any(|doubt| doubt.id == id && within(doubt))
 }
 
@@ -52,14 +54,20 @@ fn still_there(file: &[u8], last: &Entries) -> BTreeSet<u64> {
     let starts = bytes.filter(|at| *at >= 8 && file[*at..].starts_with(START));
     let entry = |at: usize| {
         let index = u64::from_be_bytes(file[at - 8..at].try_into().unwrap());
-        last.get(&index).filter(|(_, value)| file[at..].starts_with(value)).map(|_| index)
+        last.get(&index)
+            .filter(|(_, value)| file[at..].starts_with(value))
+            .map(|_| index)
     };
     starts.filter_map(entry).collect()
 }
 
 /// Whether two entries are the same but for the time, of which nothing has a checksum.
 fn is_same(a: &[u8], b: &[u8]) -> bool {
-    let parts = |value| decode_log(value).map(|log| (log.index, log.term, log.kind, log.data, log.extensions)).unwrap();
+    let parts = |value| {
+        decode_log(value)
+            .map(|log| (log.index, log.term, log.kind, log.data, log.extensions))
+            .unwrap()
+    };
     a == b || parts(a) == parts(b)
 }
 
@@ -76,56 +84,84 @@ pub(crate) struct Case<'a> {
 
 /// When every page that is reached is of another log, the file can't tell.
 fn is_all_of_other(case: &Case<'_>, found: &Entries) -> bool {
-    let is_others =
-        |(index, (term, value)): (&u64, &(u64, Vec<u8>))| case.other.ever.get(&(*index, *term)) == Some(value);
+    let is_others = |(index, (term, value)): (&u64, &(u64, Vec<u8>))| {
+        case.other.ever.get(&(*index, *term)) == Some(value)
+    };
     case.kind == "two generations" && found.iter().all(is_others)
 }
 
 /// When raft replaced the newest entries, and the disk dropped that write whole, then the page still has those that were removed
 /// before: as if they had been appended just now.
 fn is_older_page_that_fits(case: &Case<'_>, found: &Entries) -> bool {
-    let LogHistory { last, before, ever, .. } = case.log;
+    let LogHistory {
+        last, before, ever, ..
+    } = case.log;
     let was_removed = |(index, (term, _)): (&u64, &(u64, Vec<u8>))| {
         let is_newer = last.get(index).is_none_or(|(newer, _)| newer > term);
         before.contains_key(index) || (ever.contains_key(&(*index, *term)) && is_newer)
     };
-    let has_all = before.range(case.covered + 1..).all(|(index, _)| found.contains_key(index));
+    let has_all = before
+        .range(case.covered + 1..)
+        .all(|(index, _)| found.contains_key(index));
     case.kind.starts_with("last writes") && has_all && found.iter().all(was_removed)
 }
 
 /// What must be true of each output.
-pub(crate) fn judge(case: &Case<'_>, damaged: &[u8], salvaged: &Salvaged, found: &Entries) -> Result<(), String> {
+pub(crate) fn judge(
+    case: &Case<'_>,
+    damaged: &[u8],
+    salvaged: &Salvaged,
+    found: &Entries,
+) -> Result<(), String> {
     let (Case { log, other, .. }, doubts) = (case, &salvaged.doubts);
     let is_mixed = case.kind == "two generations";
     // Without its meta a transaction was never committed.
-    let is_committed =
-        Reader::open(damaged).ok().map(|it| it.meta()) != Reader::open(&log.images[0][..]).ok().map(|it| it.meta());
+    let is_committed = Reader::open(damaged).ok().map(|it| it.meta())
+        != Reader::open(&log.images[0][..]).ok().map(|it| it.meta());
     // What a snapshot covers need not be there.
     let equals = |entries: &Entries| {
-        let is_same =
-            |(index, (_, value)): (&u64, &(u64, Vec<u8>))| entries.get(index).is_some_and(|it| is_same(&it.1, value));
-        found.iter().all(is_same) && entries.range(case.covered + 1..).all(|(index, _)| found.contains_key(index))
+        let is_same = |(index, (_, value)): (&u64, &(u64, Vec<u8>))| {
+            entries.get(index).is_some_and(|it| is_same(&it.1, value))
+        };
+        found.iter().all(is_same)
+            && entries
+                .range(case.covered + 1..)
+                .all(|(index, _)| found.contains_key(index))
     };
     let is_unknowable = is_all_of_other(case, found) || is_older_page_that_fits(case, found);
-    if salvaged.nothing_lost && !is_unknowable && !(equals(&log.last) || (!is_committed && equals(&log.before))) {
+    if salvaged.nothing_lost
+        && !is_unknowable
+        && !(equals(&log.last) || (!is_committed && equals(&log.before)))
+    {
         return Err("nothing lost, but other entries".to_owned());
     }
     for (index, (term, value)) in found {
-        let is_committed =
-            [log, other].iter().any(|log| log.ever.get(&(*index, *term)).is_some_and(|it| is_same(it, value)));
+        let is_committed = [log, other].iter().any(|log| {
+            log.ever
+                .get(&(*index, *term))
+                .is_some_and(|it| is_same(it, value))
+        });
         // That an only entry should have a block can't be known.
         let is_alone = found.len() == 1 && !salvaged.nothing_lost;
         if !is_committed && !is_alone && !names(doubts, "SALVAGE-009", *index) {
             return Err(format!("entry {index} of term {term} was never committed"));
         }
     }
-    for index in still_there(damaged, &log.last).into_iter().filter(|index| *index > case.covered) {
-        let is_found = found.get(&index).is_some_and(|it| is_same(&it.1, &log.last[&index].1));
+    for index in still_there(damaged, &log.last)
+        .into_iter()
+        .filter(|index| *index > case.covered)
+    {
+        let is_found = found
+            .get(&index)
+            .is_some_and(|it| is_same(&it.1, &log.last[&index].1));
         // Which of two logs in one file an entry is of can't always be told.
         let others = other.ever.range((index, 0)..=(index, u64::MAX)).next();
         let is_unclear = is_unknowable || (is_mixed && others.is_some() && !salvaged.nothing_lost);
         if !is_found && !is_unclear && !names(doubts, "SALVAGE-005", index) {
-            return Err(format!("entry {index} of term {} is in the file and was not found", log.last[&index].0));
+            return Err(format!(
+                "entry {index} of term {} is in the file and was not found",
+                log.last[&index].0
+            ));
         }
     }
     Ok(())
@@ -140,21 +176,42 @@ pub(crate) fn run(dir: &Path, log: &[u8], stable: &[u8]) -> (Salvaged, Entries) 
     fs::write(state.join("raft-stable.db"), stable).unwrap();
     // A command that another test starts has our handles for a moment, and with them the locks.
     let lock_timeout = Duration::from_secs(10);
-    let salvaged = salvage(&state, WhichLog::Newest, Destination::Directory(&out), lock_timeout, &()).unwrap();
+    let salvaged = salvage(
+        &state,
+        WhichLog::Newest,
+        Destination::Directory(&out),
+        lock_timeout,
+        &(),
+    )
+    .unwrap();
     let found = entries(&out.join("a/raft-log.db"));
-    assert_eq!(bolt::check(&fs::read(out.join("a/raft-stable.db")).unwrap()[..]).unwrap().problems, []);
+    assert_eq!(
+        bolt::check(&fs::read(out.join("a/raft-stable.db")).unwrap()[..])
+            .unwrap()
+            .problems,
+        []
+    );
     let is_same = |name: &str, bytes: &[u8]| fs::read(state.join(name)).unwrap() == bytes;
-    assert!(is_same("raft-log.db", log) && is_same("raft-stable.db", stable), "the input is not changed");
+    assert!(
+        is_same("raft-log.db", log) && is_same("raft-stable.db", stable),
+        "the input is not changed"
+    );
     (salvaged, found)
 }
 
 /// Which entries were found, and where.
 pub(crate) fn spans(salvaged: &Salvaged) -> impl Iterator<Item = String> {
-    salvaged.entries.iter().map(|it| format!("{}..{} {:?}", it.first_index, it.last_index, it.origin))
+    salvaged
+        .entries
+        .iter()
+        .map(|it| format!("{}..{} {:?}", it.first_index, it.last_index, it.origin))
 }
 
 /// The outcome in words.
 pub(crate) fn told(salvaged: &Salvaged) -> String {
-    let doubts = salvaged.doubts.iter().map(|it| format!("  {} {} {}", it.id, it.place, it.message));
+    let doubts = salvaged
+        .doubts
+        .iter()
+        .map(|it| format!("  {} {} {}", it.id, it.place, it.message));
     spans(salvaged).chain(doubts).collect::<Vec<_>>().join("\n")
 }

@@ -13,7 +13,10 @@ use op_conductor_init::state::describe_damage;
 
 /// What is found after the damage of that name.
 fn found(name: &str) -> Vec<Problem> {
-    let case = CASES.iter().find(|case| case.0 == name).unwrap_or_else(|| panic!("no case {name:?}"));
+    let case = CASES
+        .iter()
+        .find(|case| case.0 == name)
+        .unwrap_or_else(|| panic!("no case {name:?}"));
     problems(&damaged(case.2))
 }
 
@@ -28,7 +31,10 @@ fn the_store_is_sound_and_has_all_kinds_of_pages() {
     let found = check(store().as_slice()).unwrap();
     let pages = found.pages;
     assert_eq!(found.problems, []);
-    assert!(pages.branch >= 1 && pages.leaf >= 4 && pages.overflow >= 2 && pages.free >= 3, "{pages:?}");
+    assert!(
+        pages.branch >= 1 && pages.leaf >= 4 && pages.overflow >= 2 && pages.free >= 3,
+        "{pages:?}"
+    );
     let counted = pages.branch + pages.leaf + pages.overflow + pages.free + pages.freelist + 2;
     assert_eq!(counted, pages.total);
 }
@@ -36,7 +42,10 @@ fn the_store_is_sound_and_has_all_kinds_of_pages() {
 #[test]
 fn each_damage_has_its_findings_and_no_others() {
     for (name, ids, damage) in CASES {
-        let found: BTreeSet<&str> = problems(&damaged(*damage)).iter().map(|problem| problem.kind.id()).collect();
+        let found: BTreeSet<&str> = problems(&damaged(*damage))
+            .iter()
+            .map(|problem| problem.kind.id())
+            .collect();
         assert_eq!(found, ids.iter().copied().collect(), "{name}");
     }
 }
@@ -44,7 +53,10 @@ fn each_damage_has_its_findings_and_no_others() {
 #[test]
 fn there_is_a_damage_for_each_finding() {
     let known: BTreeSet<&str> = CASES.iter().flat_map(|case| case.1).copied().collect();
-    let all: BTreeSet<String> = (1..=24).chain(26..=29).map(|number| format!("BOLT-{number:03}")).collect();
+    let all: BTreeSet<String> = (1..=24)
+        .chain(26..=29)
+        .map(|number| format!("BOLT-{number:03}"))
+        .collect();
     assert_eq!(known, all.iter().map(String::as_str).collect());
 }
 
@@ -68,8 +80,14 @@ fn findings_say_what_is_wrong_where_and_what_it_means() {
 #[test]
 fn only_what_the_next_commit_mends_is_harmless() {
     for (name, ids, damage) in CASES {
-        let harmless = problems(&damaged(*damage)).iter().all(|problem| problem.kind.is_harmless());
-        assert_eq!(harmless, matches!(*ids, ["BOLT-004"] | ["BOLT-005"] | ["BOLT-010"]), "{name}");
+        let harmless = problems(&damaged(*damage))
+            .iter()
+            .all(|problem| problem.kind.is_harmless());
+        assert_eq!(
+            harmless,
+            matches!(*ids, ["BOLT-004"] | ["BOLT-005"] | ["BOLT-010"]),
+            "{name}"
+        );
     }
 }
 
@@ -80,21 +98,45 @@ fn damage_is_told_with_its_numbers() {
         ProblemKind::Page(error) => error,
         other => panic!("{name}: {other:?}"),
     };
-    assert_eq!(page("a leaf says that it is another page"), PageError::SelfId { found: PageId(77) });
-    assert_eq!(page("a leaf that is a branch too"), PageError::Kind { found: 3 });
-    assert_eq!(page("more elements than bytes"), PageError::Count { count: 400, run_len: 4096 });
+    assert_eq!(
+        page("a leaf says that it is another page"),
+        PageError::SelfId { found: PageId(77) }
+    );
+    assert_eq!(
+        page("a leaf that is a branch too"),
+        PageError::Kind { found: 3 }
+    );
+    assert_eq!(
+        page("more elements than bytes"),
+        PageError::Count {
+            count: 400,
+            run_len: 4096
+        }
+    );
     assert_eq!(page("a branch without children"), PageError::EmptyBranch);
-    assert_eq!(page("a pointer to 2^64-1"), PageError::OutOfBounds { high_water });
+    assert_eq!(
+        page("a pointer to 2^64-1"),
+        PageError::OutOfBounds { high_water }
+    );
     assert_eq!(
         page("a leaf that reaches over all pages"),
-        PageError::Overflow { overflow: u32::MAX, high_water },
+        PageError::Overflow {
+            overflow: u32::MAX,
+            high_water
+        },
         "no sum of ids overflows"
     );
     let found = found("a pointer back up");
-    let cycle = found.iter().find(|problem| problem.kind == ProblemKind::Cycle).unwrap();
+    let cycle = found
+        .iter()
+        .find(|problem| problem.kind == ProblemKind::Cycle)
+        .unwrap();
     let file = File(store());
     assert_eq!(cycle.path, [file.top(), file.branch(), file.branch()]);
-    assert_eq!((cycle.page, cycle.offset), (Some(file.branch()), Some(file.branch().0 * PAGE as u64)));
+    assert_eq!(
+        (cycle.page, cycle.offset),
+        (Some(file.branch()), Some(file.branch().0 * PAGE as u64))
+    );
 }
 
 #[test]
@@ -103,7 +145,10 @@ fn what_is_no_bolt_file_is_guessed_at() {
         ProblemKind::NoMeta { format, .. } => format,
         other => panic!("{other:?}"),
     };
-    assert_eq!(format(b"SQLite format 3\0 and so on"), Some("an SQLite database"));
+    assert_eq!(
+        format(b"SQLite format 3\0 and so on"),
+        Some("an SQLite database")
+    );
     assert_eq!(format(&[0; 8192]), Some("nothing but zeros"));
     assert_eq!(format(b"hello"), None);
 }

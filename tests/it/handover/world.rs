@@ -129,17 +129,27 @@ impl World {
 
     /// At 127.0.0.1 a tunnel may refuse connections, and elsewhere only the machine itself.
     pub(super) fn at(host: &'static str) -> World {
-        let state =
-            State { heads: [7, 7], active: [true, false], paused: [true; 2], healthy: [true; 2], ..State::default() };
+        let state = State {
+            heads: [7, 7],
+            active: [true, false],
+            paused: [true; 2],
+            healthy: [true; 2],
+            ..State::default()
+        };
         let state = Arc::new(Mutex::new(state));
-        let urls = [Who::Single, Who::Leader, Who::Conductor, Who::Follower].map(|who| serve(who, host, &state));
+        let urls = [Who::Single, Who::Leader, Who::Conductor, Who::Follower]
+            .map(|who| serve(who, host, &state));
         let chain = Arc::clone(&state);
         spawn(move || {
             while chain.lock().unwrap().tick() {
                 sleep(TICK);
             }
         });
-        World { state, urls, old: None }
+        World {
+            state,
+            urls,
+            old: None,
+        }
     }
 
     /// The single op-node has an op-conductor too, which is awake.
@@ -160,10 +170,22 @@ impl World {
         let endpoint = |who: Who| Endpoint::new(&self.urls[who as usize], []).unwrap();
         let node = |who| OpNode::new(endpoint(who), timeout);
         let conductor = |who| Conductor::new(endpoint(who), timeout);
-        let from = if to == Who::Leader { Who::Single } else { Who::Leader };
+        let from = if to == Who::Leader {
+            Who::Single
+        } else {
+            Who::Leader
+        };
         let mut conductors = vec![conductor(Who::Conductor), conductor(Who::Follower)];
-        conductors.extend(self.old.iter().map(|url| Conductor::new(Endpoint::new(url, []).unwrap(), timeout)));
-        Nodes { from: node(from), to: node(to), conductors }
+        conductors.extend(
+            self.old
+                .iter()
+                .map(|url| Conductor::new(Endpoint::new(url, []).unwrap(), timeout)),
+        );
+        Nodes {
+            from: node(from),
+            to: node(to),
+            conductors,
+        }
     }
 
     /// From now on every call works.
@@ -183,7 +205,10 @@ impl World {
     /// The op-nodes that sequence, and can publish their blocks.
     pub(super) fn active(&self) -> Vec<Who> {
         let state = self.state.lock().unwrap();
-        [Who::Single, Who::Leader].into_iter().filter(|who| state.sequences(*who)).collect()
+        [Who::Single, Who::Leader]
+            .into_iter()
+            .filter(|who| state.sequences(*who))
+            .collect()
     }
 }
 
@@ -191,15 +216,20 @@ impl State {
     /// Blocks reach the other op-node at once. Returns whether the chain goes on.
     fn tick(&mut self) -> bool {
         let is_dead = self.silent == Some((Who::Leader, Fault::Dies));
-        self.active[1] |= self.has_head && !self.paused[0] && self.stuck != Some(Who::Leader) && !is_dead;
+        self.active[1] |=
+            self.has_head && !self.paused[0] && self.stuck != Some(Who::Leader) && !is_dead;
         self.active[0] |= self.old_paused == Some(false);
         self.see();
-        let [single, leader] = [Who::Single, Who::Leader].map(|who| self.sequences(who) && self.stuck != Some(who));
+        let [single, leader] =
+            [Who::Single, Who::Leader].map(|who| self.sequences(who) && self.stuck != Some(who));
         self.has_head |= leader;
         self.quiet += 1;
         // Ten in a second.
         if self.quiet.is_multiple_of(3) {
-            self.budget.iter_mut().flatten().for_each(|left| *left = (*left + 1).min(10));
+            self.budget
+                .iter_mut()
+                .flatten()
+                .for_each(|left| *left = (*left + 1).min(10));
         }
         let is_time = self.answers >= ANSWERS || self.quiet > QUIET;
         if is_time && (single || leader || self.other_sequences) {
@@ -248,12 +278,23 @@ impl State {
         let is_conductor = [Who::Conductor, Who::Follower].contains(&who);
         let leads = (who == Who::Conductor) != self.is_led_elsewhere;
         // It passes some questions on, and looks then whether it leads. (op-conductor/rpc/api.go)
-        let passed_on =
-            ["admin_sequencerActive", "optimism_syncStatus", "optimism_rollupConfig", "eth_getBlockByNumber"];
-        let who = match (is_conductor && passed_on.contains(&method), self.client_error) {
+        let passed_on = [
+            "admin_sequencerActive",
+            "optimism_syncStatus",
+            "optimism_rollupConfig",
+            "eth_getBlockByNumber",
+        ];
+        let who = match (
+            is_conductor && passed_on.contains(&method),
+            self.client_error,
+        ) {
             (true, Some(error)) if method.starts_with("eth_") => return Err(error.to_owned()),
-            (true, _) if !leads => return Err("refusing to proxy request to non-leader sequencer".to_owned()),
-            (true, _) if method == "optimism_rollupConfig" => return Ok(rollup(self.conductors_genesis)),
+            (true, _) if !leads => {
+                return Err("refusing to proxy request to non-leader sequencer".to_owned());
+            }
+            (true, _) if method == "optimism_rollupConfig" => {
+                return Ok(rollup(self.conductors_genesis));
+            }
             (true, _) if method.starts_with("eth_") => return Ok(json!({"number": "0x7"})),
             (true, _) if who == Who::Conductor => Who::Leader,
             _ => who,
@@ -277,7 +318,9 @@ impl State {
                 json!({"unsafe_l2": {"number": self.heads[node], "hash": hash(self.heads[node]), "timestamp": 0}})
             }
             "optimism_outputAtBlock" => return Err("not found".to_owned()),
-            "admin_stopSequencer" if !self.active[node] => return Err("sequencer not running".to_owned()),
+            "admin_stopSequencer" if !self.active[node] => {
+                return Err("sequencer not running".to_owned());
+            }
             // It doesn't wait for its block where its op-conductor doesn't lead.
             "admin_stopSequencer" => {
                 self.active[node] = false;
@@ -292,7 +335,9 @@ impl State {
             "admin_startSequencer" if who == Who::Leader && self.has_no_conductor => {
                 return Err("sequencer leader check failed: connection refused".to_owned());
             }
-            "admin_startSequencer" if self.active[node] => return Err("sequencer already running".to_owned()),
+            "admin_startSequencer" if self.active[node] => {
+                return Err("sequencer already running".to_owned());
+            }
             "admin_startSequencer" if params[0] != hash(self.heads[node]) => {
                 return Err("block hash does not match".to_owned());
             }
@@ -341,7 +386,9 @@ fn serve(who: Who, host: &str, state: &Arc<Mutex<State>>) -> String {
     spawn(move || {
         let is_dead = || state.lock().unwrap().silent == Some((who, Fault::Dies));
         while !state.lock().unwrap().is_over {
-            let Ok((stream, _)) = listener.accept() else { continue };
+            let Ok((stream, _)) = listener.accept() else {
+                continue;
+            };
             let mut now = state.lock().unwrap();
             if now.silent == Some((who, Fault::Dies)) {
                 now.is_closed = true;
@@ -369,7 +416,10 @@ fn answer(mut stream: TcpStream, who: Who, state: &Mutex<State>) -> std::io::Res
             return Ok(());
         }
         request.extend_from_slice(&buffer[..len]);
-        let body = request.windows(4).position(|bytes| bytes == b"\r\n\r\n").map(|at| &request[at + 4..]);
+        let body = request
+            .windows(4)
+            .position(|bytes| bytes == b"\r\n\r\n")
+            .map(|at| &request[at + 4..]);
         if let Some(question) = body.and_then(|body| serde_json::from_slice(body).ok()) {
             break question;
         }
@@ -389,27 +439,55 @@ fn answer(mut stream: TcpStream, who: Who, state: &Mutex<State>) -> std::io::Res
             }
             *left -= 1;
         }
-        let changes = state.calls.iter().filter(|(_, _, method)| method.starts_with("admin_st")).count();
-        let call = (changes, who, if is_trial { "a start without effect" } else { method }.to_owned());
+        let changes = state
+            .calls
+            .iter()
+            .filter(|(_, _, method)| method.starts_with("admin_st"))
+            .count();
+        let call = (
+            changes,
+            who,
+            if is_trial {
+                "a start without effect"
+            } else {
+                method
+            }
+            .to_owned(),
+        );
         let is_first = !state.calls.contains(&call);
         state.calls.push(call.clone());
         (state.answers, state.quiet) = (state.answers + 1, 0);
-        let broken = state.broken.clone().filter(|broken| is_first && broken.call == call);
+        let broken = state
+            .broken
+            .clone()
+            .filter(|broken| is_first && broken.call == call);
         let silent = state.silent.filter(|(silent, _)| *silent == who);
         if let Some(broken) = broken.as_ref().filter(|it| it.for_good) {
             state.silent = Some((who, broken.fault));
         }
-        let waits = state.stuck == Some(who) && state.sequences(who) && method == "admin_stopSequencer";
+        let waits =
+            state.stuck == Some(who) && state.sequences(who) && method == "admin_stopSequencer";
         let waits = waits.then_some(Fault::Hang);
-        let is_done = silent.is_none() && waits.is_none() && broken.as_ref().is_none_or(|it| it.is_done);
+        let is_done =
+            silent.is_none() && waits.is_none() && broken.as_ref().is_none_or(|it| it.is_done);
         if broken.as_ref().is_some_and(|it| it.fault == Fault::Dies) {
             state.silent = Some((who, Fault::Dies));
         }
-        let result = if is_done { state.call(who, method, &question["params"]) } else { Err("no".to_owned()) };
+        let result = if is_done {
+            state.call(who, method, &question["params"])
+        } else {
+            Err("no".to_owned())
+        };
         if state.silent == Some((who, Fault::Dies)) && [Who::Single, Who::Leader].contains(&who) {
             state.active[who as usize] = false;
         }
-        (silent.map(|(_, fault)| fault).or(broken.map(|it| it.fault)).or(waits), result)
+        (
+            silent
+                .map(|(_, fault)| fault)
+                .or(broken.map(|it| it.fault))
+                .or(waits),
+            result,
+        )
     };
     let mut status = "200 OK";
     match fault {
@@ -421,9 +499,19 @@ fn answer(mut stream: TcpStream, who: Who, state: &Mutex<State>) -> std::io::Res
     }
     let body = match result {
         _ if fault == Some(Fault::Gateway) => "no upstream".to_owned(),
-        Ok(result) if fault.is_none() => json!({"jsonrpc": "2.0", "id": 1, "result": result}).to_string(),
-        Ok(_) => json!({"jsonrpc": "2.0", "id": 1, "error": {"code": -32000, "message": "no"}}).to_string(),
-        Err(message) => json!({"jsonrpc": "2.0", "id": 1, "error": {"code": -32000, "message": message}}).to_string(),
+        Ok(result) if fault.is_none() => {
+            json!({"jsonrpc": "2.0", "id": 1, "result": result}).to_string()
+        }
+        Ok(_) => json!({"jsonrpc": "2.0", "id": 1, "error": {"code": -32000, "message": "no"}})
+            .to_string(),
+        Err(message) => {
+            json!({"jsonrpc": "2.0", "id": 1, "error": {"code": -32000, "message": message}})
+                .to_string()
+        }
     };
-    write!(stream, "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len())
+    write!(
+        stream,
+        "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        body.len()
+    )
 }

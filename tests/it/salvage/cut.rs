@@ -24,15 +24,32 @@ fn the_entries_up_to_the_last_one_to_keep_stay_as_they_are() {
     };
     let (all, before) = (entries(), tree(&server));
     assert_eq!(all.len(), 9);
-    let cut = ["log", "cut", "--state-dir", server.to_str().unwrap(), "--after", "5"];
+    let cut = [
+        "log",
+        "cut",
+        "--state-dir",
+        server.to_str().unwrap(),
+        "--after",
+        "5",
+    ];
     let (code, stdout, stderr) = run(&cut);
-    assert!(code == 1 && (stdout + &stderr).contains("CUT-001"), "they may be committed");
+    assert!(
+        code == 1 && (stdout + &stderr).contains("CUT-001"),
+        "they may be committed"
+    );
     assert!(tree(&server) == before);
     let (code, stdout, stderr) = run(&[&cut[..], &["--allow", "CUT-001"]].concat());
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert_eq!(entries(), all[..5]);
     let reader = Reader::open(File::open(&log).unwrap()).unwrap();
     assert_eq!(reader.check().unwrap().problems, []);
-    assert!([LOGS_BUCKET, CONF_BUCKET].iter().all(|name| reader.bucket(name).unwrap().is_some()));
-    assert_eq!(fs::read(server.join("raft-stable.db")).unwrap(), before["raft-stable.db"]);
+    assert!(
+        [LOGS_BUCKET, CONF_BUCKET]
+            .iter()
+            .all(|name| reader.bucket(name).unwrap().is_some())
+    );
+    assert_eq!(
+        fs::read(server.join("raft-stable.db")).unwrap(),
+        before["raft-stable.db"]
+    );
 }

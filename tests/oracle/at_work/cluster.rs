@@ -18,7 +18,11 @@ use crate::common::{SplitMix, nothing_left};
 pub(super) const IDS: [&str; 3] = ["s1", "s2", "s3"];
 pub(super) const RELEASE: &str = "v0.9.4";
 /// Snapshots are taken all the time, and little log is kept: a node that was away for some seconds is sent one.
-const FLAGS: [&str; 3] = ["--raft.snapshot-interval=5s", "--raft.snapshot-threshold=32", "--raft.trailing-logs=16"];
+const FLAGS: [&str; 3] = [
+    "--raft.snapshot-interval=5s",
+    "--raft.snapshot-threshold=32",
+    "--raft.trailing-logs=16",
+];
 /// Between two blocks.
 const BLOCK_TIME: Duration = Duration::from_millis(250);
 /// Until somebody leads and sequences, on a machine under load.
@@ -44,23 +48,42 @@ struct Chain {
 impl Cluster {
     /// Generates the state with the command, and starts it.
     pub(super) async fn start() -> Cluster {
-        docker_answers().await.unwrap_or_else(|reason| panic!("{reason}"));
+        docker_answers()
+            .await
+            .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Site::create().await.unwrap();
         let name = site.name().to_owned();
-        let image = Image::of(&format!("op-conductor:{RELEASE}").parse().unwrap(), &|_| ()).await.unwrap();
+        let image = Image::of(&format!("op-conductor:{RELEASE}").parse().unwrap(), &|_| ())
+            .await
+            .unwrap();
         let image = ConductorImage::of(image, &site).await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
         let (mut conductors, directory) = (Conductors::new(site), tempfile::tempdir().unwrap());
         let state = directory.path().join("state");
         generate(&state);
         for id in IDS {
-            conductors.start_stub(&stub, id, SAMPLE_HEAD, ChainHead::Seeded).await.unwrap();
-            conductors.start_on(&image, id, &state.join(id), &FLAGS).await.unwrap();
+            conductors
+                .start_stub(&stub, id, SAMPLE_HEAD, ChainHead::Seeded)
+                .await
+                .unwrap();
+            conductors
+                .start_on(&image, id, &state.join(id), &FLAGS)
+                .await
+                .unwrap();
         }
         let acknowledged = Envelope::decode(SAMPLE_HEAD).unwrap();
         let Head { number, hash, .. } = acknowledged.head();
-        let chain = Mutex::new(Chain { hashes: [(number, hash.to_string())].into(), acknowledged });
-        Cluster { conductors, name, directory, chain, events: Mutex::default() }
+        let chain = Mutex::new(Chain {
+            hashes: [(number, hash.to_string())].into(),
+            acknowledged,
+        });
+        Cluster {
+            conductors,
+            name,
+            directory,
+            chain,
+            events: Mutex::default(),
+        }
     }
 
     /// The directory that has those of the nodes.
@@ -88,7 +111,14 @@ impl Cluster {
 
     /// What happened to the nodes, and how often.
     pub(super) async fn events(&self) -> BTreeMap<&'static str, u64> {
-        let led = self.conductors.campaigns().await.unwrap().iter().filter(|campaign| campaign.leads).count();
+        let led = self
+            .conductors
+            .campaigns()
+            .await
+            .unwrap()
+            .iter()
+            .filter(|campaign| campaign.leads)
+            .count();
         let mut events = self.events.lock().unwrap().clone();
         events.insert("leaders, one after the other", led as u64);
         events
@@ -102,7 +132,12 @@ impl Cluster {
             let Head { number, hash, .. } = block.head();
             self.chain().hashes.insert(number, hash.to_string());
             let params = json!([block.to_json().unwrap()]);
-            while self.conductors.call(&leader, "conductor_commitUnsafePayload", &params).await.is_err() {
+            while self
+                .conductors
+                .call(&leader, "conductor_commitUnsafePayload", &params)
+                .await
+                .is_err()
+            {
                 leader = self.leader().await;
             }
             self.chain().acknowledged = block;
@@ -118,13 +153,19 @@ impl Cluster {
         loop {
             for id in IDS {
                 // Only a leader hands this on to its op-node.
-                let active = self.conductors.call(id, "admin_sequencerActive", &json!([])).await;
+                let active = self
+                    .conductors
+                    .call(id, "admin_sequencerActive", &json!([]))
+                    .await;
                 if active.is_ok_and(|active| active == true) {
                     return id.to_owned();
                 }
             }
             if Instant::now() > end {
-                panic!("nobody leads and sequences\n{}", self.conductors.logs().await);
+                panic!(
+                    "nobody leads and sequences\n{}",
+                    self.conductors.logs().await
+                );
             }
             sleep(POLL).await;
         }
@@ -149,7 +190,10 @@ impl Cluster {
             match event {
                 "transfers" => {
                     // The leader may be another one by now.
-                    let _ = self.conductors.call(&self.leader().await, "conductor_transferLeader", &json!([])).await;
+                    let _ = self
+                        .conductors
+                        .call(&self.leader().await, "conductor_transferLeader", &json!([]))
+                        .await;
                     continue;
                 }
                 "stops" => self.conductors.stop(id).await.unwrap(),
@@ -172,13 +216,24 @@ fn generate(state: &Path) {
     let nodes = IDS.map(Conductors::address).join(",");
     let head = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/payload/v3.ssz");
     let ids = IDS.join(",");
-    let flags = ["generate", "--nodes", &nodes, "--server-ids", &ids, "--initial-leader", "s2", "--unsafe-head", head];
+    let flags = [
+        "generate",
+        "--nodes",
+        &nodes,
+        "--server-ids",
+        &ids,
+        "--initial-leader",
+        "s2",
+        "--unsafe-head",
+        head,
+    ];
     let (code, _, stderr) = run(&[&flags[..], &["--output-dir", state.to_str().unwrap()]].concat());
     assert_eq!(code, 0, "{stderr}");
 }
 
 /// The members as the command shows them.
 pub(super) fn members() -> Value {
-    let member = |id: &str| json!({"suffrage": "voter", "id": id, "address": Conductors::address(id)});
+    let member =
+        |id: &str| json!({"suffrage": "voter", "id": id, "address": Conductors::address(id)});
     Value::Array(IDS.map(member).into())
 }

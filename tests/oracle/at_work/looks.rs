@@ -16,7 +16,9 @@ use crate::common::SplitMix;
 use crate::common::state::run;
 
 /// What is done in turn, in random order.
-const LOOKS: [&str; 8] = ["info", "verify", "log", "backup", "backup", "restore", "compact", "recover"];
+const LOOKS: [&str; 8] = [
+    "info", "verify", "log", "backup", "backup", "restore", "compact", "recover",
+];
 /// Backups that are kept.
 const KEPT: usize = 3;
 /// How long there may be no leader after one was killed.
@@ -43,7 +45,9 @@ fn text(path: &Path) -> &str {
 }
 
 fn number(value: &Value) -> u64 {
-    value.as_u64().unwrap_or_else(|| panic!("expected a number, found {value}"))
+    value
+        .as_u64()
+        .unwrap_or_else(|| panic!("expected a number, found {value}"))
 }
 
 impl Looks<'_> {
@@ -75,9 +79,16 @@ impl Looks<'_> {
             if looks.is_empty() {
                 looks.extend(LOOKS);
             }
-            let (began, look) = (Instant::now(), looks.swap_remove(self.random.index(looks.len())));
+            let (began, look) = (
+                Instant::now(),
+                looks.swap_remove(self.random.index(looks.len())),
+            );
             // One that fails has said why, and the others go on.
-            if AssertUnwindSafe(self.look(look)).catch_unwind().await.is_err() {
+            if AssertUnwindSafe(self.look(look))
+                .catch_unwind()
+                .await
+                .is_err()
+            {
                 self.found.push(format!("{look} failed"));
             }
             sleep(3 * began.elapsed()).await;
@@ -104,7 +115,11 @@ impl Looks<'_> {
     }
 
     async fn run(&mut self, args: &[&str]) -> (i32, String, String) {
-        let verb: Vec<&str> = args.iter().copied().take_while(|word| !word.starts_with(['-', '/'])).collect();
+        let verb: Vec<&str> = args
+            .iter()
+            .copied()
+            .take_while(|word| !word.starts_with(['-', '/']))
+            .collect();
         *self.asked.entry(verb.join(" ")).or_default() += 1;
         let args: Vec<String> = args.iter().map(ToString::to_string).collect();
         let run = move || run(&args.iter().map(String::as_str).collect::<Vec<_>>());
@@ -129,11 +144,17 @@ impl Looks<'_> {
 
     fn are_a_quorum_with(&self, servers: &Value, least: u64) {
         let servers = servers.as_array().unwrap();
-        assert!(servers.iter().map(|server| &server["id"]).eq(&IDS), "{servers:#?}");
+        assert!(
+            servers.iter().map(|server| &server["id"]).eq(&IDS),
+            "{servers:#?}"
+        );
         let mut heads: Vec<u64> = servers.iter().map(|server| self.head(server)).collect();
         heads.sort_unstable();
         // Any two must have it between them.
-        assert!(heads[1] >= least, "block {least} was acknowledged, and two of three have {heads:?}: {servers:#?}");
+        assert!(
+            heads[1] >= least,
+            "block {least} was acknowledged, and two of three have {heads:?}: {servers:#?}"
+        );
     }
 
     /// Number of a server's highest block, which is one that a leader was given.
@@ -164,7 +185,9 @@ impl Looks<'_> {
         let (state, least) = (self.cluster.state(), self.acknowledged());
         let mut report = self.report(&state).await;
         // A leader that was killed may have appended an entry that nobody else has, until another one appends.
-        let (end, is_alone) = (Instant::now() + A_NEW_LEADER, |finding: &Value| finding["id"] == "CLUSTER-015");
+        let (end, is_alone) = (Instant::now() + A_NEW_LEADER, |finding: &Value| {
+            finding["id"] == "CLUSTER-015"
+        });
         while report["findings"].as_array().unwrap().iter().any(is_alone) && Instant::now() < end {
             sleep(Duration::from_millis(500)).await;
             report = self.report(&state).await;
@@ -184,59 +207,106 @@ impl Looks<'_> {
     }
 
     async fn report(&mut self, directory: &Path) -> Value {
-        let (_, stdout, stderr) = self.run(&["verify", "--format", "json", "--state-dir", text(directory)]).await;
+        let (_, stdout, stderr) = self
+            .run(&["verify", "--format", "json", "--state-dir", text(directory)])
+            .await;
         serde_json::from_str(&stdout).unwrap_or_else(|error| panic!("{error}: {stdout}{stderr}"))
     }
 
     fn note(&mut self, directory: &Path, report: &Value) {
         // The servers were copied one after the other, so a copy of the last one may have more.
         let is_known = |finding: &Value| {
-            finding["severity"] == "note" || finding["id"] == "CLUSTER-015" && directory.starts_with(self.place)
+            finding["severity"] == "note"
+                || finding["id"] == "CLUSTER-015" && directory.starts_with(self.place)
         };
-        let findings = report["findings"].as_array().unwrap().iter().filter(|finding| !is_known(finding));
+        let findings = report["findings"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .filter(|finding| !is_known(finding));
         for finding in findings {
             println!("{}: {finding}", directory.display());
-            self.found.push(format!("{}: {finding}", directory.display()));
+            self.found
+                .push(format!("{}: {finding}", directory.display()));
         }
     }
 
     /// The log of one server has no gap, and ends no earlier than it did.
     async fn log(&mut self) {
         let state = self.cluster.state().join(IDS[self.random.index(IDS.len())]);
-        let (least, before) = (self.acknowledged(), self.ask(&["info", "--state-dir", text(&state)]).await);
+        let (least, before) = (
+            self.acknowledged(),
+            self.ask(&["info", "--state-dir", text(&state)]).await,
+        );
         let head = &before["nodes"][0]["unsafe_head"];
-        let export = self.output(&["log", "export", "--state-dir", text(&state)]).await;
+        let export = self
+            .output(&["log", "export", "--state-dir", text(&state)])
+            .await;
         let entry = |line: &str| number(&serde_json::from_str::<Value>(line).unwrap()["index"]);
         let indexes: Vec<u64> = export.lines().map(entry).collect();
         let after = self.ask(&["info", "--state-dir", text(&state)]).await;
         // A server that was sent a snapshot keeps the entries from before, and misses some that the snapshot has.
-        let snapshot = after["nodes"][0]["snapshots"][0]["index"].as_u64().unwrap_or(0);
-        let follows = |pair: &[u64]| pair[1] == pair[0] + 1 || pair[0] < pair[1] && pair[1] <= snapshot + 1;
-        assert!(indexes.windows(2).all(follows), "{indexes:?}, and a snapshot of {snapshot}");
-        let stats = self.ask(&["log", "stats", "--state-dir", text(&state)]).await;
+        let snapshot = after["nodes"][0]["snapshots"][0]["index"]
+            .as_u64()
+            .unwrap_or(0);
+        let follows =
+            |pair: &[u64]| pair[1] == pair[0] + 1 || pair[0] < pair[1] && pair[1] <= snapshot + 1;
+        assert!(
+            indexes.windows(2).all(follows),
+            "{indexes:?}, and a snapshot of {snapshot}"
+        );
+        let stats = self
+            .ask(&["log", "stats", "--state-dir", text(&state)])
+            .await;
         // What is acknowledged stays, and what isn't may be replaced by another leader.
         if number(&head["number"]) <= least {
             let least = number(&head["index"]);
-            assert!(indexes.last().is_some_and(|last| *last >= least), "{before:#}\n{indexes:?}");
-            assert!(number(&stats["last_index"]) >= least, "{before:#}\n{stats:#}");
+            assert!(
+                indexes.last().is_some_and(|last| *last >= least),
+                "{before:#}\n{indexes:?}"
+            );
+            assert!(
+                number(&stats["last_index"]) >= least,
+                "{before:#}\n{stats:#}"
+            );
         }
     }
 
     pub(super) async fn backup(&mut self) {
-        let (state, least, backups) = (self.cluster.state(), self.acknowledged(), self.place.join("backups"));
-        let mut args = vec!["backup", "--state-dir", text(&state), "--backup-dir", text(&backups)];
+        let (state, least, backups) = (
+            self.cluster.state(),
+            self.acknowledged(),
+            self.place.join("backups"),
+        );
+        let mut args = vec![
+            "backup",
+            "--state-dir",
+            text(&state),
+            "--backup-dir",
+            text(&backups),
+        ];
         if self.random.below(3) == 0 {
             args.push("--archive");
         }
         let made = self.ask(&args).await;
         let made = PathBuf::from(made["backup"].as_str().unwrap());
-        let (_, verified, stderr) = self.run(&["backups", "verify", "--format", "json", text(&made)]).await;
-        let verified = serde_json::from_str(&verified).unwrap_or_else(|error| panic!("{error}: {verified}{stderr}"));
+        let (_, verified, stderr) = self
+            .run(&["backups", "verify", "--format", "json", text(&made)])
+            .await;
+        let verified = serde_json::from_str(&verified)
+            .unwrap_or_else(|error| panic!("{error}: {verified}{stderr}"));
         self.note(&made, &verified);
         if made.is_dir() {
             self.servers(&made, least).await;
         }
-        self.ask(&["backups", "prune", "--keep", &KEPT.to_string(), text(&backups)]).await;
+        self.ask(&[
+            "backups",
+            "prune",
+            "--keep",
+            &KEPT.to_string(),
+            text(&backups),
+        ])
+        .await;
         let left = std::fs::read_dir(&backups).unwrap().count();
         assert!(left <= KEPT, "{left} backups are left");
         self.backup = Some((made, least));
@@ -250,7 +320,15 @@ impl Looks<'_> {
         let (backup, least) = self.backup.clone().unwrap();
         let place = tempfile::tempdir_in(self.place).unwrap();
         let to = place.path().join("state");
-        self.ask(&["restore", "--force", "--backup-dir", text(&backup), "--state-dir", text(&to)]).await;
+        self.ask(&[
+            "restore",
+            "--force",
+            "--backup-dir",
+            text(&backup),
+            "--state-dir",
+            text(&to),
+        ])
+        .await;
         self.is_sound(&to).await;
         self.servers(&to, least).await;
         (place, least)
@@ -263,12 +341,23 @@ impl Looks<'_> {
         let exports = async |looks: &mut Self| {
             let mut all = Vec::new();
             for id in IDS {
-                all.push(looks.output(&["log", "export", "--state-dir", text(&state.join(id))]).await);
+                all.push(
+                    looks
+                        .output(&["log", "export", "--state-dir", text(&state.join(id))])
+                        .await,
+                );
             }
             all
         };
         let before = exports(self).await;
-        self.ask(&["compact", "--in-place", "--discard-replaced", "--state-dir", text(&state)]).await;
+        self.ask(&[
+            "compact",
+            "--in-place",
+            "--discard-replaced",
+            "--state-dir",
+            text(&state),
+        ])
+        .await;
         assert!(exports(self).await == before, "the entries are others");
         self.is_sound(&state).await;
         self.servers(&state, least).await;
@@ -277,18 +366,40 @@ impl Looks<'_> {
     /// The last backup, restored and then recovered for a leader; that, and where its state is.
     pub(super) async fn recovered(&mut self) -> (TempDir, PathBuf, &'static str) {
         let (place, least) = self.restored().await;
-        let (state, plan, to) = (place.path().join("state"), place.path().join("plan.json"), place.path().join("new"));
+        let (state, plan, to) = (
+            place.path().join("state"),
+            place.path().join("plan.json"),
+            place.path().join("new"),
+        );
         let leader = IDS[self.random.index(IDS.len())];
         let directories = IDS.map(|id| state.join(id));
         let [a, b, c] = directories.each_ref().map(|directory| text(directory));
-        let args = ["recover", "plan", a, b, c, "--initial-leader", leader, "--output", text(&plan)];
+        let args = [
+            "recover",
+            "plan",
+            a,
+            b,
+            c,
+            "--initial-leader",
+            leader,
+            "--output",
+            text(&plan),
+        ];
         let planned = self.ask(&args).await;
         assert_eq!(planned["plan"]["coverage"]["covered"], true, "{planned:#}");
-        self.ask(&["recover", "apply", text(&plan), "--output-dir", text(&to)]).await;
-        self.output(&["verify", "--state-dir", text(&to), "--expect", text(&plan)]).await;
+        self.ask(&["recover", "apply", text(&plan), "--output-dir", text(&to)])
+            .await;
+        self.output(&["verify", "--state-dir", text(&to), "--expect", text(&plan)])
+            .await;
         let servers = self.ask(&["info", "--state-dir", text(&to)]).await["nodes"].take();
         self.are_a_quorum_with(&servers, least);
-        assert!(servers.as_array().unwrap().iter().all(|server| self.head(server) == self.head(&servers[0])));
+        assert!(
+            servers
+                .as_array()
+                .unwrap()
+                .iter()
+                .all(|server| self.head(server) == self.head(&servers[0]))
+        );
         (place, to, leader)
     }
 

@@ -22,11 +22,17 @@ async fn no_answer_lacks_what_a_working_cluster_acknowledged() {
     let _slot = SLOTS.acquire_many(2).await.unwrap();
     let cluster = Cluster::start().await;
     // Until the first leader has reached all of them, they are as they were generated.
-    cluster.commits_until(Instant::now() + Duration::from_secs(2)).await;
+    cluster
+        .commits_until(Instant::now() + Duration::from_secs(2))
+        .await;
     let end = Instant::now() + Duration::from_mins(minutes);
     let place = tempfile::tempdir().unwrap();
     let mut looks = Looks::new(&cluster, place.path(), SplitMix(seed));
-    tokio::join!(cluster.commits_until(end), cluster.is_disturbed_until(end, SplitMix(!seed)), looks.until(end));
+    tokio::join!(
+        cluster.commits_until(end),
+        cluster.is_disturbed_until(end, SplitMix(!seed)),
+        looks.until(end)
+    );
     let last = looks.last().await;
     println!("{:?}\n{:?}", cluster.events().await, looks.asked());
     let (_place, state, leader) = looks.recovered().await;
@@ -35,7 +41,9 @@ async fn no_answer_lacks_what_a_working_cluster_acknowledged() {
 
     let ids = IDS.map(str::to_owned);
     let booted = Booted::start(RELEASE, &state, &ids, &last.encode()).await;
-    booted.sequences("recovered from a backup", leader, &last.encode()).await;
+    booted
+        .sequences("recovered from a backup", leader, &last.encode())
+        .await;
     booted.commit_child(leader, &last.encode()).await;
     booted.end(&ids, &state.join("left")).await;
     assert_eq!(found, [""; 0], "{} findings on sound state", found.len());

@@ -10,8 +10,8 @@ use base64::Engine;
 use op_conductor_init::bolt::{BulkWriter, Db, PageHeader, PageKind, Reader};
 use op_conductor_init::raft::codec::{encode_configuration, encode_log};
 use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, Log,
-    LogType, Server, Suffrage, Term,
+    AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LAST_VOTE_CAND, LAST_VOTE_TERM,
+    LOGS_BUCKET, Log, LogType, Server, Suffrage, Term,
 };
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
@@ -45,14 +45,27 @@ impl Directory {
 pub(super) fn entry(index: u64, term: u64, kind: LogType, data: &[u8]) -> Vec<u8> {
     let (data, appended_at) = (Some(data.into()), AppendedAt::from_unix(1_700_000_000, 0));
     let mut value = Vec::new();
-    encode_log(&Log { appended_at, ..Log::new(Index(index), Term(term), kind, data) }, &mut value);
+    encode_log(
+        &Log {
+            appended_at,
+            ..Log::new(Index(index), Term(term), kind, data)
+        },
+        &mut value,
+    );
     value
 }
 
 pub(super) fn members() -> Vec<u8> {
-    let server = |id: &str| Server { suffrage: Suffrage::Voter, id: id.to_owned(), address: format!("{id}.x:50050") };
+    let server = |id: &str| Server {
+        suffrage: Suffrage::Voter,
+        id: id.to_owned(),
+        address: format!("{id}.x:50050"),
+    };
     let mut data = Vec::new();
-    encode_configuration(&Configuration::from_iter(["a", "b", "c"].map(server)), &mut data);
+    encode_configuration(
+        &Configuration::from_iter(["a", "b", "c"].map(server)),
+        &mut data,
+    );
     data
 }
 
@@ -68,11 +81,18 @@ pub(super) fn entries(first: u64, last: u64, len: usize) -> Pairs {
             entry(index, 1 + index / 50, LogType::Command, &random.bytes(len))
         }
     };
-    (first..=last).map(|index| (Index(index).to_key().to_vec(), value(index))).collect()
+    (first..=last)
+        .map(|index| (Index(index).to_key().to_vec(), value(index)))
+        .collect()
 }
 
 /// A store as raft-boltdb makes it, of transactions of `batch` pairs; and as it was four transactions before.
-pub(super) fn store(page_size: usize, bucket: &[u8], pairs: &Pairs, batch: usize) -> (Vec<u8>, Vec<u8>) {
+pub(super) fn store(
+    page_size: usize,
+    bucket: &[u8],
+    pairs: &Pairs,
+    batch: usize,
+) -> (Vec<u8>, Vec<u8>) {
     let mut db = Db::create(Vec::new(), page_size).unwrap();
     let mut tx = db.begin().unwrap();
     tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
@@ -87,7 +107,9 @@ pub(super) fn store(page_size: usize, bucket: &[u8], pairs: &Pairs, batch: usize
         }
         let mut db = Db::open(bytes).unwrap();
         let mut tx = db.begin().unwrap();
-        batch.iter().for_each(|(key, value)| tx.put(bucket, key, value).unwrap());
+        batch
+            .iter()
+            .for_each(|(key, value)| tx.put(bucket, key, value).unwrap());
         tx.commit().unwrap();
         bytes = db.into_storage();
     }
@@ -97,7 +119,9 @@ pub(super) fn store(page_size: usize, bucket: &[u8], pairs: &Pairs, batch: usize
 pub(super) fn packed(page_size: usize, pairs: &Pairs) -> Vec<u8> {
     let mut writer = BulkWriter::new(Vec::new(), page_size).unwrap();
     let mut logs = writer.bucket(LOGS_BUCKET, 0).unwrap();
-    pairs.iter().for_each(|(key, value)| logs.push(key, value).unwrap());
+    pairs
+        .iter()
+        .for_each(|(key, value)| logs.push(key, value).unwrap());
     logs.finish().unwrap();
     writer.bucket(CONF_BUCKET, 0).unwrap().finish().unwrap();
     writer.finish().unwrap()
@@ -106,22 +130,42 @@ pub(super) fn packed(page_size: usize, pairs: &Pairs) -> Vec<u8> {
 pub(super) fn stable(page_size: usize, term: u64) -> Vec<u8> {
     let pair = |key: &str, value: &[u8]| (key.as_bytes().to_vec(), value.to_vec());
     let term = term.to_be_bytes();
-    let pairs = vec![pair(CURRENT_TERM, &term), pair(LAST_VOTE_TERM, &term), pair(LAST_VOTE_CAND, b"a.x:50050")];
+    let pairs = vec![
+        pair(CURRENT_TERM, &term),
+        pair(LAST_VOTE_TERM, &term),
+        pair(LAST_VOTE_CAND, b"a.x:50050"),
+    ];
     store(page_size, CONF_BUCKET, &pairs, 1).0
 }
 
-pub(super) fn directory(name: &'static str, page_size: usize, (log, older): (Vec<u8>, Vec<u8>)) -> Directory {
+pub(super) fn directory(
+    name: &'static str,
+    page_size: usize,
+    (log, older): (Vec<u8>, Vec<u8>),
+) -> Directory {
     let files = BTreeMap::from([(LOG_FILE, log), (STABLE_FILE, stable(page_size, 9))]);
-    Directory { name, page_size, files, older }
+    Directory {
+        name,
+        page_size,
+        files,
+        older,
+    }
 }
 
 /// The log of a node that has a snapshot up to index 80, which begins at 60.
 pub(super) fn with_snapshot() -> Directory {
-    let mut directory = directory("with a snapshot", 4096, store(4096, LOGS_BUCKET, &entries(60, 130, 400), 5));
-    let crc = crc::Crc::<u64>::new(&crc::CRC_64_XZ).checksum(V3).to_be_bytes();
+    let mut directory = directory(
+        "with a snapshot",
+        4096,
+        store(4096, LOGS_BUCKET, &entries(60, 130, 400), 5),
+    );
+    let crc = crc::Crc::<u64>::new(&crc::CRC_64_XZ)
+        .checksum(V3)
+        .to_be_bytes();
     let base64 = base64::prelude::BASE64_STANDARD;
-    let servers: Vec<String> =
-        ["a", "b", "c"].map(|id| format!(r#"{{"Suffrage":0,"ID":"{id}","Address":"{id}.x:50050"}}"#)).to_vec();
+    let servers: Vec<String> = ["a", "b", "c"]
+        .map(|id| format!(r#"{{"Suffrage":0,"ID":"{id}","Address":"{id}.x:50050"}}"#))
+        .to_vec();
     let peers = base64.encode(b"\x93\xa9a.x:50050\xa9b.x:50050\xa9c.x:50050");
     let meta = format!(
         r#"{{"Version":1,"ID":"2-80-1700000000000","Index":80,"Term":2,"Peers":"{peers}","Configuration":{{"Servers":[{}]}},"ConfigurationIndex":41,"Size":{},"CRC":"{}"}}"#,
@@ -141,7 +185,11 @@ pub(super) fn with_sent_snapshot() -> Directory {
     let (log, older) = store(4096, LOGS_BUCKET, &pairs, 5);
     let mut directory = with_snapshot();
     directory.files.insert(LOG_FILE, log);
-    Directory { name: "with a sent snapshot", older, ..directory }
+    Directory {
+        name: "with a sent snapshot",
+        older,
+        ..directory
+    }
 }
 
 /// A log that raft-boltdb wrote, in transactions of seven entries.
@@ -149,9 +197,26 @@ pub(super) fn of_go() -> Directory {
     let dir = tempfile::tempdir().unwrap();
     let written = |entries: &str| {
         let mut command = Command::new(oracle("1.8.0"));
-        command.args(["bench", "--only", "storelogs", "--size", "500", "--batch", "7", "--no-sync"]);
-        let output = command.args(["--entries", entries, "--dir"]).arg(dir.path()).output().unwrap();
-        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        command.args([
+            "bench",
+            "--only",
+            "storelogs",
+            "--size",
+            "500",
+            "--batch",
+            "7",
+            "--no-sync",
+        ]);
+        let output = command
+            .args(["--entries", entries, "--dir"])
+            .arg(dir.path())
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
         fs::read(dir.path().join(LOG_FILE)).unwrap()
     };
     let older = written("160");
@@ -163,9 +228,21 @@ pub(super) fn directories() -> Vec<Directory> {
     let few = entries(1, 60, 300);
     vec![
         directory("new", 4096, generated),
-        directory("of 120 entries", 4096, store(4096, LOGS_BUCKET, &entries(1, 120, 300), 5)),
-        directory("with overflow", 4096, store(4096, LOGS_BUCKET, &entries(1, 40, 9_000), 2)),
-        directory("three levels", 1024, store(1024, LOGS_BUCKET, &entries(1, 300, 100), 8)),
+        directory(
+            "of 120 entries",
+            4096,
+            store(4096, LOGS_BUCKET, &entries(1, 120, 300), 5),
+        ),
+        directory(
+            "with overflow",
+            4096,
+            store(4096, LOGS_BUCKET, &entries(1, 40, 9_000), 2),
+        ),
+        directory(
+            "three levels",
+            1024,
+            store(1024, LOGS_BUCKET, &entries(1, 300, 100), 8),
+        ),
         directory("packed", 4096, (packed(4096, &few), packed(4096, &few))),
         with_snapshot(),
         of_go(),
@@ -178,7 +255,11 @@ impl Directory {
     }
 
     pub(super) fn some_db(&mut self, random: &mut SplitMix) -> &mut Vec<u8> {
-        let name = if random.below(3) == 0 { STABLE_FILE } else { LOG_FILE };
+        let name = if random.below(3) == 0 {
+            STABLE_FILE
+        } else {
+            LOG_FILE
+        };
         self.files.get_mut(name).unwrap()
     }
 
@@ -202,7 +283,11 @@ impl Directory {
             header.kind() == Some(kind) && header.id.0 == (*at / self.page_size) as u64
         };
         let found: Vec<usize> = starts.filter(is_it).collect();
-        if found.is_empty() { self.some_page(random) } else { found[random.index(found.len())] }
+        if found.is_empty() {
+            self.some_page(random)
+        } else {
+            found[random.index(found.len())]
+        }
     }
 
     /// An index that the log has.
@@ -218,7 +303,11 @@ impl Directory {
     }
 
     pub(super) fn put(&mut self, file: &str, key: &[u8], value: &[u8]) {
-        let bucket = if file == LOG_FILE { LOGS_BUCKET } else { CONF_BUCKET };
+        let bucket = if file == LOG_FILE {
+            LOGS_BUCKET
+        } else {
+            CONF_BUCKET
+        };
         let bytes = self.files.get_mut(file).unwrap();
         let mut db = Db::open(std::mem::take(bytes)).unwrap();
         let mut tx = db.begin().unwrap();
@@ -227,7 +316,11 @@ impl Directory {
         *bytes = db.into_storage();
     }
 
-    pub(super) fn change_entry(&mut self, random: &mut SplitMix, change: impl FnOnce(&mut Vec<u8>, &mut SplitMix)) {
+    pub(super) fn change_entry(
+        &mut self,
+        random: &mut SplitMix,
+        change: impl FnOnce(&mut Vec<u8>, &mut SplitMix),
+    ) {
         let index = self.some_index(random);
         let reader = Reader::open(self.files[LOG_FILE].as_slice()).unwrap();
         let logs = reader.bucket(LOGS_BUCKET).unwrap().unwrap();

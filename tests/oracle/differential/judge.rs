@@ -19,10 +19,21 @@ pub(crate) struct Judge {
 impl Judge {
     pub(crate) fn new() -> Judge {
         let mut command = Command::new(oracle("1.8.0"));
-        let mut child =
-            command.args(["judge", "--time-limit", "5s"]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (stdin, stdout) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));
-        Judge { child, stdin, stdout }
+        let mut child = command
+            .args(["judge", "--time-limit", "5s"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let (stdin, stdout) = (
+            child.stdin.take().unwrap(),
+            BufReader::new(child.stdout.take().unwrap()),
+        );
+        Judge {
+            child,
+            stdin,
+            stdout,
+        }
     }
 
     /// What failed, and at which step; none when all is well.
@@ -30,7 +41,8 @@ impl Judge {
         writeln!(self.stdin, "{}", directory.display()).unwrap();
         let mut line = String::new();
         self.stdout.read_line(&mut line).unwrap();
-        let answer: Value = serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
+        let answer: Value =
+            serde_json::from_str(&line).unwrap_or_else(|error| panic!("{error}: {line:?}"));
         let text = |key: &str| answer[key].as_str().unwrap_or_default().to_owned();
         (answer["ok"] != true).then(|| (text("step"), text("error")))
     }
@@ -46,7 +58,9 @@ impl Drop for Judge {
 /// Ids of the errors that we find.
 pub(super) fn errors(directory: &Path) -> Vec<&'static str> {
     // Without one, nothing is left that could be a node's state.
-    let Ok(report) = verify(directory, None, &()) else { return vec!["no state"] };
+    let Ok(report) = verify(directory, None, &()) else {
+        return vec!["no state"];
+    };
     let mut ids: Vec<_> = report
         .findings
         .iter()

@@ -45,7 +45,10 @@ fn run(directories: &[Directory], first: u64, step: u64, count: u64, seed: u64) 
 
 #[test]
 fn nothing_that_makes_go_fail_passes() {
-    let (count, seed) = (number("DIFFERENTIAL_COUNT", 500), number("DIFFERENTIAL_SEED", 1));
+    let (count, seed) = (
+        number("DIFFERENTIAL_COUNT", 500),
+        number("DIFFERENTIAL_SEED", 1),
+    );
     let directories = directories();
     let dir = tempfile::tempdir().unwrap();
     let mut judge = Judge::new();
@@ -53,25 +56,46 @@ fn nothing_that_makes_go_fail_passes() {
         // A directory of the server's own name, beside nothing else.
         let path = dir.path().join(directory.name).join("a");
         directory.write(&path);
-        assert_eq!((errors(&path), judge.fails(&path)), (vec![], None), "{} is sound", directory.name);
+        assert_eq!(
+            (errors(&path), judge.fails(&path)),
+            (vec![], None),
+            "{} is sound",
+            directory.name
+        );
     }
     if let Ok(only) = std::env::var("DIFFERENTIAL_ONLY") {
         let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("differential-{only}/a"));
         let (class, directory) = changed(&directories, only.parse().unwrap(), seed);
         directory.write(&path);
-        panic!("{} ({class}, {}): {:?}, {:?}", path.display(), directory.name, errors(&path), judge.fails(&path));
+        panic!(
+            "{} ({class}, {}): {:?}, {:?}",
+            path.display(),
+            directory.name,
+            errors(&path),
+            judge.fails(&path)
+        );
     }
     let threads = 2;
     let table = std::thread::scope(|scope| {
         let directories = &directories;
-        let workers: Vec<_> =
-            (0..threads).map(|first| scope.spawn(move || run(directories, first, threads, count, seed))).collect();
+        let workers: Vec<_> = (0..threads)
+            .map(|first| scope.spawn(move || run(directories, first, threads, count, seed)))
+            .collect();
         let mut table = Table::default();
-        workers.into_iter().for_each(|worker| table.merge(worker.join().unwrap()));
+        workers
+            .into_iter()
+            .for_each(|worker| table.merge(worker.join().unwrap()));
         table
     });
     println!("{}", table.text());
-    assert!(table.only_go.is_empty(), "verify passes what Go doesn't:\n{}", table.only_go.join("\n"));
+    assert!(
+        table.only_go.is_empty(),
+        "verify passes what Go doesn't:\n{}",
+        table.only_go.join("\n")
+    );
     let fails: u64 = table.rows.values().map(|row| row.both_fail).sum();
-    assert!(fails > count / 4, "Go fails on {fails} of {count}: the changes do little");
+    assert!(
+        fails > count / 4,
+        "Go fails on {fails} of {count}: the changes do little"
+    );
 }

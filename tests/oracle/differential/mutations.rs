@@ -36,19 +36,28 @@ pub(super) const MUTATIONS: &[Mutation] = &[
     ("a meta over the other", |it, random| {
         let (page_size, from) = (it.page_size, random.index(2));
         let bytes = it.some_db(random);
-        bytes.copy_within(from * page_size..(from + 1) * page_size, (1 - from) * page_size);
+        bytes.copy_within(
+            from * page_size..(from + 1) * page_size,
+            (1 - from) * page_size,
+        );
     }),
     ("two pages swapped", |it, random| {
         let (a, b, page_size) = (it.some_page(random), it.some_page(random), it.page_size);
         let bytes = it.log();
-        let (first, second) = (bytes[a..a + page_size].to_vec(), bytes[b..b + page_size].to_vec());
+        let (first, second) = (
+            bytes[a..a + page_size].to_vec(),
+            bytes[b..b + page_size].to_vec(),
+        );
         bytes[a..a + page_size].copy_from_slice(&second);
         bytes[b..b + page_size].copy_from_slice(&first);
     }),
     ("two pages swapped, ids mended", |it, random| {
         let (a, b, page_size) = (it.some_page(random), it.some_page(random), it.page_size);
         let bytes = it.log();
-        let (first, second) = (bytes[a + 8..a + page_size].to_vec(), bytes[b + 8..b + page_size].to_vec());
+        let (first, second) = (
+            bytes[a + 8..a + page_size].to_vec(),
+            bytes[b + 8..b + page_size].to_vec(),
+        );
         bytes[a + 8..a + page_size].copy_from_slice(&second);
         bytes[b + 8..b + page_size].copy_from_slice(&first);
     }),
@@ -93,7 +102,10 @@ pub(super) const MUTATIONS: &[Mutation] = &[
         set_u32(bytes, at, random);
     }),
     ("a branch's child", |it, random| {
-        let (at, page) = (it.some_page_of(PageKind::Branch, random) + 16, it.some_page(random) / it.page_size);
+        let (at, page) = (
+            it.some_page_of(PageKind::Branch, random) + 16,
+            it.some_page(random) / it.page_size,
+        );
         let bytes = it.log();
         let at = at + 16 * random.index(count_at(bytes, at)) + 8;
         bytes[at..at + 8].copy_from_slice(&(page as u64).to_le_bytes());
@@ -106,12 +118,18 @@ pub(super) const MUTATIONS: &[Mutation] = &[
             0 => header.id.0 = odd(header.id.0, random),
             1 => header.flags = [1, 2, 4, 16, 0, 3][random.index(6)],
             2 => header.count = u16::try_from(odd(header.count.into(), random) & 0xFFFF).unwrap(),
-            _ => header.overflow = u32::try_from(odd(header.overflow.into(), random) & 0xFFFF_FFFF).unwrap(),
+            _ => {
+                header.overflow =
+                    u32::try_from(odd(header.overflow.into(), random) & 0xFFFF_FFFF).unwrap()
+            }
         }
         header.encode(&mut bytes[at..]);
     }),
     ("the freelist", |it, random| {
-        let (at, page) = (it.some_page_of(PageKind::Freelist, random), it.some_page(random) / it.page_size);
+        let (at, page) = (
+            it.some_page_of(PageKind::Freelist, random),
+            it.some_page(random) / it.page_size,
+        );
         let bytes = it.log();
         let mut header = PageHeader::decode(&bytes[at..]).unwrap();
         let count = usize::from(header.count);
@@ -144,7 +162,9 @@ pub(super) const MUTATIONS: &[Mutation] = &[
         });
     }),
     ("an entry, cut", |it, random| {
-        it.change_entry(random, |value, random| value.truncate(random.index(value.len())));
+        it.change_entry(random, |value, random| {
+            value.truncate(random.index(value.len()))
+        });
     }),
     ("an entry's fields", |it, random| {
         it.change_entry(random, |value, random| {
@@ -165,7 +185,11 @@ pub(super) const MUTATIONS: &[Mutation] = &[
         let at = random.index(data.len());
         data[at] = random.bytes(1)[0];
         let index = it.some_index(random);
-        it.put(LOG_FILE, &Index(index).to_key(), &entry(index, 9, LogType::Configuration, &data));
+        it.put(
+            LOG_FILE,
+            &Index(index).to_key(),
+            &entry(index, 9, LogType::Configuration, &data),
+        );
     }),
     ("another key in the log", |it, random| {
         let key = match random.below(3) {
@@ -231,7 +255,10 @@ fn odd(number: u64, random: &mut SplitMix) -> u64 {
 
 /// Elements of the page whose table begins at `at`; what is no such page has a few all the same.
 fn count_at(bytes: &[u8], at: usize) -> usize {
-    usize::from(u16::from_le_bytes(bytes[at - 6..at - 4].try_into().unwrap())).clamp(1, 60)
+    usize::from(u16::from_le_bytes(
+        bytes[at - 6..at - 4].try_into().unwrap(),
+    ))
+    .clamp(1, 60)
 }
 
 fn set_u32(bytes: &mut [u8], at: usize, random: &mut SplitMix) {

@@ -21,7 +21,13 @@ pub(super) struct Table {
 }
 
 impl Table {
-    pub(super) fn add(&mut self, class: &'static str, what: &str, ours: &[&str], go: Option<(String, String)>) {
+    pub(super) fn add(
+        &mut self,
+        class: &'static str,
+        what: &str,
+        ours: &[&str],
+        go: Option<(String, String)>,
+    ) {
         let row = self.rows.entry(class).or_default();
         match (ours.is_empty(), go) {
             (false, Some(_)) => row.both_fail += 1,
@@ -29,7 +35,10 @@ impl Table {
             (false, None) => {
                 row.only_we += 1;
                 let ids = ours.join(" ");
-                self.only_we.entry(ids).or_insert_with(|| (0, what.to_owned())).0 += 1;
+                self.only_we
+                    .entry(ids)
+                    .or_insert_with(|| (0, what.to_owned()))
+                    .0 += 1;
             }
             (true, Some((step, error))) => {
                 row.only_go += 1;
@@ -53,19 +62,38 @@ impl Table {
     }
 
     pub(super) fn text(&self) -> String {
-        let mut text =
-            String::from("| change | both fail | both pass | only verify | only Go |\n|---|---|---|---|---|\n");
+        let mut text = String::from(
+            "| change | both fail | both pass | only verify | only Go |\n|---|---|---|---|---|\n",
+        );
         let mut sum = Row::default();
         for (class, row) in &self.rows {
-            let Row { both_fail, both_pass, only_we, only_go } = row;
-            writeln!(text, "| {class} | {both_fail} | {both_pass} | {only_we} | {only_go} |").unwrap();
+            let Row {
+                both_fail,
+                both_pass,
+                only_we,
+                only_go,
+            } = row;
+            writeln!(
+                text,
+                "| {class} | {both_fail} | {both_pass} | {only_we} | {only_go} |"
+            )
+            .unwrap();
             sum.both_fail += both_fail;
             sum.both_pass += both_pass;
             sum.only_we += only_we;
             sum.only_go += only_go;
         }
-        let Row { both_fail, both_pass, only_we, only_go } = sum;
-        writeln!(text, "| all | {both_fail} | {both_pass} | {only_we} | {only_go} |\n").unwrap();
+        let Row {
+            both_fail,
+            both_pass,
+            only_we,
+            only_go,
+        } = sum;
+        writeln!(
+            text,
+            "| all | {both_fail} | {both_pass} | {only_we} | {only_go} |\n"
+        )
+        .unwrap();
         writeln!(text, "| only verify | times | an example |\n|---|---|---|").unwrap();
         for (ids, (count, example)) in &self.only_we {
             writeln!(text, "| {ids} | {count} | {example} |").unwrap();

@@ -50,7 +50,10 @@ pub(super) struct Life {
 pub(super) fn docker(arguments: &[&str]) -> (i32, String) {
     let output = Command::new("docker").args(arguments).output().unwrap();
     let printed = [output.stdout, output.stderr].concat();
-    (output.status.code().unwrap_or(-1), String::from_utf8_lossy(&printed).trim().to_owned())
+    (
+        output.status.code().unwrap_or(-1),
+        String::from_utf8_lossy(&printed).trim().to_owned(),
+    )
 }
 
 fn docker_does(arguments: &[&str]) -> String {
@@ -65,7 +68,9 @@ pub(super) fn import_tool(name: &str) {
     let binary = env!("CARGO_BIN_EXE_op-conductor-init");
     let libraries = Command::new("ldd").arg(binary).output().unwrap();
     let libraries = String::from_utf8(libraries.stdout).unwrap();
-    let libraries = libraries.split_whitespace().filter(|word| word.starts_with('/'));
+    let libraries = libraries
+        .split_whitespace()
+        .filter(|word| word.starts_with('/'));
     let mut archive = tar::Builder::new(Vec::new());
     let mut add = |path: &str, kind, mode, gid, content: &[u8]| {
         let mut header = tar::Header::new_gnu();
@@ -77,7 +82,13 @@ pub(super) fn import_tool(name: &str) {
         archive.append_data(&mut header, path, content).unwrap();
     };
     let (file, directory) = (tar::EntryType::Regular, tar::EntryType::Directory);
-    add("op-conductor-init", file, 0o755, 0, &fs::read(binary).unwrap());
+    add(
+        "op-conductor-init",
+        file,
+        0o755,
+        0,
+        &fs::read(binary).unwrap(),
+    );
     for library in libraries {
         add(&library[1..], file, 0o755, 0, &fs::read(library).unwrap());
     }
@@ -90,11 +101,23 @@ pub(super) fn import_tool(name: &str) {
         ("chain/head.ssz", "tests/vectors/payload/v3.ssz"),
         ("chain/rollup.json", "oracle/op-conductor/rollup.json"),
     ] {
-        add(name, file, 0o644, 0, &fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(source)).unwrap());
+        add(
+            name,
+            file,
+            0o644,
+            0,
+            &fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join(source)).unwrap(),
+        );
     }
     let archive = archive.into_inner().unwrap();
     let mut import = Command::new("docker")
-        .args(["import", "--change", r#"ENTRYPOINT ["/op-conductor-init"]"#, "-", name])
+        .args([
+            "import",
+            "--change",
+            r#"ENTRYPOINT ["/op-conductor-init"]"#,
+            "-",
+            name,
+        ])
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .spawn()
@@ -105,11 +128,18 @@ pub(super) fn import_tool(name: &str) {
 
 /// Calls a method; its result, or why there is none.
 fn call(url: &str, method: &str, params: &Value) -> Result<Value, String> {
-    let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
-    let agent = ureq::Agent::config_builder().timeout_global(Some(Duration::from_secs(5))).build().new_agent();
+    let question =
+        json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params}).to_string();
+    let agent = ureq::Agent::config_builder()
+        .timeout_global(Some(Duration::from_secs(5)))
+        .build()
+        .new_agent();
     let request = agent.post(url).header("Content-Type", "application/json");
     let mut response = request.send(&question).map_err(|error| error.to_string())?;
-    let answer = response.body_mut().read_to_string().map_err(|error| error.to_string())?;
+    let answer = response
+        .body_mut()
+        .read_to_string()
+        .map_err(|error| error.to_string())?;
     let mut answer: Value = serde_json::from_str(&answer).map_err(|error| error.to_string())?;
     match answer.get("error") {
         Some(error) => Err(error.to_string()),
@@ -122,16 +152,23 @@ impl Life {
         let runtime = Runtime::new().unwrap();
         let slot = runtime.block_on(SLOTS.acquire_many(2)).unwrap();
         let (site, stub, conductors) = runtime.block_on(async {
-            docker_answers().await.unwrap_or_else(|reason| panic!("{reason}"));
+            docker_answers()
+                .await
+                .unwrap_or_else(|reason| panic!("{reason}"));
             let mut conductors = Vec::new();
             for release in RELEASES {
                 let target = format!("op-conductor:{release}").parse().unwrap();
                 conductors.push(Image::of(&target, &|_| ()).await.unwrap().name);
             }
-            (Site::create().await.unwrap(), Image::stub(&|_| ()).await.unwrap().name, conductors)
+            (
+                Site::create().await.unwrap(),
+                Image::stub(&|_| ()).await.unwrap().name,
+                conductors,
+            )
         });
         let name = site.name().to_owned();
-        let of_kind = |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
+        let of_kind =
+            |kind: &'static str| objects.iter().filter(move |object| object["kind"] == kind);
         let by_name = |object: &Value| (text(&object["metadata"]["name"]), object.clone());
         let life = Life {
             site: Some(site),
@@ -140,7 +177,9 @@ impl Life {
             set: of_kind("StatefulSet").next().unwrap().clone(),
             cron_job: of_kind("CronJob").next().unwrap().clone(),
             jobs: of_kind("Job").map(by_name).collect(),
-            maps: of_kind("ConfigMap").map(|map| (text(&map["metadata"]["name"]), data(map))).collect(),
+            maps: of_kind("ConfigMap")
+                .map(|map| (text(&map["metadata"]["name"]), data(map)))
+                .collect(),
             conductors,
             running: BTreeSet::new(),
             volumes: BTreeSet::new(),
@@ -154,11 +193,34 @@ impl Life {
         docker_does(&["run", "--rm", "--volume", &chain, &life.tool, "--version"]);
         for index in 0..STUBS {
             let container = format!("{}-stub-{index}", life.name);
-            let aliases = [format!("op-node-{index}.op-node"), format!("op-reth-{index}.op-reth")];
+            let aliases = [
+                format!("op-node-{index}.op-node"),
+                format!("op-reth-{index}.op-reth"),
+            ];
             let mut arguments = life.run(&container);
-            aliases.iter().for_each(|alias| arguments.extend(["--network-alias".to_owned(), alias.clone()]));
-            arguments.extend(["--detach", "--publish", "127.0.0.1::8545", "--volume", &chain].map(str::to_owned));
-            arguments.extend([&stub, "--addr", "0.0.0.0:8545", "--head-file", "/chain/head.ssz"].map(str::to_owned));
+            aliases
+                .iter()
+                .for_each(|alias| arguments.extend(["--network-alias".to_owned(), alias.clone()]));
+            arguments.extend(
+                [
+                    "--detach",
+                    "--publish",
+                    "127.0.0.1::8545",
+                    "--volume",
+                    &chain,
+                ]
+                .map(str::to_owned),
+            );
+            arguments.extend(
+                [
+                    &stub,
+                    "--addr",
+                    "0.0.0.0:8545",
+                    "--head-file",
+                    "/chain/head.ssz",
+                ]
+                .map(str::to_owned),
+            );
             docker_does(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
         }
         life
@@ -167,21 +229,47 @@ impl Life {
     /// What every container of this life is started with.
     fn run(&self, container: &str) -> Vec<String> {
         let label = format!("{LABEL}={}", self.name);
-        ["run", "--name", container, "--label", &label, "--network", &self.name].map(str::to_owned).to_vec()
+        [
+            "run",
+            "--name",
+            container,
+            "--label",
+            &label,
+            "--network",
+            &self.name,
+        ]
+        .map(str::to_owned)
+        .to_vec()
     }
 
     /// The arguments of docker for one container of a pod.
     fn container(&self, pod: &str, name: &str, image: &str, more: &[&str]) -> Vec<String> {
-        self.launch(&format!("{pod}-{name}"), Launch::new(&self.set, name, pod, &self.maps), image, more)
+        self.launch(
+            &format!("{pod}-{name}"),
+            Launch::new(&self.set, name, pod, &self.maps),
+            image,
+            more,
+        )
     }
 
     fn launch(&self, container: &str, launch: Launch, image: &str, more: &[&str]) -> Vec<String> {
-        let Launch { arguments, variables, mounts, user, fs_group } = launch;
+        let Launch {
+            arguments,
+            variables,
+            mounts,
+            user,
+            fs_group,
+        } = launch;
         let mut all = self.run(&format!("{}-{container}", self.name));
         all.extend(["--user", &user, "--group-add", &fs_group].map(str::to_owned));
-        variables.iter().for_each(|(name, value)| all.extend(["--env".to_owned(), format!("{name}={value}")]));
+        variables
+            .iter()
+            .for_each(|(name, value)| all.extend(["--env".to_owned(), format!("{name}={value}")]));
         mounts.iter().for_each(|(volume, path)| {
-            all.extend(["--volume".to_owned(), format!("{}-{volume}:{path}", self.name)]);
+            all.extend([
+                "--volume".to_owned(),
+                format!("{}-{volume}:{path}", self.name),
+            ]);
         });
         all.extend(more.iter().chain([&image]).map(ToString::to_string));
         all.extend(arguments);
@@ -198,12 +286,16 @@ impl Life {
 
     /// Runs the containers of the cron job once, one after the other; what they said.
     pub(super) fn night(&mut self) -> String {
-        self.volumes.insert(format!("{}-op-conductor-backups", self.name));
+        self.volumes
+            .insert(format!("{}-op-conductor-backups", self.name));
         let run = |launch| {
             let arguments = self.launch("backup", launch, &self.tool, &["--rm"]);
             docker_does(&arguments.iter().map(String::as_str).collect::<Vec<_>>()) + "\n"
         };
-        Launch::of_cron_job(&self.cron_job, &self.maps).into_iter().map(run).collect()
+        Launch::of_cron_job(&self.cron_job, &self.maps)
+            .into_iter()
+            .map(run)
+            .collect()
     }
 
     /// Runs the init container of a pod once: its status, and what it said.
@@ -227,7 +319,10 @@ impl Life {
         }
         let life = &*self;
         scope(|scope| {
-            let started: Vec<_> = pods.iter().map(|pod| scope.spawn(move || life.start_one(pod))).collect();
+            let started: Vec<_> = pods
+                .iter()
+                .map(|pod| scope.spawn(move || life.start_one(pod)))
+                .collect();
             started.into_iter().map(|one| one.join().unwrap()).collect()
         })
     }
@@ -245,21 +340,35 @@ impl Life {
         let port = format!("127.0.0.1::{RPC_PORT}");
         // As in Kubernetes, a pod knows its own name without DNS.
         let names = ["--hostname", pod, "--network-alias", &alias];
-        let more = [&["--detach", "--restart", "always", "--publish", &port], &names[..]].concat();
-        let arguments = self.container(pod, "op-conductor", self.conductors.first().unwrap(), &more);
+        let more = [
+            &["--detach", "--restart", "always", "--publish", &port],
+            &names[..],
+        ]
+        .concat();
+        let arguments =
+            self.container(pod, "op-conductor", self.conductors.first().unwrap(), &more);
         docker_does(&arguments.iter().map(String::as_str).collect::<Vec<_>>());
         said
     }
 
     /// Asks the pod's op-conductor to end, as the kubelet does.
     pub(super) fn stop(&mut self, pod: &str) {
-        docker_does(&["stop", "-t", "10", &format!("{}-{pod}-op-conductor", self.name)]);
+        docker_does(&[
+            "stop",
+            "-t",
+            "10",
+            &format!("{}-{pod}-op-conductor", self.name),
+        ]);
         self.kill(pod);
     }
 
     /// The pod is gone without a word.
     pub(super) fn kill(&mut self, pod: &str) {
-        docker_does(&["rm", "--force", &format!("{}-{pod}-op-conductor", self.name)]);
+        docker_does(&[
+            "rm",
+            "--force",
+            &format!("{}-{pod}-op-conductor", self.name),
+        ]);
         self.running.remove(pod);
     }
 
@@ -274,14 +383,25 @@ impl Life {
 
     fn url(&self, container: &str, port: u16) -> Result<String, String> {
         // The port changes with each start of the container.
-        match docker(&["port", &format!("{}-{container}", self.name), &port.to_string()]) {
-            (0, address) => Ok(format!("http://{}", address.lines().next().unwrap_or_default())),
+        match docker(&[
+            "port",
+            &format!("{}-{container}", self.name),
+            &port.to_string(),
+        ]) {
+            (0, address) => Ok(format!(
+                "http://{}",
+                address.lines().next().unwrap_or_default()
+            )),
             (_, reason) => Err(reason),
         }
     }
 
     fn conductor(&self, pod: &str, method: &str, params: &Value) -> Result<Value, String> {
-        call(&self.url(&format!("{pod}-op-conductor"), RPC_PORT)?, method, params)
+        call(
+            &self.url(&format!("{pod}-op-conductor"), RPC_PORT)?,
+            method,
+            params,
+        )
     }
 
     fn sequences(&self, pod: &str) -> bool {
@@ -294,13 +414,23 @@ impl Life {
     fn leader(&self) -> String {
         let end = Instant::now() + PATIENCE;
         loop {
-            let leads = |pod: &&String| self.conductor(pod, "conductor_leader", &json!([])) == Ok(json!(true));
+            let leads = |pod: &&String| {
+                self.conductor(pod, "conductor_leader", &json!([])) == Ok(json!(true))
+            };
             let leaders: Vec<&String> = self.running.iter().filter(leads).collect();
-            let sequencers: Vec<&String> = self.running.iter().filter(|pod| self.sequences(pod)).collect();
+            let sequencers: Vec<&String> = self
+                .running
+                .iter()
+                .filter(|pod| self.sequences(pod))
+                .collect();
             if leaders.len() == 1 && leaders == sequencers {
                 return leaders[0].clone();
             }
-            assert!(Instant::now() < end, "{leaders:?} lead and {sequencers:?} sequence\n{}", self.logs());
+            assert!(
+                Instant::now() < end,
+                "{leaders:?} lead and {sequencers:?} sequence\n{}",
+                self.logs()
+            );
             sleep(POLL);
         }
     }
@@ -309,7 +439,12 @@ impl Life {
     pub(super) fn goes_on(&mut self) -> String {
         let leader = self.leader();
         let expected = json!(self.block.head().hash.to_string());
-        assert_eq!(self.stored(&leader), expected, "{leader} lost a block\n{}", self.logs());
+        assert_eq!(
+            self.stored(&leader),
+            expected,
+            "{leader} lost a block\n{}",
+            self.logs()
+        );
         for _ in 0..3 {
             self.commit();
         }
@@ -320,17 +455,33 @@ impl Life {
     fn stored(&self, pod: &str) -> Value {
         let volume = format!("{}-data-{pod}:/data:ro", self.name);
         let state = format!("--state-dir=/data/{pod}");
-        let arguments = ["run", "--rm", "--volume", &volume, &self.tool, "info", "--format=json", &state];
+        let arguments = [
+            "run",
+            "--rm",
+            "--volume",
+            &volume,
+            &self.tool,
+            "info",
+            "--format=json",
+            &state,
+        ];
         let info: Value = serde_json::from_str(&docker_does(&arguments)).unwrap();
         info["nodes"][0]["unsafe_head"]["hash"].clone()
     }
 
     /// Waits until every pod has the last block.
     pub(super) fn all_caught_up(&self) {
-        let (end, expected) = (Instant::now() + PATIENCE, json!(self.block.head().hash.to_string()));
+        let (end, expected) = (
+            Instant::now() + PATIENCE,
+            json!(self.block.head().hash.to_string()),
+        );
         for pod in &self.running {
             while self.stored(pod) != expected {
-                assert!(Instant::now() < end, "{pod} never gets the last block\n{}", self.logs());
+                assert!(
+                    Instant::now() < end,
+                    "{pod} never gets the last block\n{}",
+                    self.logs()
+                );
                 sleep(POLL);
             }
         }
@@ -341,20 +492,32 @@ impl Life {
         let block = self.block.child().unwrap();
         let params = json!([block.to_json().unwrap()]);
         let end = Instant::now() + PATIENCE;
-        while let Err(reason) = self.conductor(&self.leader(), "conductor_commitUnsafePayload", &params) {
+        while let Err(reason) =
+            self.conductor(&self.leader(), "conductor_commitUnsafePayload", &params)
+        {
             assert!(Instant::now() < end, "{reason}\n{}", self.logs());
             sleep(POLL);
         }
         self.block = block;
         for index in 0..STUBS {
-            call(&self.url(&format!("stub-{index}"), 8545).unwrap(), "admin_postUnsafePayload", &params).unwrap();
+            call(
+                &self.url(&format!("stub-{index}"), 8545).unwrap(),
+                "admin_postUnsafePayload",
+                &params,
+            )
+            .unwrap();
         }
     }
 
     /// Makes a pod a member, as the README says.
     pub(super) fn add(&self, pod: &str) {
         let address = format!("{}:50050", self.dns_name(pod));
-        self.conductor(&self.leader(), "conductor_addServerAsVoter", &json!([pod, address, 0])).unwrap();
+        self.conductor(
+            &self.leader(),
+            "conductor_addServerAsVoter",
+            &json!([pod, address, 0]),
+        )
+        .unwrap();
     }
 
     /// The name by which other pods find it.
@@ -363,14 +526,18 @@ impl Life {
     }
 
     pub(super) fn remove(&self, pod: &str) {
-        self.conductor(&self.leader(), "conductor_removeServer", &json!([pod, 0])).unwrap();
+        self.conductor(&self.leader(), "conductor_removeServer", &json!([pod, 0]))
+            .unwrap();
     }
 
     /// The last lines of every container.
     fn logs(&self) -> String {
         let of = |pod: &String| {
             let container = format!("{}-{pod}-op-conductor", self.name);
-            format!("---- {pod}\n{}\n", docker(&["logs", "--tail", "30", &container]).1)
+            format!(
+                "---- {pod}\n{}\n",
+                docker(&["logs", "--tail", "30", &container]).1
+            )
         };
         self.running.iter().map(of).collect()
     }
@@ -378,9 +545,13 @@ impl Life {
     fn clean(&mut self) {
         let label = format!("label={LABEL}={}", self.name);
         let containers = docker(&["ps", "--all", "--quiet", "--filter", &label]).1;
-        containers.lines().for_each(|id| drop(docker(&["rm", "--force", id])));
+        containers
+            .lines()
+            .for_each(|id| drop(docker(&["rm", "--force", id])));
         self.volumes.insert(format!("{}-chain", self.name));
-        self.volumes.iter().for_each(|volume| drop(docker(&["volume", "rm", "--force", volume])));
+        self.volumes
+            .iter()
+            .for_each(|volume| drop(docker(&["volume", "rm", "--force", volume])));
         docker(&["rmi", "--force", &self.tool]);
     }
 
@@ -389,7 +560,16 @@ impl Life {
         self.clean();
         drop(self.site.take());
         nothing_left(&self.name);
-        assert_eq!(docker_does(&["volume", "ls", "--quiet", "--filter", &format!("name={}", self.name)]), "");
+        assert_eq!(
+            docker_does(&[
+                "volume",
+                "ls",
+                "--quiet",
+                "--filter",
+                &format!("name={}", self.name)
+            ]),
+            ""
+        );
     }
 }
 

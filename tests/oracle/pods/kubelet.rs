@@ -26,20 +26,34 @@ fn list<'a>(value: &'a Value, key: &str) -> impl Iterator<Item = &'a Value> {
 }
 
 pub(super) fn text(value: &Value) -> String {
-    value.as_str().unwrap_or_else(|| panic!("expected a text, found {value}")).to_owned()
+    value
+        .as_str()
+        .unwrap_or_else(|| panic!("expected a text, found {value}"))
+        .to_owned()
 }
 
 /// The data of a ConfigMap as it is in the manifests.
 pub(super) fn data(map: &Value) -> BTreeMap<String, String> {
-    map["data"].as_object().unwrap().iter().map(|(key, value)| (key.clone(), text(value))).collect()
+    map["data"]
+        .as_object()
+        .unwrap()
+        .iter()
+        .map(|(key, value)| (key.clone(), text(value)))
+        .collect()
 }
 
 impl Launch {
     /// Container `name` of `pod`, a pod of the stateful set `set`.
     pub(super) fn new(set: &Value, name: &str, pod: &str, maps: &ConfigMaps) -> Launch {
-        let claims: Vec<String> =
-            list(&set["spec"], "volumeClaimTemplates").map(|claim| text(&claim["metadata"]["name"])).collect();
-        let claim = |volume: &str| claims.iter().any(|name| name == volume).then(|| format!("{volume}-{pod}"));
+        let claims: Vec<String> = list(&set["spec"], "volumeClaimTemplates")
+            .map(|claim| text(&claim["metadata"]["name"]))
+            .collect();
+        let claim = |volume: &str| {
+            claims
+                .iter()
+                .any(|name| name == volume)
+                .then(|| format!("{volume}-{pod}"))
+        };
         Launch::of(&set["spec"]["template"]["spec"], name, pod, maps, claim)
     }
 
@@ -47,24 +61,39 @@ impl Launch {
     pub(super) fn of_cron_job(job: &Value, maps: &ConfigMaps) -> Vec<Launch> {
         let spec = &job["spec"]["jobTemplate"]["spec"]["template"]["spec"];
         let names = containers(spec).map(|container| text(&container["name"]));
-        names.map(|name| Launch::of(spec, &name, "", maps, |_| None)).collect()
+        names
+            .map(|name| Launch::of(spec, &name, "", maps, |_| None))
+            .collect()
     }
 
     /// A container of a pod with this `spec`; `claim` is the name of a volume's claim that isn't in the pod's description.
-    fn of(spec: &Value, name: &str, pod: &str, maps: &ConfigMaps, claim: impl Fn(&str) -> Option<String>) -> Launch {
-        let container = containers(spec).find(|container| container["name"] == name).unwrap();
+    fn of(
+        spec: &Value,
+        name: &str,
+        pod: &str,
+        maps: &ConfigMaps,
+        claim: impl Fn(&str) -> Option<String>,
+    ) -> Launch {
+        let container = containers(spec)
+            .find(|container| container["name"] == name)
+            .unwrap();
         let variables = variables(container, pod, maps);
         let mount = |mount: &Value| {
             let name = text(&mount["name"]);
             let described = list(spec, "volumes").find(|volume| volume["name"] == name.as_str());
-            let described = described.and_then(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
-            let volume = claim(&name).or(described.map(str::to_owned)).unwrap_or(name);
+            let described =
+                described.and_then(|volume| volume["persistentVolumeClaim"]["claimName"].as_str());
+            let volume = claim(&name)
+                .or(described.map(str::to_owned))
+                .unwrap_or(name);
             let read_only = if mount["readOnly"] == true { ":ro" } else { "" };
             (volume, text(&mount["mountPath"]) + read_only)
         };
         let security = &spec["securityContext"];
         Launch {
-            arguments: list(container, "args").map(|argument| expand(&text(argument), &variables)).collect(),
+            arguments: list(container, "args")
+                .map(|argument| expand(&text(argument), &variables))
+                .collect(),
             mounts: list(container, "volumeMounts").map(mount).collect(),
             user: format!("{}:{}", security["runAsUser"], security["runAsGroup"]),
             fs_group: security["fsGroup"].to_string(),
@@ -89,13 +118,20 @@ fn variables(container: &Value, pod: &str, maps: &ConfigMaps) -> Vec<(String, St
         } else if let Some(path) = source["fieldRef"]["fieldPath"].as_str() {
             Some(match path {
                 "metadata.name" => pod.to_owned(),
-                "metadata.labels['apps.kubernetes.io/pod-index']" => pod.rsplit_once('-').unwrap().1.to_owned(),
+                "metadata.labels['apps.kubernetes.io/pod-index']" => {
+                    pod.rsplit_once('-').unwrap().1.to_owned()
+                }
                 other => panic!("{other}: not known here"),
             })
         } else {
             let key = &source["configMapKeyRef"];
-            let value = maps.get(&text(&key["name"])).and_then(|map| map.get(&text(&key["key"])).cloned());
-            assert!(value.is_some() || key["optional"] == true, "{key}: the pod would wait for it");
+            let value = maps
+                .get(&text(&key["name"]))
+                .and_then(|map| map.get(&text(&key["key"])).cloned());
+            assert!(
+                value.is_some() || key["optional"] == true,
+                "{key}: the pod would wait for it"
+            );
             value
         };
         found.extend(value.map(|value| (text(&variable["name"]), value)));
@@ -105,7 +141,11 @@ fn variables(container: &Value, pod: &str, maps: &ConfigMaps) -> Vec<(String, St
 
 /// Replaces `$(NAME)` by the value of a variable before it.
 fn expand(text: &str, variables: &[(String, String)]) -> String {
-    variables.iter().fold(text.to_owned(), |text, (name, value)| text.replace(&format!("$({name})"), value))
+    variables
+        .iter()
+        .fold(text.to_owned(), |text, (name, value)| {
+            text.replace(&format!("$({name})"), value)
+        })
 }
 
 /// Does what the containers of a job do, one after the other: they call kubectl.
@@ -116,16 +156,26 @@ pub(super) fn run_job(job: &Value, maps: &mut ConfigMaps) {
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         match arguments.as_slice() {
             ["create", "configmap", name, literal] => {
-                let (key, value) = literal.strip_prefix("--from-literal=").unwrap().split_once('=').unwrap();
-                let before = maps.insert((*name).to_owned(), [(key.to_owned(), value.to_owned())].into());
+                let (key, value) = literal
+                    .strip_prefix("--from-literal=")
+                    .unwrap()
+                    .split_once('=')
+                    .unwrap();
+                let before = maps.insert(
+                    (*name).to_owned(),
+                    [(key.to_owned(), value.to_owned())].into(),
+                );
                 assert!(before.is_none(), "{name} exists already: kubectl fails");
             }
             ["patch", "configmap", name, patch] => {
-                let patch: Value = serde_json::from_str(patch.strip_prefix("--patch=").unwrap()).unwrap();
+                let patch: Value =
+                    serde_json::from_str(patch.strip_prefix("--patch=").unwrap()).unwrap();
                 maps.get_mut(*name).unwrap().extend(data(&patch));
             }
             // It waits for the pods, and is called here when all are ready.
-            waits => kubectl(3, waits).unwrap_or_else(|stderr| panic!("kubectl {waits:?}: {stderr}")),
+            waits => {
+                kubectl(3, waits).unwrap_or_else(|stderr| panic!("kubectl {waits:?}: {stderr}"))
+            }
         }
     }
 }

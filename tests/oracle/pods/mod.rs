@@ -24,37 +24,67 @@ const DEPLOY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/deploy/kubernetes");
 /// The program that knows the types of Kubernetes, in Go.
 static PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| {
     let oracle = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle");
-    let built = Command::new(oracle.join("build.sh")).arg("manifests").output().unwrap();
-    assert!(built.status.success(), "{}", String::from_utf8_lossy(&built.stderr));
+    let built = Command::new(oracle.join("build.sh"))
+        .arg("manifests")
+        .output()
+        .unwrap();
+    assert!(
+        built.status.success(),
+        "{}",
+        String::from_utf8_lossy(&built.stderr)
+    );
     oracle.join("bin/manifests")
 });
 
 /// What it makes of the kustomization in `directory`.
 fn manifests(directory: &Path) -> Output {
-    Command::new(&*PROGRAM).args(["-given", "ConfigMap/op-conductor-chain"]).arg(directory).output().unwrap()
+    Command::new(&*PROGRAM)
+        .args(["-given", "ConfigMap/op-conductor-chain"])
+        .arg(directory)
+        .output()
+        .unwrap()
 }
 
 /// The objects that `kubectl apply -k` would send.
 fn objects() -> Vec<Value> {
     let output = manifests(Path::new(DEPLOY));
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     serde_json::from_slice(&output.stdout).unwrap()
 }
 
 /// Runs a command of kubectl's own code on our stateful set, which has so many ready pods; what it complains of.
 fn kubectl(ready: usize, arguments: &[&str]) -> Result<(), String> {
     let mut command = Command::new(&*PROGRAM);
-    command.args(["-given", "ConfigMap/op-conductor-chain", "-ready", &ready.to_string(), DEPLOY]);
+    command.args([
+        "-given",
+        "ConfigMap/op-conductor-chain",
+        "-ready",
+        &ready.to_string(),
+        DEPLOY,
+    ]);
     let output = command.args(arguments).output().unwrap();
-    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned()) }
+    if output.status.success() {
+        Ok(())
+    } else {
+        Err(String::from_utf8_lossy(&output.stderr).into_owned())
+    }
 }
 
 /// The marker of the first start is taken back after this call.
 #[test]
 fn kubectl_waits_until_all_pods_are_ready() {
     let objects = objects();
-    let done = objects.iter().find(|it| it["metadata"]["name"] == "op-conductor-first-start-done").unwrap();
-    let arguments = done["spec"]["template"]["spec"]["initContainers"][0]["args"].as_array().unwrap();
+    let done = objects
+        .iter()
+        .find(|it| it["metadata"]["name"] == "op-conductor-first-start-done")
+        .unwrap();
+    let arguments = done["spec"]["template"]["spec"]["initContainers"][0]["args"]
+        .as_array()
+        .unwrap();
     let arguments: Vec<&str> = arguments.iter().map(|it| it.as_str().unwrap()).collect();
     assert_eq!(kubectl(3, &arguments), Ok(()));
     let once = [&arguments[..], &["--timeout=0"]].concat();
@@ -63,12 +93,18 @@ fn kubectl_waits_until_all_pods_are_ready() {
     }
     // With the set's strategy this one never ends well.
     let refused = kubectl(3, &["rollout", "status", "statefulset/op-conductor"]).unwrap_err();
-    assert!(refused.contains("only available for RollingUpdate"), "{refused}");
+    assert!(
+        refused.contains("only available for RollingUpdate"),
+        "{refused}"
+    );
 }
 
 #[test]
 fn every_manifest_is_what_kubernetes_takes() {
-    let kinds: Vec<_> = objects().iter().map(|object| object["kind"].as_str().unwrap().to_owned()).collect();
+    let kinds: Vec<_> = objects()
+        .iter()
+        .map(|object| object["kind"].as_str().unwrap().to_owned())
+        .collect();
     for kind in ["StatefulSet", "Service", "ConfigMap", "Job", "CronJob"] {
         assert!(kinds.iter().any(|found| found == kind), "{kind}: {kinds:?}");
     }
@@ -78,9 +114,15 @@ fn every_manifest_is_what_kubernetes_takes() {
 #[test]
 fn pods_are_replaced_one_by_one_by_hand() {
     let objects = objects();
-    let set = objects.iter().find(|object| object["kind"] == "StatefulSet").unwrap();
+    let set = objects
+        .iter()
+        .find(|object| object["kind"] == "StatefulSet")
+        .unwrap();
     assert_eq!(
-        (&set["spec"]["podManagementPolicy"], &set["spec"]["updateStrategy"]["type"]),
+        (
+            &set["spec"]["podManagementPolicy"],
+            &set["spec"]["updateStrategy"]["type"]
+        ),
         (&"Parallel".into(), &"OnDelete".into())
     );
 }
@@ -89,25 +131,90 @@ fn pods_are_replaced_one_by_one_by_hand() {
 #[test]
 fn manifests_that_are_wrong_are_refused() {
     for (file, from, to, expected) in [
-        ("statefulset.yaml", "serviceName:", "servicename:", "servicename"),
-        ("statefulset.yaml", "replicas: 3", "replicas: three", "replicas"),
-        ("statefulset.yaml", "podManagementPolicy: Parallel", "podManagementPolicy: parallel", "podManagementPolicy"),
-        ("statefulset.yaml", "- { name: data, mountPath: /data }", "- { name: date, mountPath: /data }", "\"date\""),
-        ("statefulset.yaml", "--only=$(POD_NAME)", "--only=$(POD)", "$(POD)"),
-        ("statefulset.yaml", "{ name: op-conductor-cluster }", "{ name: cluster }", "no ConfigMap \"cluster\""),
-        ("statefulset.yaml", "storage: 10Gi", "storage: 10 GB", "quantit"),
-        ("statefulset.yaml", "fsGroup: 1000\n", "fsGroup: 1000\n        fsGroup: 1000\n", "fsGroup"),
-        ("service.yaml", "clusterIP: None", "clusterIp: None", "clusterIp"),
+        (
+            "statefulset.yaml",
+            "serviceName:",
+            "servicename:",
+            "servicename",
+        ),
+        (
+            "statefulset.yaml",
+            "replicas: 3",
+            "replicas: three",
+            "replicas",
+        ),
+        (
+            "statefulset.yaml",
+            "podManagementPolicy: Parallel",
+            "podManagementPolicy: parallel",
+            "podManagementPolicy",
+        ),
+        (
+            "statefulset.yaml",
+            "- { name: data, mountPath: /data }",
+            "- { name: date, mountPath: /data }",
+            "\"date\"",
+        ),
+        (
+            "statefulset.yaml",
+            "--only=$(POD_NAME)",
+            "--only=$(POD)",
+            "$(POD)",
+        ),
+        (
+            "statefulset.yaml",
+            "{ name: op-conductor-cluster }",
+            "{ name: cluster }",
+            "no ConfigMap \"cluster\"",
+        ),
+        (
+            "statefulset.yaml",
+            "storage: 10Gi",
+            "storage: 10 GB",
+            "quantit",
+        ),
+        (
+            "statefulset.yaml",
+            "fsGroup: 1000\n",
+            "fsGroup: 1000\n        fsGroup: 1000\n",
+            "fsGroup",
+        ),
+        (
+            "service.yaml",
+            "clusterIP: None",
+            "clusterIp: None",
+            "clusterIp",
+        ),
         (
             "service.yaml",
             "selector: { app.kubernetes.io/name: op-conductor }",
             "selector: { app: x }",
             "matches no pod",
         ),
-        ("first-start.yaml", "restartPolicy: Never", "restartPolicy: Always", "restartPolicy"),
-        ("first-start.yaml", "apiVersion: batch/v1", "apiVersion: batch/v2", "batch/v2 Job"),
-        ("backup.yaml", "schedule: 17 3 * * *", "schedule: daily at three", "schedule"),
-        ("backup.yaml", "claimName: data-op-conductor-0", "claimName: data-0", "\"data-0\""),
+        (
+            "first-start.yaml",
+            "restartPolicy: Never",
+            "restartPolicy: Always",
+            "restartPolicy",
+        ),
+        (
+            "first-start.yaml",
+            "apiVersion: batch/v1",
+            "apiVersion: batch/v2",
+            "batch/v2 Job",
+        ),
+        (
+            "backup.yaml",
+            "schedule: 17 3 * * *",
+            "schedule: daily at three",
+            "schedule",
+        ),
+        (
+            "backup.yaml",
+            "claimName: data-op-conductor-0",
+            "claimName: data-0",
+            "\"data-0\"",
+        ),
         ("kustomization.yaml", "resources:", "resource:", "resource"),
     ] {
         let copy = tempfile::tempdir().unwrap();
@@ -121,7 +228,10 @@ fn manifests_that_are_wrong_are_refused() {
         }
         let output = manifests(copy.path());
         let stderr = String::from_utf8_lossy(&output.stderr);
-        assert!(output.status.code() == Some(1) && stderr.contains(expected), "{file}: {to}: {stderr}");
+        assert!(
+            output.status.code() == Some(1) && stderr.contains(expected),
+            "{file}: {to}: {stderr}"
+        );
     }
 }
 
@@ -132,12 +242,20 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
     let all = ["op-conductor-0", "op-conductor-1", "op-conductor-2"];
 
     life.event("a pod starts before the marker is there");
-    assert_eq!(life.try_init("op-conductor-0").0, 1, "nobody can say whether the cluster has run");
+    assert_eq!(
+        life.try_init("op-conductor-0").0,
+        1,
+        "nobody can say whether the cluster has run"
+    );
 
     life.event("first start");
     life.job("op-conductor-first-start");
     life.start(&all);
-    assert_eq!(life.goes_on(), "op-conductor-0", "the named leader leads first");
+    assert_eq!(
+        life.goes_on(),
+        "op-conductor-0",
+        "the named leader leads first"
+    );
     life.job("op-conductor-first-start-done");
 
     life.event("a restart, of the leader");
@@ -160,7 +278,10 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
 
     life.event("a night with a backup");
     let output = life.night();
-    assert!(output.contains("/backups/raft-backup-") && output.contains("kept 1"), "{output}");
+    assert!(
+        output.contains("/backups/raft-backup-") && output.contains("kept 1"),
+        "{output}"
+    );
 
     life.event("two pods at once");
     let (code, output) = life.try_init("op-conductor-2");
@@ -172,7 +293,10 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
     life.lose_volume("op-conductor-2");
     let output = life.start(&["op-conductor-2"]);
     // The output names the peer that reported a leader, and has no steps for generated state.
-    assert!(output.contains("http://") && !output.contains("--raft.bootstrap"), "{output}");
+    assert!(
+        output.contains("http://") && !output.contains("--raft.bootstrap"),
+        "{output}"
+    );
     life.goes_on();
 
     life.event("scale up");
@@ -189,7 +313,11 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
     life.event("a volume is lost, and all are down");
     all.iter().for_each(|pod| life.kill(pod));
     life.lose_volume("op-conductor-1");
-    assert_eq!(life.try_init("op-conductor-1").0, 1, "it must not be the one that completes a quorum");
+    assert_eq!(
+        life.try_init("op-conductor-1").0,
+        1,
+        "it must not be the one that completes a quorum"
+    );
     life.start(&["op-conductor-0", "op-conductor-2"]);
     life.start(&["op-conductor-1"]);
     life.goes_on();
@@ -201,7 +329,10 @@ fn pods_live_and_no_acknowledged_block_is_lost() {
     }
     for pod in all {
         let (code, output) = life.try_init(pod);
-        assert!(code == 1 && output.contains("--first-start") && output.contains("restore"), "{output}");
+        assert!(
+            code == 1 && output.contains("--first-start") && output.contains("restore"),
+            "{output}"
+        );
     }
     life.end();
 }
@@ -279,28 +410,66 @@ fn in_an_image_from_scratch_https_trusts_the_file_that_is_named() {
     const TLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/tls");
     let chain = vec![CertificateDer::from_pem_file(format!("{TLS}/server.pem")).unwrap()];
     let key = PrivateKeyDer::from_pem_file(format!("{TLS}/server.key")).unwrap();
-    let config = Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key).unwrap());
+    let config = Arc::new(
+        ServerConfig::builder()
+            .with_no_client_auth()
+            .with_single_cert(chain, key)
+            .unwrap(),
+    );
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("https://localhost:{}", listener.local_addr().unwrap().port());
+    let url = format!(
+        "https://localhost:{}",
+        listener.local_addr().unwrap().port()
+    );
     std::thread::spawn(move || {
         for tcp in listener.incoming().flatten() {
-            let mut stream = StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), tcp);
+            let mut stream =
+                StreamOwned::new(ServerConnection::new(Arc::clone(&config)).unwrap(), tcp);
             // Who doesn't trust it asks nothing.
             if stream.read(&mut [0; 4096]).is_ok() {
-                let body = r#"{"jsonrpc":"2.0","id":1,"error":{"code":1,"message":"heard by https"}}"#;
-                _ = write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+                let body =
+                    r#"{"jsonrpc":"2.0","id":1,"error":{"code":1,"message":"heard by https"}}"#;
+                _ = write!(
+                    stream,
+                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
+                    body.len()
+                );
                 // Until the client has read it.
-                _ = stream.flush().and_then(|()| stream.read_to_end(&mut Vec::new()));
+                _ = stream
+                    .flush()
+                    .and_then(|()| stream.read_to_end(&mut Vec::new()));
             }
         }
     });
-    let (image, volume) = (format!("op-conductor-init/oci{}-https", std::process::id()), format!("{TLS}:/tls:ro"));
+    let (image, volume) = (
+        format!("op-conductor-init/oci{}-https", std::process::id()),
+        format!("{TLS}:/tls:ro"),
+    );
     import_tool(&image);
     let said = ["SSL_CERT_FILE=/tls/ca.pem", "SSL_CERT_FILE="].map(|variable| {
-        let run = ["run", "--rm", "--network=host", "--user=65532", "--volume", &volume, "--env", variable, &image];
-        let generate = ["generate", "--nodes=a:1", "--server-ids=a", "--initial-leader=a", "--dry-run"];
+        let run = [
+            "run",
+            "--rm",
+            "--network=host",
+            "--user=65532",
+            "--volume",
+            &volume,
+            "--env",
+            variable,
+            &image,
+        ];
+        let generate = [
+            "generate",
+            "--nodes=a:1",
+            "--server-ids=a",
+            "--initial-leader=a",
+            "--dry-run",
+        ];
         docker(&[&run[..], &generate, &["--execution-rpc", &url]].concat()).1
     });
     docker(&["image", "rm", &image]);
-    assert!(said[0].contains("heard by https") && said[1].contains("UnknownIssuer"), "{said:#?}");
+    assert!(
+        said[0].contains("heard by https") && said[1].contains("UnknownIssuer"),
+        "{said:#?}"
+    );
 }

@@ -9,7 +9,8 @@ use op_conductor_init::gate::{Image, Target, docker_answers};
 use op_conductor_init::payload::{Envelope, Head};
 use op_conductor_init::raft::{Configuration, Server, Suffrage};
 use op_conductor_init::recover::{
-    AppliedState, HeadChoice, Input, MemberChanges, Members, PlanFile, PlanOptions, applied_state, plan,
+    AppliedState, HeadChoice, Input, MemberChanges, Members, PlanFile, PlanOptions, applied_state,
+    plan,
 };
 use op_conductor_init::state::{Depth, Node, StateDir};
 use tempfile::TempDir;
@@ -36,16 +37,26 @@ pub(crate) struct Booted {
 impl Booted {
     /// Starts `ids` on their directories in `state`, each with an execution client at `head`.
     pub(crate) async fn start(release: &str, state: &Path, ids: &[String], head: &[u8]) -> Booted {
-        docker_answers().await.unwrap_or_else(|reason| panic!("{reason}"));
+        docker_answers()
+            .await
+            .unwrap_or_else(|reason| panic!("{reason}"));
         let site = Site::create().await.unwrap();
         let name = site.name().to_owned();
         let target: Target = format!("op-conductor:{release}").parse().unwrap();
-        let release = ConductorImage::of(Image::of(&target, &|_| ()).await.unwrap(), &site).await.unwrap();
+        let release = ConductorImage::of(Image::of(&target, &|_| ()).await.unwrap(), &site)
+            .await
+            .unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
         let mut conductors = Conductors::new(site);
         for id in ids {
-            conductors.start_stub(&stub, id, head, ChainHead::Seeded).await.unwrap();
-            conductors.start(&release, id, &state.join(id), &[]).await.unwrap();
+            conductors
+                .start_stub(&stub, id, head, ChainHead::Seeded)
+                .await
+                .unwrap();
+            conductors
+                .start(&release, id, &state.join(id), &[])
+                .await
+                .unwrap();
         }
         Booted { conductors, name }
     }
@@ -57,9 +68,20 @@ impl Booted {
             Err(error) => panic!("{what}: {error}\n{}", self.conductors.logs().await),
         };
         let campaigns = self.conductors.campaigns().await.unwrap();
-        let before = campaigns.iter().position(|campaign| campaign.leads).unwrap();
-        assert!(campaigns[..=before].iter().all(|campaign| campaign.node == leader), "{what}: {campaigns:?}");
-        let started: Vec<_> = started.into_iter().map(|started| (started.node, started.hash)).collect();
+        let before = campaigns
+            .iter()
+            .position(|campaign| campaign.leads)
+            .unwrap();
+        assert!(
+            campaigns[..=before]
+                .iter()
+                .all(|campaign| campaign.node == leader),
+            "{what}: {campaigns:?}"
+        );
+        let started: Vec<_> = started
+            .into_iter()
+            .map(|started| (started.node, started.hash))
+            .collect();
         assert_eq!(started, [(leader.to_owned(), hash(head))], "{what}");
     }
 
@@ -67,7 +89,11 @@ impl Booted {
     pub(crate) async fn commit_child(&self, leader: &str, block: &[u8]) -> Vec<u8> {
         let child = Envelope::decode(block).unwrap().child().unwrap();
         let params = serde_json::json!([child.to_json().unwrap()]);
-        if let Err(error) = self.conductors.call(leader, "conductor_commitUnsafePayload", &params).await {
+        if let Err(error) = self
+            .conductors
+            .call(leader, "conductor_commitUnsafePayload", &params)
+            .await
+        {
             panic!("{error}\n{}", self.conductors.logs().await);
         }
         child.encode()
@@ -75,7 +101,11 @@ impl Booted {
 
     /// Waits until `block` is the last one in the logs of `ids`.
     async fn reached(&self, ids: &[String], block: &[u8]) {
-        let has_it = |node: &Node| node.head.as_ref().is_some_and(|head| head.head.hash.to_string() == hash(block));
+        let has_it = |node: &Node| {
+            node.head
+                .as_ref()
+                .is_some_and(|head| head.head.hash.to_string() == hash(block))
+        };
         for id in ids {
             until(&self.conductors, id, has_it).await;
         }
@@ -86,7 +116,10 @@ impl Booted {
         self.conductors.stop_all().await.unwrap();
         let stub = Image::stub(&|_| ()).await.unwrap();
         for id in ids {
-            self.conductors.replace_stub(&stub, id, block, ChainHead::Seeded).await.unwrap();
+            self.conductors
+                .replace_stub(&stub, id, block, ChainHead::Seeded)
+                .await
+                .unwrap();
         }
         self.conductors.start_all().await.unwrap();
         let leader = async {
@@ -98,10 +131,17 @@ impl Booted {
             }
         };
         let Ok(leader) = timeout(PATIENCE, leader).await else {
-            panic!("{what}: nobody sequences after a restart of all\n{}", self.conductors.logs().await)
+            panic!(
+                "{what}: nobody sequences after a restart of all\n{}",
+                self.conductors.logs().await
+            )
         };
         let started = self.conductors.sequencing().await.unwrap().pop().unwrap();
-        assert_eq!((started.node, started.hash), (leader.clone(), hash(block)), "{what}: after a restart of all");
+        assert_eq!(
+            (started.node, started.hash),
+            (leader.clone(), hash(block)),
+            "{what}: after a restart of all"
+        );
         leader
     }
 
@@ -137,8 +177,21 @@ async fn left(release: &str, head: &[u8]) -> (TempDir, Vec<u8>) {
     std::fs::write(&file, head).unwrap();
     let nodes = ["s1", "s2", "s3"].map(Conductors::address).join(",");
     let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command.args(["generate", "--nodes", &nodes, "--server-ids", "s1,s2,s3", "--initial-leader", "s2"]);
-    command.arg("--unsafe-head").arg(&file).arg("--output-dir").arg(&state).env_clear();
+    command.args([
+        "generate",
+        "--nodes",
+        &nodes,
+        "--server-ids",
+        "s1,s2,s3",
+        "--initial-leader",
+        "s2",
+    ]);
+    command
+        .arg("--unsafe-head")
+        .arg(&file)
+        .arg("--output-dir")
+        .arg(&state)
+        .env_clear();
     assert!(command.output().unwrap().status.success());
     let servers = ids(&["s1", "s2", "s3"]);
     let booted = Booted::start(release, &state, &servers, head).await;
@@ -164,13 +217,21 @@ struct Case<'a> {
 
 impl Case<'_> {
     fn plan(&self) -> PlanFile {
-        let inputs = self.from.iter().map(|path| Input::read(&StateDir::resolve(path).unwrap()).unwrap()).collect();
+        let inputs = self
+            .from
+            .iter()
+            .map(|path| Input::read(&StateDir::resolve(path).unwrap()).unwrap())
+            .collect();
         let allow = ["RECOVER-003".to_owned()];
         let mut options = PlanOptions::new(&self.members, &self.head);
         options.leader = Some(self.leader);
         options.allow = &allow;
         let planned = plan(inputs, &options).unwrap();
-        assert_eq!(planned.refused_by, [""; 0], "{}: {:?}", self.what, planned.findings);
+        assert_eq!(
+            planned.refused_by, [""; 0],
+            "{}: {:?}",
+            self.what, planned.findings
+        );
         planned.file
     }
 
@@ -191,9 +252,24 @@ impl Case<'_> {
         booted.reached(&file.ids(), &block).await;
         booted.end(&file.ids(), &after).await;
         for id in file.ids() {
-            let node = Node::read(StateDir::resolve(&after.join(&id)).unwrap(), Depth::Pages, &mut |_| {}).unwrap();
-            assert_eq!(applied_state(&file, &node).unwrap(), AppliedState::GoneOn, "{}: {id}", self.what);
-            assert_eq!(node.head.unwrap().head.hash.to_string(), hash(&block), "{}: {id}", self.what);
+            let node = Node::read(
+                StateDir::resolve(&after.join(&id)).unwrap(),
+                Depth::Pages,
+                &mut |_| {},
+            )
+            .unwrap();
+            assert_eq!(
+                applied_state(&file, &node).unwrap(),
+                AppliedState::GoneOn,
+                "{}: {id}",
+                self.what
+            );
+            assert_eq!(
+                node.head.unwrap().head.hash.to_string(),
+                hash(&block),
+                "{}: {id}",
+                self.what
+            );
         }
         dir
     }
@@ -204,7 +280,10 @@ fn as_they_are() -> Members {
 }
 
 fn given(bytes: &[u8]) -> HeadChoice {
-    HeadChoice::Given { bytes: bytes.to_vec(), source: "a test".to_owned() }
+    HeadChoice::Given {
+        bytes: bytes.to_vec(),
+        source: "a test".to_owned(),
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -212,42 +291,95 @@ async fn v1_19_0_sequences_after_each_kind_of_recovery() {
     let release = "v1.19.0";
     let (dir, last) = left(release, BLOCK_100).await;
     let (dir, last) = (dir.path(), last.as_slice());
-    let from = |ids: &[&str]| ids.iter().map(|id| dir.join("left").join(id)).collect::<Vec<_>>();
+    let from = |ids: &[&str]| {
+        ids.iter()
+            .map(|id| dir.join("left").join(id))
+            .collect::<Vec<_>>()
+    };
     let two = || from(&["s1", "s3"]);
     let stored = || HeadChoice::Base(None);
-    let same =
-        Case { what: "same members", release, from: two(), members: as_they_are(), leader: "s3", head: stored() };
+    let same = Case {
+        what: "same members",
+        release,
+        from: two(),
+        members: as_they_are(),
+        leader: "s3",
+        head: stored(),
+    };
     assert_eq!(same.plan().head.hash, hash(last), "nothing is lost");
-    let lower = Case { what: "lower head", head: given(BLOCK_100), ..case(&same, "s1", as_they_are()) };
+    let lower = Case {
+        what: "lower head",
+        head: given(BLOCK_100),
+        ..case(&same, "s1", as_they_are())
+    };
     let higher = Envelope::decode(last).unwrap().child().unwrap().encode();
-    let higher = Case { what: "higher head", head: given(&higher), ..case(&same, "s2", as_they_are()) };
-    let renamed = ["n1", "n2", "n3"].map(member).map(|(id, address)| Server { suffrage: Suffrage::Voter, id, address });
+    let higher = Case {
+        what: "higher head",
+        head: given(&higher),
+        ..case(&same, "s2", as_they_are())
+    };
+    let renamed = ["n1", "n2", "n3"].map(member).map(|(id, address)| Server {
+        suffrage: Suffrage::Voter,
+        id,
+        address,
+    });
     let renamed = Members::List(Configuration::from_iter(renamed.to_vec()));
-    let renamed = Case { what: "new ids and addresses", ..case(&same, "n2", renamed) };
+    let renamed = Case {
+        what: "new ids and addresses",
+        ..case(&same, "n2", renamed)
+    };
     let mut remove = MemberChanges::default();
     remove.remove = ids(&["s1", "s2"]);
-    let to_one = Case { what: "three to one", ..case(&same, "s3", Members::Changed(remove)) };
+    let to_one = Case {
+        what: "three to one",
+        ..case(&same, "s3", Members::Changed(remove))
+    };
     let one = async {
         let left = to_one.holds().await;
         let mut add = MemberChanges::default();
         add.add = vec![member("s4"), member("s5")];
         let from = vec![left.path().join("after/s3")];
-        let to_three = Case { what: "one to three", from, ..case(&same, "s5", Members::Changed(add)) };
+        let to_three = Case {
+            what: "one to three",
+            from,
+            ..case(&same, "s5", Members::Changed(add))
+        };
         to_three.holds().await;
     };
-    tokio::join!(same.holds(), lower.holds(), higher.holds(), renamed.holds(), one);
+    tokio::join!(
+        same.holds(),
+        lower.holds(),
+        higher.holds(),
+        renamed.holds(),
+        one
+    );
 }
 
 /// The same cluster and head, for another leader and other members.
 fn case<'a>(like: &Case<'a>, leader: &'a str, members: Members) -> Case<'a> {
-    Case { what: like.what, release: like.release, from: like.from.clone(), members, leader, head: like.head.clone() }
+    Case {
+        what: like.what,
+        release: like.release,
+        from: like.from.clone(),
+        members,
+        leader,
+        head: like.head.clone(),
+    }
 }
 
 async fn same_members(release: &str, head: &[u8]) {
     let (dir, last) = left(release, head).await;
-    let from = ["s1", "s2"].map(|id| dir.path().join("left").join(id)).to_vec();
-    let case =
-        Case { what: release, release, from, members: as_they_are(), leader: "s1", head: HeadChoice::Base(None) };
+    let from = ["s1", "s2"]
+        .map(|id| dir.path().join("left").join(id))
+        .to_vec();
+    let case = Case {
+        what: release,
+        release,
+        from,
+        members: as_they_are(),
+        leader: "s1",
+        head: HeadChoice::Base(None),
+    };
     assert_eq!(case.plan().head.hash, hash(&last));
     case.holds().await;
 }

@@ -61,19 +61,46 @@ impl History {
         let mut random = SplitMix(seed);
         let dir = tempfile::tempdir().unwrap();
         let size = 3 + random.index(3);
-        let mut nodes: Vec<Node> = (1..=size).map(|number| Node::new(&format!("s{number}"), dir.path())).collect();
+        let mut nodes: Vec<Node> = (1..=size)
+            .map(|number| Node::new(&format!("s{number}"), dir.path()))
+            .collect();
         let head = dir.path().join("head.ssz");
         std::fs::write(&head, BLOCK_100).unwrap();
         let list = |of: fn(&Node) -> &str| nodes.iter().map(of).collect::<Vec<_>>().join(",");
         let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-        command.args(["generate", "--nodes", &list(|node| &node.address), "--server-ids", &list(|node| &node.id)]);
-        command.args(["--initial-leader", "s1", "--unsafe-head"]).arg(head);
-        command.arg("--output-dir").arg(dir.path().join("state")).env_clear();
+        command.args([
+            "generate",
+            "--nodes",
+            &list(|node| &node.address),
+            "--server-ids",
+            &list(|node| &node.id),
+        ]);
+        command
+            .args(["--initial-leader", "s1", "--unsafe-head"])
+            .arg(head);
+        command
+            .arg("--output-dir")
+            .arg(dir.path().join("state"))
+            .env_clear();
         let output = command.output().unwrap();
-        assert!(output.status.success(), "generate: {}", String::from_utf8_lossy(&output.stderr));
-        nodes.iter_mut().for_each(|node| node.start(version, &dir.path().join("state")));
+        assert!(
+            output.status.success(),
+            "generate: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        nodes
+            .iter_mut()
+            .for_each(|node| node.start(version, &dir.path().join("state")));
         let (made, acknowledged) = (BLOCK_100.to_vec(), BLOCK_100.to_vec());
-        History { random, version, dir, nodes, after: HashMap::new(), made, acknowledged }
+        History {
+            random,
+            version,
+            dir,
+            nodes,
+            after: HashMap::new(),
+            made,
+            acknowledged,
+        }
     }
 
     pub(super) fn state(&self) -> PathBuf {
@@ -81,14 +108,23 @@ impl History {
     }
 
     fn leader(&self, timeout: Duration) -> Option<usize> {
-        wait_for(timeout, || self.nodes.iter().position(|node| node.runs() && node.leads()))
+        wait_for(timeout, || {
+            self.nodes
+                .iter()
+                .position(|node| node.runs() && node.leads())
+        })
     }
 
     /// A block above all that were made. What isn't acknowledged may be committed all the same, and op-conductor ignores
     /// a second block of its number.
     fn block(&mut self) -> Vec<u8> {
-        self.made = Envelope::decode(&self.made).unwrap().child().unwrap().encode();
-        self.after.insert(hash(&self.made), hash(&self.acknowledged));
+        self.made = Envelope::decode(&self.made)
+            .unwrap()
+            .child()
+            .unwrap()
+            .encode();
+        self.after
+            .insert(hash(&self.made), hash(&self.acknowledged));
         self.made.clone()
     }
 
@@ -105,11 +141,19 @@ impl History {
     pub(super) fn lives_for(&mut self, blocks: usize) {
         for _ in 0..blocks {
             let block = self.block();
-            let apply = || self.nodes[self.leader(ACKNOWLEDGED)?].apply(&block, ACKNOWLEDGED).then_some(());
+            let apply = || {
+                self.nodes[self.leader(ACKNOWLEDGED)?]
+                    .apply(&block, ACKNOWLEDGED)
+                    .then_some(())
+            };
             wait_for(PATIENCE, apply).expect("a block is committed");
         }
         for node in &self.nodes {
-            assert!(node.call("POST", "/snapshot", "", ACKNOWLEDGED).is_some(), "{}", node.id);
+            assert!(
+                node.call("POST", "/snapshot", "", ACKNOWLEDGED).is_some(),
+                "{}",
+                node.id
+            );
         }
     }
 
@@ -120,7 +164,9 @@ impl History {
     /// Starts all on what they left.
     pub(super) fn start_again(&mut self) {
         let (version, state) = (self.version, self.state());
-        self.nodes.iter_mut().for_each(|node| node.start(version, &state));
+        self.nodes
+            .iter_mut()
+            .for_each(|node| node.start(version, &state));
     }
 
     fn run(&mut self) {
@@ -142,7 +188,9 @@ impl History {
     fn apply(&mut self) {
         for _ in 0..=self.random.index(3) {
             let block = self.block();
-            let Some(leader) = self.leader(Duration::from_secs(2)) else { return };
+            let Some(leader) = self.leader(Duration::from_secs(2)) else {
+                return;
+            };
             if self.nodes[leader].apply(&block, ACKNOWLEDGED) {
                 self.acknowledged = block;
             }
@@ -150,7 +198,9 @@ impl History {
     }
 
     fn one(&mut self, wanted: impl Fn(&Node) -> bool) -> Option<usize> {
-        let found: Vec<usize> = (0..self.nodes.len()).filter(|at| wanted(&self.nodes[*at])).collect();
+        let found: Vec<usize> = (0..self.nodes.len())
+            .filter(|at| wanted(&self.nodes[*at]))
+            .collect();
         (!found.is_empty()).then(|| found[self.random.index(found.len())])
     }
 
@@ -170,7 +220,9 @@ impl History {
     /// A leader gets a block that nobody else hears of, and dies.
     fn cut_off_the_leader(&mut self) {
         let block = self.block();
-        let Some(leader) = self.leader(Duration::from_secs(1)) else { return };
+        let Some(leader) = self.leader(Duration::from_secs(1)) else {
+            return;
+        };
         let others: Vec<usize> = (0..self.nodes.len()).filter(|at| *at != leader).collect();
         others.iter().for_each(|at| self.nodes[*at].freeze(true));
         let acknowledged = self.nodes[leader].apply(&block, Duration::from_millis(300));
@@ -189,14 +241,21 @@ impl History {
     }
 
     fn remove(&mut self) {
-        let Some(leader) = self.leader(Duration::from_secs(1)) else { return };
+        let Some(leader) = self.leader(Duration::from_secs(1)) else {
+            return;
+        };
         let Some(at) = self.one(|_| true) else { return };
         let body = format!(r#"{{"id": "{}"}}"#, self.nodes[at].id);
         self.nodes[leader].call("POST", "/remove", &body, ACKNOWLEDGED);
     }
 
     fn add(&mut self) {
-        let Some(leader) = self.leader(Duration::from_secs(1)).filter(|_| self.nodes.len() < 6) else { return };
+        let Some(leader) = self
+            .leader(Duration::from_secs(1))
+            .filter(|_| self.nodes.len() < 6)
+        else {
+            return;
+        };
         let mut node = Node::new(&format!("s{}", self.nodes.len() + 1), self.dir.path());
         node.start(self.version, &self.state());
         let body = format!(r#"{{"id": "{}", "address": "{}"}}"#, node.id, node.address);
@@ -221,11 +280,18 @@ impl History {
     fn subsets(&self, seed: u64) -> (Counts, Vec<PlanFile>) {
         let state = self.state();
         // A node that was killed as soon as it was added has none.
-        let directories = self.nodes.iter().map(|node| state.join(&node.id)).filter(|path| path.is_dir());
+        let directories = self
+            .nodes
+            .iter()
+            .map(|node| state.join(&node.id))
+            .filter(|path| path.is_dir());
         let directories: Vec<PathBuf> = directories.collect();
         let (mut counts, mut plans) = (Counts::default(), Vec::new());
         for subset in 1..1_u32 << directories.len() {
-            let chosen = directories.iter().enumerate().filter(|(at, _)| subset & (1 << at) != 0);
+            let chosen = directories
+                .iter()
+                .enumerate()
+                .filter(|(at, _)| subset & (1 << at) != 0);
             let chosen: Vec<&Path> = chosen.map(|(_, path)| path.as_path()).collect();
             let file = match plan(&chosen, None) {
                 Ok(planned) => planned.file,
@@ -254,14 +320,19 @@ impl History {
     }
 
     fn with_another_leader(&self, chosen: &[&Path]) -> Option<PlanFile> {
-        self.nodes.iter().find_map(|node| plan(chosen, Some(&node.id)).ok()).map(|planned| planned.file)
+        self.nodes
+            .iter()
+            .find_map(|node| plan(chosen, Some(&node.id)).ok())
+            .map(|planned| planned.file)
     }
 
     /// Boots a plan: the named leader leads first, the cluster goes on, and a restart of all keeps everything.
     fn boots(&mut self, seed: u64, file: &PlanFile, version: &'static str) {
         // One member may start from its old directory: it is behind, and gets the snapshot.
         let forgotten = self.random.index(3) == 0;
-        let forgotten = self.one(|node| forgotten && node.id != file.leader).map(|at| self.nodes[at].id.clone());
+        let forgotten = self
+            .one(|node| forgotten && node.id != file.leader)
+            .map(|at| self.nodes[at].id.clone());
         let old = forgotten.map(|id| (id, self.state()));
         let what = format!("seed {seed}, on {version}, {old:?} forgotten");
         let mut recovered = Recovered::start(what, file, self.dir.path(), version, old);
@@ -300,7 +371,10 @@ fn what_is_covered_is_never_lost_and_a_plan_elects_its_leader() {
     });
     let total = *total.lock().unwrap();
     println!("{count} histories: {total:?}");
-    assert!(total.covered > 0 && total.lost > 0, "the control: what isn't covered can be lost: {total:?}");
+    assert!(
+        total.covered > 0 && total.lost > 0,
+        "the control: what isn't covered can be lost: {total:?}"
+    );
 }
 
 fn one(seed: u64) -> Counts {

@@ -20,9 +20,17 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) const ACKNOWLEDGED: Duration = Duration::from_secs(5);
 const POLL: Duration = Duration::from_millis(20);
 /// raft's timeouts: short, so that a history takes seconds.
-const TIMEOUTS: [&str; 3] = ["--heartbeat-timeout=200ms", "--election-timeout=200ms", "--lease-timeout=150ms"];
+const TIMEOUTS: [&str; 3] = [
+    "--heartbeat-timeout=200ms",
+    "--election-timeout=200ms",
+    "--lease-timeout=150ms",
+];
 /// Little is kept after a snapshot.
-const SNAPSHOTS: [&str; 3] = ["--trailing-logs=2", "--snapshot-interval=1h", "--snapshot-like-op-conductor"];
+const SNAPSHOTS: [&str; 3] = [
+    "--trailing-logs=2",
+    "--snapshot-interval=1h",
+    "--snapshot-like-op-conductor",
+];
 
 /// One node. Its process is killed when this is dropped.
 pub(super) struct Node {
@@ -52,17 +60,40 @@ impl Node {
     /// A node that doesn't run yet; what it prints goes to a file in `logs`.
     pub(super) fn new(id: &str, logs: &Path) -> Node {
         let events = logs.join(format!("{id}.events"));
-        Node { id: id.to_owned(), address: free_address(), control: free_address(), child: None, events }
+        Node {
+            id: id.to_owned(),
+            address: free_address(),
+            control: free_address(),
+            child: None,
+            events,
+        }
     }
 
     /// Starts it on `dir`/`id`.
     pub(super) fn start(&mut self, version: &str, dir: &Path) {
         assert!(self.child.is_none(), "{} runs", self.id);
-        let append = || File::options().create(true).append(true).open(&self.events).unwrap();
+        let append = || {
+            File::options()
+                .create(true)
+                .append(true)
+                .open(&self.events)
+                .unwrap()
+        };
         let mut command = Command::new(oracle(version));
-        command.args(["node", "--id", &self.id, "--bind", &self.address, "--http", &self.control]);
+        command.args([
+            "node",
+            "--id",
+            &self.id,
+            "--bind",
+            &self.address,
+            "--http",
+            &self.control,
+        ]);
         command.arg("--dir").arg(dir).args(TIMEOUTS).args(SNAPSHOTS);
-        command.stdin(Stdio::null()).stdout(append()).stderr(Stdio::null());
+        command
+            .stdin(Stdio::null())
+            .stdout(append())
+            .stderr(Stdio::null());
         self.child = Some(command.spawn().unwrap());
     }
 
@@ -87,15 +118,30 @@ impl Node {
     }
 
     /// The answer of its control; none when it refused, or didn't answer in time.
-    pub(super) fn call(&self, method: &str, path: &str, body: &str, timeout: Duration) -> Option<Value> {
+    pub(super) fn call(
+        &self,
+        method: &str,
+        path: &str,
+        body: &str,
+        timeout: Duration,
+    ) -> Option<Value> {
         let mut stream = TcpStream::connect(&self.control).ok()?;
         stream.set_read_timeout(Some(timeout)).ok()?;
-        let head = format!("{method} {path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n", body.len());
-        stream.write_all(head.as_bytes()).and_then(|()| stream.write_all(body.as_bytes())).ok()?;
+        let head = format!(
+            "{method} {path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n",
+            body.len()
+        );
+        stream
+            .write_all(head.as_bytes())
+            .and_then(|()| stream.write_all(body.as_bytes()))
+            .ok()?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).ok()?;
         let (head, body) = answer.split_once("\r\n\r\n")?;
-        head.lines().next()?.contains(" 200 ").then(|| serde_json::from_str(body).ok())?
+        head.lines()
+            .next()?
+            .contains(" 200 ")
+            .then(|| serde_json::from_str(body).ok())?
     }
 
     /// Whether a block was acknowledged.
@@ -118,9 +164,20 @@ impl Node {
     /// The states that it entered as a candidate or a leader: when, and which.
     pub(super) fn campaigns(&self) -> Vec<(String, String)> {
         let text = std::fs::read_to_string(&self.events).unwrap_or_default();
-        let lines = text.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
-        let entered = lines.filter(|it| it["event"] == "state" && it["source"] == "log" && it["state"] != "follower");
-        entered.map(|it| (it["time"].as_str().unwrap().to_owned(), it["state"].as_str().unwrap().to_owned())).collect()
+        let lines = text
+            .lines()
+            .filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let entered = lines.filter(|it| {
+            it["event"] == "state" && it["source"] == "log" && it["state"] != "follower"
+        });
+        entered
+            .map(|it| {
+                (
+                    it["time"].as_str().unwrap().to_owned(),
+                    it["state"].as_str().unwrap().to_owned(),
+                )
+            })
+            .collect()
     }
 }
 

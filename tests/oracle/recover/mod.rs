@@ -14,15 +14,17 @@ mod running;
 use std::path::Path;
 
 use op_conductor_init::recover::{
-    self, Applied, ApplyOptions, Destination, HeadChoice, Input, MemberChanges, Members, PlanFile, PlanOptions,
-    Planned, WhichHead,
+    self, Applied, ApplyOptions, Destination, HeadChoice, Input, MemberChanges, Members, PlanFile,
+    PlanOptions, Planned, WhichHead,
 };
 use op_conductor_init::state::StateDir;
 
 /// The plan from some directories, with the head that is stored in them.
 fn plan(directories: &[&Path], leader: Option<&str>) -> Result<Planned, recover::Error> {
-    let inputs: Vec<Input> =
-        directories.iter().map(|path| Input::read(&StateDir::resolve(path).unwrap())).collect::<Result<_, _>>()?;
+    let inputs: Vec<Input> = directories
+        .iter()
+        .map(|path| Input::read(&StateDir::resolve(path).unwrap()))
+        .collect::<Result<_, _>>()?;
     let members = Members::Changed(MemberChanges::default());
     let head = HeadChoice::Base(Some(WhichHead::Highest));
     let mut options = PlanOptions::new(&members, &head);

@@ -33,7 +33,11 @@ impl<'a> Recovered<'a> {
         version: &'static str,
         old: Option<(String, PathBuf)>,
     ) -> Recovered<'a> {
-        let (state, events, plan) = (place.join("recovered"), place.join("events"), place.join("plan.json"));
+        let (state, events, plan) = (
+            place.join("recovered"),
+            place.join("events"),
+            place.join("plan.json"),
+        );
         apply(file, &state);
         std::fs::create_dir(&events).unwrap();
         std::fs::write(&plan, file.encode()).unwrap();
@@ -41,10 +45,20 @@ impl<'a> Recovered<'a> {
             let mut node = Node::new(&server.id, &events);
             node.address.clone_from(&server.address);
             let old = old.as_ref().filter(|(id, _)| *id == server.id);
-            (node, old.map_or_else(|| state.clone(), |(_, directory)| directory.clone()))
+            (
+                node,
+                old.map_or_else(|| state.clone(), |(_, directory)| directory.clone()),
+            )
         };
         let members = file.members.iter().map(member).collect();
-        let mut recovered = Recovered { what, file, plan, version, members, forgotten: old.map(|(id, _)| id) };
+        let mut recovered = Recovered {
+            what,
+            file,
+            plan,
+            version,
+            members,
+            forgotten: old.map(|(id, _)| id),
+        };
         recovered.start_all();
         recovered
     }
@@ -70,7 +84,10 @@ impl<'a> Recovered<'a> {
     /// Who campaigned, in the order of time: when, who, and the state.
     fn campaigns(&self) -> Vec<(String, String, String)> {
         let of = |node: &Node| {
-            node.campaigns().into_iter().map(|(time, state)| (time, node.id.clone(), state)).collect::<Vec<_>>()
+            node.campaigns()
+                .into_iter()
+                .map(|(time, state)| (time, node.id.clone(), state))
+                .collect::<Vec<_>>()
         };
         let mut all: Vec<_> = self.nodes().flat_map(of).collect();
         all.sort();
@@ -82,10 +99,14 @@ impl<'a> Recovered<'a> {
         // A node answers that it leads before it has written so.
         let led = || {
             let campaigns = self.campaigns();
-            let first = campaigns.iter().position(|(_, _, state)| state == "leader")?;
+            let first = campaigns
+                .iter()
+                .position(|(_, _, state)| state == "leader")?;
             Some((campaigns, first))
         };
-        let Some((campaigns, first)) = wait_for(PATIENCE, led) else { self.fail("nobody leads") };
+        let Some((campaigns, first)) = wait_for(PATIENCE, led) else {
+            self.fail("nobody leads")
+        };
         if campaigns[first].1 != self.file.leader {
             self.fail(&format!("another one than {} led first", self.file.leader));
         }
@@ -100,7 +121,11 @@ impl<'a> Recovered<'a> {
     pub(super) fn commits_after(&self, block: &[u8]) -> Vec<u8> {
         let block = Envelope::decode(block).unwrap().child().unwrap().encode();
         // With timeouts this short another one may lead by now.
-        if wait_for(PATIENCE, || self.leader()?.apply(&block, ACKNOWLEDGED).then_some(())).is_none() {
+        if wait_for(PATIENCE, || {
+            self.leader()?.apply(&block, ACKNOWLEDGED).then_some(())
+        })
+        .is_none()
+        {
             self.fail("the next block isn't committed");
         }
         self.all_have(&block);
@@ -108,7 +133,13 @@ impl<'a> Recovered<'a> {
     }
 
     fn all_have(&self, block: &[u8]) {
-        if wait_for(PATIENCE, || self.nodes().all(|node| node.last() == Some(hex(block))).then_some(())).is_none() {
+        if wait_for(PATIENCE, || {
+            self.nodes()
+                .all(|node| node.last() == Some(hex(block)))
+                .then_some(())
+        })
+        .is_none()
+        {
             self.fail("not all members have the last block");
         }
     }
@@ -142,7 +173,12 @@ impl<'a> Recovered<'a> {
 /// `verify --expect` on a server's directory: the exit code, and what it said.
 pub(super) fn verify(directory: &Path, plan: &Path) -> (Option<i32>, String) {
     let mut command = Command::new(env!("CARGO_BIN_EXE_op-conductor-init"));
-    command.args(["verify", "--state-dir"]).arg(directory).arg("--expect").arg(plan).env_clear();
+    command
+        .args(["verify", "--state-dir"])
+        .arg(directory)
+        .arg("--expect")
+        .arg(plan)
+        .env_clear();
     let output = command.output().unwrap();
     let mut text = String::from_utf8_lossy(&output.stdout).into_owned();
     _ = write!(text, "{}", String::from_utf8_lossy(&output.stderr));

@@ -13,10 +13,18 @@ pub(crate) fn with_values(command: Command) -> Command {
 /// The names of variables in the long help of each flag: the most specific one and the most general one. `verbs` lead to `command`.
 pub(crate) fn documented(command: Command, verbs: &[&str]) -> Command {
     let command = command.mut_args(|arg| {
-        let Some(Flag { mut variables, .. }) = Flag::new(verbs, &arg) else { return arg };
+        let Some(Flag { mut variables, .. }) = Flag::new(verbs, &arg) else {
+            return arg;
+        };
         variables.drain(1..variables.len().max(2) - 1);
-        let names: String = variables.iter().map(|name| format!("\n[env: {name}]")).collect();
-        let text = arg.get_long_help().or(arg.get_help()).map_or_else(String::new, ToString::to_string);
+        let names: String = variables
+            .iter()
+            .map(|name| format!("\n[env: {name}]"))
+            .collect();
+        let text = arg
+            .get_long_help()
+            .or(arg.get_help())
+            .map_or_else(String::new, ToString::to_string);
         arg.long_help(format!("{text}\n{names}"))
     });
     command.mut_subcommands(|below| {

@@ -48,12 +48,17 @@ pub(crate) struct Options {
 /// Returns the catalog entry for an error code. Punctuation that was copied with the code is ignored.
 pub(crate) fn known(id: &str) -> Result<&'static Explanation, String> {
     let id = id.trim_matches(|character: char| !character.is_ascii_alphanumeric());
-    find(id).ok_or_else(|| "unknown error code (run `op-conductor-init explain` to list all codes)".to_owned())
+    find(id).ok_or_else(|| {
+        "unknown error code (run `op-conductor-init explain` to list all codes)".to_owned()
+    })
 }
 
 /// Returns the catalog entries for all error codes that `text` mentions.
 fn ids_in(text: &str) -> Vec<&'static Explanation> {
-    distinct(text.split(|character: char| !character.is_ascii_alphanumeric() && character != '-').filter_map(find))
+    distinct(
+        text.split(|character: char| !character.is_ascii_alphanumeric() && character != '-')
+            .filter_map(find),
+    )
 }
 
 /// Removes duplicates and keeps the order.
@@ -114,10 +119,15 @@ impl Options {
 /// Looks up a query, trying the most exact kinds of match first.
 fn look_up(query: &str) -> Option<Lookup> {
     if query.is_empty() {
-        return Some(Lookup::FindingList { findings: all().iter().collect() });
+        return Some(Lookup::FindingList {
+            findings: all().iter().collect(),
+        });
     }
     if let Some(check) = find_check(query) {
-        return Some(Lookup::Check { check, related: symptoms::with_keyword(query) });
+        return Some(Lookup::Check {
+            check,
+            related: symptoms::with_keyword(query),
+        });
     }
     if let Ok(finding) = known(query) {
         return Some(Lookup::Finding(finding));
@@ -185,7 +195,10 @@ mod tests {
     #[test]
     fn what_an_answer_says_of_ids_is_taken_back() {
         assert_eq!(ids("See explain PAY-002."), ["PAY-002"]);
-        assert_eq!(ids("RECOVER-001, recover-002,RECOVER-001"), ["RECOVER-001", "RECOVER-002"]);
+        assert_eq!(
+            ids("RECOVER-001, recover-002,RECOVER-001"),
+            ["RECOVER-001", "RECOVER-002"]
+        );
         assert_eq!(ids("unsafe head mismatch"), [""; 0]);
     }
 }

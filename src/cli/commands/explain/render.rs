@@ -20,12 +20,15 @@ pub(crate) fn lookup(lookup: &Lookup) -> String {
             parts.push(format!("Gate check {}", explanation(check)));
             parts.join("\n")
         }
-        Lookup::Findings { findings } => {
-            findings.iter().map(|finding| explanation(finding)).collect::<Vec<_>>().join("\n")
-        }
-        Lookup::FindingList { findings } => {
-            table(&["CODE", "SEVERITY", "DESCRIPTION"], findings.iter().map(|finding| finding_row(finding)))
-        }
+        Lookup::Findings { findings } => findings
+            .iter()
+            .map(|finding| explanation(finding))
+            .collect::<Vec<_>>()
+            .join("\n"),
+        Lookup::FindingList { findings } => table(
+            &["CODE", "SEVERITY", "DESCRIPTION"],
+            findings.iter().map(|finding| finding_row(finding)),
+        ),
         Lookup::Symptoms { symptoms } => symptoms_with_procedures(symptoms),
         Lookup::SymptomList { symptoms } => symptom_list(symptoms),
     }
@@ -40,17 +43,28 @@ fn explanation(explanation: &Explanation) -> String {
         format!("Impact: {}", explanation.consequence),
         format!("Fix: {}", explanation.cure),
     ];
-    paragraphs.map(|text| paragraph(&text, ERROR_CODES)).join("\n")
+    paragraphs
+        .map(|text| paragraph(&text, ERROR_CODES))
+        .join("\n")
 }
 
 /// Returns a table row with the finding's usual severity. The full entry has the exceptions.
 fn finding_row(finding: &Explanation) -> Vec<String> {
-    let severity = ["error", "warning", "note"].into_iter().find(|word| finding.severity.starts_with(word));
-    vec![finding.id.to_owned(), severity.unwrap_or("varies").to_owned(), finding.title.to_owned()]
+    let severity = ["error", "warning", "note"]
+        .into_iter()
+        .find(|word| finding.severity.starts_with(word));
+    vec![
+        finding.id.to_owned(),
+        severity.unwrap_or("varies").to_owned(),
+        finding.title.to_owned(),
+    ]
 }
 
 fn symptom_list(symptoms: &[&Symptom]) -> String {
-    let mut text = format!("{} entries match. To read one, pass its title to `explain`:\n", symptoms.len());
+    let mut text = format!(
+        "{} entries match. To read one, pass its title to `explain`:\n",
+        symptoms.len()
+    );
     for symptom in symptoms {
         text += &format!("  {}\n", title(symptom));
     }
@@ -60,7 +74,9 @@ fn symptom_list(symptoms: &[&Symptom]) -> String {
 /// Renders the symptoms, the procedures that their fixes link to, and the shell function that their commands use.
 fn symptoms_with_procedures(symptoms: &[&Symptom]) -> String {
     let procedures = distinct(symptoms.iter().flat_map(|entry| entry.procedures()));
-    let uses_rpc = symptoms.iter().any(|entry| entry.look.contains("`rpc ") || entry.cure.contains("`rpc "));
+    let uses_rpc = symptoms
+        .iter()
+        .any(|entry| entry.look.contains("`rpc ") || entry.cure.contains("`rpc "));
 
     let mut parts: Vec<String> = symptoms.iter().map(|entry| symptom(entry)).collect();
     parts.extend(procedures.iter().map(|section| procedure(section)));
@@ -81,7 +97,10 @@ fn title(symptom: &Symptom) -> &'static str {
 fn symptom(symptom: &Symptom) -> String {
     // A topic has nothing to check, and only points to a guide.
     if symptom.look.is_empty() {
-        return paragraph(&format!("{}:\n- {}", symptom.meaning, symptom.cure), LOG_MESSAGES);
+        return paragraph(
+            &format!("{}:\n- {}", symptom.meaning, symptom.cure),
+            LOG_MESSAGES,
+        );
     }
     let paragraphs = [
         title(symptom).to_owned(),
@@ -89,7 +108,9 @@ fn symptom(symptom: &Symptom) -> String {
         format!("Check: {}", symptom.look),
         format!("Fix: {}", symptom.cure),
     ];
-    paragraphs.map(|text| paragraph(&text, LOG_MESSAGES)).join("\n")
+    paragraphs
+        .map(|text| paragraph(&text, LOG_MESSAGES))
+        .join("\n")
 }
 
 /// Renders a section of the operations guide. Code blocks are indented and are not wrapped.
@@ -102,7 +123,10 @@ fn procedure(section: &str) -> String {
             let lines = block.trim_end().lines().skip(1);
             parts.push(lines.map(|line| format!("  {line}\n")).collect());
         } else {
-            let paragraphs = block.split("\n\n").map(str::trim).filter(|text| !text.is_empty());
+            let paragraphs = block
+                .split("\n\n")
+                .map(str::trim)
+                .filter(|text| !text.is_empty());
             parts.extend(paragraphs.map(|text| paragraph(text, OPERATIONS_GUIDE)));
         }
     }
@@ -114,7 +138,11 @@ fn paragraph(markdown: &str, document: &str) -> String {
     let plain = replace_links(markdown, document).replace("**", "");
     let mut text = String::new();
     for (position, part) in plain.split("\n- ").enumerate() {
-        text += &if position == 0 { wrap(part, "", "") } else { wrap(part, "  - ", "    ") };
+        text += &if position == 0 {
+            wrap(part, "", "")
+        } else {
+            wrap(part, "  - ", "    ")
+        };
     }
     text
 }

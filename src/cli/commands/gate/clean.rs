@@ -9,8 +9,16 @@ use crate::gate;
 pub(crate) async fn clean() -> Result<(), Failure> {
     gate::docker_answers().await.map_err(Failure::unable)?;
     let removed = gate::remove_all().await.map_err(Failure::unable)?;
-    let left: String = removed.left.iter().map(|left| format!("Still in use: {left}\n")).collect();
-    let result = if removed.left.is_empty() { "OK" } else { "WARNING" };
+    let left: String = removed
+        .left
+        .iter()
+        .map(|left| format!("Still in use: {left}\n"))
+        .collect();
+    let result = if removed.left.is_empty() {
+        "OK"
+    } else {
+        "WARNING"
+    };
     print(&format!(
         "{result}: removed {} ({}) and the containers of {}\n{left}\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache -modcache\n",
         count(removed.images as u64, "image", "images"),

@@ -12,7 +12,14 @@ use crate::gate::{SAMPLE_HEAD, StateCopy};
 use crate::plan::Plan;
 
 /// Those of generate's flags that describe a cluster.
-const FLAGS: [&str; 6] = ["nodes", "server_ids", "initial_leader", "nonvoters", "election", "initial_term"];
+const FLAGS: [&str; 6] = [
+    "nodes",
+    "server_ids",
+    "initial_leader",
+    "nonvoters",
+    "election",
+    "initial_term",
+];
 const HEADING: &str = "Cluster to generate, instead of --state-dir";
 
 /// What is tried when nothing is named.
@@ -29,12 +36,20 @@ pub(crate) struct ClusterOptions(ArgMatches);
 impl Args for ClusterOptions {
     fn augment_args(command: Command) -> Command {
         // Here they are given together, or not at all.
-        let here = |flag: &Arg| match flag.clone().required_unless_present(Resettable::Reset).help_heading(HEADING) {
-            flag if flag.get_id() == "nodes" => flag.requires("initial_leader").conflicts_with("state_dir"),
+        let here = |flag: &Arg| match flag
+            .clone()
+            .required_unless_present(Resettable::Reset)
+            .help_heading(HEADING)
+        {
+            flag if flag.get_id() == "nodes" => {
+                flag.requires("initial_leader").conflicts_with("state_dir")
+            }
             flag => flag.requires("nodes"),
         };
         let all = generate::Options::augment_args(Command::new("generate"));
-        let flags = all.get_arguments().filter(|flag| FLAGS.contains(&flag.get_id().as_str()));
+        let flags = all
+            .get_arguments()
+            .filter(|flag| FLAGS.contains(&flag.get_id().as_str()));
         command.next_help_heading(HEADING).args(flags.map(here))
     }
 
@@ -64,12 +79,26 @@ impl ClusterOptions {
         let mut text = SpecText::new(word("nodes"), word("server_ids"), word("initial_leader"));
         text.nonvoters = word("nonvoters");
         text.initial_term = self.0.get_one("initial_term").copied().unwrap_or(1);
-        text.election = self.0.get_one("election").copied().unwrap_or(Election::Named);
-        let (source, text, sample) =
-            if self.is_given() { (Source::Generated, text, None) } else { (Source::Sample, SAMPLE, Some(SAMPLE_HEAD)) };
+        text.election = self
+            .0
+            .get_one("election")
+            .copied()
+            .unwrap_or(Election::Named);
+        let (source, text, sample) = if self.is_given() {
+            (Source::Generated, text, None)
+        } else {
+            (Source::Sample, SAMPLE, Some(SAMPLE_HEAD))
+        };
         let spec = ClusterSpec::parse(&text).map_err(|errors| generate::spec_failure(&errors))?;
         let head = head.load()?.map(|head| head.bytes);
-        let plan = head.as_deref().or(sample).into_iter().fold(Plan::new(&spec), Plan::with_payload);
-        Ok((source, StateCopy::generated(&plan).map_err(Failure::unable)?))
+        let plan = head
+            .as_deref()
+            .or(sample)
+            .into_iter()
+            .fold(Plan::new(&spec), Plan::with_payload);
+        Ok((
+            source,
+            StateCopy::generated(&plan).map_err(Failure::unable)?,
+        ))
     }
 }

@@ -13,21 +13,40 @@ pub(crate) fn annotations(outcome: &Outcome<'_>) -> String {
     let mut annotations = Vec::new();
     for report in outcome.reports {
         if let Some(check) = report.decisive_check() {
-            annotations.push((Severity::Error, format!("{} {}", report.target, check.name), check.detail.clone()));
+            annotations.push((
+                Severity::Error,
+                format!("{} {}", report.target, check.name),
+                check.detail.clone(),
+            ));
         }
         for check in report.untested_checks() {
             let title = format!("{} {}", report.target, check.name);
-            annotations.push((Severity::Warning, title, format!("skipped: {}", check.detail)));
+            annotations.push((
+                Severity::Warning,
+                title,
+                format!("skipped: {}", check.detail),
+            ));
         }
-        annotations.extend(report.notes().into_iter().map(|note| (Severity::Note, report.target.clone(), note)));
+        annotations.extend(
+            report
+                .notes()
+                .into_iter()
+                .map(|note| (Severity::Note, report.target.clone(), note)),
+        );
     }
     for warning in &outcome.staged.warnings {
-        let title = format!("{} {}", warning.id, warning.place).trim_end().to_owned();
+        let title = format!("{} {}", warning.id, warning.place)
+            .trim_end()
+            .to_owned();
         annotations.push((Severity::Warning, title, warning.message.clone()));
     }
     annotations.sort_by_key(|(severity, _, _)| std::cmp::Reverse(*severity));
 
-    let severity = if outcome.status() == Status::Passed { Severity::Note } else { Severity::Error };
+    let severity = if outcome.status() == Status::Passed {
+        Severity::Note
+    } else {
+        Severity::Error
+    };
     annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict()));
     let mut text = format!("{}{}\n", annotations_of(annotations), outcome.headline());
     for command in outcome.next {
@@ -38,7 +57,10 @@ pub(crate) fn annotations(outcome: &Outcome<'_>) -> String {
 
 /// Returns the outputs for later steps of the job.
 pub(crate) fn outputs(outcome: &Outcome<'_>) -> [(&'static str, String); 2] {
-    let failed = outcome.reports.iter().filter(|report| report.outcome != Status::Passed);
+    let failed = outcome
+        .reports
+        .iter()
+        .filter(|report| report.outcome != Status::Passed);
     let failed: Vec<&str> = failed.map(|report| report.target.as_str()).collect();
     [("verdict", outcome.verdict()), ("failed", failed.join(","))]
 }
@@ -61,12 +83,21 @@ pub(crate) fn summary(outcome: &Outcome<'_>) -> String {
 
 fn target_summary(report: &TargetReport) -> String {
     let target = cell_text(&report.target);
-    let mut text = format!("\n### {target}: {} ({:.1} s)\n\n", report.outcome.word(), report.seconds);
+    let mut text = format!(
+        "\n### {target}: {} ({:.1} s)\n\n",
+        report.outcome.word(),
+        report.seconds
+    );
     for note in report.notes() {
         _ = write!(text, "Note: {}\n\n", cell_text(&note));
     }
     let rows = report.checks.iter().map(|check| {
-        [check.outcome.word().to_owned(), check.name.to_string(), format!("{:.1}", check.seconds), check.detail.clone()]
+        [
+            check.outcome.word().to_owned(),
+            check.name.to_string(),
+            format!("{:.1}", check.seconds),
+            check.detail.clone(),
+        ]
     });
     text + &table(["Outcome", "Check", "Seconds", "Detail"], rows)
 }

@@ -33,8 +33,8 @@ use crate::cli::render::output_file::{refuse_one_file, try_report, warn};
 use crate::cli::render::text::path_word;
 use crate::durable::read_given;
 use crate::gate::{
-    GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport, Upgrade, VerbatimFlag,
-    {self},
+    GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport,
+    Upgrade, VerbatimFlag, {self},
 };
 use crate::payload::{RELEASES, Release};
 use crate::report::junit;
@@ -211,7 +211,12 @@ impl Gate {
         let (source, staged, reports) = result?;
 
         let next = self.suggest_commands(&source, &reports);
-        let outcome = Outcome { source: &source, staged: &staged, reports: &reports, next: &next };
+        let outcome = Outcome {
+            source: &source,
+            staged: &staged,
+            reports: &reports,
+            next: &next,
+        };
         let printed = self.print_outcome(&outcome, &progress);
         // The reports are written even if standard output is closed.
         self.write_reports(&outcome);
@@ -220,12 +225,16 @@ impl Gate {
                 error_if_quiet(format_args!("error: {}: {reason}", report.target));
             }
         }
-        printed.map(|()| outcome.exit_verdict()).map_err(Failure::after_answer)
+        printed
+            .map(|()| outcome.exit_verdict())
+            .map_err(Failure::after_answer)
     }
 
     fn print_outcome(&self, outcome: &Outcome<'_>, progress: &Progress) -> Result<(), Failure> {
         match self.format.get() {
-            CiFormat::Text if progress.is_interactive() => print(&text::render_after_progress(outcome)),
+            CiFormat::Text if progress.is_interactive() => {
+                print(&text::render_after_progress(outcome))
+            }
             CiFormat::Text => print(&text::render(outcome)),
             CiFormat::Json => print_json(&outcome.json(self.state_dir())),
             CiFormat::Github => {
@@ -238,10 +247,25 @@ impl Gate {
 
     /// Writes the files that are asked for. One that can't be written costs a warning, not the verdict.
     fn write_reports(&self, outcome: &Outcome<'_>) {
-        let xml = || junit::xml("op-conductor-init gate", outcome.reports.iter().map(TargetReport::to_junit));
-        let junit = self.junit.as_ref().map(|file| try_report("--junit", file, &xml()?));
-        let html = self.html.as_ref().map(|file| try_report("--html", file, &html::page(outcome)));
-        [junit, html].into_iter().flatten().filter_map(Result::err).for_each(|error| warn(&error));
+        let xml = || {
+            junit::xml(
+                "op-conductor-init gate",
+                outcome.reports.iter().map(TargetReport::to_junit),
+            )
+        };
+        let junit = self
+            .junit
+            .as_ref()
+            .map(|file| try_report("--junit", file, &xml()?));
+        let html = self
+            .html
+            .as_ref()
+            .map(|file| try_report("--html", file, &html::page(outcome)));
+        [junit, html]
+            .into_iter()
+            .flatten()
+            .filter_map(Result::err)
+            .for_each(|error| warn(&error));
     }
 
     /// Returns commands that test the images of releases which cannot be built from source.
@@ -249,15 +273,28 @@ impl Gate {
     /// These are the requested releases, and after a successful default run also the newer ones.
     fn suggest_commands(&self, source: &Source, reports: &[TargetReport]) -> Vec<String> {
         let state = match source {
-            Source::Directory(path) | Source::Backup(path) => format!(" --state-dir {}", path_word(path)),
+            Source::Directory(path) | Source::Backup(path) => {
+                format!(" --state-dir {}", path_word(path))
+            }
             Source::Sample => String::new(),
             // The flags that describe the state may contain secrets.
             Source::Generated => return Vec::new(),
         };
-        let stack = if self.stack == Stack::Real { " --stack real" } else { "" };
+        let stack = if self.stack == Stack::Real {
+            " --stack real"
+        } else {
+            ""
+        };
         let mut jobs = self.jobs();
-        if self.uses_default_target() && reports.iter().all(|report| report.outcome == Status::Passed) {
-            let newer = RELEASES.into_iter().rev().take_while(|release| *release != Release::newest());
+        if self.uses_default_target()
+            && reports
+                .iter()
+                .all(|report| report.outcome == Status::Passed)
+        {
+            let newer = RELEASES
+                .into_iter()
+                .rev()
+                .take_while(|release| *release != Release::newest());
             jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
         }
         jobs.iter()
@@ -279,10 +316,15 @@ impl Gate {
             None => self.cluster.stage(&self.head)?,
         };
         for job in self.jobs() {
-            staged.check_for(&job).map_err(|error| source::failure(&error, str::to_owned))?;
+            staged
+                .check_for(&job)
+                .map_err(|error| source::failure(&error, str::to_owned))?;
         }
         self.check_stack(&staged)?;
-        progress.print_interactive(&format!("Testing {source}\n{}\n", text::describe_state(&staged)));
+        progress.print_interactive(&format!(
+            "Testing {source}\n{}\n",
+            text::describe_state(&staged)
+        ));
         let reports = runtime.block_on(async {
             tokio::select! {
                 reports = self.run_jobs(&staged, &settings, progress) => Ok(reports),
@@ -294,17 +336,26 @@ impl Gate {
 
     /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another state.
     fn state_dir(&self) -> Option<&Path> {
-        if self.state_dir.is_some() || self.sample || self.cluster.is_given() || self.head.is_given() {
+        if self.state_dir.is_some()
+            || self.sample
+            || self.cluster.is_given()
+            || self.head.is_given()
+        {
             return self.state_dir.as_deref();
         }
         Some(Path::new("raft-state")).filter(|path| path.is_dir())
     }
 
     fn read_settings(&self) -> Result<Settings, Failure> {
-        let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?.unwrap_or_default();
+        let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?
+            .unwrap_or_default();
         let rollup = read_flag_file("--rollup-config", self.rollup_config.as_deref())?;
-        Settings::new(rollup, &String::from_utf8_lossy(&text), self.conductor_flag.clone())
-            .map_err(|error| Failure::unable(error).at("--conductor-settings"))
+        Settings::new(
+            rollup,
+            &String::from_utf8_lossy(&text),
+            self.conductor_flag.clone(),
+        )
+        .map_err(|error| Failure::unable(error).at("--conductor-settings"))
     }
 
     /// Checks that the real stack, if requested, supports the jobs and the number of servers.
@@ -313,11 +364,15 @@ impl Gate {
             return Ok(());
         }
         if let Some(job) = self.jobs().iter().find(|job| !job.from().has_conductor()) {
-            return Err(Failure::unable(anyhow!("--stack real: {job} is Raft alone, which does not use an op-node")));
+            return Err(Failure::unable(anyhow!(
+                "--stack real: {job} is Raft alone, which does not use an op-node"
+            )));
         }
         let server_count = staged.nodes.len();
         if server_count > MAX_SERVERS {
-            let error = anyhow!("--stack real: expected at most {MAX_SERVERS} servers, found {server_count}");
+            let error = anyhow!(
+                "--stack real: expected at most {MAX_SERVERS} servers, found {server_count}"
+            );
             return Err(Failure::unable(error));
         }
         Ok(())
@@ -335,23 +390,46 @@ impl Gate {
         let images = self.image.iter().cloned().map(Target::Image);
         let targets = self.target.iter().cloned().chain(images).map(Job::Boot);
         let rollback = !self.no_rollback;
-        let upgrades = self.upgrade.iter().cloned().map(|upgrade| Job::Upgrade(Upgrade { rollback, ..upgrade }));
+        let upgrades = self.upgrade.iter().cloned().map(|upgrade| {
+            Job::Upgrade(Upgrade {
+                rollback,
+                ..upgrade
+            })
+        });
         targets.chain(upgrades).collect()
     }
 
-    async fn run_jobs(&self, staged: &StateCopy, settings: &Settings, progress: &Progress) -> Vec<TargetReport> {
+    async fn run_jobs(
+        &self,
+        staged: &StateCopy,
+        settings: &Settings,
+        progress: &Progress,
+    ) -> Vec<TargetReport> {
         // Containers of a killed run only cost memory, so a failure to remove them is ignored.
         if let Ok(run_count @ 1..) = gate::sweep_dead().await {
-            let runs = crate::cli::render::text::count(run_count as u64, "killed run", "killed runs");
+            let runs =
+                crate::cli::render::text::count(run_count as u64, "killed run", "killed runs");
             progress.report_step(&format!("removed the containers of {runs}"));
         }
-        let options = GateOptions { timeout: self.timeout, keep: self.keep, stack: self.stack, soak: self.soak };
+        let options = GateOptions {
+            timeout: self.timeout,
+            keep: self.keep,
+            stack: self.stack,
+            soak: self.soak,
+        };
         stream::iter(self.jobs())
             .map(|job| async move {
                 let target = job.to_string();
-                gate::run_with_settings(staged, &job, options, settings, &|step| progress.report_step(step), &|check| {
-                    progress.report_check(&target, check);
-                })
+                gate::run_with_settings(
+                    staged,
+                    &job,
+                    options,
+                    settings,
+                    &|step| progress.report_step(step),
+                    &|check| {
+                        progress.report_check(&target, check);
+                    },
+                )
                 .await
             })
             .buffered(self.parallel.get())
@@ -362,7 +440,9 @@ impl Gate {
 
 /// Reads the file that `flag` names, if the flag was given.
 fn read_flag_file(flag: &'static str, path: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
-    path.map(|path| read_given(path, MAX_LEN)).transpose().map_err(|error| Failure::unable(error).at(flag))
+    path.map(|path| read_given(path, MAX_LEN))
+        .transpose()
+        .map_err(|error| Failure::unable(error).at(flag))
 }
 
 #[cfg(test)]
@@ -371,8 +451,17 @@ mod tests {
 
     #[test]
     fn help_names_the_release_that_is_the_default() {
-        let gate = crate::cli::Cli::command().find_subcommand("gate").unwrap().clone();
-        let help = gate.get_arguments().find(|arg| arg.get_id() == "target").unwrap().get_help().unwrap().to_string();
+        let gate = crate::cli::Cli::command()
+            .find_subcommand("gate")
+            .unwrap()
+            .clone();
+        let help = gate
+            .get_arguments()
+            .find(|arg| arg.get_id() == "target")
+            .unwrap()
+            .get_help()
+            .unwrap()
+            .to_string();
         let newest = crate::payload::Release::newest().name;
         assert!(help.contains(&format!("[default: {newest}, ")), "{help}");
     }

@@ -30,7 +30,10 @@ impl Outcome<'_> {
     /// Returns the first line of the output for people: the result word and a short verdict.
     pub(crate) fn headline(&self) -> String {
         let has_caveat = !self.staged.warnings.is_empty()
-            || self.reports.iter().any(|report| report.untested_checks().next().is_some());
+            || self
+                .reports
+                .iter()
+                .any(|report| report.untested_checks().next().is_some());
         let word = match self.status() {
             Status::Passed if has_caveat => "WARNING",
             Status::Passed => "OK",
@@ -66,12 +69,18 @@ impl Outcome<'_> {
         let mut groups: Vec<(&TargetReport, Vec<&str>)> = Vec::new();
         for report in self.reports {
             let name = short_name(&report.target);
-            match groups.iter_mut().find(|(first, _)| have_same_result(first, report)) {
+            match groups
+                .iter_mut()
+                .find(|(first, _)| have_same_result(first, report))
+            {
                 Some((_, names)) => names.push(name),
                 None => groups.push((report, vec![name])),
             }
         }
-        let clauses: Vec<String> = groups.iter().map(|(report, names)| self.clause(report, names, detail)).collect();
+        let clauses: Vec<String> = groups
+            .iter()
+            .map(|(report, names)| self.clause(report, names, detail))
+            .collect();
         clauses.join("; ")
     }
 
@@ -82,9 +91,14 @@ impl Outcome<'_> {
         let is_plural = names.len() > 1;
         let Some(check) = report.decisive_check() else {
             let success = match &report.upgrade {
-                Some(upgrade) if upgrade.rollback => format!("{} passed, including the rollback", self.name(upgrade)),
+                Some(upgrade) if upgrade.rollback => {
+                    format!("{} passed, including the rollback", self.name(upgrade))
+                }
                 Some(upgrade) => format!("{} passed", self.name(upgrade)),
-                None => format!("{subject} {} {state}", if is_plural { "accept" } else { "accepts" }),
+                None => format!(
+                    "{subject} {} {state}",
+                    if is_plural { "accept" } else { "accepts" }
+                ),
             };
             return success + &describe_coverage(report);
         };
@@ -95,19 +109,31 @@ impl Outcome<'_> {
         };
         if report.fault == Some(Fault::State) {
             return match (check.kind, detail) {
-                (CheckKind::State, Detail::CheckName) => format!("{state} has errors, so no release was tested"),
-                (CheckKind::State, Detail::Reason) => format!("{state} has errors, so no release was tested{cause}"),
-                _ => format!("{state} is inconsistent, so the test of {subject} was not completed{cause}"),
+                (CheckKind::State, Detail::CheckName) => {
+                    format!("{state} has errors, so no release was tested")
+                }
+                (CheckKind::State, Detail::Reason) => {
+                    format!("{state} has errors, so no release was tested{cause}")
+                }
+                _ => format!(
+                    "{state} is inconsistent, so the test of {subject} was not completed{cause}"
+                ),
             };
         }
         match (&report.upgrade, check.outcome) {
             (Some(upgrade), Status::Failed) if report.went_forward() => {
-                format!("{} passed, but the rollback failed{cause}", self.name(upgrade))
+                format!(
+                    "{} passed, but the rollback failed{cause}",
+                    self.name(upgrade)
+                )
             }
             (Some(upgrade), Status::Failed) => format!("{} failed{cause}", self.name(upgrade)),
             (Some(upgrade), _) => format!("{} could not be tested{cause}", self.name(upgrade)),
             (None, Status::Failed) => {
-                format!("{subject} {} not accept {state}{cause}", if is_plural { "do" } else { "does" })
+                format!(
+                    "{subject} {} not accept {state}{cause}",
+                    if is_plural { "do" } else { "does" }
+                )
             }
             (None, _) => format!("{subject} could not be tested on {state}{cause}"),
         }
@@ -117,7 +143,12 @@ impl Outcome<'_> {
     fn name(&self, upgrade: &Upgrade) -> String {
         let from = upgrade.from.to_string();
         let to = upgrade.to.to_string();
-        format!("the rolling upgrade of {} from {} to {}", self.describe_state(), short_name(&from), short_name(&to))
+        format!(
+            "the rolling upgrade of {} from {} to {}",
+            self.describe_state(),
+            short_name(&from),
+            short_name(&to)
+        )
     }
 
     /// Names the state, and the number of its servers if some are missing.
@@ -125,14 +156,20 @@ impl Outcome<'_> {
         let present_count = self.staged.nodes.len();
         let member_count = self.staged.members.servers.len();
         if present_count < member_count {
-            format!("{} with {present_count} of {member_count} servers", self.source)
+            format!(
+                "{} with {present_count} of {member_count} servers",
+                self.source
+            )
         } else {
             self.source.to_string()
         }
     }
 
     /// Returns the JSON output. `state_dir` is `None` if the state was generated for this run.
-    #[allow(non_camel_case_types, reason = "each value of an `object!` has a type with the name of its key")]
+    #[allow(
+        non_camel_case_types,
+        reason = "each value of an `object!` has a type with the name of its key"
+    )]
     pub(crate) fn json(&self, state_dir: Option<&Path>) -> impl Serialize {
         object! {
             outcome: self.status(),
@@ -161,11 +198,17 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
         && second.upgrade.is_none()
         && first.outcome == second.outcome
         && first.why() == second.why()
-        && first.untested_checks().map(|check| check.kind).eq(second.untested_checks().map(|check| check.kind))
+        && first
+            .untested_checks()
+            .map(|check| check.kind)
+            .eq(second.untested_checks().map(|check| check.kind))
 }
 
 fn has_invalid_state(report: &TargetReport) -> bool {
-    report.fault == Some(Fault::State) && report.decisive_check().is_some_and(|check| check.kind == CheckKind::State)
+    report.fault == Some(Fault::State)
+        && report
+            .decisive_check()
+            .is_some_and(|check| check.kind == CheckKind::State)
 }
 
 /// Describes what a passed target was tested on, and which checks did not run.
@@ -174,7 +217,10 @@ fn describe_coverage(report: &TargetReport) -> String {
     if report.chain.is_some() {
         text += ", with blocks produced on a test chain";
     }
-    let untested: Vec<&str> = report.untested_checks().map(|check| check.name.as_ref()).collect();
+    let untested: Vec<&str> = report
+        .untested_checks()
+        .map(|check| check.name.as_ref())
+        .collect();
     if !untested.is_empty() {
         text += &format!(" ({} not tested)", join_names(&untested));
     }

@@ -18,7 +18,10 @@ pub(crate) struct Progress {
 
 impl Progress {
     pub(crate) fn new(is_text_format: bool) -> Progress {
-        let mut progress = Progress { start: Instant::now(), spinner: None };
+        let mut progress = Progress {
+            start: Instant::now(),
+            spinner: None,
+        };
         if is_text_format && stdout().is_terminal() && stderr().is_terminal() {
             let style = ProgressStyle::with_template("  {spinner} {wide_msg} {elapsed_precise}")
                 .unwrap_or_else(|_| ProgressStyle::default_spinner());
@@ -38,7 +41,10 @@ impl Progress {
     pub(crate) fn report_step(&self, step: &str) {
         match &self.spinner {
             Some(spinner) => spinner.set_message(step.to_owned()),
-            None => notice(format_args!("{:>4} s  {step}", self.start.elapsed().as_secs())),
+            None => notice(format_args!(
+                "{:>4} s  {step}",
+                self.start.elapsed().as_secs()
+            )),
         }
     }
 
@@ -53,7 +59,12 @@ impl Progress {
     /// Reports a finished check.
     pub(crate) fn report_check(&self, target: &str, check: &Check) {
         self.print_interactive(&check_row(Some(target), check));
-        self.report_step(&format!("{target}: {}: {} ({:.1} s)", check.name, check.outcome.word(), check.seconds));
+        self.report_step(&format!(
+            "{target}: {}: {} ({:.1} s)",
+            check.name,
+            check.outcome.word(),
+            check.seconds
+        ));
     }
 
     pub(crate) fn finish(&self) {

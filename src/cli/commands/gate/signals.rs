@@ -9,7 +9,13 @@ use crate::cli::failure::Failure;
 pub(crate) fn listen() -> Result<impl Future<Output = Failure>, Failure> {
     let hang_up = (!ignores_hang_up()).then_some(("SIGHUP", Kind::hangup()));
     let mut all = Vec::new();
-    for (name, kind) in [("Ctrl-C", Kind::interrupt()), ("SIGTERM", Kind::terminate())].into_iter().chain(hang_up) {
+    for (name, kind) in [
+        ("Ctrl-C", Kind::interrupt()),
+        ("SIGTERM", Kind::terminate()),
+    ]
+    .into_iter()
+    .chain(hang_up)
+    {
         let mut signal = signal(kind).map_err(Failure::unable)?;
         all.push(Box::pin(async move {
             signal.recv().await;

@@ -34,8 +34,13 @@ impl fmt::Display for Source {
 /// A copy of the state at `path`: of servers' directories, or of what is in a backup.
 pub(crate) fn open(path: &Path) -> Result<(Source, StateCopy), Failure> {
     let opened = crate::cli::args::state_source::Source::open(path)?;
-    let copy = StateCopy::copy(opened.path()).map_err(|error| failure(&error, |text| opened.named(text)))?;
-    let source = if opened.is_unpacked() { Source::Backup(opened.name) } else { Source::Directory(opened.name) };
+    let copy = StateCopy::copy(opened.path())
+        .map_err(|error| failure(&error, |text| opened.named(text)))?;
+    let source = if opened.is_unpacked() {
+        Source::Backup(opened.name)
+    } else {
+        Source::Directory(opened.name)
+    };
     Ok((source, copy))
 }
 

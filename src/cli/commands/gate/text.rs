@@ -12,10 +12,19 @@ const DETAIL_COLUMN: usize = 18;
 
 /// Renders the whole output.
 pub(crate) fn render(outcome: &Outcome<'_>) -> String {
-    let mut text = format!("{}\n\n{}", outcome.headline(), describe_state(outcome.staged));
+    let mut text = format!(
+        "{}\n\n{}",
+        outcome.headline(),
+        describe_state(outcome.staged)
+    );
     for report in outcome.reports {
         text += &target_heading(report);
-        text.extend(report.reached_checks().iter().map(|check| check_row(None, check)));
+        text.extend(
+            report
+                .reached_checks()
+                .iter()
+                .map(|check| check_row(None, check)),
+        );
         text += &target_details(report);
     }
     text + &next_steps(outcome)
@@ -46,13 +55,23 @@ pub(crate) fn describe_state(staged: &StateCopy) -> String {
 
     if !staged.moved.is_empty() {
         text += "Addresses replaced in the test copy:\n";
-        let rows =
-            staged.moved.iter().map(|server| vec![server.id.clone(), server.from.clone(), server.reason.to_owned()]);
+        let rows = staged.moved.iter().map(|server| {
+            vec![
+                server.id.clone(),
+                server.from.clone(),
+                server.reason.to_owned(),
+            ]
+        });
         text += &table(&["SERVER", "ADDRESS", "REASON"], rows);
     }
     if !staged.warnings.is_empty() {
         text += "\n";
-        text.extend(staged.warnings.iter().map(|warning| filled("", 2, &describe_warning(warning))));
+        text.extend(
+            staged
+                .warnings
+                .iter()
+                .map(|warning| filled("", 2, &describe_warning(warning))),
+        );
     }
     text
 }
@@ -60,18 +79,28 @@ pub(crate) fn describe_state(staged: &StateCopy) -> String {
 pub(crate) fn describe_warning(warning: &Finding) -> String {
     let place = warning.place.to_string();
     let separator = if place.is_empty() { "" } else { ": " };
-    format!("warning[{}]: {place}{separator}{}", warning.id, warning.message)
+    format!(
+        "warning[{}]: {place}{separator}{}",
+        warning.id, warning.message
+    )
 }
 
 fn target_heading(report: &TargetReport) -> String {
-    format!("\n{}: {} ({:.1} s)\n", report.target, report.outcome.word(), report.seconds)
+    format!(
+        "\n{}: {} ({:.1} s)\n",
+        report.target,
+        report.outcome.word(),
+        report.seconds
+    )
 }
 
 /// Renders the checks that were not reached, the images and the notes of a target.
 fn target_details(report: &TargetReport) -> String {
     let mut text = String::new();
-    let unreached: Vec<&str> =
-        report.checks[report.reached_checks().len()..].iter().map(|check| check.name.as_ref()).collect();
+    let unreached: Vec<&str> = report.checks[report.reached_checks().len()..]
+        .iter()
+        .map(|check| check.name.as_ref())
+        .collect();
     if !unreached.is_empty() {
         text += &row(symbol(Status::Skipped), "skipped", &unreached.join(", "));
     }
@@ -82,16 +111,27 @@ fn target_details(report: &TargetReport) -> String {
         text += &filled("  note: ", 4, &note);
     }
     if let Some(kept) = &report.kept {
-        _ = writeln!(text, "  kept: docker ps --all --filter label=op-conductor-init.cluster={kept}");
+        _ = writeln!(
+            text,
+            "  kept: docker ps --all --filter label=op-conductor-init.cluster={kept}"
+        );
     }
     text
 }
 
 fn next_steps(outcome: &Outcome<'_>) -> String {
     let mut text = String::new();
-    let failed = outcome.reports.iter().flat_map(|report| &report.checks).find(|check| check.outcome == Status::Failed);
+    let failed = outcome
+        .reports
+        .iter()
+        .flat_map(|report| &report.checks)
+        .find(|check| check.outcome == Status::Failed);
     if let Some(check) = failed {
-        _ = writeln!(text, "\nFor help, run: op-conductor-init explain {}", check.name);
+        _ = writeln!(
+            text,
+            "\nFor help, run: op-conductor-init explain {}",
+            check.name
+        );
         if outcome.reports.iter().any(|report| report.logs.is_some()) {
             text += "The report of --html FILE contains the full logs.\n";
         }
@@ -107,11 +147,17 @@ fn next_steps(outcome: &Outcome<'_>) -> String {
 
 /// Renders one check. `target` is given if the checks of several targets may be interleaved.
 pub(crate) fn check_row(target: Option<&str>, check: &Check) -> String {
-    let mut detail = target.map(|target| format!("{}: ", short_name(target))).unwrap_or_default();
+    let mut detail = target
+        .map(|target| format!("{}: ", short_name(target)))
+        .unwrap_or_default();
     if check.outcome != Status::Passed {
         _ = write!(detail, "{}: ", check.outcome.word());
     }
-    row(symbol(check.outcome), &check.name, &(detail + &check.detail))
+    row(
+        symbol(check.outcome),
+        &check.name,
+        &(detail + &check.detail),
+    )
 }
 
 fn row(symbol: &str, name: &str, detail: &str) -> String {

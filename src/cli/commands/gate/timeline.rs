@@ -18,9 +18,19 @@ const LETTER: f64 = 7.0;
 
 /// Writes a drawing with one row per server, which extends to `end`, and the same events as a list.
 pub(crate) fn timeline(html: &mut String, moments: &[Moment], end: Option<jiff::Timestamp>) {
-    let (Some(first), Some(last)) = (moments.first(), moments.last()) else { return };
-    let longest = moments.iter().map(|moment| moment.server.chars().count()).max().unwrap_or_default();
-    let scale = Scale::new(first.time, end.map_or(last.time, |end| end.max(last.time)), longest);
+    let (Some(first), Some(last)) = (moments.first(), moments.last()) else {
+        return;
+    };
+    let longest = moments
+        .iter()
+        .map(|moment| moment.server.chars().count())
+        .max()
+        .unwrap_or_default();
+    let scale = Scale::new(
+        first.time,
+        end.map_or(last.time, |end| end.max(last.time)),
+        longest,
+    );
     let mut servers: BTreeMap<&str, Vec<&Moment>> = BTreeMap::new();
     for moment in moments {
         servers.entry(&moment.server).or_default().push(moment);
@@ -60,7 +70,11 @@ impl Scale {
     fn new(start: jiff::Timestamp, end: jiff::Timestamp, longest_name: usize) -> Scale {
         let names = f64::from(u32::try_from(longest_name).unwrap_or(u32::MAX)) * LETTER;
         let left = (names + 20.0).clamp(60.0, WIDTH / 2.0);
-        Scale { start, seconds: end.duration_since(start).as_secs_f64().max(0.1), left }
+        Scale {
+            start,
+            seconds: end.duration_since(start).as_secs_f64().max(0.1),
+            left,
+        }
     }
 
     fn after(&self, time: jiff::Timestamp) -> f64 {
@@ -75,7 +89,10 @@ impl Scale {
 /// Lines at whole seconds: at most about ten of them.
 fn axis(html: &mut String, scale: &Scale, height: f64) {
     let step = [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0];
-    let step = step.into_iter().find(|step| scale.seconds / step <= 10.0).unwrap_or(3600.0);
+    let step = step
+        .into_iter()
+        .find(|step| scale.seconds / step <= 10.0)
+        .unwrap_or(3600.0);
     let mut at = 0.0;
     while at <= scale.seconds {
         let x = scale.x(at);
@@ -92,7 +109,12 @@ fn axis(html: &mut String, scale: &Scale, height: f64) {
 /// One server: its bands, then its marks over them.
 fn row(html: &mut String, scale: &Scale, top: f64, server: &str, moments: &[&Moment]) {
     let middle = top + ROW / 2.0 - 6.0;
-    _ = writeln!(html, "<text class=\"server\" x=\"4\" y=\"{:.1}\">{}</text>", middle + 4.0, escape(server));
+    _ = writeln!(
+        html,
+        "<text class=\"server\" x=\"4\" y=\"{:.1}\">{}</text>",
+        middle + 4.0,
+        escape(server)
+    );
     let mut state: Option<(Band, f64)> = None;
     let mut sequencing: Option<(Band, f64)> = None;
     for moment in moments {
@@ -110,7 +132,9 @@ fn row(html: &mut String, scale: &Scale, top: f64, server: &str, moments: &[&Mom
     }
     bar(html, scale, middle, state, scale.seconds);
     bar(html, scale, middle, sequencing, scale.seconds);
-    moments.iter().for_each(|moment| mark(html, scale, middle, moment));
+    moments
+        .iter()
+        .for_each(|moment| mark(html, scale, middle, moment));
     versions(html, scale, middle, moments);
 }
 
@@ -118,10 +142,19 @@ fn row(html: &mut String, scale: &Scale, top: f64, server: &str, moments: &[&Mom
 fn versions(html: &mut String, scale: &Scale, middle: f64, moments: &[&Moment]) {
     let mut last = None;
     for moment in moments {
-        let Happened::Started { image } = &moment.what else { continue };
+        let Happened::Started { image } = &moment.what else {
+            continue;
+        };
         if last.replace(image) != Some(image) {
-            let (x, y) = (scale.x(scale.after(moment.time)), middle + BAND / 2.0 + 16.0);
-            _ = writeln!(html, "<text class=\"version\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>", escape(tag(image)));
+            let (x, y) = (
+                scale.x(scale.after(moment.time)),
+                middle + BAND / 2.0 + 16.0,
+            );
+            _ = writeln!(
+                html,
+                "<text class=\"version\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>",
+                escape(tag(image))
+            );
         }
     }
 }
@@ -130,7 +163,9 @@ fn versions(html: &mut String, scale: &Scale, middle: f64, moments: &[&Moment]) 
 fn tag(image: &str) -> &str {
     let tag = image.rsplit_once(':').map_or(image, |(_, tag)| tag);
     let is_ours = image.starts_with("op-conductor-init/");
-    tag.rsplit_once('-').filter(|_| is_ours).map_or(tag, |(tag, _)| tag)
+    tag.rsplit_once('-')
+        .filter(|_| is_ours)
+        .map_or(tag, |(tag, _)| tag)
 }
 
 /// A period that is drawn as a bar.
@@ -161,7 +196,11 @@ fn bar(html: &mut String, scale: &Scale, middle: f64, bar: Option<(Band, f64)>, 
         Band::Leader => ("leader", -BAND / 2.0, BAND),
         Band::Sequencing => ("sequencing", BAND / 2.0 + 3.0, 3.0),
     };
-    let (x, y, width) = (scale.x(since), middle + top, (scale.x(until) - scale.x(since)).max(1.0));
+    let (x, y, width) = (
+        scale.x(since),
+        middle + top,
+        (scale.x(until) - scale.x(since)).max(1.0),
+    );
     _ = writeln!(
         html,
         "<rect class=\"{what}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\"><title>{what} from {since:.1} s to {until:.1} s</title></rect>"
@@ -194,7 +233,12 @@ fn moment_list(html: &mut String, first: &Moment, moments: &[Moment]) {
     );
     for moment in moments {
         let after = moment.time.duration_since(first.time).as_secs_f64();
-        _ = writeln!(html, "<li>{after:.3} s: {} {}</li>", escape(&moment.server), escape(&words(&moment.what)));
+        _ = writeln!(
+            html,
+            "<li>{after:.3} s: {} {}</li>",
+            escape(&moment.server),
+            escape(&words(&moment.what))
+        );
     }
     *html += "</ol>\n</details>\n";
 }
@@ -218,7 +262,13 @@ mod tests {
 
     #[test]
     fn a_version_is_the_tag_of_its_image() {
-        assert_eq!(tag("op-conductor-init/op-conductor:v0.1.0-rc.1-0149da7cfe8a"), "v0.1.0-rc.1");
-        assert_eq!(tag("example.org:5000/op-conductor:v1.20.0-rc.1"), "v1.20.0-rc.1");
+        assert_eq!(
+            tag("op-conductor-init/op-conductor:v0.1.0-rc.1-0149da7cfe8a"),
+            "v0.1.0-rc.1"
+        );
+        assert_eq!(
+            tag("example.org:5000/op-conductor:v1.20.0-rc.1"),
+            "v1.20.0-rc.1"
+        );
     }
 }

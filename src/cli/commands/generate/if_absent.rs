@@ -28,8 +28,7 @@ use crate::state::{
 
 const ADD: &str = "conductor_addServerAsVoter";
 /// Takes back what deploy/kubernetes/first-start.yaml has said.
-const TAKE_BACK: &str =
-    r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
+const TAKE_BACK: &str = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Init containers")]
@@ -41,12 +40,22 @@ pub(crate) struct IfAbsentOptions {
 
     /// RPC URL of another op-conductor in the cluster, or @FILE with one URL per line. If this server has no state and
     /// the cluster has a leader, nothing is generated, and the leader replicates its log to this server. Repeatable
-    #[arg(long, value_name = "URL", value_delimiter = ',', requires = "if_absent")]
+    #[arg(
+        long,
+        value_name = "URL",
+        value_delimiter = ',',
+        requires = "if_absent"
+    )]
     peer_rpc: Vec<Secret>,
 
     /// State directory of another server, or a parent of such directories. If that state has been used, this server's state is
     /// not generated. Repeatable
-    #[arg(long, value_name = "DIR", value_delimiter = ',', requires = "if_absent")]
+    #[arg(
+        long,
+        value_name = "DIR",
+        value_delimiter = ',',
+        requires = "if_absent"
+    )]
     peer_state: Vec<PathBuf>,
 
     /// Confirm that the cluster has never run, so that --if-absent generates the server's state even if no other server
@@ -64,7 +73,11 @@ impl Options {
         let node = match self.place(id, spec)? {
             Place::Own { node, is_outdated } => {
                 let sentences = kept(&node, flags, is_outdated, is_first_start);
-                let word = if sentences.len() > 1 { ResultWord::Warning } else { ResultWord::Ok };
+                let word = if sentences.len() > 1 {
+                    ResultWord::Warning
+                } else {
+                    ResultWord::Ok
+                };
                 return self.leave(id, "kept", Some(&node), None, word, &sentences);
             }
             Place::Waiting(node) => Some(node),
@@ -73,23 +86,43 @@ impl Options {
         match (self.decide(id, flags)?, node.as_deref()) {
             (Some(join), node) => {
                 let is_ready = join.is_member && join.other_address.is_none();
-                let word = if is_ready { ResultWord::Ok } else { ResultWord::Warning };
-                self.leave(id, "empty", node, join.leader.as_deref(), word, &joining(&join, id, flags))
+                let word = if is_ready {
+                    ResultWord::Ok
+                } else {
+                    ResultWord::Warning
+                };
+                self.leave(
+                    id,
+                    "empty",
+                    node,
+                    join.leader.as_deref(),
+                    word,
+                    &joining(&join, id, flags),
+                )
             }
             (None, Some(Node { path, .. })) if is_first_start => {
                 let error = anyhow!(
                     "{} contains empty databases, because op-conductor was started before `generate`",
                     path.display()
                 );
-                Err(Failure::refused(error).hint("move the directory elsewhere, then run this command again"))
+                Err(Failure::refused(error)
+                    .hint("move the directory elsewhere, then run this command again"))
             }
             (None, Some(node)) => {
                 let first = format!(
                     "server {id} has an empty log, and waits for a leader to replicate to it. Nothing changed."
                 );
-                let add =
-                    format!("If server {id} is not a member yet, call {ADD} on the leader with its id and address.");
-                self.leave(id, "waiting", Some(node), None, ResultWord::Ok, &[first, add])
+                let add = format!(
+                    "If server {id} is not a member yet, call {ADD} on the leader with its id and address."
+                );
+                self.leave(
+                    id,
+                    "waiting",
+                    Some(node),
+                    None,
+                    ResultWord::Ok,
+                    &[first, add],
+                )
             }
             (None, None) if flags.server(id).is_some() => Ok(true),
             (None, None) => {
@@ -108,25 +141,50 @@ impl Options {
             return Ok(place);
         }
         let root = Root::open(&self.output_dir, self.owner.get(), self.lock_timeout.get())?;
-        generate::settle(root, self.lock_timeout.get())?.iter().for_each(report_recovery);
+        generate::settle(root, self.lock_timeout.get())?
+            .iter()
+            .for_each(report_recovery);
         look_at_place(id, spec, &self.output_dir)
     }
 
     /// What the other servers say, which are asked only now.
     fn decide(&self, id: &str, flags: &Configuration) -> Result<Option<Join>, Failure> {
-        let IfAbsentOptions { peer_rpc, peer_state, first_start, .. } = &self.absent;
-        let urls: Result<Vec<_>, _> = peer_rpc.iter().map(|url| secret::lines("--peer-rpc", url.expose())).collect();
-        let endpoints: Result<Vec<_>, _> = urls?.iter().flatten().map(|url| Endpoint::new(url.trim(), [])).collect();
-        let mut peers = Peers::ask(&endpoints.map_err(|error| Failure::unable(error).at("--peer-rpc"))?, !first_start);
+        let IfAbsentOptions {
+            peer_rpc,
+            peer_state,
+            first_start,
+            ..
+        } = &self.absent;
+        let urls: Result<Vec<_>, _> = peer_rpc
+            .iter()
+            .map(|url| secret::lines("--peer-rpc", url.expose()))
+            .collect();
+        let endpoints: Result<Vec<_>, _> = urls?
+            .iter()
+            .flatten()
+            .map(|url| Endpoint::new(url.trim(), []))
+            .collect();
+        let mut peers = Peers::ask(
+            &endpoints.map_err(|error| Failure::unable(error).at("--peer-rpc"))?,
+            !first_start,
+        );
         peers.nodes = servers_beside(id, &self.output_dir)?;
-        let read = |servers: Servers| servers.dirs().iter().map(|dir| Node::look(dir, Depth::Content)).collect();
+        let read = |servers: Servers| {
+            servers
+                .dirs()
+                .iter()
+                .map(|dir| Node::look(dir, Depth::Content))
+                .collect()
+        };
         let is_nothing = |error: &state::Error| match error {
             state::Error::Io(error) => error.is_not_found(),
             error => matches!(error, state::Error::NoState { .. }),
         };
         for path in peer_state {
             match Servers::find(path).and_then::<Vec<Node>, _>(read) {
-                Ok(nodes) => peers.nodes.extend(nodes.into_iter().filter(|node| node.id != id)),
+                Ok(nodes) => peers
+                    .nodes
+                    .extend(nodes.into_iter().filter(|node| node.id != id)),
                 Err(error) if is_nothing(&error) => peers.without_state.push(with_sources(&error)),
                 Err(error) => return Err(Failure::unable(error).at("--peer-state")),
             }
@@ -150,12 +208,17 @@ impl Options {
         word: ResultWord,
         sentences: &[String],
     ) -> Result<bool, Failure> {
-        let [result, advice @ ..] = sentences else { return Ok(false) };
+        let [result, advice @ ..] = sentences else {
+            return Ok(false);
+        };
         let path = self.output_dir.join(id);
         let mut text = result_line(word, result);
         if let Some(node) = node {
             text += "\n";
-            text += &fields(&[("Directory", path.display().to_string()), ("State", summary(node))]);
+            text += &fields(&[
+                ("Directory", path.display().to_string()),
+                ("State", summary(node)),
+            ]);
         }
         for sentence in advice {
             if sentence == TAKE_BACK {
@@ -166,35 +229,68 @@ impl Options {
                 text += &paragraph(sentence);
             }
         }
-        self.format.print(|| text, || json::absent(id, &path, outcome, node, leader, advice))?;
+        self.format.print(
+            || text,
+            || json::absent(id, &path, outcome, node, leader, advice),
+        )?;
         Ok(false)
     }
 }
 
 /// The server starts empty.
-fn joining(Join { leader, source, is_member, other_address }: &Join, id: &str, flags: &Configuration) -> [String; 2] {
+fn joining(
+    Join {
+        leader,
+        source,
+        is_member,
+        other_address,
+    }: &Join,
+    id: &str,
+    flags: &Configuration,
+) -> [String; 2] {
     let known = match leader {
         Some(leader) => format!("{source} reports that server {leader} is the leader"),
         None => format!("the state in {source} shows that the cluster already exists"),
     };
-    let address = flags.server(id).map_or("<host:port>", |server| server.address.as_str());
+    let address = flags
+        .server(id)
+        .map_or("<host:port>", |server| server.address.as_str());
     let add = format!("call {ADD} on the leader with the parameters {id:?}, {address:?}, 0");
     let next = match other_address {
         Some(found) => {
-            format!("The cluster knows server {id} by another address, {found}. To update the address, {add}.")
+            format!(
+                "The cluster knows server {id} by another address, {found}. To update the address, {add}."
+            )
         }
         None if *is_member => {
-            format!("Server {id} is a member, so the leader will replicate its log as soon as op-conductor starts.")
+            format!(
+                "Server {id} is a member, so the leader will replicate its log as soon as op-conductor starts."
+            )
         }
         None => format!("Server {id} is not a member. To add it, {add}."),
     };
-    [format!("server {id} starts empty, without generated state, because {known}."), next]
+    [
+        format!("server {id} starts empty, without generated state, because {known}."),
+        next,
+    ]
 }
 
 /// The server has its own state.
-fn kept(node: &Node, flags: &Configuration, is_outdated: bool, is_first_start: bool) -> Vec<String> {
-    let (id, members) = (&node.id, node.members().map(|at| at.configuration).unwrap_or_default());
-    let mut sentences = vec![format!("server {id} already has Raft state. Nothing changed.")];
+fn kept(
+    node: &Node,
+    flags: &Configuration,
+    is_outdated: bool,
+    is_first_start: bool,
+) -> Vec<String> {
+    let (id, members) = (
+        &node.id,
+        node.members()
+            .map(|at| at.configuration)
+            .unwrap_or_default(),
+    );
+    let mut sentences = vec![format!(
+        "server {id} already has Raft state. Nothing changed."
+    )];
     if is_first_start && node.has_run() {
         let still = "--first-start is still set, although the cluster has already run. Unset it as soon as all servers are running. Otherwise a server that loses its disk could be generated again, and blocks could be lost. On Kubernetes, run:";
         sentences.extend([still, TAKE_BACK].map(str::to_owned));
@@ -209,8 +305,12 @@ fn kept(node: &Node, flags: &Configuration, is_outdated: bool, is_first_start: b
         )),
         _ => {}
     }
-    let new: Vec<&str> =
-        flags.servers.iter().map(|it| it.id.as_str()).filter(|id| members.server(id).is_none()).collect();
+    let new: Vec<&str> = flags
+        .servers
+        .iter()
+        .map(|it| it.id.as_str())
+        .filter(|id| members.server(id).is_none())
+        .collect();
     if is_outdated && new.is_empty() {
         let outdated = "This state was generated with other members or another initial leader than the flags now specify. If no server of the cluster has run yet, you can apply the new flags. Move cluster.json and the directories of all servers elsewhere, then start the servers again with --first-start.";
         sentences.push(outdated.to_owned());
@@ -227,8 +327,21 @@ fn kept(node: &Node, flags: &Configuration, is_outdated: bool, is_first_start: b
 /// Term, last entry and block of a server that has run.
 fn summary(node: &Node) -> String {
     if node.is_planned() {
-        return format!("{}, not used yet", if node.is_recovered() { "recovered" } else { "generated" });
+        return format!(
+            "{}, not used yet",
+            if node.is_recovered() {
+                "recovered"
+            } else {
+                "generated"
+            }
+        );
     }
-    let block = node.head.map_or_else(String::new, |stored| format!(", unsafe head {}", stored.head.number));
-    format!("term {}, last index {}{block}", node.stable.term(), node.last().0)
+    let block = node.head.map_or_else(String::new, |stored| {
+        format!(", unsafe head {}", stored.head.number)
+    });
+    format!(
+        "term {}, last index {}{block}",
+        node.stable.term(),
+        node.last().0
+    )
 }

@@ -68,11 +68,21 @@ Exit status:
 pub(crate) struct Options {
     /// Raft addresses of all servers, as comma-separated host:port pairs. Each address must be reachable from the other
     /// servers
-    #[arg(long, value_name = "LIST", required_unless_present = "members", requires = "server_ids")]
+    #[arg(
+        long,
+        value_name = "LIST",
+        required_unless_present = "members",
+        requires = "server_ids"
+    )]
     nodes: Option<String>,
 
     /// Comma-separated server ids, in the order of --nodes. Each id must match that server's --raft.server.id
-    #[arg(long, value_name = "LIST", required_unless_present = "members", requires = "nodes")]
+    #[arg(
+        long,
+        value_name = "LIST",
+        required_unless_present = "members",
+        requires = "nodes"
+    )]
     server_ids: Option<String>,
 
     /// File to read the servers from. It replaces --nodes and --server-ids, and can be a cluster.json, the config.toml
@@ -152,8 +162,11 @@ impl Options {
             return Ok(());
         }
         let head = self.head.load()?;
-        head.iter().try_for_each(|head| self.head.check_still(head))?;
-        let plan = head.iter().fold(Plan::new(&spec), |plan, head| plan.with_payload(&head.bytes));
+        head.iter()
+            .try_for_each(|head| self.head.check_still(head))?;
+        let plan = head.iter().fold(Plan::new(&spec), |plan, head| {
+            plan.with_payload(&head.bytes)
+        });
         let outcome = self.write(&plan).map_err(|error| match error {
             Error::UnknownServer { id } => not_listed(&id),
             Error::Unreached(errors) => failure_of(&errors, self.members.as_deref().filter(|_| self.nodes.is_none())),
@@ -163,30 +176,61 @@ impl Options {
             error => error.into(),
         })?;
         let json = || answer::generate(&plan, &self.output_dir, self.page_size, outcome.as_ref());
-        let printed = self.format.print(|| text::answer(&plan, self, outcome.as_ref()), json);
-        printed.map_err(|failure| if self.dry_run { failure } else { failure.after("the state was written") })
+        let printed = self
+            .format
+            .print(|| text::answer(&plan, self, outcome.as_ref()), json);
+        printed.map_err(|failure| {
+            if self.dry_run {
+                failure
+            } else {
+                failure.after("the state was written")
+            }
+        })
     }
 
     /// A dry run only refuses what the call itself would refuse. A directory that isn't there is not made for that.
     fn write(&self, plan: &Plan<'_>) -> Result<Option<Generated>, Error> {
         let (only, lock_timeout) = (self.only.as_deref(), self.lock_timeout.get());
-        let options = WriteOptions { only, force: self.force, page_size: self.page_size, lock_timeout };
+        let options = WriteOptions {
+            only,
+            force: self.force,
+            page_size: self.page_size,
+            lock_timeout,
+        };
         generate::check_only(plan, only)?;
         if self.dry_run {
             return match self.output_dir.exists() {
-                true => generate::look(plan, &Root::open(&self.output_dir, None, lock_timeout)?, &options),
+                true => generate::look(
+                    plan,
+                    &Root::open(&self.output_dir, None, lock_timeout)?,
+                    &options,
+                ),
                 false => generate::check_new(plan),
             }
             .map(|()| None);
         }
         let names = plan.nodes().map(|node| node.server.id.clone()).collect();
-        let replaced = Places { root: self.output_dir.clone(), is_within: false, names };
-        let root = Root::open(&self.output_dir, self.owner.get().or_else(|| replaced.owner()), lock_timeout)?;
+        let replaced = Places {
+            root: self.output_dir.clone(),
+            is_within: false,
+            names,
+        };
+        let root = Root::open(
+            &self.output_dir,
+            self.owner.get().or_else(|| replaced.owner()),
+            lock_timeout,
+        )?;
         let outcome = generate::write(plan, root, &options)?;
         outcome.recovered.iter().for_each(report_recovery);
-        outcome.run.iter().for_each(|server| notice(format_args!("note: replaced {server}")));
+        outcome
+            .run
+            .iter()
+            .for_each(|server| notice(format_args!("note: replaced {server}")));
         report_unchanged(&outcome.foreign);
-        outcome.replaced.iter().for_each(|replaced| report_moved(replaced));
+        outcome
+            .replaced
+            .iter()
+            .for_each(|replaced| report_moved(replaced));
         Ok(Some(outcome))
     }
 }
@@ -196,7 +240,11 @@ fn not_listed(id: &str) -> Failure {
 }
 
 pub(crate) fn election(text: &str) -> Election {
-    if text == "open" { Election::Open } else { Election::Named }
+    if text == "open" {
+        Election::Open
+    } else {
+        Election::Named
+    }
 }
 
 /// One line an error, each with the flag that it is about.
@@ -207,9 +255,15 @@ pub(crate) fn spec_failure(errors: &SpecErrors) -> Failure {
 /// The same where a `file` has the members: what is wrong with them is wrong there.
 fn failure_of(errors: &SpecErrors, file: Option<&Path>) -> Failure {
     let place = |field| match (field, file) {
-        (SpecField::Nodes | SpecField::ServerIds, Some(path)) => format!("--members: {}", path.display()),
+        (SpecField::Nodes | SpecField::ServerIds, Some(path)) => {
+            format!("--members: {}", path.display())
+        }
         _ => field.to_string(),
     };
-    let lines: Vec<String> = errors.0.iter().map(|error| format!("{}: {error}", place(error.field()))).collect();
+    let lines: Vec<String> = errors
+        .0
+        .iter()
+        .map(|error| format!("{}: {error}", place(error.field())))
+        .collect();
     Failure::unable(anyhow!(lines.join("\nerror: ")))
 }

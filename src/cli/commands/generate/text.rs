@@ -3,7 +3,9 @@
 use super::Options;
 use crate::cli::render::next_steps::{Step, next_steps};
 use crate::cli::render::replacement_notices::kept_text;
-use crate::cli::render::text::{ResultWord, count, fields, filled, narrow_table, paragraph, result_line};
+use crate::cli::render::text::{
+    ResultWord, count, fields, filled, narrow_table, paragraph, result_line,
+};
 use crate::cluster::{CLUSTER_FILE, Election};
 use crate::generate::{Change, Generated};
 use crate::payload::Head;
@@ -12,9 +14,15 @@ use crate::raft::{Log, LogType};
 
 /// Renders the output of a run. A dry run has no `outcome`.
 pub(crate) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
-    let Some(outcome) = outcome else { return dry_run(plan, options) };
+    let Some(outcome) = outcome else {
+        return dry_run(plan, options);
+    };
     let destination = destination(plan, options);
-    let written_count = outcome.nodes.iter().filter(|change| **change == Change::Written).count();
+    let written_count = outcome
+        .nodes
+        .iter()
+        .filter(|change| **change == Change::Written)
+        .count();
     if written_count == 0 && outcome.cluster_file != Change::Written {
         return result_line(
             ResultWord::Ok,
@@ -25,9 +33,15 @@ pub(crate) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
     let summary = if written_count == 0 {
         format!("wrote only {CLUSTER_FILE} in {destination}")
     } else {
-        format!("generated Raft state for {} in {destination}", servers_of_total(written_count, outcome.nodes.len()))
+        format!(
+            "generated Raft state for {} in {destination}",
+            servers_of_total(written_count, outcome.nodes.len())
+        )
     };
-    let mut sections = vec![result_line(ResultWord::Ok, &summary), server_table(plan, &outcome.nodes)];
+    let mut sections = vec![
+        result_line(ResultWord::Ok, &summary),
+        server_table(plan, &outcome.nodes),
+    ];
     sections.extend(head_of(plan).as_ref().map(head_fields));
     sections.push(next_steps(&steps(plan)));
     sections.extend(diagnostics(plan, options));
@@ -47,7 +61,11 @@ fn destination(plan: &Plan<'_>, options: &Options) -> String {
 /// Returns `3 servers`, or `1 of 3 servers`.
 fn servers_of_total(selected: usize, total: usize) -> String {
     let all = count(total as u64, "server", "servers");
-    if selected == total { all } else { format!("{selected} of {all}") }
+    if selected == total {
+        all
+    } else {
+        format!("{selected} of {all}")
+    }
 }
 
 /// Returns the unsafe head that the generated state contains.
@@ -56,7 +74,10 @@ fn head_of(plan: &Plan<'_>) -> Option<Head> {
 }
 
 fn head_fields(head: &Head) -> String {
-    fields(&[("Unsafe head", format!("block {}", head.number)), ("", head.hash.to_string())])
+    fields(&[
+        ("Unsafe head", format!("block {}", head.number)),
+        ("", head.hash.to_string()),
+    ])
 }
 
 /// Renders one row per server. The column STATE appears only if a server is not written.
@@ -96,7 +117,9 @@ fn change_name(change: Change) -> &'static str {
 }
 
 fn steps(plan: &Plan<'_>) -> Vec<Step> {
-    let mut steps = vec![Step::new("Copy each server's directory into its --raft.storage.dir.")];
+    let mut steps = vec![Step::new(
+        "Copy each server's directory into its --raft.storage.dir.",
+    )];
     if let Some(head) = head_of(plan) {
         steps.push(Step::new(format!(
             "Keep sequencing stopped. Every execution client must be at block {} or at its parent block.",
@@ -104,10 +127,15 @@ fn steps(plan: &Plan<'_>) -> Vec<Step> {
         )));
     }
     let election = match plan.spec().election() {
-        Election::Named => format!("Server {} must be running for the first election.", plan.spec().leader().id),
+        Election::Named => format!(
+            "Server {} must be running for the first election.",
+            plan.spec().leader().id
+        ),
         Election::Open => "Any voter can win the first election.".to_owned(),
     };
-    steps.push(Step::new(format!("Start every op-conductor with --raft.bootstrap=false.\n{election}")));
+    steps.push(Step::new(format!(
+        "Start every op-conductor with --raft.bootstrap=false.\n{election}"
+    )));
     steps
 }
 
@@ -162,11 +190,21 @@ fn dry_run(plan: &Plan<'_>, options: &Options) -> String {
     for node in plan.nodes() {
         let id = &node.server.id;
         let is_skipped = options.only.as_ref().is_some_and(|only| only != id);
-        changes.push(if is_skipped { Change::Skipped } else { Change::Written });
+        changes.push(if is_skipped {
+            Change::Skipped
+        } else {
+            Change::Written
+        });
         for entry in &node.entries {
             let content = entry_content(entry, node.role).to_owned();
             let kind = entry.kind.to_string().to_lowercase();
-            entry_rows.push(vec![id.clone(), entry.index.to_string(), entry.term.to_string(), kind, content]);
+            entry_rows.push(vec![
+                id.clone(),
+                entry.index.to_string(),
+                entry.term.to_string(),
+                kind,
+                content,
+            ]);
         }
         let stable = node.stable_state();
         let vote = match stable.vote() {
@@ -176,16 +214,28 @@ fn dry_run(plan: &Plan<'_>, options: &Options) -> String {
         vote_rows.push(vec![id.clone(), stable.term().to_string(), vote]);
     }
 
-    let selected_count = changes.iter().filter(|change| **change == Change::Written).count();
+    let selected_count = changes
+        .iter()
+        .filter(|change| **change == Change::Written)
+        .count();
     let summary = format!(
         "dry run, nothing written. Plan for {} in {}",
         servers_of_total(selected_count, changes.len()),
         destination(plan, options)
     );
-    let mut sections = vec![result_line(ResultWord::Ok, &summary), server_table(plan, &changes)];
+    let mut sections = vec![
+        result_line(ResultWord::Ok, &summary),
+        server_table(plan, &changes),
+    ];
     sections.extend(head_of(plan).as_ref().map(head_fields));
-    sections.push(narrow_table(&["SERVER", "INDEX", "TERM", "TYPE", "CONTENT"], entry_rows));
-    sections.push(narrow_table(&["SERVER", "CURRENT TERM", "LAST VOTE"], vote_rows));
+    sections.push(narrow_table(
+        &["SERVER", "INDEX", "TERM", "TYPE", "CONTENT"],
+        entry_rows,
+    ));
+    sections.push(narrow_table(
+        &["SERVER", "CURRENT TERM", "LAST VOTE"],
+        vote_rows,
+    ));
     sections.push(election_explanation(plan));
     sections.extend(diagnostics(plan, options));
     sections.join("\n")

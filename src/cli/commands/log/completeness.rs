@@ -9,14 +9,17 @@ use crate::raft::Index;
 use crate::state::{Completeness, StateDir, check_completeness};
 
 /// The hint for a log from which entries are missing.
-pub(crate) const HINT: &str =
-    "run `verify` for details. To save the entries that are still in the file, run `salvage` with --output-dir";
+pub(crate) const HINT: &str = "run `verify` for details. To save the entries that are still in the file, run `salvage` with --output-dir";
 
 /// Fails if the log in `directory` may have entries within `range` that a reader does not find.
 ///
 /// `read_count` is the number of entries that the caller has read from the range. If that is all of
 /// them, the rest of the file does not matter and is not read.
-pub(crate) fn ensure_complete(directory: &Path, range: &RangeInclusive<Index>, read_count: u64) -> Result<(), Failure> {
+pub(crate) fn ensure_complete(
+    directory: &Path,
+    range: &RangeInclusive<Index>,
+    read_count: u64,
+) -> Result<(), Failure> {
     if read_count > range.end().0.saturating_sub(range.start().0) {
         return Ok(());
     }
@@ -24,7 +27,9 @@ pub(crate) fn ensure_complete(directory: &Path, range: &RangeInclusive<Index>, r
     let path = dir.log_path();
     match check_completeness(&dir, range).map_err(Failure::unable)? {
         Completeness::Complete => Ok(()),
-        Completeness::Incomplete(defect) => Err(Failure::unable(defect).at(path.display().to_string()).hint(HINT)),
+        Completeness::Incomplete(defect) => Err(Failure::unable(defect)
+            .at(path.display().to_string())
+            .hint(HINT)),
         Completeness::Unchecked => {
             notice(format_args!(
                 "note: the pages of {} were not checked, because the running server changes the file faster than it can be read",

@@ -55,26 +55,50 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let (after, is_allowed) = (Index(self.after), !self.allow.is_empty());
-        let cut = cut_log(self.state_dir.path(), after, is_allowed, self.lock_timeout.get(), &Bar::bytes("cut"))
-            .map_err(failure)?;
+        let cut = cut_log(
+            self.state_dir.path(),
+            after,
+            is_allowed,
+            self.lock_timeout.get(),
+            &Bar::bytes("cut"),
+        )
+        .map_err(failure)?;
         cut.recovered.iter().for_each(report_recovery);
         self.format
             .print(|| text(&cut, after), || json::cut(&cut))
             .map_err(|failure| failure.after("the log was cut"))?;
-        Ok(if cut.refused.is_some() { Verdict::Bad } else { Verdict::Fine })
+        Ok(if cut.refused.is_some() {
+            Verdict::Bad
+        } else {
+            Verdict::Fine
+        })
     }
 }
 
 fn text(cut: &Cut, after: Index) -> String {
     let Some((first, last)) = cut.removed else {
-        return result_line(ResultWord::Ok, &format!("nothing to remove. The log has no entries after index {after}."));
+        return result_line(
+            ResultWord::Ok,
+            &format!("nothing to remove. The log has no entries after index {after}."),
+        );
     };
-    let entries = if first == last { format!("entry {first}") } else { format!("entries {first} to {last}") };
+    let entries = if first == last {
+        format!("entry {first}")
+    } else {
+        format!("entries {first} to {last}")
+    };
     if let Some(finding) = &cut.refused {
-        let mut text = result_line(ResultWord::Refused, &format!("removing {entries} may lose committed data"));
+        let mut text = result_line(
+            ResultWord::Refused,
+            &format!("removing {entries} may lose committed data"),
+        );
         text.push('\n');
         text += &finding_text(finding);
-        return text + &paragraph(&format!("Nothing was removed. To accept this risk, add --allow {}", finding.id));
+        return text
+            + &paragraph(&format!(
+                "Nothing was removed. To accept this risk, add --allow {}",
+                finding.id
+            ));
     }
     let mut text = result_line(ResultWord::Ok, &format!("removed {entries} from the log"));
     if let Some(replaced) = &cut.replaced {

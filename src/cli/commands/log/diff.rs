@@ -10,7 +10,9 @@ use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json;
 use crate::cli::render::progress::Bar;
-use crate::cli::render::text::{ResultWord, bytes, count, filled, or_dash, paragraph, result_line, table};
+use crate::cli::render::text::{
+    ResultWord, bytes, count, filled, or_dash, paragraph, result_line, table,
+};
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, Log};
 use crate::report::Progress;
@@ -56,11 +58,25 @@ struct Common {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let bounds = [bounds("first directory", &self.a)?, bounds("second directory", &self.b)?];
-        let from = bounds[0].zip(bounds[1]).map_or(Index(0), |(a, b)| a.0.max(b.0));
-        let last = bounds.iter().flatten().map(|(_, last)| last.0).min().unwrap_or_default();
+        let bounds = [
+            bounds("first directory", &self.a)?,
+            bounds("second directory", &self.b)?,
+        ];
+        let from = bounds[0]
+            .zip(bounds[1])
+            .map_or(Index(0), |(a, b)| a.0.max(b.0));
+        let last = bounds
+            .iter()
+            .flatten()
+            .map(|(_, last)| last.0)
+            .min()
+            .unwrap_or_default();
         let bar = Bar::entries("diff", last.saturating_sub(from.0));
-        let common = compare(open("first directory", &self.a, from)?, open("second directory", &self.b, from)?, &bar)?;
+        let common = compare(
+            open("first directory", &self.a, from)?,
+            open("second directory", &self.b, from)?,
+            &bar,
+        )?;
         drop(bar);
         if common.differs.is_none() {
             // An entry that could not be read may be the one that differs.
@@ -68,25 +84,55 @@ impl Options {
                 ensure_complete(directory, &(from..=Index(last)), 0)?;
             }
         }
-        let Common { equal, alone, differs } = &common;
-        let json = || json::diff([&*self.a, &*self.b], bounds, *equal, *alone, differs.as_ref());
+        let Common {
+            equal,
+            alone,
+            differs,
+        } = &common;
+        let json = || {
+            json::diff(
+                [&*self.a, &*self.b],
+                bounds,
+                *equal,
+                *alone,
+                differs.as_ref(),
+            )
+        };
         self.format.print(|| self.text(bounds, &common), json)?;
-        Ok(if common.differs.is_some() { Verdict::Bad } else { Verdict::Fine })
+        Ok(if common.differs.is_some() {
+            Verdict::Bad
+        } else {
+            Verdict::Fine
+        })
     }
 
     fn text(&self, bounds: [Bounds; 2], common: &Common) -> String {
         let mut text = match (&common.differs, common.equal) {
-            (Some((index, ..)), _) => result_line(ResultWord::Failed, &format!("the logs diverge at index {index}")),
-            (None, Some(equal)) => result_line(ResultWord::Ok, &format!("the logs match {}", range_text(equal))),
-            (None, None) => result_line(ResultWord::Ok, "nothing to compare, because the logs have no index in common"),
+            (Some((index, ..)), _) => result_line(
+                ResultWord::Failed,
+                &format!("the logs diverge at index {index}"),
+            ),
+            (None, Some(equal)) => result_line(
+                ResultWord::Ok,
+                &format!("the logs match {}", range_text(equal)),
+            ),
+            (None, None) => result_line(
+                ResultWord::Ok,
+                "nothing to compare, because the logs have no index in common",
+            ),
         };
-        let rows = [log_row("A", &self.a, bounds[0]), log_row("B", &self.b, bounds[1])];
+        let rows = [
+            log_row("A", &self.a, bounds[0]),
+            log_row("B", &self.b, bounds[1]),
+        ];
         text.push('\n');
         text += &table(&["LOG", "FIRST INDEX", "LAST INDEX", "DIRECTORY"], rows);
         if common.alone > 0 {
             let entries = count(common.alone, "entry was", "entries were");
             text.push('\n');
-            text += &paragraph(&format!("{entries} not compared, because one of the logs has a gap."));
+            text += &paragraph(&format!(
+                "{entries} not compared, because one of the logs has a gap."
+            ));
         }
         if let Some((index, a, b)) = &common.differs {
             text.push('\n');
@@ -102,18 +148,30 @@ impl Options {
 fn log_row(name: &str, directory: &Path, bounds: Bounds) -> Vec<String> {
     let first = or_dash(bounds.map(|(first, _)| first));
     let last = or_dash(bounds.map(|(_, last)| last));
-    vec![name.to_owned(), first, last, directory.display().to_string()]
+    vec![
+        name.to_owned(),
+        first,
+        last,
+        directory.display().to_string(),
+    ]
 }
 
 fn range_text((first, last): (Index, Index)) -> String {
-    if first == last { format!("at index {first}") } else { format!("from index {first} to {last}") }
+    if first == last {
+        format!("at index {first}")
+    } else {
+        format!("from index {first} to {last}")
+    }
 }
 
 /// Renders the two encoded entries that the logs have at `index`, and names the fields that differ.
 fn divergence_text(index: Index, a: &[u8], b: &[u8]) -> String {
     let mut text = String::new();
     if let (Ok(a), Ok(b)) = (decode_log(a), decode_log(b)) {
-        text += &paragraph(&format!("The entries at index {index} differ in: {}", differences(&a, &b).join(", ")));
+        text += &paragraph(&format!(
+            "The entries at index {index} differ in: {}",
+            differences(&a, &b).join(", ")
+        ));
     }
     for (name, encoded) in [("A", a), ("B", b)] {
         text += &filled(&format!("  {name}: "), 5, &entry_text(encoded));
@@ -128,8 +186,13 @@ fn entry_text(encoded: &[u8]) -> String {
         Err(error) => return format!("cannot decode the entry: {error}"),
     };
     let data = log.data.as_deref().unwrap_or_default();
-    let mut text =
-        format!("index {}, term {}, {}, {}", log.index, log.term, type_name(log.kind), bytes(data.len() as u64));
+    let mut text = format!(
+        "index {}, term {}, {}, {}",
+        log.index,
+        log.term,
+        type_name(log.kind),
+        bytes(data.len() as u64)
+    );
     if let Some(time) = log.appended_at.timestamp() {
         text += &format!(", appended at {time:.0}");
     }
@@ -141,7 +204,9 @@ fn entry_text(encoded: &[u8]) -> String {
 }
 
 fn bounds(argument: &str, directory: &Path) -> Result<Bounds, Failure> {
-    open(argument, directory, Index(0))?.bounds().map_err(failure)
+    open(argument, directory, Index(0))?
+        .bounds()
+        .map_err(failure)
 }
 
 /// Goes through both until they differ or one ends.
@@ -182,6 +247,14 @@ fn differences(a: &Log<'_>, b: &Log<'_>) -> Vec<&'static str> {
         ("extensions", a.extensions != b.extensions),
         ("append time", a.appended_at != b.appended_at),
     ];
-    let names: Vec<&str> = fields.into_iter().filter(|(_, differs)| *differs).map(|(name, _)| name).collect();
-    if names.is_empty() { vec!["encoding only"] } else { names }
+    let names: Vec<&str> = fields
+        .into_iter()
+        .filter(|(_, differs)| *differs)
+        .map(|(name, _)| name)
+        .collect();
+    if names.is_empty() {
+        vec!["encoding only"]
+    } else {
+        names
+    }
 }

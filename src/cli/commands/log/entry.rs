@@ -16,19 +16,27 @@ pub(crate) struct Columns {
 impl Columns {
     /// For indexes up to `last`.
     pub(crate) fn up_to(last: Index) -> Columns {
-        Columns { index: last.0.to_string().len().max(5) }
+        Columns {
+            index: last.0.to_string().len().max(5),
+        }
     }
 
     pub(crate) fn header(self) -> String {
         let index = self.index;
-        format!("{:>index$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT", "INDEX", "TERM", "TYPE", "SIZE", "APPENDED (UTC)")
+        format!(
+            "{:>index$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT",
+            "INDEX", "TERM", "TYPE", "SIZE", "APPENDED (UTC)"
+        )
     }
 
     pub(crate) fn row(self, log: &Log<'_>) -> String {
         let index = self.index;
         let data = log.data.as_deref().unwrap_or_default();
         let time = log.appended_at.timestamp();
-        let time = time.map_or_else(|| "-".to_owned(), |time| time.strftime("%Y-%m-%d %H:%M:%S").to_string());
+        let time = time.map_or_else(
+            || "-".to_owned(),
+            |time| time.strftime("%Y-%m-%d %H:%M:%S").to_string(),
+        );
         let row = format!(
             "{:>index$}  {:>4}  {:<13}  {:>7}  {time:<19}  {}",
             log.index,
@@ -49,7 +57,9 @@ pub(crate) fn type_name(kind: LogType) -> String {
 /// What an entry carries, in a few words.
 pub(crate) fn content(kind: LogType, data: &[u8]) -> String {
     match kind {
-        LogType::Configuration => decode_configuration(data).map_or_else(|error| error.to_string(), |it| members(&it)),
+        LogType::Configuration => {
+            decode_configuration(data).map_or_else(|error| error.to_string(), |it| members(&it))
+        }
         LogType::Command => Head::peek(data).map_or_else(
             |error| error.to_string(),
             |head| format!("block {} {:.10}..", head.number, head.hash.to_string()),

@@ -51,14 +51,19 @@ impl Options {
                 "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
                 directory.display()
             );
-            return Err(Failure::unable(error)
-                .hint("run `verify` for details. To save all entries, run `salvage` with --output-dir"));
+            return Err(Failure::unable(error).hint(
+                "run `verify` for details. To save all entries, run `salvage` with --output-dir",
+            ));
         }
-        let bounds = open("--state-dir", directory, Index(0))?.bounds().map_err(failure)?;
+        let bounds = open("--state-dir", directory, Index(0))?
+            .bounds()
+            .map_err(failure)?;
         let range = self.indexes.clone().unwrap_or_default().within(bounds);
         let mut entries = open("--state-dir", directory, *range.start())?;
         let payloads = self.payloads.as_deref().map(payload_directory).transpose();
-        let payloads = payloads.context("--payloads: cannot create the directory").map_err(Failure::unable)?;
+        let payloads = payloads
+            .context("--payloads: cannot create the directory")
+            .map_err(Failure::unable)?;
         let mut output = Lines::new();
         let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
         let mut read_count = 0;
@@ -100,9 +105,15 @@ fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
         "the export is incomplete. Its last gap is at entries {first} to {last}, so `log import` accepts only the entries from index {next} onwards"
     );
     let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).map_err(Failure::unable)?;
-    if snapshots.listed.first().is_none_or(|newest| newest.index.0 < last) {
+    if snapshots
+        .listed
+        .first()
+        .is_none_or(|newest| newest.index.0 < last)
+    {
         return Err(Failure::unable(anyhow!(text)).hint(completeness::HINT));
     }
-    notice(format_args!("warning: {text}. A snapshot covers the missing entries"));
+    notice(format_args!(
+        "warning: {text}. A snapshot covers the missing entries"
+    ));
     Ok(())
 }

@@ -69,7 +69,11 @@ impl Options {
             )));
         };
         let begin = || -> Result<Replacement, dir::Error> {
-            let places = Places { root: root.clone(), is_within: false, names: vec![name.to_owned()] };
+            let places = Places {
+                root: root.clone(),
+                is_within: false,
+                names: vec![name.to_owned()],
+            };
             let mut replacement = Replacement::begin(places, None, LOCK_TIMEOUT)?;
             replacement.lock(LOCK_TIMEOUT).map(|()| replacement)
         };
@@ -80,14 +84,20 @@ impl Options {
             }
             return Err(exists(directory));
         }
-        let lines = open_given(&self.file).and_then(utf8_of).with_context(|| self.place()).map_err(Failure::unable)?;
+        let lines = open_given(&self.file)
+            .and_then(utf8_of)
+            .with_context(|| self.place())
+            .map_err(Failure::unable)?;
         let replacement = begin()?;
         // Another import may have made it while this one waited.
         if replacement.root().has(name)? {
             return Err(exists(directory));
         }
         let imported = self.make(replacement.stage()?, name, lines)?;
-        let printed = self.format.print(|| text(directory, imported), || json::import(directory, imported));
+        let printed = self.format.print(
+            || text(directory, imported),
+            || json::import(directory, imported),
+        );
         printed.map_err(|failure| failure.after("the log was imported"))?;
         Ok(Verdict::Fine)
     }
@@ -103,38 +113,75 @@ impl Options {
         let bar = Bar::bytes("import");
         // A compressed file gives more bytes than its length.
         bar.expect(self.file.metadata().map_or(0, |metadata| metadata.len()));
-        let imported = import(lines, self.payloads.as_deref(), create(LOG_FILE)?, self.page_size, &bar);
+        let imported = import(
+            lines,
+            self.payloads.as_deref(),
+            create(LOG_FILE)?,
+            self.page_size,
+            &bar,
+        );
         drop(bar);
         let imported = imported.map_err(|error| self.failure(error))?;
-        stable(imported.last_term, create(STABLE_FILE)?, self.page_size).map_err(Failure::unable)?;
+        stable(imported.last_term, create(STABLE_FILE)?, self.page_size)
+            .map_err(Failure::unable)?;
         stage.commit()?.recovered.iter().for_each(report_recovery);
         Ok(imported)
     }
 
     fn place(&self) -> String {
-        if self.file.as_os_str() == "-" { "standard input".to_owned() } else { self.file.display().to_string() }
+        if self.file.as_os_str() == "-" {
+            "standard input".to_owned()
+        } else {
+            self.file.display().to_string()
+        }
     }
 
     fn failure(&self, error: Error) -> Failure {
-        let no_payloads = matches!(error, Error::Line { source: LineError::NoPayloads, .. });
+        let no_payloads = matches!(
+            error,
+            Error::Line {
+                source: LineError::NoPayloads,
+                ..
+            }
+        );
         let hint = no_payloads.then_some("pass the directory of the payload files with --payloads");
         Failure::unable(error).at(self.place()).with_hint(hint)
     }
 }
 
 fn exists(directory: &Path) -> Failure {
-    Failure::refused(anyhow!("--state-dir: {} already exists", directory.display()))
-        .hint("pass a directory that does not exist yet, because `log import` creates it")
+    Failure::refused(anyhow!(
+        "--state-dir: {} already exists",
+        directory.display()
+    ))
+    .hint("pass a directory that does not exist yet, because `log import` creates it")
 }
 
 fn text(directory: &Path, imported: Imported) -> String {
-    let Imported { first_index, last_index, last_term, reordered } = imported;
+    let Imported {
+        first_index,
+        last_index,
+        last_term,
+        reordered,
+    } = imported;
     let entries = count(last_index.0 - first_index.0 + 1, "entry", "entries");
-    let mut details = vec![("Log", format!("index {first_index} to {last_index}")), ("Term", last_term.to_string())];
+    let mut details = vec![
+        ("Log", format!("index {first_index} to {last_index}")),
+        ("Term", last_term.to_string()),
+    ];
     if reordered > 0 {
-        details.push(("Sorted", format!("{} out of order", count(reordered, "line was", "lines were"))));
+        details.push((
+            "Sorted",
+            format!(
+                "{} out of order",
+                count(reordered, "line was", "lines were")
+            ),
+        ));
     }
-    let mut text = result_line(ResultWord::Ok, &format!("imported {entries} into {}", directory.display()));
+    let mut text = result_line(
+        ResultWord::Ok,
+        &format!("imported {entries} into {}", directory.display()),
+    );
     text.push('\n');
     text += &fields(&details);
     if first_index.0 > 1 {

@@ -36,7 +36,9 @@ pub(crate) struct ListOptions {
 impl ListOptions {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let directory = self.directory.path()?;
-        let bounds = open("--state-dir", directory, crate::raft::Index(0))?.bounds().map_err(failure)?;
+        let bounds = open("--state-dir", directory, crate::raft::Index(0))?
+            .bounds()
+            .map_err(failure)?;
         let range = self.indexes.clone().unwrap_or_default().within(bounds);
         let mut entries = Entries::open(directory, *range.start()).map_err(failure)?;
         let filter = self.filter.filter(&entries)?;
@@ -59,7 +61,10 @@ impl ListOptions {
                     let mut lines = columns.row(&log);
                     if self.payload && log.kind == LogType::Command {
                         let whole = whole(log.data.as_deref().unwrap_or_default());
-                        lines += &whole.map_or_else(|error| format!("\n{error}"), |whole| format!("\n{whole:#}"));
+                        lines += &whole.map_or_else(
+                            |error| format!("\n{error}"),
+                            |whole| format!("\n{whole:#}"),
+                        );
                     }
                     output.text(&lines)?
                 }

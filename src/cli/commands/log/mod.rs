@@ -142,13 +142,21 @@ impl FilterOptions {
             Kind::Configuration => LogType::Configuration,
         };
         let (kinds, terms) = (self.kinds.iter().map(kind).collect(), self.term.clone());
-        Ok(Filter { kinds, terms, block, since: self.since })
+        Ok(Filter {
+            kinds,
+            terms,
+            block,
+            since: self.since,
+        })
     }
 }
 
 /// Whether the hash of a block in this log begins with `digits`.
 fn has_hash(entries: &Entries, digits: &str) -> Result<bool, Failure> {
-    let filter = Filter { block: Some(WantedBlock::Hash(digits.to_owned())), ..Filter::default() };
+    let filter = Filter {
+        block: Some(WantedBlock::Hash(digits.to_owned())),
+        ..Filter::default()
+    };
     let mut entries = Entries::open_file(entries.path(), Index(0)).map_err(failure)?;
     while let Some(log) = entries.next_log().map_err(failure)? {
         if filter.wants(&log) {
@@ -165,18 +173,37 @@ fn since(text: &str) -> Result<Timestamp, String> {
     }
     // As the table of `log` has it, in UTC.
     let utc = text.strip_suffix(" UTC").unwrap_or(text);
-    if let Some(time) = utc.parse().ok().and_then(|time: DateTime| time.to_zoned(TimeZone::UTC).ok()) {
+    if let Some(time) = utc
+        .parse()
+        .ok()
+        .and_then(|time: DateTime| time.to_zoned(TimeZone::UTC).ok())
+    {
         return Ok(time.timestamp());
     }
     // Seconds since 1970, as a block has them: so many digits are no span of time.
-    if let Some(time) = text.parse().ok().filter(|_| text.len() == 10).and_then(|it| Timestamp::from_second(it).ok()) {
+    if let Some(time) = text
+        .parse()
+        .ok()
+        .filter(|_| text.len() == 10)
+        .and_then(|it| Timestamp::from_second(it).ok())
+    {
         return Ok(time);
     }
     // "10 minutes ago" is negative.
     let ago: Option<SignedDuration> = text.parse().ok();
-    let ago = ago.map(|ago| if text.ends_with("ago") { ago.abs() } else { ago }).filter(|ago| !ago.is_negative());
+    let ago = ago
+        .map(|ago| {
+            if text.ends_with("ago") {
+                ago.abs()
+            } else {
+                ago
+            }
+        })
+        .filter(|ago| !ago.is_negative());
     let time = ago.and_then(|ago| Timestamp::now().checked_sub(ago).ok());
-    time.ok_or_else(|| "expected a time such as 2026-11-23T03:00:00Z, or a duration such as 10m or 2h".to_owned())
+    time.ok_or_else(|| {
+        "expected a time such as 2026-11-23T03:00:00Z, or a duration such as 10m or 2h".to_owned()
+    })
 }
 
 /// Opens the log of one server.
@@ -193,7 +220,12 @@ fn open(flag: &str, directory: &Path, from: Index) -> Result<Entries, Failure> {
 
 /// Whether one of the two metas can't be read, so that the other one may lead to an older state. A running server may be writing it.
 fn has_damaged_meta(path: &Path) -> bool {
-    let is_damaged = || read_committed(path, |file| Ok(file.metas().slots.iter().any(Result::is_err))).unwrap_or(false);
+    let is_damaged = || {
+        read_committed(path, |file| {
+            Ok(file.metas().slots.iter().any(Result::is_err))
+        })
+        .unwrap_or(false)
+    };
     is_damaged() && {
         std::thread::sleep(Duration::from_millis(50));
         is_damaged()
@@ -206,9 +238,16 @@ pub(crate) fn one_server(flag: &str, directory: &Path) -> Result<(), Failure> {
     if servers.is_one() {
         return Ok(());
     }
-    let names: Vec<String> = servers.dirs().iter().map(|dir| dir.path().display().to_string()).collect();
+    let names: Vec<String> = servers
+        .dirs()
+        .iter()
+        .map(|dir| dir.path().display().to_string())
+        .collect();
     let (what, hint) = match names.as_slice() {
-        [only] => ("is the parent of a server directory".to_owned(), format!("pass the server's directory, {only}")),
+        [only] => (
+            "is the parent of a server directory".to_owned(),
+            format!("pass the server's directory, {only}"),
+        ),
         names => (
             format!("contains {} servers", names.len()),
             format!("pass the directory of one server: {}", names.join(", ")),
@@ -219,7 +258,10 @@ pub(crate) fn one_server(flag: &str, directory: &Path) -> Result<(), Failure> {
 }
 
 fn failure(error: entries::Error) -> Failure {
-    let damaged = matches!(error, entries::Error::Bolt { .. } | entries::Error::Entry { .. });
+    let damaged = matches!(
+        error,
+        entries::Error::Bolt { .. } | entries::Error::Entry { .. }
+    );
     Failure::unable(error).with_hint(damaged.then_some(LOOK_AT_FILE))
 }
 
@@ -234,7 +276,9 @@ struct StateDirOption {
 
 impl StateDirOption {
     fn path(&self) -> Result<&Path, Failure> {
-        self.state_dir.as_deref().ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))
+        self.state_dir
+            .as_deref()
+            .ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))
     }
 }
 
@@ -244,11 +288,21 @@ mod tests {
 
     #[test]
     fn a_time_is_one_or_how_long_ago() {
-        assert_eq!(since("2026-11-23T03:00:00Z"), Ok("2026-11-23T03:00:00Z".parse().unwrap()));
-        for same in ["2026-11-23 03:00:00", "2026-11-23 03:00:00 UTC", "2026-11-23T04:00:00+01:00", "1795402800"] {
+        assert_eq!(
+            since("2026-11-23T03:00:00Z"),
+            Ok("2026-11-23T03:00:00Z".parse().unwrap())
+        );
+        for same in [
+            "2026-11-23 03:00:00",
+            "2026-11-23 03:00:00 UTC",
+            "2026-11-23T04:00:00+01:00",
+            "1795402800",
+        ] {
             assert_eq!(since(same), since("2026-11-23T03:00:00Z"), "{same}");
         }
-        let ago = Timestamp::now().duration_since(since("10m").unwrap()).as_secs();
+        let ago = Timestamp::now()
+            .duration_since(since("10m").unwrap())
+            .as_secs();
         assert!((590..660).contains(&ago), "{ago} s");
         for bad in ["", "10", "-10m", "yesterday"] {
             assert!(since(bad).is_err(), "{bad:?}");

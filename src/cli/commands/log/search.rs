@@ -80,7 +80,10 @@ impl Options {
         let directory = self.directory.path()?;
         let range = Index(*span.start())..=Index(*span.end());
         let mut entries = open("--state-dir", directory, *range.start())?;
-        let last_index = entries.bounds().map_err(failure)?.map_or(Index(0), |(_, last)| last);
+        let last_index = entries
+            .bounds()
+            .map_err(failure)?
+            .map_or(Index(0), |(_, last)| last);
         let columns = Columns::up_to(last_index);
         let filter = self.filter.filter(&entries)?;
         if let Some(number) = self.only_block()
@@ -90,7 +93,10 @@ impl Options {
         }
 
         let mut output = Lines::new();
-        let mut bar = Some(Bar::entries("search", last_index.0.min(*span.end()).saturating_sub(*span.start())));
+        let mut bar = Some(Bar::entries(
+            "search",
+            last_index.0.min(*span.end()).saturating_sub(*span.start()),
+        ));
         let mut read_count = 0;
         let mut found = 0;
         while found < self.most
@@ -126,8 +132,14 @@ impl Options {
 
     /// The number of the block, when one entry with it is all that is wanted.
     fn only_block(&self) -> Option<u64> {
-        let FilterOptions { kinds, term, block, since } = &self.filter;
-        let is_alone = self.index.is_none() && kinds.is_empty() && term.is_none() && since.is_none();
+        let FilterOptions {
+            kinds,
+            term,
+            block,
+            since,
+        } = &self.filter;
+        let is_alone =
+            self.index.is_none() && kinds.is_empty() && term.is_none() && since.is_none();
         match block {
             Some(WantedBlock::Numbers(Span(numbers))) if is_alone && self.most == 1 => {
                 (numbers.start() == numbers.end()).then_some(*numbers.start())
@@ -138,15 +150,24 @@ impl Options {
 
     /// Whether the snapshot has the block: raft truncates the log before it.
     fn in_snapshot(&self) -> Result<bool, Failure> {
-        let Some(block) = &self.filter.block else { return Ok(false) };
+        let Some(block) = &self.filter.block else {
+            return Ok(false);
+        };
         let heads = state::heads_of_snapshots(self.directory.path()?).map_err(Failure::unable)?;
-        let Some(stored) = heads.into_iter().find(|stored| block.is(&stored.head)) else { return Ok(false) };
-        let StoredHead { head, index, term, .. } = stored;
+        let Some(stored) = heads.into_iter().find(|stored| block.is(&stored.head)) else {
+            return Ok(false);
+        };
+        let StoredHead {
+            head, index, term, ..
+        } = stored;
         let mut output = Lines::new();
         match self.format.get() {
-            Format::Text => {
-                output.text(paragraph(&format!("The snapshot at index {index} (term {term}) has {head}")).trim_end())?
-            }
+            Format::Text => output.text(
+                paragraph(&format!(
+                    "The snapshot at index {index} (term {term}) has {head}"
+                ))
+                .trim_end(),
+            )?,
             Format::Json => output.json(&json::in_snapshot(index, term, head))?,
         };
         output.end()?;

@@ -60,7 +60,13 @@ impl Group {
 
     fn row(self, name: String) -> Vec<String> {
         let mean = self.data_len.checked_div(self.entries).unwrap_or_default();
-        vec![name, self.entries.to_string(), bytes(self.data_len), bytes(mean), bytes(self.largest)]
+        vec![
+            name,
+            self.entries.to_string(),
+            bytes(self.data_len),
+            bytes(mean),
+            bytes(self.largest),
+        ]
     }
 }
 
@@ -84,7 +90,10 @@ impl Summary {
         let len = data.len() as u64;
         self.bounds = Some((self.bounds.map_or(log.index, |(first, _)| first), log.index));
         self.all.add(len);
-        self.by_type.entry(log.kind.to_string()).or_default().add(len);
+        self.by_type
+            .entry(log.kind.to_string())
+            .or_default()
+            .add(len);
         self.by_term.entry(log.term).or_default().add(len);
         if self.by_term.len() > MOST_TERMS {
             self.by_term.pop_first();
@@ -92,13 +101,17 @@ impl Summary {
         }
         if let Some(time) = log.appended_at.timestamp() {
             self.dated += 1;
-            self.times = Some(self.times.map_or((time, time), |(first, last)| (first.min(time), last.max(time))));
+            self.times = Some(self.times.map_or((time, time), |(first, last)| {
+                (first.min(time), last.max(time))
+            }));
         }
         if log.kind == LogType::Command
             && let Ok(head) = Head::peek(data)
         {
             let number = head.number;
-            self.blocks = Some(self.blocks.map_or((number, number), |(low, high)| (low.min(number), high.max(number))));
+            self.blocks = Some(self.blocks.map_or((number, number), |(low, high)| {
+                (low.min(number), high.max(number))
+            }));
         }
     }
 
@@ -121,25 +134,37 @@ impl Options {
         let mut entries = open("--state-dir", self.directory.path()?, Index(0))?;
         let mut counted = Summary::default();
         let bounds = entries.bounds().map_err(failure)?;
-        let bar = Bar::entries("stats", bounds.map_or(0, |(first, last)| last.0.saturating_sub(first.0)));
+        let bar = Bar::entries(
+            "stats",
+            bounds.map_or(0, |(first, last)| last.0.saturating_sub(first.0)),
+        );
         while let Some(log) = entries.next_log().map_err(failure)? {
             counted.add(&log);
             bar.advance(1);
         }
         drop(bar);
         ensure_complete(self.directory.path()?, &ALL_INDEXES, counted.all.entries)?;
-        let growth = Store::read(entries.path()).ok().and_then(|store| counted.growth(&store));
+        let growth = Store::read(entries.path())
+            .ok()
+            .and_then(|store| counted.growth(&store));
         let free = free_space(parent(entries.path())).ok();
-        self.format.print(|| text(&counted, growth.zip(free)), || json(&counted, growth, free))?;
+        self.format.print(
+            || text(&counted, growth.zip(free)),
+            || json(&counted, growth, free),
+        )?;
         Ok(Verdict::Fine)
     }
 }
 
 fn text(summary: &Summary, growth: Option<(Growth, u64)>) -> String {
-    let Some((first, last)) = summary.bounds else { return "The log is empty.\n".to_owned() };
+    let Some((first, last)) = summary.bounds else {
+        return "The log is empty.\n".to_owned();
+    };
     let entries = count(summary.all.entries, "entry", "entries");
-    let mut details =
-        vec![("Log", format!("{entries} (index {first} to {last})")), ("Data size", bytes(summary.all.data_len))];
+    let mut details = vec![
+        ("Log", format!("{entries} (index {first} to {last})")),
+        ("Data size", bytes(summary.all.data_len)),
+    ];
     if let Some((lowest, highest)) = summary.blocks {
         details.push(("Blocks", format!("{lowest} to {highest}")));
     }
@@ -150,26 +175,48 @@ fn text(summary: &Summary, growth: Option<(Growth, u64)>) -> String {
         details.push(("Rate", format!("{rate:.2} entries per second")));
     }
     if let Some((growth, free)) = growth {
-        details.push(("Growth", format!("{} per hour", bytes(growth.bytes_per_hour))));
+        details.push((
+            "Growth",
+            format!("{} per hour", bytes(growth.bytes_per_hour)),
+        ));
         if let Some(hours) = growth.hours_to_fill(free) {
-            details.push(("Disk full", format!("in {}, if no snapshot is taken", count(hours, "hour", "hours"))));
+            details.push((
+                "Disk full",
+                format!(
+                    "in {}, if no snapshot is taken",
+                    count(hours, "hour", "hours")
+                ),
+            ));
         }
     }
 
-    let type_rows = summary.by_type.iter().map(|(kind, group)| group.row(format!("type {}", kind.to_lowercase())));
+    let type_rows = summary
+        .by_type
+        .iter()
+        .map(|(kind, group)| group.row(format!("type {}", kind.to_lowercase())));
     let latest_terms = summary.by_term.iter().rev().take(SHOWN_TERMS);
     let term_rows = latest_terms.map(|(term, group)| group.row(format!("term {term}")));
     let mut text = fields(&details);
     text.push('\n');
-    text += &table(&["GROUP", "ENTRIES", "TOTAL SIZE", "MEAN SIZE", "MAX SIZE"], type_rows.chain(term_rows));
+    text += &table(
+        &["GROUP", "ENTRIES", "TOTAL SIZE", "MEAN SIZE", "MAX SIZE"],
+        type_rows.chain(term_rows),
+    );
     let hidden = summary.by_term.len().saturating_sub(SHOWN_TERMS) as u64 + summary.older_terms;
     if hidden > 0 {
-        _ = writeln!(text, "\n{} not shown.", count(hidden, "older term is", "older terms are"));
+        _ = writeln!(
+            text,
+            "\n{} not shown.",
+            count(hidden, "older term is", "older terms are")
+        );
     }
     text
 }
 
-#[allow(non_camel_case_types, reason = "each value of an `object!` has a type of its own, with the name of its key")]
+#[allow(
+    non_camel_case_types,
+    reason = "each value of an `object!` has a type of its own, with the name of its key"
+)]
 fn json(counted: &Summary, growth: Option<Growth>, free: Option<u64>) -> impl Serialize {
     object! {
         first_index: counted.bounds.map(|(first, _)| first),

@@ -31,13 +31,19 @@ pub(crate) fn map(survey: &Survey) -> String {
     let mut ranks = vec![[0_u64; SIGNS.len()]; cells];
     let mut counts = [0_u64; SIGNS.len()];
     for (kind, first, length) in survey.runs() {
-        let rank = SIGNS.iter().position(|(known, _)| *known == kind).unwrap_or_default();
+        let rank = SIGNS
+            .iter()
+            .position(|(known, _)| *known == kind)
+            .unwrap_or_default();
         counts[rank] += length;
         let (mut at, end) = (first.0, first.0 + length);
         while at < end {
             let cell = at / scale;
             let next = ((cell + 1) * scale).min(end);
-            if let Some(cell) = usize::try_from(cell).ok().and_then(|cell| ranks.get_mut(cell)) {
+            if let Some(cell) = usize::try_from(cell)
+                .ok()
+                .and_then(|cell| ranks.get_mut(cell))
+            {
                 cell[rank] += next - at;
             }
             at = next;
@@ -47,10 +53,22 @@ pub(crate) fn map(survey: &Survey) -> String {
     let picture: Vec<char> = ranks.iter().map(sign).collect();
     let mut text = String::new();
     for (line, cells) in (0_u64..).zip(picture.chunks(64)) {
-        _ = writeln!(text, "{:>10}  {}", line * WIDTH * scale, String::from_iter(cells));
+        _ = writeln!(
+            text,
+            "{:>10}  {}",
+            line * WIDTH * scale,
+            String::from_iter(cells)
+        );
     }
-    let each = if scale == 1 { "one page".to_owned() } else { format!("{scale} pages") };
-    _ = writeln!(text, "\nEach symbol represents {each}. Each line starts with the id of its first page.\n");
+    let each = if scale == 1 {
+        "one page".to_owned()
+    } else {
+        format!("{scale} pages")
+    };
+    _ = writeln!(
+        text,
+        "\nEach symbol represents {each}. Each line starts with the id of its first page.\n"
+    );
     let mut legend = Vec::new();
     for ((kind, sign), count) in SIGNS.into_iter().zip(counts).rev() {
         if count > 0 {

@@ -90,7 +90,10 @@ impl Options {
                 |file| Ok(answer::metas(file.metas(), file.file_len())),
             )?,
             Some(Verb::Map) => {
-                self.print(|file| Ok(map::map(&file.survey()?)), |file| Ok(answer::map(&file.survey()?)))?;
+                self.print(
+                    |file| Ok(map::map(&file.survey()?)),
+                    |file| Ok(answer::map(&file.survey()?)),
+                )?;
             }
         }
         Ok(Verdict::Fine)
@@ -102,8 +105,12 @@ impl Options {
         json: impl Fn(&Database) -> Result<A, bolt::Error>,
     ) -> Result<(), Failure> {
         match self.format.get() {
-            Format::Text => print(&state::read_committed(&self.file, text).map_err(Failure::unable)?),
-            Format::Json => print_json(&state::read_committed(&self.file, json).map_err(Failure::unable)?),
+            Format::Text => {
+                print(&state::read_committed(&self.file, text).map_err(Failure::unable)?)
+            }
+            Format::Json => {
+                print_json(&state::read_committed(&self.file, json).map_err(Failure::unable)?)
+            }
         }
     }
 }
@@ -121,14 +128,24 @@ fn list(reader: &Database) -> Result<String, bolt::Error> {
     let (survey, pages) = (reader.survey()?, answer::fill(reader)?);
     let row = |(kind, first, length): (PageUse, PageId, u64)| {
         let last = first.0 + length - 1;
-        let id = if length == 1 { first.to_string() } else { format!("{first}..{last}") };
+        let id = if length == 1 {
+            first.to_string()
+        } else {
+            format!("{first}..{last}")
+        };
         let (elements, full) = match pages.get(&first) {
-            Some((count, used, len)) => (count.to_string(), format!("{}%", used * 100 / (*len).max(1))),
+            Some((count, used, len)) => (
+                count.to_string(),
+                format!("{}%", used * 100 / (*len).max(1)),
+            ),
             None => (String::new(), String::new()),
         };
         vec![id, word(kind), length.to_string(), elements, full]
     };
-    let mut text = table(&["PAGE", "TYPE", "PAGES", "ELEMENTS", "FILL"], survey.runs().map(row));
+    let mut text = table(
+        &["PAGE", "TYPE", "PAGES", "ELEMENTS", "FILL"],
+        survey.runs().map(row),
+    );
     damaged(&survey, &mut text);
     Ok(text)
 }
@@ -142,30 +159,55 @@ fn damaged(survey: &Survey, text: &mut String) {
 
 fn tree(reader: &Database) -> Result<String, bolt::Error> {
     let mut text = String::new();
-    let mut line = |depth: usize, line: &str| _ = writeln!(text, "{:indent$}{line}", "", indent = 2 * depth);
+    let mut line =
+        |depth: usize, line: &str| _ = writeln!(text, "{:indent$}{line}", "", indent = 2 * depth);
     reader.walk_tree(&mut |item| {
         match item {
             TreeItem::Page(page) => {
-                let keys = page.keys.as_ref().map_or_else(String::new, |(first, last)| {
-                    format!(", keys {} to {}", show::key(first), show::key(last))
-                });
+                let keys = page
+                    .keys
+                    .as_ref()
+                    .map_or_else(String::new, |(first, last)| {
+                        format!(", keys {} to {}", show::key(first), show::key(last))
+                    });
                 let overflow = match page.overflow {
                     0 => String::new(),
-                    pages => format!(" (with {})", count(u64::from(pages), "overflow page", "overflow pages")),
+                    pages => format!(
+                        " (with {})",
+                        count(u64::from(pages), "overflow page", "overflow pages")
+                    ),
                 };
-                let bucket = page.bucket.as_ref().map_or_else(String::new, |(name, header)| match name.as_slice() {
-                    [] => "root bucket: ".to_owned(),
-                    name => format!("bucket {} (sequence {}): ", show::key(name), header.sequence),
-                });
+                let bucket = page
+                    .bucket
+                    .as_ref()
+                    .map_or_else(String::new, |(name, header)| match name.as_slice() {
+                        [] => "root bucket: ".to_owned(),
+                        name => format!(
+                            "bucket {} (sequence {}): ",
+                            show::key(name),
+                            header.sequence
+                        ),
+                    });
                 let elements = count(page.count as u64, "element", "elements");
                 let (kind, id) = (page.kind.name(), page.id);
-                line(page.depth, &format!("{bucket}{kind} page {id}{overflow}: {elements}{keys}"));
+                line(
+                    page.depth,
+                    &format!("{bucket}{kind} page {id}{overflow}: {elements}{keys}"),
+                );
             }
             TreeItem::Inline(depth, name, header) => {
                 let name = show::key(name);
-                line(depth, &format!("bucket {name} (sequence {}): stored inline in its parent page", header.sequence));
+                line(
+                    depth,
+                    &format!(
+                        "bucket {name} (sequence {}): stored inline in its parent page",
+                        header.sequence
+                    ),
+                );
             }
-            TreeItem::Damaged(depth, page, error) => line(depth, &format!("CORRUPT page {page}: {error}")),
+            TreeItem::Damaged(depth, page, error) => {
+                line(depth, &format!("CORRUPT page {page}: {error}"))
+            }
         }
         true
     })?;
@@ -174,11 +216,16 @@ fn tree(reader: &Database) -> Result<String, bolt::Error> {
 
 fn metas(metas: &Metas, file_len: u64) -> String {
     let reason = match &metas.slots {
-        [Ok(first), Ok(second)] if first.txid == second.txid => "both meta pages have the same transaction id",
+        [Ok(first), Ok(second)] if first.txid == second.txid => {
+            "both meta pages have the same transaction id"
+        }
         [Ok(_), Ok(_)] => "it has the higher transaction id",
         _ => "the other meta page is invalid. bbolt does not report this fallback",
     };
-    let mut text = paragraph(&format!("bbolt uses meta page {}, because {reason}.", metas.live));
+    let mut text = paragraph(&format!(
+        "bbolt uses meta page {}, because {reason}.",
+        metas.live
+    ));
     for (slot, meta) in metas.slots.iter().enumerate() {
         let label = if slot == metas.live { " (in use)" } else { "" };
         _ = writeln!(text, "\nMeta page {slot}{label}");
@@ -186,14 +233,28 @@ fn metas(metas: &Metas, file_len: u64) -> String {
             Ok(meta) => fields(&[
                 ("Transaction", meta.txid.to_string()),
                 ("Page size", bytes(u64::from(meta.page_size))),
-                ("Root bucket", format!("page {}, sequence {}", meta.root.root, meta.root.sequence)),
-                ("Freelist", meta.freelist.map_or_else(|| "not stored".to_owned(), |page| format!("page {page}"))),
+                (
+                    "Root bucket",
+                    format!("page {}, sequence {}", meta.root.root, meta.root.sequence),
+                ),
+                (
+                    "Freelist",
+                    meta.freelist
+                        .map_or_else(|| "not stored".to_owned(), |page| format!("page {page}")),
+                ),
                 ("High-water mark", format!("page {}", meta.high_water)),
             ]),
             Err(error) => paragraph(&format!("Invalid: {error}")),
         };
     }
-    let allocated = metas.live().high_water.0.saturating_mul(metas.page_size as u64);
-    _ = writeln!(text, "\nFile size: {file_len} bytes ({allocated} bytes allocated to pages)");
+    let allocated = metas
+        .live()
+        .high_water
+        .0
+        .saturating_mul(metas.page_size as u64);
+    _ = writeln!(
+        text,
+        "\nFile size: {file_len} bytes ({allocated} bytes allocated to pages)"
+    );
     text
 }

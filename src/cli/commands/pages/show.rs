@@ -18,13 +18,20 @@ const HEADER_LEN: usize = 16;
 /// Bytes of an element in the table.
 const ELEMENT_LEN: usize = 16;
 
-pub(crate) fn page(reader: &Database, id: PageId, hex: bool, redact: bool) -> Result<String, bolt::Error> {
+pub(crate) fn page(
+    reader: &Database,
+    id: PageId,
+    hex: bool,
+    redact: bool,
+) -> Result<String, bolt::Error> {
     let view = reader.page(id)?;
     let header = view.header;
     let kind = header.kind().map_or("unknown type", PageKind::name);
     let used_for = reader.survey()?.use_of(id);
     if redact && used_for == PageUse::Overflow {
-        return Ok(format!("Page {id} is hidden, because it continues a value from an earlier page.\n"));
+        return Ok(format!(
+            "Page {id} is hidden, because it continues a value from an earlier page.\n"
+        ));
     }
     let mut text = fields(&[
         ("Page", format!("{id} ({})", word(used_for))),
@@ -38,8 +45,12 @@ pub(crate) fn page(reader: &Database, id: PageId, hex: bool, redact: bool) -> Re
     match header.kind() {
         Some(PageKind::Meta) => text += &metas(reader.metas(), reader.file_len()),
         Some(PageKind::Freelist) => text += &free(&view.free),
-        Some(PageKind::Branch) => text += &table(&["ELEMENT", "KEY", "CHILD PAGE"], rows(&view, redact)),
-        Some(PageKind::Leaf) => text += &table(&["ELEMENT", "KEY", "SIZE", "VALUE"], rows(&view, redact)),
+        Some(PageKind::Branch) => {
+            text += &table(&["ELEMENT", "KEY", "CHILD PAGE"], rows(&view, redact))
+        }
+        Some(PageKind::Leaf) => {
+            text += &table(&["ELEMENT", "KEY", "SIZE", "VALUE"], rows(&view, redact))
+        }
         None => {}
     }
     if hex {
@@ -63,8 +74,15 @@ fn free(ids: &[PageId]) -> String {
         _ => format!("{}..{}", run.start, run.end - 1),
     };
     let list: Vec<String> = runs.iter().map(run).collect();
-    let list = if list.is_empty() { "none".to_owned() } else { list.join(", ") };
-    format!("{}: {list}\n", count(ids.len() as u64, "free page", "free pages"))
+    let list = if list.is_empty() {
+        "none".to_owned()
+    } else {
+        list.join(", ")
+    };
+    format!(
+        "{}: {list}\n",
+        count(ids.len() as u64, "free page", "free pages")
+    )
 }
 
 fn rows(view: &PageView, redact: bool) -> Vec<Vec<String>> {
@@ -89,7 +107,9 @@ fn rows(view: &PageView, redact: bool) -> Vec<Vec<String>> {
 /// A key as people know it: text, an index, or bytes.
 pub(crate) fn key(key: &[u8]) -> String {
     match std::str::from_utf8(key) {
-        Ok(text) if !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic()) => text.to_owned(),
+        Ok(text) if !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic()) => {
+            text.to_owned()
+        }
         _ => match <[u8; 8]>::try_from(key) {
             Ok(index) => u64::from_be_bytes(index).to_string(),
             Err(_) => short(key),
@@ -114,7 +134,9 @@ fn is_public(view: &PageView, at: usize) -> bool {
     };
     match view.header.kind() {
         Some(PageKind::Meta | PageKind::Freelist) => true,
-        Some(PageKind::Branch | PageKind::Leaf) => at < table_end || view.elements.iter().any(in_element),
+        Some(PageKind::Branch | PageKind::Leaf) => {
+            at < table_end || view.elements.iter().any(in_element)
+        }
         None => at < HEADER_LEN,
     }
 }
@@ -127,15 +149,25 @@ fn dump(view: &PageView, redact: bool) -> String {
     for (number, line) in view.bytes.chunks(LINE).enumerate() {
         let start = number * LINE;
         // A run of zeros, or of nothing to be seen, is one line.
-        if number > 0 && line.iter().enumerate().all(|(at, byte)| *byte == 0 || hidden(start + at)) {
+        if number > 0
+            && line
+                .iter()
+                .enumerate()
+                .all(|(at, byte)| *byte == 0 || hidden(start + at))
+        {
             if repeated.replace(()).is_none() {
                 text += "*\n";
             }
             continue;
         }
         repeated = None;
-        let digit =
-            |(at, byte): (usize, &u8)| if hidden(start + at) { "-- ".to_owned() } else { format!("{byte:02x} ") };
+        let digit = |(at, byte): (usize, &u8)| {
+            if hidden(start + at) {
+                "-- ".to_owned()
+            } else {
+                format!("{byte:02x} ")
+            }
+        };
         let sign = |(at, byte): (usize, &u8)| match byte {
             _ if hidden(start + at) => '-',
             byte if byte.is_ascii_graphic() => char::from(*byte),

@@ -12,7 +12,9 @@ use crate::cli::render::findings::findings_text;
 use crate::cli::render::json;
 use crate::cli::render::next_steps::{Step, next_steps};
 use crate::cli::render::output::notice;
-use crate::cli::render::replacement_notices::{kept_text, report_moved, report_others, report_recovery};
+use crate::cli::render::replacement_notices::{
+    kept_text, report_moved, report_others, report_recovery,
+};
 use crate::cli::render::shell::{move_away, plan_command};
 use crate::cli::render::text::{count, filled, listed, narrow_table, paragraph, path_word};
 use crate::durable::read_given;
@@ -93,26 +95,39 @@ impl Options {
         let (target, directory) = match (&self.output_dir, &self.state_dir) {
             (Some(path), _) => (Destination::New(path), path),
             (None, Some(path)) => (Destination::InPlace(path), path),
-            (None, None) => return Err(Failure::unable(anyhow!("expected --state-dir or --output-dir"))),
+            (None, None) => {
+                return Err(Failure::unable(anyhow!(
+                    "expected --state-dir or --output-dir"
+                )));
+            }
         };
-        let options =
-            ApplyOptions { only: self.only.as_deref(), owner: self.owner.get(), lock_timeout: self.lock_timeout.get() };
+        let options = ApplyOptions {
+            only: self.only.as_deref(),
+            owner: self.owner.get(),
+            lock_timeout: self.lock_timeout.get(),
+        };
         self.refuse_while_others_lead(&plan, directory)?;
         let is_new = self.state_dir.is_some() && !directory.exists();
-        let (applied, in_volumes) =
-            recover::apply_by_volume(&plan, target, &options).map_err(|error| refusal(error, directory))?;
+        let (applied, in_volumes) = recover::apply_by_volume(&plan, target, &options)
+            .map_err(|error| refusal(error, directory))?;
         let replaced: Vec<&PathBuf> = applied.replaced.iter().chain(&in_volumes).collect();
         applied.recovered.iter().for_each(report_recovery);
         if self.only.is_none() {
-            report_others(directory, plan.servers.iter().map(|server| server.id.as_str()));
+            report_others(
+                directory,
+                plan.servers.iter().map(|server| server.id.as_str()),
+            );
         }
         let had_state = |id: &String| replaced.iter().any(|replaced| replaced.join(id).exists());
-        if self.only.as_ref().is_some_and(|id| !had_state(id)) && applied.storage_dir.as_deref() == Some(directory) {
+        if self.only.as_ref().is_some_and(|id| !had_state(id))
+            && applied.storage_dir.as_deref() == Some(directory)
+        {
             report_not_recovered(&plan, &applied, directory);
         }
         replaced.iter().for_each(|replaced| report_moved(replaced));
         let text = || self.text(&plan, &applied, &replaced, directory);
-        self.format.print(text, || json::recover_apply(&plan, &applied, directory))?;
+        self.format
+            .print(text, || json::recover_apply(&plan, &applied, directory))?;
         // This warning comes last so that it is not overlooked.
         if is_new {
             let warning = format!(
@@ -129,14 +144,28 @@ impl Options {
         let is_applied = |dir: &Path| {
             let node = Node::look(&StateDir::new(dir), Depth::Content);
             node.is_ok_and(|node| {
-                matches!(recover::applied_state(plan, &node), Ok(AppliedState::Planned | AppliedState::GoneOn))
+                matches!(
+                    recover::applied_state(plan, &node),
+                    Ok(AppliedState::Planned | AppliedState::GoneOn)
+                )
             })
         };
-        let ids = self.only.clone().map_or_else(|| plan.ids(), |only| vec![only]);
+        let ids = self
+            .only
+            .clone()
+            .map_or_else(|| plan.ids(), |only| vec![only]);
         let place = |id: &String| {
-            if directory.ends_with(id) && !directory.join(id).exists() { directory.into() } else { directory.join(id) }
+            if directory.ends_with(id) && !directory.join(id).exists() {
+                directory.into()
+            } else {
+                directory.join(id)
+            }
         };
-        let dirs: Vec<PathBuf> = ids.iter().map(place).filter(|dir| !is_applied(dir)).collect();
+        let dirs: Vec<PathBuf> = ids
+            .iter()
+            .map(place)
+            .filter(|dir| !is_applied(dir))
+            .collect();
         let dirs: Vec<&Path> = dirs.iter().map(PathBuf::as_path).collect();
         let mut findings = Vec::from_iter(leads::others_lead(&dirs, &plan.members));
         let refused = judge(&mut findings, self.allow.as_slice(), |_| true);
@@ -145,19 +174,38 @@ impl Options {
             text.lines().for_each(notice);
             return Ok(());
         };
-        let error = anyhow!("refused by {id}: nothing was changed\n\n{}", text.trim_end());
+        let error = anyhow!(
+            "refused by {id}: nothing was changed\n\n{}",
+            text.trim_end()
+        );
         Err(Failure::refused(error).hint(leads::INSTEAD))
     }
 
-    fn text(&self, plan: &PlanFile, applied: &Applied, replaced: &[&PathBuf], directory: &Path) -> String {
-        let written_count = applied.servers.iter().filter(|(_, change)| *change == Change::Written).count();
+    fn text(
+        &self,
+        plan: &PlanFile,
+        applied: &Applied,
+        replaced: &[&PathBuf],
+        directory: &Path,
+    ) -> String {
+        let written_count = applied
+            .servers
+            .iter()
+            .filter(|(_, change)| *change == Change::Written)
+            .count();
         let mut text = if written_count == 0 {
             paragraph("OK: the plan is already applied, and nothing was changed")
         } else {
             let servers = count(written_count as u64, "server", "servers");
-            paragraph(&format!("OK: applied the plan to {servers} in {}", directory.display()))
+            paragraph(&format!(
+                "OK: applied the plan to {servers} in {}",
+                directory.display()
+            ))
         };
-        let rows = applied.servers.iter().map(|(id, change)| vec![id.clone(), describe(*change).to_owned()]);
+        let rows = applied
+            .servers
+            .iter()
+            .map(|(id, change)| vec![id.clone(), describe(*change).to_owned()]);
         text += "\n";
         text += &narrow_table(&["SERVER", "STATE"], rows);
         for replaced in replaced {
@@ -166,7 +214,11 @@ impl Options {
                 kept_text(replaced)
             );
         }
-        if applied.servers.iter().all(|(_, change)| *change == Change::GoneOn) {
+        if applied
+            .servers
+            .iter()
+            .all(|(_, change)| *change == Change::GoneOn)
+        {
             return text;
         }
         if let Some(id) = &self.only
@@ -182,17 +234,25 @@ impl Options {
     }
 
     fn steps(&self, plan: &PlanFile, applied: &Applied, directory: &Path) -> Vec<Step> {
-        let verify = format!("op-conductor-init verify {} --expect {}", path_word(directory), path_word(&self.plan));
+        let verify = format!(
+            "op-conductor-init verify {} --expect {}",
+            path_word(directory),
+            path_word(&self.plan)
+        );
         let mut steps = vec![Step::new("Check the state.").with_command(verify)];
         if self.output_dir.is_some() {
             steps.push(Step::new(
                 "Copy each server's directory into --raft.storage.dir on its host, in place of the old directory.",
             ));
         } else if let Some(storage_dir) = &applied.storage_dir {
-            steps
-                .push(Step::new(format!("Check that op-conductor uses --raft.storage.dir={}", path_word(storage_dir))));
+            steps.push(Step::new(format!(
+                "Check that op-conductor uses --raft.storage.dir={}",
+                path_word(storage_dir)
+            )));
         } else if let Some(id) = &self.only {
-            steps.push(Step::new(format!("Rename or mount this directory as {id} inside --raft.storage.dir.")));
+            steps.push(Step::new(format!(
+                "Rename or mount this directory as {id} inside --raft.storage.dir."
+            )));
         }
         steps.push(Step::new(format!(
             "When the plan is applied to every member, start every op-conductor with --raft.bootstrap=false. Server {} must be running for the first election.",
@@ -212,8 +272,11 @@ fn describe(change: Change) -> &'static str {
 
 /// Converts an error to a failure. If a server's state differs from the plan's input, the hint holds the command to run next.
 fn refusal(error: recover::Error, directory: &Path) -> Failure {
-    let recover::Error::RanAgain { id, path } = &error else { return error.into() };
-    let is_readable = Node::look(&StateDir::new(path), Depth::Content).is_ok_and(|node| node.known_log().is_some());
+    let recover::Error::RanAgain { id, path } = &error else {
+        return error.into();
+    };
+    let is_readable = Node::look(&StateDir::new(path), Depth::Content)
+        .is_ok_and(|node| node.known_log().is_some());
     let hint = if is_readable {
         format!(
             "server {id} may have newer blocks. Create a new plan from the current state:\n  {}",
@@ -230,12 +293,24 @@ fn refusal(error: recover::Error, directory: &Path) -> Failure {
 
 /// Warns about other servers in `directory` that still have their old state, in case --only named the wrong one.
 fn report_not_recovered(plan: &PlanFile, applied: &Applied, directory: &Path) {
-    let Ok(servers) = Servers::find(directory) else { return };
-    let is_other = |dir: &&StateDir| {
-        plan.servers.iter().any(|server| server.id == dir.id()) && !applied.servers.iter().any(|(id, _)| id == dir.id())
+    let Ok(servers) = Servers::find(directory) else {
+        return;
     };
-    let others = servers.dirs().iter().filter(is_other).filter_map(|dir| Node::look(dir, Depth::Content).ok());
-    let old = others.filter(|node| matches!(recover::applied_state(plan, node), Ok(AppliedState::Other(_))));
+    let is_other = |dir: &&StateDir| {
+        plan.servers.iter().any(|server| server.id == dir.id())
+            && !applied.servers.iter().any(|(id, _)| id == dir.id())
+    };
+    let others = servers
+        .dirs()
+        .iter()
+        .filter(is_other)
+        .filter_map(|dir| Node::look(dir, Depth::Content).ok());
+    let old = others.filter(|node| {
+        matches!(
+            recover::applied_state(plan, node),
+            Ok(AppliedState::Other(_))
+        )
+    });
     let old: Vec<String> = old.map(|node| node.id).collect();
     if !old.is_empty() {
         notice(format_args!(
@@ -247,10 +322,14 @@ fn report_not_recovered(plan: &PlanFile, applied: &Applied, directory: &Path) {
 
 /// Reads a plan from a file.
 fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
-    let bytes = read_given(path, MAX_PLAN_LEN).map_err(|error| Failure::unable(error).at("the plan"))?;
+    let bytes =
+        read_given(path, MAX_PLAN_LEN).map_err(|error| Failure::unable(error).at("the plan"))?;
     PlanFile::decode(&bytes).map_err(|reason| {
-        let what =
-            if matches!(reason, FormatError::CutOff) { "not a complete recovery plan" } else { "not a recovery plan" };
+        let what = if matches!(reason, FormatError::CutOff) {
+            "not a complete recovery plan"
+        } else {
+            "not a recovery plan"
+        };
         let error = anyhow!("{} is {what}: {reason}", path.display());
         Failure::unable(error).hint("create a plan with `recover plan --output FILE`")
     })

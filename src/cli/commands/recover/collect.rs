@@ -47,7 +47,11 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let collected = recover::collect(&self.directory)?;
         stray_files::note_in(&self.directory);
-        for server in collected.servers.iter().filter(|server| server.facts.running) {
+        for server in collected
+            .servers
+            .iter()
+            .filter(|server| server.facts.running)
+        {
             notice(format_args!(
                 "warning: server {} is running. Stop it, and run `recover collect` again",
                 server.facts.id
@@ -55,8 +59,14 @@ impl Options {
         }
         output::write_new(&self.output, &collected.encode())?;
         let servers = count(collected.servers.len() as u64, "server", "servers");
-        let text = || format!("OK: wrote a summary of the Raft state of {servers} to {}\n", self.output.display());
-        self.format.print(text, || json::recover_collect(&collected, &self.output))?;
+        let text = || {
+            format!(
+                "OK: wrote a summary of the Raft state of {servers} to {}\n",
+                self.output.display()
+            )
+        };
+        self.format
+            .print(text, || json::recover_collect(&collected, &self.output))?;
         Ok(Verdict::Fine)
     }
 }

@@ -21,7 +21,8 @@ use crate::cluster::{check_address, check_new_id};
 use crate::payload::Release;
 use crate::raft::{Configuration, Index, Server, Suffrage};
 use crate::recover::{
-    Assessment, Client, GUARDS, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead, {self},
+    Assessment, Client, GUARDS, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead,
+    {self},
 };
 use crate::report::{Finding, FindingId, Severity};
 
@@ -94,7 +95,13 @@ pub(crate) struct Options {
 
     /// Stored block to use as the unsafe head if the highest block is not the one stored last. With this flag,
     /// --execution-rpc only checks the execution client against that block
-    #[arg(long, value_name = "WHICH", value_enum, conflicts_with = "unsafe_head", help_heading = "Unsafe head")]
+    #[arg(
+        long,
+        value_name = "WHICH",
+        value_enum,
+        conflicts_with = "unsafe_head",
+        help_heading = "Unsafe head"
+    )]
     head: Option<Which>,
 
     #[command(flatten)]
@@ -137,7 +144,12 @@ struct MemberOptions {
     server_ids: Option<Vec<String>>,
 
     /// Addresses of all members as host:port, separated by commas
-    #[arg(long, value_name = "LIST", requires = "server_ids", value_delimiter = ',')]
+    #[arg(
+        long,
+        value_name = "LIST",
+        requires = "server_ids",
+        value_delimiter = ','
+    )]
     nodes: Option<Vec<String>>,
 
     /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's peers.json, or the response of
@@ -170,8 +182,15 @@ impl Options {
         let paths: Vec<&Path> = self.inputs.iter().map(PathBuf::as_path).collect();
         let active_leader = leads::others_lead(&paths, &[]);
         if !inputs.left_out.is_empty() {
-            let names: Vec<String> = inputs.left_out.iter().map(|path| path.display().to_string()).collect();
-            notice(format_args!("note: ignored files that hold no Raft state: {}", listed(&names)));
+            let names: Vec<String> = inputs
+                .left_out
+                .iter()
+                .map(|path| path.display().to_string())
+                .collect();
+            notice(format_args!(
+                "note: ignored files that hold no Raft state: {}",
+                listed(&names)
+            ));
         }
         for path in paths.iter().filter(|path| path.is_dir()) {
             stray_files::note_in(path);
@@ -184,7 +203,10 @@ impl Options {
         options.client = client;
         options.release = self.release;
         options.allow = &self.allow;
-        let Assessment { mut planned, replay_from } = recover::assess(inputs.list.clone(), &options)?;
+        let Assessment {
+            mut planned,
+            replay_from,
+        } = recover::assess(inputs.list.clone(), &options)?;
 
         let output = self.output.as_deref();
         if planned.refused_by.is_empty()
@@ -193,10 +215,19 @@ impl Options {
             output::write_new(path, &planned.file.encode())?;
         }
         if let Some(finding) = &active_leader {
-            planned.findings.insert(0, Finding { severity: Severity::Warning, ..finding.clone() });
+            planned.findings.insert(
+                0,
+                Finding {
+                    severity: Severity::Warning,
+                    ..finding.clone()
+                },
+            );
         }
         summarize_for_quiet(&planned.findings, "");
-        self.format.print(|| text::plan(&planned, output), || json::recover_plan(&planned, output))?;
+        self.format.print(
+            || text::plan(&planned, output),
+            || json::recover_plan(&planned, output),
+        )?;
         if planned.refused_by.is_empty() {
             return Ok(Verdict::Fine);
         }
@@ -205,7 +236,10 @@ impl Options {
             Some(_) => leads::INSTEAD.to_owned(),
             None => refusal_hint(&planned.refused_by, replay_from),
         };
-        let error = anyhow!("refused by {}: no plan was written", planned.refused_by.join(", "));
+        let error = anyhow!(
+            "refused by {}: no plan was written",
+            planned.refused_by.join(", ")
+        );
         Err(Failure::refused(error).hint(hint).after_answer())
     }
 
@@ -214,17 +248,27 @@ impl Options {
         let latest = self.head_options.latest()?;
         let client = latest.as_ref().map(|latest| Client { head: latest.head });
         if let Some(which) = self.head {
-            let which = if which == Which::Last { WhichHead::Last } else { WhichHead::Highest };
+            let which = if which == Which::Last {
+                WhichHead::Last
+            } else {
+                WhichHead::Highest
+            };
             return Ok((HeadChoice::Base(Some(which)), client));
         }
         let source = self.head_options.place();
         // The client is queried only once, because its latest block can change.
         let choice = match latest.filter(|_| self.head_options.takes_latest()) {
-            Some(latest) => HeadChoice::Client { bytes: latest.bytes, source },
+            Some(latest) => HeadChoice::Client {
+                bytes: latest.bytes,
+                source,
+            },
             None => self
                 .head_options
                 .load()?
-                .map_or(HeadChoice::Base(None), |it| HeadChoice::Given { bytes: it.bytes, source }),
+                .map_or(HeadChoice::Base(None), |it| HeadChoice::Given {
+                    bytes: it.bytes,
+                    source,
+                }),
         };
         Ok((choice, client))
     }
@@ -235,13 +279,18 @@ fn refusal_hint(refused_by: &[&'static str], replay_from: Option<Index>) -> Stri
     if let Some(index) = replay_from
         && refused_by.contains(&FindingId::RecoveryChangesHead.code())
     {
-        return format!("replay the blocks from index {index} to the execution clients, and run this command again");
+        return format!(
+            "replay the blocks from index {index} to the execution clients, and run this command again"
+        );
     }
     let allowable = recover::proposed(refused_by);
     if allowable.is_empty() {
         return "stop every op-conductor, and run this command again".to_owned();
     }
-    format!("fix the errors above. To accept these risks instead, add --allow {}", allowable.join(","))
+    format!(
+        "fix the errors above. To accept these risks instead, add --allow {}",
+        allowable.join(",")
+    )
 }
 
 impl MemberOptions {
@@ -249,26 +298,43 @@ impl MemberOptions {
         let mut servers = if let (Some(ids), Some(nodes)) = (&self.server_ids, &self.nodes) {
             let (expected, found) = (ids.len(), nodes.len());
             if expected != found {
-                let error =
-                    anyhow!("--nodes: expected {expected} addresses (one for each of --server-ids), found {found}");
+                let error = anyhow!(
+                    "--nodes: expected {expected} addresses (one for each of --server-ids), found {found}"
+                );
                 return Err(Failure::unable(error));
             }
             let server = |(id, address): (&String, &String)| {
                 let [id, address] = [id, address].map(|text| text.trim().to_owned());
-                Arc::new(Server { suffrage: Suffrage::Voter, id, address })
+                Arc::new(Server {
+                    suffrage: Suffrage::Voter,
+                    id,
+                    address,
+                })
             };
             ids.iter().zip(nodes).map(server).collect()
         } else if let Some(path) = &self.members {
             let file = members_file::read("--members", path)?;
             let ids: Vec<&str> = inputs.iter().map(|input| input.facts.id.as_str()).collect();
-            let list =
-                self.network.as_ref().map_or_else(|| file.list_of(&ids), |name| file.list_of_network(Some(name)));
-            list.map_err(|error| members_file::failure("--members", path, error))?.servers.clone()
+            let list = self.network.as_ref().map_or_else(
+                || file.list_of(&ids),
+                |name| file.list_of_network(Some(name)),
+            );
+            list.map_err(|error| members_file::failure("--members", path, error))?
+                .servers
+                .clone()
         } else {
             let (set, add, remove) = (self.set.clone(), self.add.clone(), self.remove.clone());
-            return Ok(Members::Changed(MemberChanges { set, add, remove, nonvoters: self.nonvoters.clone() }));
+            return Ok(Members::Changed(MemberChanges {
+                set,
+                add,
+                remove,
+                nonvoters: self.nonvoters.clone(),
+            }));
         };
-        members_file::make_nonvoters(&mut servers, self.nonvoters.iter().flatten().map(String::as_str))?;
+        members_file::make_nonvoters(
+            &mut servers,
+            self.nonvoters.iter().flatten().map(String::as_str),
+        )?;
         Ok(Members::List(Configuration { servers }))
     }
 }

@@ -23,8 +23,18 @@ pub(crate) fn plan(planned: &Planned, output: Option<&Path>) -> String {
     if !planned.refused_by.is_empty() {
         return text + &findings_text(&planned.findings);
     }
-    let PlannedHead { number, hash, form, source, .. } = &file.head;
-    text += &filled("", 2, &format!("Planned unsafe head: block {number} ({form}), from {source}"));
+    let PlannedHead {
+        number,
+        hash,
+        form,
+        source,
+        ..
+    } = &file.head;
+    text += &filled(
+        "",
+        2,
+        &format!("Planned unsafe head: block {number} ({form}), from {source}"),
+    );
     text += &format!("  {hash}\n\n");
     text += &members_table(file);
     text += "\n";
@@ -39,7 +49,11 @@ fn result_line(planned: &Planned, output: Option<&Path>) -> String {
         }
         return "REFUSED: blocks may be lost".to_owned();
     }
-    let result = if planned.findings.iter().any(is_warning) { "WARNING" } else { "OK" };
+    let result = if planned.findings.iter().any(is_warning) {
+        "WARNING"
+    } else {
+        "OK"
+    };
     match output {
         Some(path) => format!("{result}: wrote the recovery plan to {}", path.display()),
         None => format!("{result}: the cluster can be recovered (preview, no plan was written)"),
@@ -53,14 +67,27 @@ fn is_warning(finding: &Finding) -> bool {
 /// Names the source server and the missing members, and explains if a more recent log was passed over.
 fn source_line(file: &PlanFile) -> String {
     let source = &file.base;
-    let mut line = format!("Source: {} (last index {} in term {}).", source.id, source.index, source.term);
+    let mut line = format!(
+        "Source: {} (last index {} in term {}).",
+        source.id, source.index, source.term
+    );
     let missing = missing_members(file, &file.members_before);
     if !missing.is_empty() {
         line += &format!(" Missing: {}.", listed(&missing));
     }
-    if let Some(newer) = file.inputs.iter().find(|input| input.facts.rank() > Some((source.term, source.index))) {
-        let reason = newer.uncounted.as_deref().unwrap_or("the state has never been used");
-        line += &format!(" Server {} has a more recent log, which is not used ({reason}).", newer.facts.id);
+    if let Some(newer) = file
+        .inputs
+        .iter()
+        .find(|input| input.facts.rank() > Some((source.term, source.index)))
+    {
+        let reason = newer
+            .uncounted
+            .as_deref()
+            .unwrap_or("the state has never been used");
+        line += &format!(
+            " Server {} has a more recent log, which is not used ({reason}).",
+            newer.facts.id
+        );
     }
     line
 }
@@ -76,7 +103,15 @@ fn missing_members<'a>(file: &PlanFile, members: &'a [Arc<Server>]) -> Vec<&'a s
 }
 
 fn inputs_table(file: &PlanFile) -> String {
-    let header = ["SERVER", "INPUT", "TERM", "LAST INDEX", "LAST TERM", "UNSAFE HEAD", "USABLE"];
+    let header = [
+        "SERVER",
+        "INPUT",
+        "TERM",
+        "LAST INDEX",
+        "LAST TERM",
+        "UNSAFE HEAD",
+        "USABLE",
+    ];
     narrow_table(&header, file.inputs.iter().map(input_row))
 }
 
@@ -119,12 +154,30 @@ fn members_table(file: &PlanFile) -> String {
         let change = match find(&file.members_before, &server.id) {
             None => "added".to_owned(),
             Some(before) if before == server => "none".to_owned(),
-            Some(before) => format!("was {} at {}", before.suffrage.to_string().to_lowercase(), before.address),
+            Some(before) => format!(
+                "was {} at {}",
+                before.suffrage.to_string().to_lowercase(),
+                before.address
+            ),
         };
-        rows.push(vec![server.id.clone(), role.to_owned(), server.address.clone(), change]);
+        rows.push(vec![
+            server.id.clone(),
+            role.to_owned(),
+            server.address.clone(),
+            change,
+        ]);
     }
-    for server in file.members_before.iter().filter(|server| find(&file.members, &server.id).is_none()) {
-        rows.push(vec![server.id.clone(), "-".to_owned(), server.address.clone(), "removed".to_owned()]);
+    for server in file
+        .members_before
+        .iter()
+        .filter(|server| find(&file.members, &server.id).is_none())
+    {
+        rows.push(vec![
+            server.id.clone(),
+            "-".to_owned(),
+            server.address.clone(),
+            "removed".to_owned(),
+        ]);
     }
     narrow_table(&["MEMBER", "ROLE", "ADDRESS", "CHANGE"], rows)
 }
@@ -133,9 +186,13 @@ fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
     let plan_path = output.map_or_else(free_plan, path_word);
     let mut steps = Vec::new();
     if output.is_none() {
-        steps.push(Step::new(format!("To write the plan, run this command again with --output {plan_path}.")));
+        steps.push(Step::new(format!(
+            "To write the plan, run this command again with --output {plan_path}."
+        )));
     }
-    steps.push(Step::new("Stop sequencing and stop every op-conductor. Never start a server on its old state again."));
+    steps.push(Step::new(
+        "Stop sequencing and stop every op-conductor. Never start a server on its old state again.",
+    ));
     if !file.coverage.covered {
         steps.push(Step::new(
             "Stop the sequencers of the lost servers. Wipe those servers, or isolate them from every address in this plan.",
@@ -151,10 +208,13 @@ fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
     }
     steps.push(execution_client_step(file));
 
-    let mut apply = Step::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
+    let mut apply =
+        Step::new("Apply the plan on every host. DIR is op-conductor's --raft.storage.dir.");
     for server in &file.members {
         let only = flag_with_value("--only", &word(&server.id));
-        apply = apply.with_command(format!("op-conductor-init recover apply {plan_path} --state-dir DIR {only}"));
+        apply = apply.with_command(format!(
+            "op-conductor-init recover apply {plan_path} --state-dir DIR {only}"
+        ));
     }
     steps.push(apply);
     steps.push(
@@ -172,14 +232,19 @@ fn plan_steps(file: &PlanFile, output: Option<&Path>) -> Vec<Step> {
 
 fn execution_client_step(file: &PlanFile) -> Step {
     let number = file.head.number;
-    let source = file.inputs.iter().find(|input| input.facts.id == file.base.id);
+    let source = file
+        .inputs
+        .iter()
+        .find(|input| input.facts.id == file.base.id);
     let stored_head = source.and_then(|input| input.facts.head.as_ref());
     let consequence = if stored_head.is_some_and(|stored| stored.number > number) {
         "Roll back any client that is ahead."
     } else {
         "If a client is ahead, its op-conductor cannot sequence."
     };
-    Step::new(format!("Check that every execution client is at block {number} or at its parent. {consequence}"))
+    Step::new(format!(
+        "Check that every execution client is at block {number} or at its parent. {consequence}"
+    ))
 }
 
 fn start_step(file: &PlanFile) -> Step {
@@ -187,7 +252,13 @@ fn start_step(file: &PlanFile) -> Step {
     let mut instruction = format!(
         "Start every op-conductor with --raft.bootstrap=false. Server {leader} must be running for the first election. If {leader} cannot start, plan again from the recovered directories with another --initial-leader."
     );
-    if file.members.iter().filter(|server| server.suffrage == Suffrage::Voter).count() == 1 {
+    if file
+        .members
+        .iter()
+        .filter(|server| server.suffrage == Suffrage::Voter)
+        .count()
+        == 1
+    {
         instruction += " A single op-conductor stops permanently when its op-node loses its only peer. Until there are three servers again, run op-node without --conductor.enabled and --sequencer.stopped.";
     }
     Step::new(instruction)

@@ -1,5 +1,8 @@
 //! What runs, for programs.
-#![allow(non_camel_case_types, reason = "each value of an `object!` has a type of its own, with the name of its key")]
+#![allow(
+    non_camel_case_types,
+    reason = "each value of an `object!` has a type of its own, with the name of its key"
+)]
 
 use serde::Serialize;
 

@@ -39,7 +39,10 @@ pub(crate) struct Answer {
 pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -> Vec<Answer> {
     let mut by_network: BTreeMap<Option<u64>, Vec<Conductor>> = BTreeMap::new();
     for conductor in conductors {
-        by_network.entry(conductor.network).or_default().push(conductor.clone());
+        by_network
+            .entry(conductor.network)
+            .or_default()
+            .push(conductor.clone());
     }
     let groups: Vec<Vec<Conductor>> = by_network.into_values().collect();
     let caller = thread::current().id();
@@ -53,7 +56,10 @@ pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
             }
             // A thread stays in the namespace that it enters, and so do the threads that it starts. The caller must not enter one.
             if thread::current().id() == caller {
-                vec![unchecked(name(first), "no thread could be started to enter its network namespace")]
+                vec![unchecked(
+                    name(first),
+                    "no thread could be started to enter its network namespace",
+                )]
             } else if first.enter() {
                 check_clusters(group, first.pid, limits)
             } else {
@@ -77,18 +83,34 @@ pub(crate) fn elsewhere(url: &Place, limits: Limits) -> Result<Answer, Silence> 
 /// All answers, each with its directory where there are several. Where files have the steps, what runs has none.
 pub(crate) fn text(answers: &[Answer], has_steps: bool) -> String {
     let one = |answer: &Answer| {
-        let name = if answers.len() > 1 { format!("{}:\n", answer.name) } else { String::new() };
+        let name = if answers.len() > 1 {
+            format!("{}:\n", answer.name)
+        } else {
+            String::new()
+        };
         let state = answer.live.as_ref().map(|live| page(live, &[]));
-        Some(name + &if has_steps { answer.text.clone() } else { state? })
+        Some(
+            name + &if has_steps {
+                answer.text.clone()
+            } else {
+                state?
+            },
+        )
     };
-    answers.iter().filter_map(one).collect::<Vec<_>>().join("\n")
+    answers
+        .iter()
+        .filter_map(one)
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// Returns one answer per cluster for op-conductors of one network namespace. `apart` is as for [`of_live`].
 fn check_clusters(conductors: &[Conductor], apart: Option<u32>, limits: Limits) -> Vec<Answer> {
     let mut answers = Vec::new();
     let mut locals = Vec::new();
-    let results = map_concurrently(conductors, |conductor| Local::new(conductor.clone(), limits));
+    let results = map_concurrently(conductors, |conductor| {
+        Local::new(conductor.clone(), limits)
+    });
     for (conductor, result) in conductors.iter().zip(results) {
         match result {
             Ok(local) => locals.push(local),
@@ -128,7 +150,13 @@ fn unchecked(name: String, reason: impl Display) -> Answer {
 /// One cluster has a member in common, by id and address, and the same chain.
 fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
     // The first one gives the answer its name, which a restart must not change.
-    locals.sort_by_key(|local| (local.servers.is_empty(), local.it.pid.is_none(), local.it.dir.clone()));
+    locals.sort_by_key(|local| {
+        (
+            local.servers.is_empty(),
+            local.it.pid.is_none(),
+            local.it.dir.clone(),
+        )
+    });
     let mut found: Vec<Vec<Local>> = Vec::new();
     for local in locals {
         let is_same = |cluster: &Vec<Local>| {
@@ -154,12 +182,17 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
     let runs = cluster.iter().any(|local| local.it.pid.is_some());
     // Without members there is nobody to ask.
     let is_alone = |local: &&Local| !runs && (!local.has_volume || local.servers.is_empty());
-    if let Some(step) = cluster.iter().filter(is_alone).find_map(|local| steps::fault(local, None).err()) {
+    if let Some(step) = cluster
+        .iter()
+        .filter(is_alone)
+        .find_map(|local| steps::fault(local, None).err())
+    {
         return step_alone(name, *step, Verdict::Bad);
     }
     let is_own = |local: &Local| {
         let own = local.servers.iter().find(|it| it.id == local.it.id);
-        own.and_then(|it| Live::address(&local.it, it, limits)).is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
+        own.and_then(|it| Live::address(&local.it, it, limits))
+            .is_some_and(|ip| UdpSocket::bind((ip, 0)).is_ok())
     };
     let doubt = if runs || cluster.iter().any(is_own) {
         let live = Live::of_machine(cluster, limits);
@@ -170,21 +203,40 @@ fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
     } else {
         "No op-conductor runs here, and that this machine is a member can't be seen: is it a copy?"
     };
-    let step = run(format!("{doubt} Its files:"), format!("op-conductor-init verify {name}"));
+    let step = run(
+        format!("{doubt} Its files:"),
+        format!("op-conductor-init verify {name}"),
+    );
     step_alone(name, step, Verdict::Inconclusive)
 }
 
 fn name(it: &Conductor) -> String {
-    it.dir.as_deref().map_or_else(|| format!("op-conductor {}", it.pid.unwrap_or_default()), path_word)
+    it.dir.as_deref().map_or_else(
+        || format!("op-conductor {}", it.pid.unwrap_or_default()),
+        path_word,
+    )
 }
 
 fn out_of_reach(it: &Conductor) -> Answer {
-    let text = format!("Whether the chain of {} goes on can't be seen from here: it is in another network.", name(it));
-    step_alone(name(it), run(text + " Ask as root:", "sudo op-conductor-init verify"), Verdict::Inconclusive)
+    let text = format!(
+        "Whether the chain of {} goes on can't be seen from here: it is in another network.",
+        name(it)
+    );
+    step_alone(
+        name(it),
+        run(text + " Ask as root:", "sudo op-conductor-init verify"),
+        Verdict::Inconclusive,
+    )
 }
 
 fn step_alone(name: String, step: Step, verdict: Verdict) -> Answer {
-    Answer { name, text: said(&step), verdict, step: Some(step), live: None }
+    Answer {
+        name,
+        text: said(&step),
+        verdict,
+        step: Some(step),
+        live: None,
+    }
 }
 
 /// `apart` is a process in the cluster's network, if that isn't ours: here its addresses may be another chain's.
@@ -194,7 +246,10 @@ fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
         && let Some(step) = steps.first_mut()
         && step.purpose() == Purpose::SendRpc
     {
-        *step = run("It is in another network. Open a shell there, and look again:", format!("nsenter -n -t {pid}"));
+        *step = run(
+            "It is in another network. Open a shell there, and look again:",
+            format!("nsenter -n -t {pid}"),
+        );
     }
     let verdict = match live.goes_on {
         Some(true) if steps.is_empty() => Verdict::Fine,
@@ -202,5 +257,11 @@ fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
         _ => Verdict::Bad,
     };
     steps.extend((steps.is_empty() && verdict != Verdict::Fine).then(|| steps::hint(&live)));
-    Answer { name, text: page(&live, &steps), verdict, step: steps.into_iter().next(), live: Some(live) }
+    Answer {
+        name,
+        text: page(&live, &steps),
+        verdict,
+        step: steps.into_iter().next(),
+        live: Some(live),
+    }
 }

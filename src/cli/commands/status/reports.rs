@@ -17,10 +17,17 @@ pub(crate) fn write_reports(
 ) -> Result<(), Failure> {
     refuse_one_file(junit_file, html_file)?;
     if let Some(file) = junit_file {
-        junit::write(file, junit::of_verdict("verify", "cluster", answer.verdict, &answer.text))?;
+        junit::write(
+            file,
+            junit::of_verdict("verify", "cluster", answer.verdict, &answer.text),
+        )?;
     }
     if let Some(file) = html_file {
-        write_report("--html", file, &html::text_page("verify", result_word(answer.verdict), &answer.text))?;
+        write_report(
+            "--html",
+            file,
+            &html::text_page("verify", result_word(answer.verdict), &answer.text),
+        )?;
     }
     Ok(())
 }
@@ -28,9 +35,20 @@ pub(crate) fn write_reports(
 /// Prints an annotation for GitHub Actions, and appends to the summary of the job.
 pub(crate) fn print_for_github(answer: &Answer) -> Result<(), Failure> {
     let result = result_word(answer.verdict);
-    github::add_summary(&format!("## verify: {result}\n\n{}\n", github::cell_text(&answer.text)))?;
-    let severity = if answer.verdict == Verdict::Fine { Severity::Note } else { Severity::Error };
-    print_commands(&github::annotations_of([(severity, format!("verify: {result}"), answer.text.clone())]))
+    github::add_summary(&format!(
+        "## verify: {result}\n\n{}\n",
+        github::cell_text(&answer.text)
+    ))?;
+    let severity = if answer.verdict == Verdict::Fine {
+        Severity::Note
+    } else {
+        Severity::Error
+    };
+    print_commands(&github::annotations_of([(
+        severity,
+        format!("verify: {result}"),
+        answer.text.clone(),
+    )]))
 }
 
 fn result_word(verdict: Verdict) -> &'static str {

@@ -24,9 +24,15 @@ const LIMIT: Duration = Duration::from_secs(1);
 /// The steps that are known.
 pub(crate) fn all(live: &Live) -> Vec<Step> {
     let mut steps: Vec<Step> = live.here.iter().filter_map(|it| rescue(live, it)).collect();
-    let awake: Vec<&Member> = live.answers().filter(|it| it.is("conductor_paused") != Some(true)).collect();
+    let awake: Vec<&Member> = live
+        .answers()
+        .filter(|it| it.is("conductor_paused") != Some(true))
+        .collect();
     if live.is_elsewhere && !awake.is_empty() {
-        steps.push(send("Pause op-conductor, or the chain may fork:", call(&awake, "conductor_pause")));
+        steps.push(send(
+            "Pause op-conductor, or the chain may fork:",
+            call(&awake, "conductor_pause"),
+        ));
     } else if live.is_elsewhere {
         let text = "Leave op-conductor paused, or the chain forks. To move the sequencer here:";
         steps.push(run(text, "op-conductor-init handover --help"));
@@ -43,13 +49,23 @@ fn send(text: impl Into<String>, command: String) -> Step {
 }
 
 fn call(members: &[&Member], method: &str) -> String {
-    curl(&members.iter().map(|it| it.rpc.to_string()).collect::<Vec<_>>(), method, &[])
+    curl(
+        &members
+            .iter()
+            .map(|it| it.rpc.to_string())
+            .collect::<Vec<_>>(),
+        method,
+        &[],
+    )
 }
 
 /// Whatever can start a sequencer has a condition, unless the leader is seen to sequence. `why` comes before it.
 fn alone(live: &Live, why: &str, mut step: Step) -> Step {
     if live.goes_on != Some(true) || live.sequences != Some(true) {
-        step.text.get_mut(..1).into_iter().for_each(str::make_ascii_lowercase);
+        step.text
+            .get_mut(..1)
+            .into_iter()
+            .for_each(str::make_ascii_lowercase);
         step = step.under(ALONE).after(&format!("If {ALONE}, "));
     }
     step.after(why)
@@ -57,27 +73,59 @@ fn alone(live: &Live, why: &str, mut step: Step) -> Step {
 
 /// Whether the files of an op-conductor could be read; an error with what to do if it can't work on them.
 pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step>> {
-    let (id, Some(own)) = (&local.it.id, local.it.dir.as_deref()) else { return Ok(false) };
+    let (id, Some(own)) = (&local.it.id, local.it.dir.as_deref()) else {
+        return Ok(false);
+    };
     if !local.has_volume {
-        let text = format!("The volume of {id} doesn't answer: {}. The kernel may say why:", path_word(own));
+        let text = format!(
+            "The volume of {id} doesn't answer: {}. The kernel may say why:",
+            path_word(own)
+        );
         return Err(run(text, "dmesg | tail").into());
     }
     // The state of one that knows no members may be beside its directory.
-    let dirs = [if local.servers.is_empty() { parent(own) } else { own }.to_owned()];
-    let Ok(mut report) = verify(&dirs[0], None, &()) else { return Ok(false) };
-    let user = local.it.user.as_deref().and_then(|user| values::user(user).ok());
+    let dirs = [if local.servers.is_empty() {
+        parent(own)
+    } else {
+        own
+    }
+    .to_owned()];
+    let Ok(mut report) = verify(&dirs[0], None, &()) else {
+        return Ok(false);
+    };
+    let user = local
+        .it
+        .user
+        .as_deref()
+        .and_then(|user| values::user(user).ok());
     report.check_start(user.clone(), |_| true);
-    let is_fault = |it: &Finding| it.severity == Severity::Error || it.is(FindingId::NestedDirectory);
-    if !report.findings.iter().any(|it| is_fault(it) && it.place.node.as_ref().is_none_or(|of| of == id)) {
+    let is_fault =
+        |it: &Finding| it.severity == Severity::Error || it.is(FindingId::NestedDirectory);
+    if !report
+        .findings
+        .iter()
+        .any(|it| is_fault(it) && it.place.node.as_ref().is_none_or(|of| of == id))
+    {
         return Ok(true);
     }
     let leader = live.and_then(|live| live.leader_apart(&report));
-    let advice =
-        what_to_do(&report, &read(&report), &Known { dirs: &dirs, user: user.as_ref(), leader, ..Known::default() });
+    let advice = what_to_do(
+        &report,
+        &read(&report),
+        &Known {
+            dirs: &dirs,
+            user: user.as_ref(),
+            leader,
+            ..Known::default()
+        },
+    );
     let why = format!("The files of {id}: {} ", advice.situation);
     Err(Box::new(match advice.steps.as_slice() {
         [only, last] if last.purpose() == Purpose::VerifyAgain => only.clone().after(&why),
-        _ => run(why + "The steps:", format!("op-conductor-init verify {}", path_word(&dirs[0]))),
+        _ => run(
+            why + "The steps:",
+            format!("op-conductor-init verify {}", path_word(&dirs[0])),
+        ),
     }))
 }
 
@@ -85,19 +133,39 @@ pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step
 fn rescue(live: &Live, local: &Local) -> Option<Step> {
     let it = &local.it;
     let (dir, pid, first) = (it.dir.as_ref()?, it.pid?, it.deleted().next()?);
-    let text = format!("The databases of {} were deleted, and op-conductor still has them. Don't stop it", it.id);
+    let text = format!(
+        "The databases of {} were deleted, and op-conductor still has them. Don't stop it",
+        it.id
+    );
     if let Some(lost) = cannot_go_on(local) {
         return Some(step(format!("{text}: {lost}.")));
     }
     let file = |fd: u32| format!("/proc/{pid}/fd/{fd}");
     let mut lines = vec![format!("kill -STOP {pid}")];
-    let owner = Path::new(&file(first.fd)).metadata().ok().filter(|_| !dir.is_dir());
-    lines.extend(owner.map(|owner| format!("install -d -o {} -g {} {}", owner.uid(), owner.gid(), path_word(dir))));
-    lines.extend(it.deleted().map(|store| format!("cp -p {} {}", file(store.fd), path_word(&store.path))));
+    let owner = Path::new(&file(first.fd))
+        .metadata()
+        .ok()
+        .filter(|_| !dir.is_dir());
+    lines.extend(owner.map(|owner| {
+        format!(
+            "install -d -o {} -g {} {}",
+            owner.uid(),
+            owner.gid(),
+            path_word(dir)
+        )
+    }));
+    lines.extend(
+        it.deleted()
+            .map(|store| format!("cp -p {} {}", file(store.fd), path_word(&store.path))),
+    );
     let (then, start) = restart(pid);
     lines.extend([format!("kill -KILL {pid}")].into_iter().chain(start));
     // One chain: if a copy fails, the process still has the only files, and must not be killed.
-    Some(alone(live, &format!("{text}. "), run(format!("This puts them back{then}:"), lines.join(" &&\n"))))
+    Some(alone(
+        live,
+        &format!("{text}. "),
+        run(format!("This puts them back{then}:"), lines.join(" &&\n")),
+    ))
 }
 
 /// Why no copy of its deleted databases could go on: their log must begin at entry 1, or its snapshot must still be there.
@@ -108,13 +176,21 @@ fn cannot_go_on(local: &Local) -> Option<&'static str> {
     symlink(dir.join("snapshots"), links.path().join("snapshots")).ok()?;
     for store in &local.it.stores {
         let (pid, name) = (local.it.pid?, store.path.file_name()?);
-        symlink(format!("/proc/{pid}/fd/{}", store.fd), links.path().join(name)).ok()?;
+        symlink(
+            format!("/proc/{pid}/fd/{}", store.fd),
+            links.path().join(name),
+        )
+        .ok()?;
     }
     match info(links.path(), Limits::default()) {
         Err(_) => Some(unread),
         Ok(state) => {
-            let has_snapshot = state.get("snapshots").and_then(|it| it.as_array()).is_some_and(|it| !it.is_empty());
-            let is_whole = has_snapshot || state.get("first_index").and_then(serde_json::Value::as_u64) == Some(1);
+            let has_snapshot = state
+                .get("snapshots")
+                .and_then(|it| it.as_array())
+                .is_some_and(|it| !it.is_empty());
+            let is_whole = has_snapshot
+                || state.get("first_index").and_then(serde_json::Value::as_u64) == Some(1);
             (!is_whole).then_some("their snapshot is gone, so it must be added again")
         }
     }
@@ -123,24 +199,40 @@ fn cannot_go_on(local: &Local) -> Option<&'static str> {
 /// What starts an op-conductor again after its process has ended, in words or as a command. A service or a container is named only if this is
 /// its main process: else more runs in it.
 fn restart(pid: u32) -> (&'static str, Option<String>) {
-    let read = |name: &str| std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
+    let read =
+        |name: &str| std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
     let group = read("cgroup");
     let parts = || group.split(['/', '\n']);
-    let hexadecimal = |text: &&str| text.len() == 64 && text.chars().all(|letter| letter.is_ascii_hexdigit());
+    let hexadecimal =
+        |text: &&str| text.len() == 64 && text.chars().all(|letter| letter.is_ascii_hexdigit());
     if group.contains("kubepods") {
         // A pod is never deleted: its votes may be in an emptyDir.
         return (", and Kubernetes starts it again", None);
     }
-    let container =
-        parts().find_map(|part| Some(part.strip_prefix("docker-")?.trim_end_matches(".scope")).filter(hexadecimal));
-    let container = container.or_else(|| group.contains("/docker/").then(|| parts().find(hexadecimal)).flatten());
-    let is_first = read("status").lines().any(|line| line.starts_with("NSpid:") && line.ends_with("\t1"));
+    let container = parts().find_map(|part| {
+        Some(part.strip_prefix("docker-")?.trim_end_matches(".scope")).filter(hexadecimal)
+    });
+    let container = container.or_else(|| {
+        group
+            .contains("/docker/")
+            .then(|| parts().find(hexadecimal))
+            .flatten()
+    });
+    let is_first = read("status")
+        .lines()
+        .any(|line| line.starts_with("NSpid:") && line.ends_with("\t1"));
     if let Some(container) = container.filter(|_| is_first) {
         return ("", Some(format!("docker start {}", &container[..12])));
     }
-    let unit = parts().filter_map(|part| part.strip_suffix(".service")).next_back();
+    let unit = parts()
+        .filter_map(|part| part.strip_suffix(".service"))
+        .next_back();
     let is_main = |unit: &&str| {
-        let shown = tell("systemctl", &["show", "--property=MainPID", unit].map(OsStr::new), LIMIT);
+        let shown = tell(
+            "systemctl",
+            &["show", "--property=MainPID", unit].map(OsStr::new),
+            LIMIT,
+        );
         shown.is_ok_and(|shown| shown.trim_end() == format!("MainPID={pid}"))
     };
     match unit.filter(is_main) {
@@ -151,22 +243,44 @@ fn restart(pid: u32) -> (&'static str, Option<String>) {
 
 /// Who doesn't run. Only a refused connection proves it.
 fn start(live: &Live) -> Vec<Step> {
-    let runs = |id: &str| live.here.iter().any(|local| local.it.id == id && local.it.pid.is_some());
+    let runs = |id: &str| {
+        live.here
+            .iter()
+            .any(|local| local.it.id == id && local.it.pid.is_some())
+    };
     let of_here = |local: &Local| {
         let (it, id, pid) = (&local.it, &local.it.id, local.it.pid.unwrap_or_default());
-        let waits = |who: &str| format!("Op-conductor {pid} waits: {who} has the databases of {id}.");
+        let waits =
+            |who: &str| format!("Op-conductor {pid} waits: {who} has the databases of {id}.");
         match it.stage {
-            Stage::Waits(Some(other)) => Some(run(waits(&format!("process {other}")), format!("ps -fp {other}"))),
+            Stage::Waits(Some(other)) => Some(run(
+                waits(&format!("process {other}")),
+                format!("ps -fp {other}"),
+            )),
             Stage::Waits(None) => Some(step(waits("another process"))),
-            Stage::Starts if local.has_volume => Some(step(format!("{id} is starting: it waits for its op-node."))),
+            Stage::Starts if local.has_volume => {
+                Some(step(format!("{id} is starting: it waits for its op-node.")))
+            }
             Stage::Stopped if !runs(id) => Some(fault(local, Some(live)).map_or_else(
                 |step| *step,
                 |is_sound| {
-                    let service =
-                        it.service.as_ref().map(|name| run("Start it:", format!("systemctl start {}", word(name))));
-                    let why =
-                        format!("{id} doesn't run here{}. ", if is_sound { ", and its state is sound" } else { "" });
-                    alone(live, &why, service.unwrap_or_else(|| step("Start op-conductor as you do.")))
+                    let service = it
+                        .service
+                        .as_ref()
+                        .map(|name| run("Start it:", format!("systemctl start {}", word(name))));
+                    let why = format!(
+                        "{id} doesn't run here{}. ",
+                        if is_sound {
+                            ", and its state is sound"
+                        } else {
+                            ""
+                        }
+                    );
+                    alone(
+                        live,
+                        &why,
+                        service.unwrap_or_else(|| step("Start op-conductor as you do.")),
+                    )
                 },
             )),
             _ if local.is_full || !local.has_volume || local.servers.is_empty() => {
@@ -176,18 +290,29 @@ fn start(live: &Live) -> Vec<Step> {
         }
     };
     let mut steps: Vec<Step> = live.here.iter().filter_map(of_here).collect();
-    let gone = live.voters().filter(|it| it.is_down && live.at(it.id()).is_none());
-    let gone: Vec<String> = gone.map(|it| format!("{} ({})", it.id(), it.host())).collect();
+    let gone = live
+        .voters()
+        .filter(|it| it.is_down && live.at(it.id()).is_none());
+    let gone: Vec<String> = gone
+        .map(|it| format!("{} ({})", it.id(), it.host()))
+        .collect();
     if !gone.is_empty() {
-        let start = alone(live, "", step(format!("Start op-conductor on {}.", few(&gone))));
+        let start = alone(
+            live,
+            "",
+            step(format!("Start op-conductor on {}.", few(&gone))),
+        );
         let dir = live.here.iter().find_map(|local| local.it.dir.as_deref());
-        steps.push(match dir.filter(|_| live.voters().filter(|it| !it.is_down).count() < live.quorum()) {
-            Some(dir) => {
-                let plan = format!("op-conductor-init recover plan {}", path_word(dir));
-                run(start.text + " Are their disks lost? Then:", plan).under("their disks are lost")
-            }
-            None => start,
-        });
+        steps.push(
+            match dir.filter(|_| live.voters().filter(|it| !it.is_down).count() < live.quorum()) {
+                Some(dir) => {
+                    let plan = format!("op-conductor-init recover plan {}", path_word(dir));
+                    run(start.text + " Are their disks lost? Then:", plan)
+                        .under("their disks are lost")
+                }
+                None => start,
+            },
+        );
     }
     steps
 }
@@ -196,18 +321,35 @@ fn start(live: &Live) -> Vec<Step> {
 fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
     // The leader itself, if it is here.
     let leader = live.leader.as_deref().and_then(|leader| live.at(leader));
-    let (it, newest) = leader.into_iter().chain(&live.here).find_map(|local| Some((&local.it, local.newest?)))?;
-    let head = live.head.as_ref().filter(|_| live.goes_on == Some(false) && live.answers().count() >= live.quorum())?;
+    let (it, newest) = leader
+        .into_iter()
+        .chain(&live.here)
+        .find_map(|local| Some((&local.it, local.newest?)))?;
+    let head = live
+        .head
+        .as_ref()
+        .filter(|_| live.goes_on == Some(false) && live.answers().count() >= live.quorum())?;
     // Its path may be a key.
-    let node = it.settings.get("node.rpc").and_then(Place::of_url).and_then(|node| node.shown());
-    let (node, next) = (node.unwrap_or_else(|| "OP-NODE".to_owned()), head.number.saturating_add(1));
+    let node = it
+        .settings
+        .get("node.rpc")
+        .and_then(Place::of_url)
+        .and_then(|node| node.shown());
+    let (node, next) = (
+        node.unwrap_or_else(|| "OP-NODE".to_owned()),
+        head.number.saturating_add(1),
+    );
     let why = match newest {
         Some(newest) if newest > next => {
             let step = send(
                 "This gives them back; do it on each machine:",
                 give_back(&path_word(it.dir.as_ref()?), next, &node),
             );
-            return Some(alone(live, &format!("Raft has blocks up to {newest}, and the clients lost them. "), step));
+            return Some(alone(
+                live,
+                &format!("Raft has blocks up to {newest}, and the clients lost them. "),
+                step,
+            ));
         }
         Some(newest) if newest >= head.number => return None,
         Some(newest) => format!("Raft ends at block {newest}, and the chain went on without it. "),
@@ -215,7 +357,10 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
     };
     // An unhealthy leader gives the lead away each second. It stays where it is once all are paused.
     if !awake.is_empty() {
-        return Some(send(why + "First pause all:", call(awake, "conductor_pause")));
+        return Some(send(
+            why + "First pause all:",
+            call(awake, "conductor_pause"),
+        ));
     }
     let member = |id: &str| live.answers().find(|it| it.id() == id);
     let (leader, own) = (member(live.leader.as_deref()?)?, member(&it.id)?);
@@ -223,18 +368,32 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
         return Some(alone(
             live,
             &why,
-            send("Start it here:", curl(&[node], "admin_startSequencer", &[head.hash.as_str().into()])),
+            send(
+                "Start it here:",
+                curl(
+                    &[node],
+                    "admin_startSequencer",
+                    &[head.hash.as_str().into()],
+                ),
+            ),
         ));
     }
     let params = [own.id(), &own.listed.address].map(Into::into);
-    let command = curl(&[leader.rpc.to_string()], "conductor_transferLeaderToServer", &params);
+    let command = curl(
+        &[leader.rpc.to_string()],
+        "conductor_transferLeaderToServer",
+        &params,
+    );
     Some(send(why + "Move the lead to this machine:", command))
 }
 
 /// Who runs, and couldn't lead.
 fn lead(live: &Live) -> Vec<Step> {
     let mut steps = Vec::new();
-    let paused: Vec<&Member> = live.answers().filter(|it| it.is("conductor_paused") == Some(true)).collect();
+    let paused: Vec<&Member> = live
+        .answers()
+        .filter(|it| it.is("conductor_paused") == Some(true))
+        .collect();
     if !paused.is_empty() {
         let names: Vec<String> = paused.iter().map(|it| it.id().to_owned()).collect();
         let (who, wake) = match paused.len() {
@@ -242,15 +401,30 @@ fn lead(live: &Live) -> Vec<Step> {
             all if all == live.members.len() => ("All are".to_owned(), "Wake them:"),
             _ => (format!("{} are", few(&names)), "Wake them:"),
         };
-        steps.push(alone(live, &format!("{who} paused. "), send(wake, call(&paused, "conductor_resume"))));
+        steps.push(alone(
+            live,
+            &format!("{who} paused. "),
+            send(wake, call(&paused, "conductor_resume")),
+        ));
     }
     for it in live.answers().filter(|_| live.goes_on.is_some()) {
         if let Some(lacks) = it.lacks {
-            steps.push(step(format!("Op-conductor of {} can't reach its {lacks}. Does that run?", it.id())));
+            steps.push(step(format!(
+                "Op-conductor of {} can't reach its {lacks}. Does that run?",
+                it.id()
+            )));
         } else if it.is("conductor_sequencerHealthy") == Some(false) {
             let is_leader = live.leader.as_deref() == Some(it.id());
-            let then = if is_leader { "may lose the lead" } else { "could not take over" };
-            steps.push(step(format!("{} is unhealthy, and {then}: {}", it.id(), why(live, it))));
+            let then = if is_leader {
+                "may lose the lead"
+            } else {
+                "could not take over"
+            };
+            steps.push(step(format!(
+                "{} is unhealthy, and {then}: {}",
+                it.id(),
+                why(live, it)
+            )));
         }
     }
     steps
@@ -261,31 +435,66 @@ fn why(live: &Live, it: &Member) -> String {
     let (Some(local), Some(node)) = (live.at(it.id()), live.nodes.get(it.id())) else {
         return "look there.".to_owned();
     };
-    let limit = |flag| local.it.settings.get(flag).and_then(|it| it.parse::<i64>().ok()).unwrap_or_default();
-    let peers = node.get("opp2p_peerStats").and_then(|it| it.get("connected")?.as_i64());
+    let limit = |flag| {
+        local
+            .it
+            .settings
+            .get(flag)
+            .and_then(|it| it.parse::<i64>().ok())
+            .unwrap_or_default()
+    };
+    let peers = node
+        .get("opp2p_peerStats")
+        .and_then(|it| it.get("connected")?.as_i64());
     let least = limit("healthcheck.min-peer-count");
     if let Some(peers) = peers.filter(|peers| *peers < least) {
         return format!("its op-node has {peers} peers, and {least} are wanted.");
     }
-    let made = node.get("optimism_syncStatus").and_then(|it| it.pointer("/unsafe_l2/timestamp")?.as_i64());
-    match node.clock.zip(made).map(|(clock, made)| clock.saturating_sub(made)) {
-        Some(age) if age > limit("healthcheck.unsafe-interval") => format!("its newest block is {} old.", span(age)),
+    let made = node
+        .get("optimism_syncStatus")
+        .and_then(|it| it.pointer("/unsafe_l2/timestamp")?.as_i64());
+    match node
+        .clock
+        .zip(made)
+        .map(|(clock, made)| clock.saturating_sub(made))
+    {
+        Some(age) if age > limit("healthcheck.unsafe-interval") => {
+            format!("its newest block is {} old.", span(age))
+        }
         _ => "its log says why.".to_owned(),
     }
 }
 
 /// Where more is known. Silence is no reason to restart anything, and never who leads.
 pub(crate) fn hint(live: &Live) -> Step {
-    let hidden = live.here.iter().find(|local| local.it.stage == Stage::Hidden).and_then(|local| local.it.pid);
+    let hidden = live
+        .here
+        .iter()
+        .find(|local| local.it.stage == Stage::Hidden)
+        .and_then(|local| local.it.pid);
     if let Some(pid) = hidden {
         let text = format!("Op-conductor {pid} is another user's. More is known to root:");
         return run(text, "sudo op-conductor-init verify");
     }
-    if let Some(silent) = live.members.iter().find(|it| it.is_silent() && live.at(it.id()).is_none()) {
+    if let Some(silent) = live
+        .members
+        .iter()
+        .find(|it| it.is_silent() && live.at(it.id()).is_none())
+    {
         let reason = silent.reason.unwrap_or(Silence::Unasked);
-        let text = format!("{}: {reason}. More is known there ({}):", silent.id(), silent.host());
+        let text = format!(
+            "{}: {reason}. More is known there ({}):",
+            silent.id(),
+            silent.host()
+        );
         return run(text, "op-conductor-init verify");
     }
-    let on = live.leader.as_ref().map(|leader| format!(" on {leader}")).unwrap_or_default();
-    step(format!("The logs of op-conductor and op-node{on} may say why."))
+    let on = live
+        .leader
+        .as_ref()
+        .map(|leader| format!(" on {leader}"))
+        .unwrap_or_default();
+    step(format!(
+        "The logs of op-conductor and op-node{on} may say why."
+    ))
 }

@@ -16,17 +16,27 @@ const ID: usize = 40;
 
 /// An answer with the first of the steps. The servers get the lines that are left.
 pub(crate) fn page(live: &Live, steps: &[Step]) -> String {
-    let top: String =
-        [headline(live), reserve(live)].iter().filter(|it| !it.is_empty()).map(|it| wrapped(it)).collect();
+    let top: String = [headline(live), reserve(live)]
+        .iter()
+        .filter(|it| !it.is_empty())
+        .map(|it| wrapped(it))
+        .collect();
     let mut end = steps.first().map(said).unwrap_or_default();
     // There is a blank line before each part.
-    let left =
-        |end: &str| LINES.saturating_sub(top.lines().count() + end.lines().count() + 1 + usize::from(!end.is_empty()));
+    let left = |end: &str| {
+        LINES.saturating_sub(
+            top.lines().count() + end.lines().count() + 1 + usize::from(!end.is_empty()),
+        )
+    };
     if steps.len() > 1 && left(&end) > 0 {
         end += &format!("Then look again: {} more to do.\n", steps.len() - 1);
     }
     let rows = rows(live, left(&end));
-    [top, rows, end].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join("\n")
+    [top, rows, end]
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .collect::<Vec<_>>()
+        .join("\n")
 }
 
 /// A step with its command.
@@ -41,27 +51,45 @@ fn wrapped(text: &str) -> String {
 
 /// Whether the chain goes on, who leads, and on which block.
 fn headline(live: &Live) -> String {
-    let at = live.head.as_ref().map_or_else(|| "no known block".to_owned(), |head| format!("block {}", head.number));
+    let at = live.head.as_ref().map_or_else(
+        || "no known block".to_owned(),
+        |head| format!("block {}", head.number),
+    );
     let (old, leader) = (span(live.age), live.leader.as_deref());
     match (live.goes_on, leader) {
         (None, _) if live.head.is_some() => {
-            format!("Whether the chain goes on can't be seen from here. The newest, {at}, is {old} old.")
+            format!(
+                "Whether the chain goes on can't be seen from here. The newest, {at}, is {old} old."
+            )
         }
         (None, _) => "Whether the chain goes on can't be seen from here.".to_owned(),
         (Some(true), _) if live.is_elsewhere => format!(
             "The chain goes on at {at}, but not by this cluster: {} leads, and another sequencer makes the blocks.",
             leader.unwrap_or("nobody")
         ),
-        (Some(true), None) => format!("The chain goes on at {at}. Who leads can't be seen from here."),
+        (Some(true), None) => {
+            format!("The chain goes on at {at}. Who leads can't be seen from here.")
+        }
         (Some(true), Some(leader)) => {
-            let is_late =
-                live.sequences == Some(true) && live.age > i64::try_from(live.block_seconds).unwrap_or_default() + LATE;
-            let late = if is_late { format!(", {old} old and catching up") } else { String::new() };
+            let is_late = live.sequences == Some(true)
+                && live.age > i64::try_from(live.block_seconds).unwrap_or_default() + LATE;
+            let late = if is_late {
+                format!(", {old} old and catching up")
+            } else {
+                String::new()
+            };
             format!("The chain goes on: {leader} leads, {at}{late}.")
         }
         (Some(false), _) => {
-            let rest = if live.sequences == Some(false) { ", and doesn't sequence" } else { "" };
-            format!("THE CHAIN STANDS STILL at {at} for {old}. {} leads{rest}.", leader.unwrap_or("Nobody"))
+            let rest = if live.sequences == Some(false) {
+                ", and doesn't sequence"
+            } else {
+                ""
+            };
+            format!(
+                "THE CHAIN STANDS STILL at {at} for {old}. {} leads{rest}.",
+                leader.unwrap_or("Nobody")
+            )
         }
     }
 }
@@ -74,14 +102,21 @@ fn reserve(live: &Live) -> String {
     let count = |holds: &dyn Fn(&Member) -> bool| live.voters().filter(|it| holds(it)).count();
     let (all, needed) = (live.voters().count(), live.quorum());
     let (up, most) = (count(&|it| it.answer.is_some()), count(&|it| !it.is_down));
-    let (able, unable) = (count(&|it| it.could_lead == Some(true)), count(&|it| it.could_lead == Some(false)));
+    let (able, unable) = (
+        count(&|it| it.could_lead == Some(true)),
+        count(&|it| it.could_lead == Some(false)),
+    );
     match () {
         () if all == 1 => "It is the only server: its loss stops the chain.".to_owned(),
         () if most <= needed => {
             let at_most = if most > up { "at most " } else { "" };
-            format!("One more loss stops it: {at_most}{most} of {all} servers run, {needed} are needed.")
+            format!(
+                "One more loss stops it: {at_most}{most} of {all} servers run, {needed} are needed."
+            )
         }
-        () if all - unable < 2 => "One more loss stops it: no other server could take over.".to_owned(),
+        () if all - unable < 2 => {
+            "One more loss stops it: no other server could take over.".to_owned()
+        }
         () if up > needed && able > 1 => "One more server may fail.".to_owned(),
         () => "Whether one more may fail isn't known: not all could be asked.".to_owned(),
     }
@@ -90,14 +125,28 @@ fn reserve(live: &Live) -> String {
 /// A row for each server; where there is no room, only for those of which there is something to say.
 fn rows(live: &Live, room: usize) -> String {
     let id = |it: &Member| one_line(it.id()).chars().take(ID).collect::<String>();
-    let width = live.members.iter().map(|it| id(it).chars().count()).max().unwrap_or_default();
+    let width = live
+        .members
+        .iter()
+        .map(|it| id(it).chars().count())
+        .max()
+        .unwrap_or_default();
     let row = |it: &Member| {
         let here = if live.at(it.id()).is_some() { '*' } else { ' ' };
         let remarks = remarks(live, it);
         let is_usual = remarks.is_empty() && !it.is_down && live.leader.is_some();
-        let cells: Vec<String> = role(live, it).map(str::to_owned).into_iter().chain(remarks).collect();
-        let line = format!("{here} {:<width$}  {}", id(it), cells.join(", ")).trim_end().to_owned();
-        (is_usual, line.chars().take(COLUMNS).collect::<String>() + "\n")
+        let cells: Vec<String> = role(live, it)
+            .map(str::to_owned)
+            .into_iter()
+            .chain(remarks)
+            .collect();
+        let line = format!("{here} {:<width$}  {}", id(it), cells.join(", "))
+            .trim_end()
+            .to_owned();
+        (
+            is_usual,
+            line.chars().take(COLUMNS).collect::<String>() + "\n",
+        )
     };
     let mut rows: Vec<(bool, String)> = live.members.iter().map(row).collect();
     if rows.len() > room {
@@ -130,14 +179,26 @@ fn role(live: &Live, server: &Member) -> Option<&'static str> {
 fn remarks(live: &Live, it: &Member) -> Vec<String> {
     let is = |method| it.is(method) == Some(true);
     let mut words = Vec::new();
-    let silence = it.reason.map(|reason| reason.to_string()).unwrap_or_default();
-    words.push(if it.is_silent() { silence } else { String::new() });
+    let silence = it
+        .reason
+        .map(|reason| reason.to_string())
+        .unwrap_or_default();
+    words.push(if it.is_silent() {
+        silence
+    } else {
+        String::new()
+    });
     let marks = [
         (!it.listed.is_voter, "has no vote"),
         (is("conductor_paused"), "PAUSED"),
         (is("conductor_leaderOverridden"), "override"),
     ];
-    words.extend(marks.into_iter().filter(|(holds, _)| *holds).map(|(_, word)| word.to_owned()));
+    words.extend(
+        marks
+            .into_iter()
+            .filter(|(holds, _)| *holds)
+            .map(|(_, word)| word.to_owned()),
+    );
     if let Some(lacks) = it.lacks {
         words.push(format!("its {lacks} DOESN'T ANSWER"));
     } else if it.answer.is_some() && it.reason == Some(Silence::Late) {
@@ -145,11 +206,16 @@ fn remarks(live: &Live, it: &Member) -> Vec<String> {
     } else if it.is("conductor_sequencerHealthy") == Some(false) {
         words.push("UNHEALTHY".to_owned());
     }
-    let own = live
-        .nodes
-        .get(it.id())
-        .and_then(|node| node.get("optimism_syncStatus")?.pointer("/unsafe_l2/number")?.as_u64());
-    let behind = live.head.as_ref().and_then(|head| head.number.checked_sub(own?)).unwrap_or_default();
+    let own = live.nodes.get(it.id()).and_then(|node| {
+        node.get("optimism_syncStatus")?
+            .pointer("/unsafe_l2/number")?
+            .as_u64()
+    });
+    let behind = live
+        .head
+        .as_ref()
+        .and_then(|head| head.number.checked_sub(own?))
+        .unwrap_or_default();
     if behind > BEHIND {
         words.push(format!("{behind} blocks behind"));
     }
@@ -168,7 +234,14 @@ pub(crate) fn span(seconds: i64) -> String {
 
 /// Several names in a sentence, as many as a line has room for.
 pub(crate) fn few(names: &[String]) -> String {
-    let count = (2..=names.len()).take_while(|count| names[..*count].join(", ").len() <= 140).count() + 1;
+    let count = (2..=names.len())
+        .take_while(|count| names[..*count].join(", ").len() <= 140)
+        .count()
+        + 1;
     let (shown, more) = names.split_at(count.min(names.len()));
-    if more.is_empty() { shown.join(", ") } else { format!("{} and {} more", shown.join(", "), more.len()) }
+    if more.is_empty() {
+        shown.join(", ")
+    } else {
+        format!("{} and {} more", shown.join(", "), more.len())
+    }
 }

@@ -67,26 +67,49 @@ impl LogState {
 }
 
 /// Renders the page. `next_steps` and `full_report` are plain text.
-pub(crate) fn page(headline: &Headline, report: &Report, next_steps: &str, full_report: &str) -> String {
+pub(crate) fn page(
+    headline: &Headline,
+    report: &Report,
+    next_steps: &str,
+    full_report: &str,
+) -> String {
     let class = match headline.word {
         ResultWord::Ok => "passed",
         ResultWord::Warning | ResultWord::Incomplete => "unknown",
         ResultWord::Failed | ResultWord::Refused => "failed",
     };
     let word = headline.word.as_str();
-    let mut body = format!("<p>{}: {}</p>\n</header>\n<main>\n", badge(class, word), escape(&headline.summary));
+    let mut body = format!(
+        "<p>{}: {}</p>\n</header>\n<main>\n",
+        badge(class, word),
+        escape(&headline.summary)
+    );
 
     let rows = server_rows(report);
     let newest_index = newest_index(report);
-    let cells = rows.iter().take(MAX_ROWS).map(|row| row_cells(row, report, newest_index));
-    body += &table(["Server", "Status", "Log", "Entries by term", "Address"], cells);
+    let cells = rows
+        .iter()
+        .take(MAX_ROWS)
+        .map(|row| row_cells(row, report, newest_index));
+    body += &table(
+        ["Server", "Status", "Log", "Entries by term", "Address"],
+        cells,
+    );
     if rows.len() > MAX_ROWS {
         _ = writeln!(body, "<p>and {} more</p>", rows.len() - MAX_ROWS);
     }
     if !next_steps.is_empty() {
-        _ = writeln!(body, "<h2>Recommended action</h2>\n<pre>{}</pre>", escape(next_steps));
+        _ = writeln!(
+            body,
+            "<h2>Recommended action</h2>\n<pre>{}</pre>",
+            escape(next_steps)
+        );
     }
-    _ = writeln!(body, "<h2>Full report</h2>\n<pre>{}</pre>", escape(full_report));
+    _ = writeln!(
+        body,
+        "<h2>Full report</h2>\n<pre>{}</pre>",
+        escape(full_report)
+    );
     html::page("verify", word, &body)
 }
 
@@ -96,8 +119,14 @@ fn badge(class: &str, text: &str) -> String {
 
 /// Returns the last index of the newest log in the cluster.
 fn newest_index(report: &Report) -> u64 {
-    let of_cluster = report.nodes.iter().zip(&report.courses).filter(|(_, course)| course.shared.is_some());
-    let newest = of_cluster.filter_map(|(node, _)| node.known_last()).max_by_key(|(index, term)| (*term, *index));
+    let of_cluster = report
+        .nodes
+        .iter()
+        .zip(&report.courses)
+        .filter(|(_, course)| course.shared.is_some());
+    let newest = of_cluster
+        .filter_map(|(node, _)| node.known_last())
+        .max_by_key(|(index, term)| (*term, *index));
     newest.map_or(0, |(index, _)| index.0)
 }
 
@@ -110,18 +139,44 @@ fn row_cells(row: &ServerRow<'_>, report: &Report, newest_index: u64) -> [String
     };
     let mut log = "-".to_owned();
     let mut terms = Vec::new();
-    if let Some((node, course)) = report.nodes.iter().zip(&report.courses).find(|(node, _)| node.id == row.id) {
+    if let Some((node, course)) = report
+        .nodes
+        .iter()
+        .zip(&report.courses)
+        .find(|(node, _)| node.id == row.id)
+    {
         let state = LogState::new(node, course, newest_index);
         log = badge(state.css_class(), &state.describe());
         for span in &course.terms {
-            terms.push(format!("term {}: index {} to {}", span.term, span.first, span.last));
+            terms.push(format!(
+                "term {}: index {} to {}",
+                span.term, span.first, span.last
+            ));
         }
     }
-    let mut address = row.member.as_ref().map_or_else(|| "not a member".to_owned(), |member| member.address.clone());
-    if let Some(member) = report.outlook.reach.iter().find(|member| member.ids().any(|id| id == row.id)) {
-        address += if member.twin.is_some() { " (shared with another member)" } else { " (unreachable)" };
+    let mut address = row.member.as_ref().map_or_else(
+        || "not a member".to_owned(),
+        |member| member.address.clone(),
+    );
+    if let Some(member) = report
+        .outlook
+        .reach
+        .iter()
+        .find(|member| member.ids().any(|id| id == row.id))
+    {
+        address += if member.twin.is_some() {
+            " (shared with another member)"
+        } else {
+            " (unreachable)"
+        };
     }
-    [escape(&row.id), badge(class, row.status.as_str()), log, terms.join("<br>"), escape(&address)]
+    [
+        escape(&row.id),
+        badge(class, row.status.as_str()),
+        log,
+        terms.join("<br>"),
+        escape(&address),
+    ]
 }
 
 #[cfg(test)]

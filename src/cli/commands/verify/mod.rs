@@ -182,7 +182,11 @@ impl Options {
             ))
             .hint("give the state directory with --state-dir DIR")),
             true => self.judge(&dirs, conductors, &processes),
-            false => self.answer(&live::here(&conductors, processes.network(), Limits::default())),
+            false => self.answer(&live::here(
+                &conductors,
+                processes.network(),
+                Limits::default(),
+            )),
         }
     }
 
@@ -195,8 +199,11 @@ impl Options {
             ("--execution-rpc", self.clients.is_given()),
         ];
         if let Some((flag, _)) = file_flags.into_iter().find(|(_, is_given)| *is_given) {
-            let error = anyhow::anyhow!("{flag} checks state files, so it cannot be used with a URL");
-            return Err(Failure::unable(error).hint(format!("give a state directory, or remove {flag}")));
+            let error =
+                anyhow::anyhow!("{flag} checks state files, so it cannot be used with a URL");
+            return Err(
+                Failure::unable(error).hint(format!("give a state directory, or remove {flag}"))
+            );
         }
         let answer = live::elsewhere(url, Limits::default())
             .map_err(|silence| Failure::unable(anyhow::anyhow!("{url}: {silence}")))?;
@@ -221,11 +228,23 @@ impl Options {
 
     /// Says what runs, where no files were judged.
     fn answer(&self, answers: &[live::Answer]) -> Result<Verdict, Failure> {
-        let verdict = answers.first().map_or(Verdict::Inconclusive, |answer| answer.verdict);
+        let verdict = answers
+            .first()
+            .map_or(Verdict::Inconclusive, |answer| answer.verdict);
         if self.format.get() == CiFormat::Json {
-            let (report, what_to_do) =
-                (Report::of_findings(Vec::new()), advice("No state files were checked. See `live`.", []));
-            print_json(&answer::verify(Path::new(""), &report, None, 0, &what_to_do, &live::json(answers), verdict))?;
+            let (report, what_to_do) = (
+                Report::of_findings(Vec::new()),
+                advice("No state files were checked. See `live`.", []),
+            );
+            print_json(&answer::verify(
+                Path::new(""),
+                &report,
+                None,
+                0,
+                &what_to_do,
+                &live::json(answers),
+                verdict,
+            ))?;
         } else if answers.is_empty() {
             print(
                 "No op-conductor was found on this host. To check state files, run:\n  op-conductor-init verify DIR\n",
@@ -246,7 +265,10 @@ impl Options {
         refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
         let expected = self.expect.as_deref().map(Expected::read).transpose()?;
         let before = self.clients.latest()?;
-        let sources = dirs.iter().map(|path| Source::open_to_read(path)).collect::<Result<Vec<_>, _>>()?;
+        let sources = dirs
+            .iter()
+            .map(|path| Source::open_to_read(path))
+            .collect::<Result<Vec<_>, _>>()?;
         if self.preflight && sources.iter().any(Source::is_unpacked) {
             let error = anyhow::anyhow!(
                 "--preflight cannot be used with a backup, because op-conductor does not start from one"
@@ -255,7 +277,9 @@ impl Options {
             return Err(Failure::unable(error).hint(hint));
         }
         let paths: Vec<&Path> = sources.iter().map(Source::path).collect();
-        let look = |conductors: &[Conductor]| live::here(conductors, processes.network(), Limits::default());
+        let look = |conductors: &[Conductor]| {
+            live::here(conductors, processes.network(), Limits::default())
+        };
         let mut report = match verify_all(&paths, self.release, &Bar::bytes("verify")) {
             Ok(report) => report,
             Err(error) => {
@@ -269,10 +293,17 @@ impl Options {
         if let Some(expected) = &expected {
             report.add(expected.compare(&report)?);
         }
-        let site = self.preflight.then(|| Site::here(&report.nodes, self.user.clone())).transpose();
+        let site = self
+            .preflight
+            .then(|| Site::here(&report.nodes, self.user.clone()))
+            .transpose();
         let site = site.map_err(Failure::unable)?;
         let holder = processes.holder(report.nodes.iter().map(|node| node.path.as_path()));
-        let user = self.user.clone().or_else(|| conductors.iter().find_map(|it| values::user(it.user.as_ref()?).ok()));
+        let user = self.user.clone().or_else(|| {
+            conductors
+                .iter()
+                .find_map(|it| values::user(it.user.as_ref()?).ok())
+        });
         if let Some(site) = &site {
             report.preflight(site);
             report.add(holder.iter().map(|holder| {
@@ -283,7 +314,9 @@ impl Options {
             }));
         } else if !sources.iter().any(Source::is_unpacked) {
             report.check_start(user.clone(), |objection| {
-                conductors.iter().any(|conductor| is_affected(conductor, objection))
+                conductors
+                    .iter()
+                    .any(|conductor| is_affected(conductor, objection))
             });
         }
         let volumes = site.map(|site| site.forecast(&report.nodes));
@@ -292,16 +325,29 @@ impl Options {
         report.compare_clients(&clients);
         // Both read the servers' directories, which get their names in an archive only now.
         let read = advice::read(&report);
-        sources.iter().for_each(|source| source.name_nodes(&mut report.nodes));
+        sources
+            .iter()
+            .for_each(|source| source.name_nodes(&mut report.nodes));
         // Of a server that is down the others are asked only for the advice: a start waits for this call.
         let has_errors = report.counts().errors > 0;
         conductors.retain(|it| it.pid.is_some() || has_errors && !self.preflight);
         let running = look(&conductors);
-        let leader = running.iter().find_map(|answer| answer.live.as_ref()?.leader_apart(&report));
-        let (flags, expected, has_clients) = (self.again(), self.expect.as_deref(), !clients.is_empty());
-        let known = Known { dirs: &names, flags, expected, user: user.as_ref(), has_clients, leader };
+        let leader = running
+            .iter()
+            .find_map(|answer| answer.live.as_ref()?.leader_apart(&report));
+        let (flags, expected, has_clients) =
+            (self.again(), self.expect.as_deref(), !clients.is_empty());
+        let known = Known {
+            dirs: &names,
+            flags,
+            expected,
+            user: user.as_ref(),
+            has_clients,
+            leader,
+        };
         let is_deleted = conductors.iter().any(|it| it.deleted().next().is_some());
-        let is_at_stake = is_deleted || !has_errors && running.iter().any(|answer| answer.verdict == Verdict::Bad);
+        let is_at_stake = is_deleted
+            || !has_errors && running.iter().any(|answer| answer.verdict == Verdict::Bad);
         // What is ignored isn't shown, and is as true as before.
         let what_to_do = if is_at_stake {
             advice("The running cluster needs attention. See `live`.", [])
@@ -318,9 +364,14 @@ impl Options {
             );
         }
         let all = report.findings.len();
-        report.findings.retain(|finding| !self.ignore.iter().any(|ignored| ignored.id == finding.id));
+        report
+            .findings
+            .retain(|finding| !self.ignore.iter().any(|ignored| ignored.id == finding.id));
         let ignored = all - report.findings.len();
-        let fails = report.findings.iter().any(|finding| finding.severity >= self.fails_from());
+        let fails = report
+            .findings
+            .iter()
+            .any(|finding| finding.severity >= self.fails_from());
         let verdict = if fails { Verdict::Bad } else { Verdict::Fine };
         if let Some(file) = &self.junit {
             let suite = junit::suite(&report, self.fails_from());
@@ -339,21 +390,47 @@ impl Options {
             ignored_count: ignored,
         };
         if let Some(file) = &self.html {
-            let full_report = join_sections([text_report.render(Detail::Verbose), live_text.clone()]);
-            let page = html::page(&headline, &report, &what_to_do.text(Detail::Normal), &full_report);
+            let full_report =
+                join_sections([text_report.render(Detail::Verbose), live_text.clone()]);
+            let page = html::page(
+                &headline,
+                &report,
+                &what_to_do.text(Detail::Normal),
+                &full_report,
+            );
             write_report("--html", file, &page)?;
         }
         match self.format.get() {
             CiFormat::Text => {
-                let detail = if self.verbose { Detail::Verbose } else { Detail::Normal };
-                print(&join_sections([text_report.render(detail), what_to_do.text(detail), live_text]))?;
+                let detail = if self.verbose {
+                    Detail::Verbose
+                } else {
+                    Detail::Normal
+                };
+                print(&join_sections([
+                    text_report.render(detail),
+                    what_to_do.text(detail),
+                    live_text,
+                ]))?;
             }
             CiFormat::Json => {
                 let (volumes, live) = (volumes.as_deref(), live::json(&running));
-                print_json(&answer::verify(state_dir, &report, volumes, ignored, &what_to_do, &live, verdict))?;
+                print_json(&answer::verify(
+                    state_dir,
+                    &report,
+                    volumes,
+                    ignored,
+                    &what_to_do,
+                    &live,
+                    verdict,
+                ))?;
             }
             CiFormat::Github => {
-                github::add_summary(&github::summary(headline.word, &headline.summary, &report.findings))?;
+                github::add_summary(&github::summary(
+                    headline.word,
+                    &headline.summary,
+                    &report.findings,
+                ))?;
                 print_commands(&github::annotations(&report.findings))?;
             }
         }
@@ -362,17 +439,30 @@ impl Options {
 
     /// The latest blocks of the clients, which were asked before the state was read. Of a chain that runs they go on meanwhile: a
     /// client that had passed the head by now, and hadn't then, was at it.
-    fn clients(&self, before: Vec<(Option<String>, Head)>, report: &Report) -> Result<Vec<Client>, Failure> {
+    fn clients(
+        &self,
+        before: Vec<(Option<String>, Head)>,
+        report: &Report,
+    ) -> Result<Vec<Client>, Failure> {
         let client = |(server, latest)| Client { server, latest };
-        let Some(head) =
-            report.outlook.sequence.head().filter(|head| !before.iter().all(|(_, at)| head.sequences_on(at)))
+        let Some(head) = report
+            .outlook
+            .sequence
+            .head()
+            .filter(|head| !before.iter().all(|(_, at)| head.sequences_on(at)))
         else {
             return Ok(before.into_iter().map(client).collect());
         };
-        let went_by = |from: &Head, to: &Head| from.number <= head.number && head.number <= to.number.saturating_add(1);
+        let went_by = |from: &Head, to: &Head| {
+            from.number <= head.number && head.number <= to.number.saturating_add(1)
+        };
         let now = self.clients.latest()?;
         let met = before.iter().zip(now).map(|((_, from), (server, to))| {
-            let latest = if *from != to && went_by(from, &to) { head } else { to };
+            let latest = if *from != to && went_by(from, &to) {
+                head
+            } else {
+                to
+            };
             Client { server, latest }
         });
         Ok(met.collect())
@@ -387,19 +477,41 @@ impl Options {
 
     /// The flags of this call that matter to the next one, each with a blank before it.
     fn again(&self) -> String {
-        let expect = self.expect.iter().map(|file| format!(" --expect {}", path_word(file)));
-        let release = self.release.iter().map(|release| format!(" --for {}", release.name));
+        let expect = self
+            .expect
+            .iter()
+            .map(|file| format!(" --expect {}", path_word(file)));
+        let release = self
+            .release
+            .iter()
+            .map(|release| format!(" --for {}", release.name));
         let preflight = self.preflight.then(|| " --preflight".to_owned());
         let gid = |user: &User| user.gids.first().copied().unwrap_or_default();
-        let user = self.user.iter().map(|user| format!(" --user {}:{}", user.uid, gid(user)));
-        let ignore = self.ignore.iter().map(|ignored| format!(" --ignore {}", ignored.id));
-        expect.chain(release).chain(preflight).chain(user).chain(ignore).collect()
+        let user = self
+            .user
+            .iter()
+            .map(|user| format!(" --user {}:{}", user.uid, gid(user)));
+        let ignore = self
+            .ignore
+            .iter()
+            .map(|ignored| format!(" --ignore {}", ignored.id));
+        expect
+            .chain(release)
+            .chain(preflight)
+            .chain(user)
+            .chain(ignore)
+            .collect()
     }
 }
 
 /// Returns what the running op-conductors report. `is_at_stake` is whether their problems take precedence over the files.
 fn live_state(running: &[live::Answer], is_at_stake: bool) -> LiveState {
-    if running.iter().any(|answer| answer.live.as_ref().is_some_and(|live| live.goes_on == Some(false))) {
+    if running.iter().any(|answer| {
+        answer
+            .live
+            .as_ref()
+            .is_some_and(|live| live.goes_on == Some(false))
+    }) {
         LiveState::Halted
     } else if is_at_stake {
         LiveState::NeedsAttention
@@ -417,13 +529,24 @@ fn is_affected(conductor: &Conductor, objection: &Objection) -> bool {
 /// Returns the steps for an empty directory, with its name as the server id only if a member has it.
 fn empty_directory_hint(path: &Path) -> Option<String> {
     let dir = StateDir::resolve(path).ok()?;
-    let is_described =
-        trial::described(&[path.to_owned()]).is_some_and(|(_, members)| members.server(dir.id()).is_some());
+    let is_described = trial::described(&[path.to_owned()])
+        .is_some_and(|(_, members)| members.server(dir.id()).is_some());
     let id = (is_described || is_member_beside(&dir)).then_some(dir.id());
     let report = Report::of_findings(Vec::new());
     let members = Configuration::default();
-    let place = Place { report: &report, known: &Known::default(), dirs: &[], nodes: &[], members: &members };
-    Some(rejoin::without_state(id, place).text(Detail::Normal).trim_end().to_owned())
+    let place = Place {
+        report: &report,
+        known: &Known::default(),
+        dirs: &[],
+        nodes: &[],
+        members: &members,
+    };
+    Some(
+        rejoin::without_state(id, place)
+            .text(Detail::Normal)
+            .trim_end()
+            .to_owned(),
+    )
 }
 
 /// Says where state is further down, as where volumes were collected as they were mounted; what to do about an empty directory; and whose
@@ -432,14 +555,25 @@ fn no_state(error: state::Error) -> Failure {
     let hint = match &error {
         state::Error::NoState { path } if is_empty(path) => empty_directory_hint(path),
         state::Error::NoState { path } => {
-            let dirs: String =
-                find_below(path, 3).iter().map(|dir| format!(" --state-dir {}", path_word(dir))).collect();
-            (!dirs.is_empty())
-                .then(|| format!("to check the state in the subdirectories, run: op-conductor-init verify{dirs}"))
+            let dirs: String = find_below(path, 3)
+                .iter()
+                .map(|dir| format!(" --state-dir {}", path_word(dir)))
+                .collect();
+            (!dirs.is_empty()).then(|| {
+                format!(
+                    "to check the state in the subdirectories, run: op-conductor-init verify{dirs}"
+                )
+            })
         }
         state::Error::Io(error) if error.source.kind() == ErrorKind::PermissionDenied => {
-            let owner = error.path.ancestors().find_map(|path| path.metadata().ok()).map(|it| it.uid());
-            owner.map(|uid| format!("run the command with sudo, or as user {uid}, who owns the files"))
+            let owner = error
+                .path
+                .ancestors()
+                .find_map(|path| path.metadata().ok())
+                .map(|it| it.uid());
+            owner.map(|uid| {
+                format!("run the command with sudo, or as user {uid}, who owns the files")
+            })
         }
         _ => None,
     };
@@ -447,11 +581,23 @@ fn no_state(error: state::Error) -> Failure {
 }
 
 fn find_below(path: &Path, depth: u32) -> Vec<PathBuf> {
-    let mut dirs: Vec<PathBuf> = path.read_dir().into_iter().flatten().flatten().map(|entry| entry.path()).collect();
+    let mut dirs: Vec<PathBuf> = path
+        .read_dir()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|entry| entry.path())
+        .collect();
     dirs.retain(|dir| depth > 0 && dir.is_dir() && !dir.is_symlink());
     dirs.sort();
     dirs.into_iter()
-        .flat_map(|dir| if Servers::find(&dir).is_ok() { vec![dir] } else { find_below(&dir, depth - 1) })
+        .flat_map(|dir| {
+            if Servers::find(&dir).is_ok() {
+                vec![dir]
+            } else {
+                find_below(&dir, depth - 1)
+            }
+        })
         .collect()
 }
 
@@ -459,19 +605,38 @@ fn find_below(path: &Path, depth: u32) -> Vec<PathBuf> {
 fn places(names: &[PathBuf]) -> PathBuf {
     match names {
         [only] => only.clone(),
-        several => several.iter().map(|path| path.display().to_string()).collect::<Vec<_>>().join(", ").into(),
+        several => several
+            .iter()
+            .map(|path| path.display().to_string())
+            .collect::<Vec<_>>()
+            .join(", ")
+            .into(),
     }
 }
 
 /// Refuses the client of a server that isn't a member: its id is probably misspelled.
 fn refuse_strangers(clients: &[Client], report: &Report) -> Result<(), Failure> {
-    let members = report.members().map(|at| at.configuration).unwrap_or_default();
+    let members = report
+        .members()
+        .map(|at| at.configuration)
+        .unwrap_or_default();
     let is_known = |id: &String| members.servers.is_empty() || members.server(id).is_some();
-    let Some(id) = clients.iter().filter_map(|client| client.server.as_ref()).find(|id| !is_known(id)) else {
+    let Some(id) = clients
+        .iter()
+        .filter_map(|client| client.server.as_ref())
+        .find(|id| !is_known(id))
+    else {
         return Ok(());
     };
-    let ids: Vec<&str> = members.servers.iter().map(|server| server.id.as_str()).collect();
-    let error = anyhow::anyhow!("--execution-rpc: {} is not a member of the cluster", one_line(id));
+    let ids: Vec<&str> = members
+        .servers
+        .iter()
+        .map(|server| server.id.as_str())
+        .collect();
+    let error = anyhow::anyhow!(
+        "--execution-rpc: {} is not a member of the cluster",
+        one_line(id)
+    );
     Err(Failure::unable(error).hint(format!("use one of these server ids: {}", listed(&ids))))
 }
 
@@ -486,13 +651,24 @@ fn refuse_twice(report: &Report) -> Result<(), Failure> {
                 other.display(),
                 node.path.display()
             );
-            let members = report.members().map(|at| at.configuration).unwrap_or_default();
-            let ids: Vec<&str> = members.servers.iter().map(|server| server.id.as_str()).collect();
+            let members = report
+                .members()
+                .map(|at| at.configuration)
+                .unwrap_or_default();
+            let ids: Vec<&str> = members
+                .servers
+                .iter()
+                .map(|server| server.id.as_str())
+                .collect();
             // Copies from several machines can all be called raft.
             let is_server = ids.is_empty() || ids.contains(&node.id.as_str());
-            let hint = match is_server || other.canonicalize().ok() == node.path.canonicalize().ok() {
+            let hint = match is_server || other.canonicalize().ok() == node.path.canonicalize().ok()
+            {
                 true => "give only one directory for each server".to_owned(),
-                false => format!("rename each directory to the id of its server: {}", listed(&ids)),
+                false => format!(
+                    "rename each directory to the id of its server: {}",
+                    listed(&ids)
+                ),
             };
             return Err(Failure::unable(error).hint(hint));
         }

@@ -10,7 +10,8 @@ const MAX_NAMED: usize = 3;
 const MAX_ADDRESS_LEN: usize = 40;
 
 pub(crate) fn text(outlook: &Outlook) -> String {
-    let lines = lines(outlook).map(|(label, text)| filled(&format!("  {:<13}", format!("{label}:")), 15, &text));
+    let lines = lines(outlook)
+        .map(|(label, text)| filled(&format!("  {:<13}", format!("{label}:")), 15, &text));
     format!("Startup forecast:\n{}", lines.concat())
 }
 
@@ -36,7 +37,9 @@ fn first_few(ids: &[String]) -> String {
 /// Lists alternatives, as in `a, b or c`.
 fn one_of(ids: &[String]) -> String {
     match ids {
-        [others @ .., last] if !others.is_empty() && ids.len() <= MAX_NAMED => format!("{} or {last}", listed(others)),
+        [others @ .., last] if !others.is_empty() && ids.len() <= MAX_NAMED => {
+            format!("{} or {last}", listed(others))
+        }
         ids => first_few(ids),
     }
 }
@@ -49,36 +52,56 @@ fn startup(outlook: &Outlook) -> String {
         let id = &server.id;
         if let Some(obstacle) = &server.obstacle {
             failing.push(format!("{id} ({obstacle})"));
-        } else if !capabilities.can_vote(id) && capabilities.is_reachable(id) && !capabilities.cannot_append(id) {
+        } else if !capabilities.can_vote(id)
+            && capabilities.is_reachable(id)
+            && !capabilities.cannot_append(id)
+        {
             unsafe_to_start.push(id.clone());
         }
     }
     let mut problems = Vec::new();
     if !failing.is_empty() {
-        problems.push(format!("op-conductor fails to start on {}", first_few(&failing)));
+        problems.push(format!(
+            "op-conductor fails to start on {}",
+            first_few(&failing)
+        ));
     }
     if !unsafe_to_start.is_empty() {
-        problems.push(format!("it is unsafe to start {}", first_few(&unsafe_to_start)));
+        problems.push(format!(
+            "it is unsafe to start {}",
+            first_few(&unsafe_to_start)
+        ));
     }
     if problems.is_empty() {
-        return format!("{} can start", count(outlook.start.len() as u64, "server", "servers"));
+        return format!(
+            "{} can start",
+            count(outlook.start.len() as u64, "server", "servers")
+        );
     }
     problems.join(", and ")
 }
 
 fn addresses(outlook: &Outlook) -> String {
     match outlook.reach.as_slice() {
-        [] if outlook.one_lost.voters == 0 => "unknown, because no list of members could be read".to_owned(),
+        [] if outlook.one_lost.voters == 0 => {
+            "unknown, because no list of members could be read".to_owned()
+        }
         [] => "all addresses are well-formed (no connection was attempted)".to_owned(),
         [member] => {
             let address = shortened(&member.address, MAX_ADDRESS_LEN);
             match &member.twin {
-                Some(twin) => format!("{twin} and {} share {address}, so only one of them is reachable", member.id),
+                Some(twin) => format!(
+                    "{twin} and {} share {address}, so only one of them is reachable",
+                    member.id
+                ),
                 None => format!("the other servers cannot reach {} at {address}", member.id),
             }
         }
         members => {
-            let ids: Vec<String> = members.iter().map(|member| member.ids().collect::<Vec<_>>().join(" or ")).collect();
+            let ids: Vec<String> = members
+                .iter()
+                .map(|member| member.ids().collect::<Vec<_>>().join(" or "))
+                .collect();
             format!("{} are unreachable at their addresses", first_few(&ids))
         }
     }
@@ -92,17 +115,29 @@ fn election(outlook: &Outlook) -> String {
             ids => format!("{} can win the next election", one_of(ids)),
         },
         Lead::Turns(ids) => {
-            format!("no leader is stable, because each leader reaches itself at the address of {}", one_of(ids))
+            format!(
+                "no leader is stable, because each leader reaches itself at the address of {}",
+                one_of(ids)
+            )
         }
         Lead::Votes(needed) => needed_votes(needed),
-        Lead::Elsewhere(ids) => format!("no checked server can win the next election, only {}", one_of(ids)),
+        Lead::Elsewhere(ids) => format!(
+            "no checked server can win the next election, only {}",
+            one_of(ids)
+        ),
         Lead::Nobody => "no server can win an election".to_owned(),
     }
 }
 
 /// Describes the votes that the best candidate needs from servers that were not checked.
 fn needed_votes(needed: &[Needed]) -> String {
-    let Some(Needed { candidate, voters, count, .. }) = needed.first() else {
+    let Some(Needed {
+        candidate,
+        voters,
+        count,
+        ..
+    }) = needed.first()
+    else {
         return "no server can win an election".to_owned();
     };
     let votes = match *count {
@@ -142,7 +177,11 @@ fn sequencing(outlook: &Outlook) -> String {
 
 /// Says which servers can sequence, when the execution clients leave at most one.
 fn sequencers(outlook: &Outlook) -> String {
-    let able: Vec<_> = outlook.start.iter().filter(|server| outlook.capabilities.can_sequence(&server.id)).collect();
+    let able: Vec<_> = outlook
+        .start
+        .iter()
+        .filter(|server| outlook.capabilities.can_sequence(&server.id))
+        .collect();
     match able.as_slice() {
         [only] => format!("only {} can sequence", only.id),
         _ => "too few execution clients are at the unsafe head".to_owned(),
@@ -151,12 +190,22 @@ fn sequencers(outlook: &Outlook) -> String {
 
 /// Describes what happens if one more server fails.
 fn failover(outlook: &Outlook) -> String {
-    let OneLost { spare, quorum, voters, first, only_on, .. } = &outlook.one_lost;
+    let OneLost {
+        spare,
+        quorum,
+        voters,
+        first,
+        only_on,
+        ..
+    } = &outlook.one_lost;
     if let Some(holder) = only_on {
         if holder.first == holder.last {
             return format!("if {} fails, entry {} is lost", holder.id, holder.first);
         }
-        return format!("if {} fails, entries {} to {} are lost", holder.id, holder.first, holder.last);
+        return format!(
+            "if {} fails, entries {} to {} are lost",
+            holder.id, holder.first, holder.last
+        );
     }
     let has_leader = !matches!(outlook.lead, Lead::Nobody | Lead::Turns(_));
     match (first, spare) {
@@ -185,6 +234,9 @@ mod tests {
     fn long_list_of_alternatives_is_abridged() {
         let ids: Vec<String> = (1..=5).map(|number| format!("n{number}")).collect();
         let lists = [1, 2, 3, 5].map(|count| one_of(&ids[..count]));
-        assert_eq!(lists, ["n1", "n1 or n2", "n1, n2 or n3", "n1, n2, n3 and 2 more"]);
+        assert_eq!(
+            lists,
+            ["n1", "n1 or n2", "n1, n2 or n3", "n1, n2, n3 and 2 more"]
+        );
     }
 }

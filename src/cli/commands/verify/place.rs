@@ -86,7 +86,11 @@ pub(crate) fn server_names(ids: &[impl AsRef<str>]) -> String {
 
 /// Returns the ids followed by the verb that agrees with them: `a is`, or `a and b are`.
 pub(crate) fn who(ids: &[impl AsRef<str>], one: &str, several: &str) -> String {
-    format!("{} {}", joined(ids), if ids.len() == 1 { one } else { several })
+    format!(
+        "{} {}",
+        joined(ids),
+        if ids.len() == 1 { one } else { several }
+    )
 }
 
 impl<'a> Place<'a> {
@@ -103,15 +107,26 @@ impl<'a> Place<'a> {
     pub(crate) fn address_change(self, id: &str) -> Option<NewAddress<'a>> {
         let outlook = &self.report.outlook;
         if let Some(member) = outlook.reach.iter().find(|member| member.id == id) {
-            return Some(member.meant.as_deref().map_or(NewAddress::Unknown, NewAddress::Known));
+            return Some(
+                member
+                    .meant
+                    .as_deref()
+                    .map_or(NewAddress::Unknown, NewAddress::Known),
+            );
         }
-        let is_unconfirmed = outlook.pending_change.as_ref().is_some_and(|change| change.server.id == id);
+        let is_unconfirmed = outlook
+            .pending_change
+            .as_ref()
+            .is_some_and(|change| change.server.id == id);
         is_unconfirmed.then_some(NewAddress::Unknown)
     }
 
     /// Whether the server has a finding of this kind.
     pub(crate) fn has(self, id: &str, finding: FindingId) -> bool {
-        self.report.findings.iter().any(|it| it.is(finding) && it.place.node.as_deref() == Some(id))
+        self.report
+            .findings
+            .iter()
+            .any(|it| it.is(finding) && it.place.node.as_deref() == Some(id))
     }
 
     /// The directory in which state is written; a word for it when several were named, or a backup, which stays as it is.
@@ -124,27 +139,49 @@ impl<'a> Place<'a> {
 
     /// This call again, with these flags.
     pub(crate) fn verify(self, flags: &str) -> String {
-        let dirs: String = self.known.dirs.iter().map(|dir| format!(" --state-dir {}", path_word(dir))).collect();
+        let dirs: String = self
+            .known
+            .dirs
+            .iter()
+            .map(|dir| format!(" --state-dir {}", path_word(dir)))
+            .collect();
         format!("op-conductor-init verify{dirs}{flags}")
     }
 
     pub(crate) fn look_again(self) -> Step {
-        run("Run `verify` again.", self.verify(&self.known.flags)).with_purpose(Purpose::VerifyAgain)
+        run("Run `verify` again.", self.verify(&self.known.flags))
+            .with_purpose(Purpose::VerifyAgain)
     }
 
     /// The directories as inputs of a recovery.
     pub(crate) fn inputs(self) -> String {
-        self.dirs.iter().map(|dir| path_word(dir)).collect::<Vec<_>>().join(" ")
+        self.dirs
+            .iter()
+            .map(|dir| path_word(dir))
+            .collect::<Vec<_>>()
+            .join(" ")
     }
 
     /// The server whose own directory was named, and no other.
     pub(crate) fn only(self) -> Option<&'a Node> {
-        self.nodes.first().filter(|node| self.nodes.len() == 1 && self.known.dirs == [node.path.clone()])
+        self.nodes
+            .first()
+            .filter(|node| self.nodes.len() == 1 && self.known.dirs == [node.path.clone()])
     }
 
     pub(crate) fn path_of(self, id: &str) -> PathBuf {
-        let known = self.report.nodes.iter().find(|node| node.id == id).map(|node| node.path.clone());
-        known.unwrap_or_else(|| self.known.dirs.first().map_or_else(|| PathBuf::from(id), |dir| dir.join(id)))
+        let known = self
+            .report
+            .nodes
+            .iter()
+            .find(|node| node.id == id)
+            .map(|node| node.path.clone());
+        known.unwrap_or_else(|| {
+            self.known
+                .dirs
+                .first()
+                .map_or_else(|| PathBuf::from(id), |dir| dir.join(id))
+        })
     }
 
     /// The directory of the server `id`.
@@ -163,10 +200,21 @@ impl<'a> Place<'a> {
 
     /// The RPC of the leader; where none has answered, that of each voter but `id`.
     fn leaders(self, id: &str) -> Vec<String> {
-        let is_reached = |it: &&Server| self.report.outlook.reach.iter().all(|member| member.id != it.id);
-        let others = self.members.voters().filter(is_reached).filter(|it| it.id != id);
-        let mut all: Vec<String> =
-            others.filter_map(|it| Some(format!("{}:{RPC_PORT}", it.address.rsplit_once(':')?.0))).collect();
+        let is_reached = |it: &&Server| {
+            self.report
+                .outlook
+                .reach
+                .iter()
+                .all(|member| member.id != it.id)
+        };
+        let others = self
+            .members
+            .voters()
+            .filter(is_reached)
+            .filter(|it| it.id != id);
+        let mut all: Vec<String> = others
+            .filter_map(|it| Some(format!("{}:{RPC_PORT}", it.address.rsplit_once(':')?.0)))
+            .collect();
         all.dedup();
         match &self.known.leader {
             Some(leader) => vec![leader.clone()],
@@ -192,7 +240,10 @@ impl<'a> Place<'a> {
         };
         let mut text = text.into();
         if address == NEW_ADDRESS || address == ADDRESS {
-            text += &format!(" Replace {address} with the Raft address of server {}.", one_line(id));
+            text += &format!(
+                " Replace {address} with the Raft address of server {}.",
+                one_line(id)
+            );
         }
         call(text, self.leaders(id), method, &[id, address])
     }
@@ -211,14 +262,25 @@ impl<'a> Place<'a> {
     }
 
     /// Returns `steps` for when the `others` are available, followed by the steps for when they are lost.
-    pub(crate) fn either(self, others: &[String], steps: Vec<Step>, lost: impl FnOnce() -> Vec<Step>) -> Vec<Step> {
+    pub(crate) fn either(
+        self,
+        others: &[String],
+        steps: Vec<Step>,
+        lost: impl FnOnce() -> Vec<Step>,
+    ) -> Vec<Step> {
         if self.known.leader.is_some() {
             return steps;
         }
         let mut all = Vec::new();
-        if let Some((host, _)) = others.iter().find_map(|id| self.members.server(id)?.address.rsplit_once(':')) {
+        if let Some((host, _)) = others
+            .iter()
+            .find_map(|id| self.members.server(id)?.address.rsplit_once(':'))
+        {
             let url = path_word(Path::new(&format!("http://{host}:{RPC_PORT}")));
-            all.push(run("Check whether the cluster has a leader.", format!("op-conductor-init verify {url}")));
+            all.push(run(
+                "Check whether the cluster has a leader.",
+                format!("op-conductor-init verify {url}"),
+            ));
         }
         let are_running = if others.is_empty() {
             "other servers are running".to_owned()

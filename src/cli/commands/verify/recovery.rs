@@ -16,21 +16,35 @@ use crate::state::{Node, SalvageMark};
 use crate::verify::{RecoveryHead, Unreached};
 
 /// Returns the steps that give unreachable members new addresses, on the leader or by a recovery.
-pub(crate) fn give_addresses(members: &[Unreached], by_leader: bool, absent: &[String], place: Place<'_>) -> WhatToDo {
+pub(crate) fn give_addresses(
+    members: &[Unreached],
+    by_leader: bool,
+    absent: &[String],
+    place: Place<'_>,
+) -> WhatToDo {
     let mut steps = Vec::new();
     for member in members {
         if let Some(twin) = &member.twin {
-            steps.push(step(format!("Find out which of {twin} and {} is listening at {}.", member.id, member.address)));
+            steps.push(step(format!(
+                "Find out which of {twin} and {} is listening at {}.",
+                member.id, member.address
+            )));
         }
     }
     if by_leader {
         let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
         let mut on_leader = vec![ensure_running(&here)];
-        on_leader.extend(members.iter().flat_map(|member| change_address(member, place)));
+        on_leader.extend(
+            members
+                .iter()
+                .flat_map(|member| change_address(member, place)),
+        );
         if place.report.has_local_quorum() {
             steps.extend(on_leader);
         } else {
-            steps.extend(place.either(absent, on_leader, || recover_with_addresses(members, &[], place)));
+            steps.extend(place.either(absent, on_leader, || {
+                recover_with_addresses(members, &[], place)
+            }));
         }
     } else if members.iter().any(|member| member.is_taken) {
         steps.push(step(
@@ -43,8 +57,17 @@ pub(crate) fn give_addresses(members: &[Unreached], by_leader: bool, absent: &[S
     } else {
         steps.extend(recover_with_addresses(members, absent, place));
     }
-    let ids: Vec<String> = members.iter().map(|member| member.ids().collect::<Vec<_>>().join(" or ")).collect();
-    advice(format!("The other servers cannot reach {} at the recorded address.", joined(&ids)), steps)
+    let ids: Vec<String> = members
+        .iter()
+        .map(|member| member.ids().collect::<Vec<_>>().join(" or "))
+        .collect();
+    advice(
+        format!(
+            "The other servers cannot reach {} at the recorded address.",
+            joined(&ids)
+        ),
+        steps,
+    )
 }
 
 /// Returns the call that changes a member's address. For two members with one address, there is a
@@ -52,12 +75,23 @@ pub(crate) fn give_addresses(members: &[Unreached], by_leader: bool, absent: &[S
 pub(crate) fn change_address(member: &Unreached, place: Place<'_>) -> Vec<Step> {
     let Some(twin) = &member.twin else {
         let address = member.meant.as_deref().unwrap_or(NEW_ADDRESS);
-        return vec![place.add(format!("On the leader, change the address of {}.", member.id), &member.id, address)];
+        return vec![place.add(
+            format!("On the leader, change the address of {}.", member.id),
+            &member.id,
+            address,
+        )];
     };
     let mut steps = Vec::new();
     for (stays, moves) in [(&member.id, twin), (twin, &member.id)] {
-        let call = place.add(format!("On the leader, change the address of {moves}."), moves, NEW_ADDRESS);
-        steps.extend(only_if(&format!("{stays} is at {}", member.address), [call]));
+        let call = place.add(
+            format!("On the leader, change the address of {moves}."),
+            moves,
+            NEW_ADDRESS,
+        );
+        steps.extend(only_if(
+            &format!("{stays} is at {}", member.address),
+            [call],
+        ));
     }
     steps
 }
@@ -95,11 +129,19 @@ fn renew(stop: &str, head_source: RecoveryHead, absent: &[String], place: Place<
 }
 
 /// Returns the steps for a stored head on which no leader would sequence.
-pub(crate) fn give_head(stored: Option<u64>, may_catch_up: bool, absent: &[String], place: Place<'_>) -> WhatToDo {
+pub(crate) fn give_head(
+    stored: Option<u64>,
+    may_catch_up: bool,
+    absent: &[String],
+    place: Place<'_>,
+) -> WhatToDo {
     let stop = "Stop every op-conductor, so that a recovery can take the unsafe head from an execution client.";
     let recovery = renew(stop, RecoveryHead::ExecutionClient, absent, place);
     let Some(number) = stored else {
-        return advice("No unsafe head is stored, so op-conductor crashes at each snapshot.", recovery);
+        return advice(
+            "No unsafe head is stored, so op-conductor crashes at each snapshot.",
+            recovery,
+        );
     };
     if !may_catch_up {
         let leave = "Do not change the execution clients or wait for them. If the servers are running, `explain 'unsafe head mismatch'` describes a fix without a restart. Otherwise, continue with the next step.";
@@ -108,7 +150,8 @@ pub(crate) fn give_head(stored: Option<u64>, may_catch_up: bool, absent: &[Strin
         );
         return advice(situation, [step(leave)]).then(recovery);
     }
-    let behind = format!("The unsafe head in Raft is block {number}, and an execution client is behind");
+    let behind =
+        format!("The unsafe head in Raft is block {number}, and an execution client is behind");
     let (situation, condition) = match place.report.blocks_for_clients() {
         Some((_, first)) => (
             format!(
@@ -116,7 +159,10 @@ pub(crate) fn give_head(stored: Option<u64>, may_catch_up: bool, absent: &[Strin
             ),
             "you want to roll the chain back (a reorg)",
         ),
-        None => (format!("{behind}."), "the execution clients are on a different fork"),
+        None => (
+            format!("{behind}."),
+            "the execution clients are on a different fork",
+        ),
     };
     advice(situation, catch_up_clients(number, place)).then(only_if(condition, recovery))
 }
@@ -129,7 +175,8 @@ pub(crate) fn catch_up_clients(head: u64, place: Place<'_>) -> Vec<Step> {
         ))];
     };
     let replay = give_back(&place.of(&node.id), first, "OP-NODE");
-    let condition = "no other sequencer is producing blocks for this chain, for example at another site";
+    let condition =
+        "no other sequencer is producing blocks for this chain, for example at another site";
     only_if(
         condition,
         [run(
@@ -149,13 +196,20 @@ pub(crate) fn resolve_membership_change(
     place: Place<'_>,
 ) -> WhatToDo {
     let Server { id, address, .. } = server;
-    let needed = if awaited.is_empty() { id.clone() } else { awaited.join(" or ") };
+    let needed = if awaited.is_empty() {
+        id.clone()
+    } else {
+        awaited.join(" or ")
+    };
     let situation = format!(
         "The change that makes server {id} a voter at {address} may never have been committed, and no leader can be elected without {needed}."
     );
     let here: Vec<String> = place.nodes.iter().map(|node| node.id.clone()).collect();
 
-    let mut take_back = vec![step(format!("Stop op-conductor on {}, and keep the directories.", joined(&here)))];
+    let mut take_back = vec![step(format!(
+        "Stop op-conductor on {}, and keep the directories.",
+        joined(&here)
+    ))];
     if cut_from.is_empty() {
         take_back.extend(recover_from(&[], place.recovery_head(), place).unwrap_or_default());
     } else {
@@ -173,7 +227,10 @@ pub(crate) fn resolve_membership_change(
                 command,
             ));
         }
-        let start = format!("Start op-conductor on {}. Check the address before you repeat the change.", joined(&here));
+        let start = format!(
+            "Start op-conductor on {}. Check the address before you repeat the change.",
+            joined(&here)
+        );
         take_back.push(step(start).and_start(&here));
     }
     if awaited.is_empty() {
@@ -182,19 +239,30 @@ pub(crate) fn resolve_membership_change(
     let start = step(format!(
         "Start op-conductor on {needed} with --raft.bootstrap=false, and check that {id} listens at {address}."
     ));
-    let start = only_if(&format!("{needed} is running, or can be started"), [start.and_start(awaited)]);
-    let condition = format!("the address is wrong, or {}", who(awaited, "is lost", "are lost"));
+    let start = only_if(
+        &format!("{needed} is running, or can be started"),
+        [start.and_start(awaited)],
+    );
+    let condition = format!(
+        "the address is wrong, or {}",
+        who(awaited, "is lost", "are lost")
+    );
     advice(situation, start).then(only_if(&condition, take_back))
 }
 
 /// The command that plans a recovery from these inputs.
 pub(crate) fn plan(inputs: &str, flags: &str) -> String {
-    format!("op-conductor-init recover plan {inputs} --output {}{flags}", free_plan())
+    format!(
+        "op-conductor-init recover plan {inputs} --output {}{flags}",
+        free_plan()
+    )
 }
 
 /// The command that generates the servers of this place. Their directories are made in it: one that was named alone is replaced alone.
 pub(crate) fn generate(flags: &str, place: Place<'_>) -> String {
-    let around = place.only().map_or_else(|| place.word(), |node| path_word(parent(&node.path)));
+    let around = place
+        .only()
+        .map_or_else(|| place.word(), |node| path_word(parent(&node.path)));
     let only = if let ([_], [node]) = (place.dirs, place.nodes) {
         format!(" {}", flag_with_value("--only", &word(&node.id)))
     } else {
@@ -204,39 +272,72 @@ pub(crate) fn generate(flags: &str, place: Place<'_>) -> String {
 }
 
 /// For servers of which only some have the state of a recovery.
-pub(crate) fn finish_recovery(recovered: &[String], others: &[String], place: Place<'_>) -> WhatToDo {
+pub(crate) fn finish_recovery(
+    recovered: &[String],
+    others: &[String],
+    place: Place<'_>,
+) -> WhatToDo {
     let recovered = server_names(recovered);
     let others = server_names(others);
-    let apply = format!("op-conductor-init recover apply PLAN --state-dir {}", place.word());
+    let apply = format!(
+        "op-conductor-init recover apply PLAN --state-dir {}",
+        place.word()
+    );
     let first = run(
-        format!("Stop every op-conductor, and apply the same plan to {others}. Replace PLAN with the plan file."),
+        format!(
+            "Stop every op-conductor, and apply the same plan to {others}. Replace PLAN with the plan file."
+        ),
         apply,
     );
     let Trial { flags, allow, .. } = try_plan(place, place.recovery_head()).unwrap_or_default();
-    let again = run("Create a new plan, and apply it to all servers.", plan(&place.inputs(), &(flags + &allow)));
-    let situation =
-        format!("A recovery plan was applied to {recovered}, but not to {others}. It must be applied to all servers.");
+    let again = run(
+        "Create a new plan, and apply it to all servers.",
+        plan(&place.inputs(), &(flags + &allow)),
+    );
+    let situation = format!(
+        "A recovery plan was applied to {recovered}, but not to {others}. It must be applied to all servers."
+    );
     advice(
         situation,
-        [vec![first], only_if("`recover apply` refuses because a server has run since the plan was created", [again])]
-            .concat(),
+        [
+            vec![first],
+            only_if(
+                "`recover apply` refuses because a server has run since the plan was created",
+                [again],
+            ),
+        ]
+        .concat(),
     )
 }
 
 pub(crate) fn salvage(text: String, id: &str, saved: &str, place: Place<'_>) -> Step {
-    run(text, format!("op-conductor-init salvage --state-dir {} --output-dir {saved}", place.of(id)))
+    run(
+        text,
+        format!(
+            "op-conductor-init salvage --state-dir {} --output-dir {saved}",
+            place.of(id)
+        ),
+    )
 }
 
 /// Returns the step after which op-conductor is running on these servers.
 pub(crate) fn ensure_running(ids: &[String]) -> Step {
-    step(format!("Make sure that op-conductor is running on {}.", server_names(ids))).and_start(ids)
+    step(format!(
+        "Make sure that op-conductor is running on {}.",
+        server_names(ids)
+    ))
+    .and_start(ids)
 }
 
 /// Returns the steps that make a server with an empty directory a member. An `address` that is not
 /// known to work is replaced.
 pub(crate) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
-    let address = place.address_change(id).map_or(address, NewAddress::as_argument);
-    let start = step(format!("Start op-conductor on server {id} with an empty directory and --raft.bootstrap=false."));
+    let address = place
+        .address_change(id)
+        .map_or(address, NewAddress::as_argument);
+    let start = step(format!(
+        "Start op-conductor on server {id} with an empty directory and --raft.bootstrap=false."
+    ));
     [
         start.and_start(&[id.to_owned()]),
         place.add(
@@ -249,15 +350,34 @@ pub(crate) fn join(id: &str, address: &str, place: Place<'_>) -> [Step; 2] {
 
 /// From what is left here to servers that run; none when nothing here can be recovered. Of `damaged` servers as much as can be read is
 /// saved first.
-pub(crate) fn recover_from(damaged: &[String], head_source: RecoveryHead, place: Place<'_>) -> Option<Vec<Step>> {
+pub(crate) fn recover_from(
+    damaged: &[String],
+    head_source: RecoveryHead,
+    place: Place<'_>,
+) -> Option<Vec<Step>> {
     let (file, saved) = (free_plan(), free_name(Path::new(""), "salvaged-state", ""));
-    let Trial { flags, allow, leader, ids, removed, needs, is_untried } = try_plan(place, head_source)?;
-    let text =
-        |id| format!("Salvage the readable data of server {id}. Continue even if `salvage` reports lost entries.");
-    let mut steps: Vec<Step> = damaged.iter().map(|id| salvage(text(id), id, &saved, place)).collect();
+    let Trial {
+        flags,
+        allow,
+        leader,
+        ids,
+        removed,
+        needs,
+        is_untried,
+    } = try_plan(place, head_source)?;
+    let text = |id| {
+        format!(
+            "Salvage the readable data of server {id}. Continue even if `salvage` reports lost entries."
+        )
+    };
+    let mut steps: Vec<Step> = damaged
+        .iter()
+        .map(|id| salvage(text(id), id, &saved, place))
+        .collect();
     let mut text = "Create a recovery plan.".to_owned();
     if head_source == RecoveryHead::NewerThanSnapshot {
-        text += " Take the unsafe head from an execution client, because a snapshot can be hours old.";
+        text +=
+            " Take the unsafe head from an execution client, because a snapshot can be hours old.";
     }
     if !allow.is_empty() {
         text += " Each --allow accepts a risk, which `explain ID` describes.";
@@ -265,11 +385,24 @@ pub(crate) fn recover_from(damaged: &[String], head_source: RecoveryHead, place:
     if !removed.is_empty() {
         text += " --remove drops the members whose state is missing, so that the others can elect a leader.";
     }
-    text.extend(needs.map(|needs| format!(" Expect the command to fail until this is fixed: {needs}.")));
-    let mut inputs = if damaged.is_empty() { place.inputs() } else { format!("{saved} {}", place.inputs()) };
+    text.extend(
+        needs.map(|needs| format!(" Expect the command to fail until this is fixed: {needs}.")),
+    );
+    let mut inputs = if damaged.is_empty() {
+        place.inputs()
+    } else {
+        format!("{saved} {}", place.inputs())
+    };
     // What `salvage` could read of a damaged directory, which is not here.
-    let is_partial = |node: &&Node| SalvageMark::read(&node.path).is_ok_and(|it| it.is_some_and(|it| !it.nothing_lost));
-    let salvaged: Vec<&str> = place.nodes.iter().filter(is_partial).map(|node| node.id.as_str()).collect();
+    let is_partial = |node: &&Node| {
+        SalvageMark::read(&node.path).is_ok_and(|it| it.is_some_and(|it| !it.nothing_lost))
+    };
+    let salvaged: Vec<&str> = place
+        .nodes
+        .iter()
+        .filter(is_partial)
+        .map(|node| node.id.as_str())
+        .collect();
     if !salvaged.is_empty() {
         inputs += " DAMAGED";
         text += &format!(
@@ -284,37 +417,85 @@ pub(crate) fn recover_from(damaged: &[String], head_source: RecoveryHead, place:
     steps.push(run(text, plan(&inputs, &(flags + &allow))));
     // One server's own directory takes the state of that alone.
     let (text, only) = match place.only().map(|node| &node.id) {
-        None => ("Apply the plan to all servers, either on each host or to all local directories.", String::new()),
-        Some(id) if ids == [id.clone()] => ("Apply the plan.", format!(" {}", flag_with_value("--only", &word(id)))),
+        None => (
+            "Apply the plan to all servers, either on each host or to all local directories.",
+            String::new(),
+        ),
+        Some(id) if ids == [id.clone()] => (
+            "Apply the plan.",
+            format!(" {}", flag_with_value("--only", &word(id))),
+        ),
         Some(id) => {
-            let id = if ids.is_empty() || ids.contains(id) { word(id) } else { "ID".to_owned() };
+            let id = if ids.is_empty() || ids.contains(id) {
+                word(id)
+            } else {
+                "ID".to_owned()
+            };
             (
                 "Apply the plan on every host, with that host's server id after --only.",
                 format!(" {}", flag_with_value("--only", &id)),
             )
         }
     };
-    steps.push(run(text, format!("op-conductor-init recover apply {file} --state-dir {}{only}", place.word())));
+    steps.push(run(
+        text,
+        format!(
+            "op-conductor-init recover apply {file} --state-dir {}{only}",
+            place.word()
+        ),
+    ));
     // What is saved can be the base, which isn't known before.
     let first = leader
         .filter(|_| damaged.is_empty())
-        .map_or_else(String::new, |id| format!(" Server {id} must be running for the first election."));
-    steps.push(step(format!("Start every op-conductor with --raft.bootstrap=false.{first}")).and_start(&ids));
+        .map_or_else(String::new, |id| {
+            format!(" Server {id} must be running for the first election.")
+        });
+    steps.push(
+        step(format!(
+            "Start every op-conductor with --raft.bootstrap=false.{first}"
+        ))
+        .and_start(&ids),
+    );
     let add = |server: &Server| {
         let is_in = |it: &&Arc<Server>| it.id == server.id || !removed.contains(&it.id);
-        let members = &Configuration { servers: place.members.servers.iter().filter(is_in).cloned().collect() };
+        let members = &Configuration {
+            servers: place
+                .members
+                .servers
+                .iter()
+                .filter(is_in)
+                .cloned()
+                .collect(),
+        };
         join(&server.id, &server.address, Place { members, ..place })
     };
-    let mut again: Vec<Step> = removed.iter().filter_map(|id| place.members.server(id)).flat_map(add).collect();
-    again.iter_mut().take(1).for_each(|step| step.text.insert_str(0, "Re-add the removed servers. "));
+    let mut again: Vec<Step> = removed
+        .iter()
+        .filter_map(|id| place.members.server(id))
+        .flat_map(add)
+        .collect();
+    again
+        .iter_mut()
+        .take(1)
+        .for_each(|step| step.text.insert_str(0, "Re-add the removed servers. "));
     Some([steps, again].concat())
 }
 
 /// The situation of a cluster that is to be recovered: `newest` has the newest log of the servers that are not `broken`.
-pub(crate) fn newest_log(newest: &str, readable: &[String], broken: &[String], place: Place<'_>) -> String {
+pub(crate) fn newest_log(
+    newest: &str,
+    readable: &[String],
+    broken: &[String],
+    place: Place<'_>,
+) -> String {
     let last = |id: &str| place.node(id).map(Node::last);
     let is_equal = |id: &&String| *id != newest && last(id) == last(newest) && !broken.contains(id);
-    let mut ids: Vec<&str> = readable.iter().filter(is_equal).map(String::as_str).chain([newest]).collect();
+    let mut ids: Vec<&str> = readable
+        .iter()
+        .filter(is_equal)
+        .map(String::as_str)
+        .chain([newest])
+        .collect();
     ids.sort_unstable();
     who(&ids, "has the newest log", "have the newest log")
 }

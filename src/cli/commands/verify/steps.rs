@@ -7,7 +7,8 @@ use crate::cli::render::shell::{curl, folded};
 use crate::cli::render::text::{filled, paragraph};
 
 /// What must be true before a sequencer is started: another site, whose blocks don't arrive, can't be seen from here.
-pub(crate) const ALONE: &str = "no other sequencer makes blocks for this chain (another site, a handover)";
+pub(crate) const ALONE: &str =
+    "no other sequencer makes blocks for this chain (another site, a handover)";
 
 /// How much a text report shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,29 +88,65 @@ struct Rpc {
     at: Vec<String>,
 }
 
-pub(crate) fn advice(situation: impl Into<String>, steps: impl IntoIterator<Item = Step>) -> WhatToDo {
-    WhatToDo { situation: situation.into(), steps: steps.into_iter().collect() }
+pub(crate) fn advice(
+    situation: impl Into<String>,
+    steps: impl IntoIterator<Item = Step>,
+) -> WhatToDo {
+    WhatToDo {
+        situation: situation.into(),
+        steps: steps.into_iter().collect(),
+    }
 }
 
 pub(crate) fn step(text: impl Into<String>) -> Step {
-    Step { text: text.into(), does: Does::default(), only_if: None, is_optional: false }
+    Step {
+        text: text.into(),
+        does: Does::default(),
+        only_if: None,
+        is_optional: false,
+    }
 }
 
 /// Returns a step for the hint of a finding, which may lack its capital letter and its full stop.
 pub(crate) fn step_from_hint(hint: &str) -> Step {
     let mut characters = hint.trim_end_matches('.').chars();
-    let first: String = characters.next().into_iter().flat_map(char::to_uppercase).collect();
+    let first: String = characters
+        .next()
+        .into_iter()
+        .flat_map(char::to_uppercase)
+        .collect();
     step(format!("{first}{}.", characters.as_str()))
 }
 
 pub(crate) fn run(text: impl Into<String>, command: impl Into<String>) -> Step {
-    Step { does: Does { command: Some(command.into()), ..Does::default() }, ..step(text) }
+    Step {
+        does: Does {
+            command: Some(command.into()),
+            ..Does::default()
+        },
+        ..step(text)
+    }
 }
 
 /// A change of the members. The version 0 after its parameters is any.
-pub(crate) fn call(text: impl Into<String>, at: Vec<String>, method: &'static str, params: &[&str]) -> Step {
-    let params = params.iter().map(|param| Value::from(*param)).chain([0.into()]).collect();
-    Step { does: Does { rpc: Some(Rpc { method, params, at }), ..Does::default() }, ..step(text) }
+pub(crate) fn call(
+    text: impl Into<String>,
+    at: Vec<String>,
+    method: &'static str,
+    params: &[&str],
+) -> Step {
+    let params = params
+        .iter()
+        .map(|param| Value::from(*param))
+        .chain([0.into()])
+        .collect();
+    Step {
+        does: Does {
+            rpc: Some(Rpc { method, params, at }),
+            ..Does::default()
+        },
+        ..step(text)
+    }
 }
 
 /// Steps that are right only under this condition. Each says so, for those who read one alone.
@@ -149,8 +186,15 @@ impl Step {
     }
 
     pub(crate) fn purpose(&self) -> Purpose {
-        let does = self.only_if.as_ref().map_or(&self.does, |only_if| &only_if.does);
-        if does.rpc.is_some() { Purpose::SendRpc } else { does.purpose }
+        let does = self
+            .only_if
+            .as_ref()
+            .map_or(&self.does, |only_if| &only_if.does);
+        if does.rpc.is_some() {
+            Purpose::SendRpc
+        } else {
+            does.purpose
+        }
     }
 
     /// Whether this server runs after it.
@@ -162,27 +206,52 @@ impl Step {
     /// condition into the text.
     pub(crate) fn under(self, condition: &str) -> Step {
         let only_if = match self.only_if {
-            Some(inner) => OnlyIf { condition: format!("{condition}, and {}", inner.condition), ..inner },
-            None => OnlyIf { condition: condition.to_owned(), instruction: self.text.clone(), does: self.does },
+            Some(inner) => OnlyIf {
+                condition: format!("{condition}, and {}", inner.condition),
+                ..inner
+            },
+            None => OnlyIf {
+                condition: condition.to_owned(),
+                instruction: self.text.clone(),
+                does: self.does,
+            },
         };
-        Step { only_if: Some(only_if), is_optional: self.is_optional, ..step(self.text) }
+        Step {
+            only_if: Some(only_if),
+            is_optional: self.is_optional,
+            ..step(self.text)
+        }
     }
 
     /// The same with words before it.
     pub(crate) fn after(self, words: &str) -> Step {
-        Step { text: format!("{words}{}", self.text), ..self }
+        Step {
+            text: format!("{words}{}", self.text),
+            ..self
+        }
     }
 
     /// The lines that a shell runs, under whatever condition.
     pub(crate) fn command(&self, indent: usize) -> String {
         let does = self.only_if.as_ref().map_or(&self.does, |it| &it.does);
-        let call = does.rpc.as_ref().map(|rpc| curl(&rpc.at, rpc.method, &rpc.params));
-        folded(does.command.as_deref().or(call.as_deref()).unwrap_or_default(), indent)
+        let call = does
+            .rpc
+            .as_ref()
+            .map(|rpc| curl(&rpc.at, rpc.method, &rpc.params));
+        folded(
+            does.command
+                .as_deref()
+                .or(call.as_deref())
+                .unwrap_or_default(),
+            indent,
+        )
     }
 
     /// Returns the text without the step's condition.
     fn instruction(&self) -> &str {
-        self.only_if.as_ref().map_or(&self.text, |only_if| &only_if.instruction)
+        self.only_if
+            .as_ref()
+            .map_or(&self.text, |only_if| &only_if.instruction)
     }
 
     fn condition(&self) -> Option<&str> {
@@ -200,14 +269,21 @@ impl WhatToDo {
     ///
     /// At normal detail, optional steps are left out, and the text is empty if no step remains.
     pub(crate) fn text(&self, detail: Detail) -> String {
-        let steps: Vec<&Step> =
-            self.steps.iter().filter(|step| detail == Detail::Verbose || !step.is_optional).collect();
+        let steps: Vec<&Step> = self
+            .steps
+            .iter()
+            .filter(|step| detail == Detail::Verbose || !step.is_optional)
+            .collect();
         if steps.is_empty() {
             return String::new();
         }
         let is_optional = steps.iter().all(|step| step.is_optional);
         let mut text = paragraph(&self.situation);
-        text += if is_optional { "\nOptional steps:\n" } else { "\nNext steps:\n" };
+        text += if is_optional {
+            "\nOptional steps:\n"
+        } else {
+            "\nNext steps:\n"
+        };
         let mut number = 0;
         for group in steps.chunk_by(|left, right| left.condition() == right.condition()) {
             match group[0].condition() {
@@ -231,7 +307,10 @@ mod tests {
 
     #[test]
     fn step_under_two_conditions_keeps_its_command() {
-        let steps = only_if("a is lost", only_if("b is lost", [run("Recover.", "tool recover")]));
+        let steps = only_if(
+            "a is lost",
+            only_if("b is lost", [run("Recover.", "tool recover")]),
+        );
         let json = serde_json::to_value(&steps).unwrap();
         let expected = serde_json::json!({ "condition": "a is lost, and b is lost", "command": "tool recover" });
         assert_eq!(json[0]["only_if"], expected);
@@ -243,8 +322,15 @@ mod tests {
         let remove = call("Remove it.", vec!["a:8547".to_owned()], "remove", &["c"]);
         let steps = only_if("c is lost", [run("Look.", "tool look"), remove]);
         let json = serde_json::to_value(&steps).unwrap();
-        assert_eq!((json[0].get("command"), json[1].get("rpc")), (None, None), "{json:#}");
-        assert_eq!(json[0]["only_if"], serde_json::json!({ "condition": "c is lost", "command": "tool look" }));
+        assert_eq!(
+            (json[0].get("command"), json[1].get("rpc")),
+            (None, None),
+            "{json:#}"
+        );
+        assert_eq!(
+            json[0]["only_if"],
+            serde_json::json!({ "condition": "c is lost", "command": "tool look" })
+        );
         assert_eq!(json[1]["text"], "Only if c is lost: Remove it.");
         let text = advice("", steps).text(Detail::Normal);
         assert_eq!(text.matches("c is lost").count(), 1, "{text}");

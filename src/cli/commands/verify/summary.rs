@@ -52,15 +52,20 @@ impl ServerStatus {
     }
 
     fn from_finding(finding: &Finding) -> ServerStatus {
-        const MISSING: [FindingId; 3] =
-            [FindingId::DatabaseMissing, FindingId::MemberDirectoryEmpty, FindingId::DanglingSymlink];
+        const MISSING: [FindingId; 3] = [
+            FindingId::DatabaseMissing,
+            FindingId::MemberDirectoryEmpty,
+            FindingId::DanglingSymlink,
+        ];
         match finding.severity {
             Severity::Note => ServerStatus::Ok,
             Severity::Warning => ServerStatus::Warning,
             Severity::Error if finding.is_any(&MISSING) => ServerStatus::Missing,
             Severity::Error if finding.is(FindingId::FileUnreadable) => ServerStatus::Unreadable,
             Severity::Error if finding.is(FindingId::MemberUnreachable) => ServerStatus::BadAddress,
-            Severity::Error if is_damage(finding) || finding.is_in(Category::RaftStore) => ServerStatus::Corrupt,
+            Severity::Error if is_damage(finding) || finding.is_in(Category::RaftStore) => {
+                ServerStatus::Corrupt
+            }
             Severity::Error => ServerStatus::Error,
         }
     }
@@ -85,10 +90,16 @@ pub(crate) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
             *status = ServerStatus::from_finding(finding).max(*status);
         }
     }
-    let members = report.members().map(|at| at.configuration).unwrap_or_default();
+    let members = report
+        .members()
+        .map(|at| at.configuration)
+        .unwrap_or_default();
     let mut rows = Vec::new();
     for node in &report.nodes {
-        let status = statuses.get(node.id.as_str()).copied().unwrap_or(ServerStatus::Ok);
+        let status = statuses
+            .get(node.id.as_str())
+            .copied()
+            .unwrap_or(ServerStatus::Ok);
         rows.push(ServerRow {
             id: node.id.clone(),
             status,
@@ -97,10 +108,22 @@ pub(crate) fn server_rows(report: &Report) -> Vec<ServerRow<'_>> {
         });
     }
     let checked: HashSet<&str> = report.nodes.iter().map(|node| node.id.as_str()).collect();
-    for server in members.servers.iter().filter(|server| !checked.contains(server.id.as_str())) {
-        let status =
-            statuses.get(server.id.as_str()).copied().unwrap_or(ServerStatus::Ok).max(ServerStatus::NotChecked);
-        rows.push(ServerRow { id: server.id.clone(), status, node: None, member: Some(Server::clone(server)) });
+    for server in members
+        .servers
+        .iter()
+        .filter(|server| !checked.contains(server.id.as_str()))
+    {
+        let status = statuses
+            .get(server.id.as_str())
+            .copied()
+            .unwrap_or(ServerStatus::Ok)
+            .max(ServerStatus::NotChecked);
+        rows.push(ServerRow {
+            id: server.id.clone(),
+            status,
+            node: None,
+            member: Some(Server::clone(server)),
+        });
     }
     rows.sort_by(|left, right| left.id.cmp(&right.id));
     rows
@@ -114,7 +137,9 @@ pub(crate) fn result_word(report: &Report, verdict: Verdict) -> ResultWord {
     match verdict {
         Verdict::Bad => ResultWord::Failed,
         Verdict::Inconclusive => ResultWord::Incomplete,
-        Verdict::Fine if report.nodes.len() > 1 && server_rows(report).len() > report.nodes.len() => {
+        Verdict::Fine
+            if report.nodes.len() > 1 && server_rows(report).len() > report.nodes.len() =>
+        {
             ResultWord::Incomplete
         }
         Verdict::Fine if has_problems(report) || report.is_urgent() => ResultWord::Warning,
@@ -123,7 +148,10 @@ pub(crate) fn result_word(report: &Report, verdict: Verdict) -> ResultWord {
 }
 
 fn has_problems(report: &Report) -> bool {
-    report.findings.iter().any(|finding| finding.severity > Severity::Note)
+    report
+        .findings
+        .iter()
+        .any(|finding| finding.severity > Severity::Note)
 }
 
 /// The first line of the output.
@@ -133,13 +161,24 @@ pub(crate) struct Headline {
 }
 
 impl Headline {
-    pub(crate) fn new(report: &Report, advice: &Advice, verdict: Verdict, live: LiveState) -> Headline {
+    pub(crate) fn new(
+        report: &Report,
+        advice: &Advice,
+        verdict: Verdict,
+        live: LiveState,
+    ) -> Headline {
         let rows = server_rows(report);
-        let checked = format!("{} checked", count(report.nodes.len() as u64, "server", "servers"));
+        let checked = format!(
+            "{} checked",
+            count(report.nodes.len() as u64, "server", "servers")
+        );
         let word = result_word(report, verdict);
         if word != ResultWord::Failed && live != LiveState::NoKnownProblem {
-            let problem =
-                if live == LiveState::Halted { "the chain is halted" } else { "the running cluster needs attention" };
+            let problem = if live == LiveState::Halted {
+                "the chain is halted"
+            } else {
+                "the running cluster needs attention"
+            };
             return Headline {
                 word: ResultWord::Warning,
                 summary: format!("{problem}. The state files have no errors."),
@@ -148,8 +187,16 @@ impl Headline {
         let summary = match word {
             ResultWord::Ok => format!("{checked}, no problems found"),
             ResultWord::Incomplete => {
-                let found = if has_problems(report) { "warnings" } else { "no problems" };
-                format!("{} of {} servers checked, {found} found", report.nodes.len(), rows.len())
+                let found = if has_problems(report) {
+                    "warnings"
+                } else {
+                    "no problems"
+                };
+                format!(
+                    "{} of {} servers checked, {found} found",
+                    report.nodes.len(),
+                    rows.len()
+                )
             }
             ResultWord::Warning => format!("{checked}. {}", warning_summary(report)),
             ResultWord::Failed | ResultWord::Refused if report.counts().errors == 0 => {
@@ -175,7 +222,10 @@ fn error_summary(rows: &[ServerRow<'_>], advice: &Advice, checked: &str) -> Stri
     let failed: Vec<&ServerRow<'_>> = rows.iter().filter(|row| row.status.is_error()).collect();
     let quorum = match advice {
         Advice::AddAgain { .. } => " The quorum is intact.",
-        Advice::Recover { may_run_elsewhere: false, .. } => " The cluster needs a recovery.",
+        Advice::Recover {
+            may_run_elsewhere: false,
+            ..
+        } => " The cluster needs a recovery.",
         _ => "",
     };
     let Some(first) = failed.first() else {
@@ -184,55 +234,93 @@ fn error_summary(rows: &[ServerRow<'_>], advice: &Advice, checked: &str) -> Stri
     let is_uniform = failed.iter().all(|row| row.status == first.status);
     let (singular, plural) = match first.status {
         ServerStatus::Corrupt if is_uniform => ("is corrupt", "are corrupt"),
-        ServerStatus::Missing if is_uniform => {
-            ("is missing files, and is unsafe to start", "are missing files, and are unsafe to start")
-        }
+        ServerStatus::Missing if is_uniform => (
+            "is missing files, and is unsafe to start",
+            "are missing files, and are unsafe to start",
+        ),
         ServerStatus::Unreadable if is_uniform => ("cannot be read", "cannot be read"),
-        ServerStatus::BadAddress if is_uniform => ("has an unusable address", "have unusable addresses"),
+        ServerStatus::BadAddress if is_uniform => {
+            ("has an unusable address", "have unusable addresses")
+        }
         _ => ("has errors", "have errors"),
     };
-    if rows.iter().any(|row| row.status == ServerStatus::NotChecked) || rows.len() == 1 {
+    if rows
+        .iter()
+        .any(|row| row.status == ServerStatus::NotChecked)
+        || rows.len() == 1
+    {
         let ids: Vec<&str> = failed.iter().map(|row| row.id.as_str()).collect();
         return format!("{}.{quorum}", who(&ids, singular, plural));
     }
     let problem = if failed.len() == 1 { singular } else { plural };
-    format!("{} of {} servers {problem}.{quorum}", failed.len(), rows.len())
+    format!(
+        "{} of {} servers {problem}.{quorum}",
+        failed.len(),
+        rows.len()
+    )
 }
 
 /// Renders the quorum and the fault tolerance.
 pub(crate) fn quorum_text(report: &Report, advice: &Advice) -> String {
     let outlook = &report.outlook;
-    let members = report.members().map(|at| at.configuration).unwrap_or_default();
+    let members = report
+        .members()
+        .map(|at| at.configuration)
+        .unwrap_or_default();
     let required = outlook.one_lost.quorum;
     let voters = outlook.one_lost.voters;
     if voters == 0 {
         return paragraph("Quorum: unknown, because no list of voters could be read");
     }
     let checked: HashSet<&str> = report.nodes.iter().map(|node| node.id.as_str()).collect();
-    let unchecked = members.voters().filter(|voter| !checked.contains(voter.id.as_str())).count();
+    let unchecked = members
+        .voters()
+        .filter(|voter| !checked.contains(voter.id.as_str()))
+        .count();
     if outlook.is_of_one && unchecked > 0 {
         let quorum = format!("Quorum: not checked ({required} of {voters} voters required)");
         return paragraph(&quorum) + &unused_state_text(report);
     }
 
     let usable = outlook.capabilities.voting_count(&members);
-    if usable >= required && matches!(advice, Advice::Recover { may_run_elsewhere: false, .. }) {
+    if usable >= required
+        && matches!(
+            advice,
+            Advice::Recover {
+                may_run_elsewhere: false,
+                ..
+            }
+        )
+    {
         return paragraph(&format!(
             "Quorum: {usable} of {voters} voters can start, {required} required, but starting them can lose committed entries"
         ));
     }
-    let not_checked = if unchecked > 0 { format!(", {unchecked} not checked") } else { String::new() };
-    let quorum = format!("Quorum: {usable} of {voters} voters usable{not_checked}, {required} required.");
+    let not_checked = if unchecked > 0 {
+        format!(", {unchecked} not checked")
+    } else {
+        String::new()
+    };
+    let quorum =
+        format!("Quorum: {usable} of {voters} voters usable{not_checked}, {required} required.");
     let spare = outlook.one_lost.spare;
     if unchecked > 0 {
         return paragraph(&quorum)
-            + &paragraph(&format!("Fault tolerance: {spare}, counting only the checked servers"));
+            + &paragraph(&format!(
+                "Fault tolerance: {spare}, counting only the checked servers"
+            ));
     }
     match &outlook.one_lost.first {
         Some(first) if spare > 0 => {
-            let election = if report.nodes.iter().all(Node::is_planned) { "first" } else { "next" };
-            let tolerance =
-                format!("Fault tolerance: {spare} after the {election} election, which requires {}", one_line(first));
+            let election = if report.nodes.iter().all(Node::is_planned) {
+                "first"
+            } else {
+                "next"
+            };
+            let tolerance = format!(
+                "Fault tolerance: {spare} after the {election} election, which requires {}",
+                one_line(first)
+            );
             paragraph(&quorum) + &paragraph(&tolerance)
         }
         _ => paragraph(&format!("{quorum} Fault tolerance: {spare}")),
@@ -244,9 +332,14 @@ fn unused_state_text(report: &Report) -> String {
     let Some(node) = report.nodes.iter().find(|node| node.is_planned()) else {
         return String::new();
     };
-    let origin = if node.is_recovered() { "recovery plan" } else { "`generate` command" };
-    let mut text =
-        format!("This state has not been used yet. Start it only with servers that began from the same {origin}.");
+    let origin = if node.is_recovered() {
+        "recovery plan"
+    } else {
+        "`generate` command"
+    };
+    let mut text = format!(
+        "This state has not been used yet. Start it only with servers that began from the same {origin}."
+    );
     if let Some(first) = &report.outlook.one_lost.first {
         text += &format!(" The first election requires server {}.", joined(&[first]));
     }

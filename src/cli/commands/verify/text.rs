@@ -8,7 +8,9 @@ use super::steps::Detail;
 use super::summary::{Headline, ServerRow, quorum_text, server_rows};
 use crate::cli::render::findings::{findings_text, most_severe};
 use crate::cli::render::output::set_quiet_summary;
-use crate::cli::render::text::{bytes, count, filled, listed, narrow_table, or_dash, paragraph, result_line};
+use crate::cli::render::text::{
+    bytes, count, filled, listed, narrow_table, or_dash, paragraph, result_line,
+};
 use crate::durable::parent;
 use crate::host::Writer;
 use crate::payload::Release;
@@ -20,8 +22,12 @@ use crate::verify::{Advice, Report, VolumeForecast};
 /// Maximum number of findings with one id that are shown without `--verbose`.
 const MAX_FINDINGS_PER_ID: usize = 3;
 /// Findings that explain every other finding in the same file, because the file is empty, unreadable or truncated.
-const ROOT_CAUSES: [FindingId; 4] =
-    [FindingId::EmptyFile, FindingId::NoValidMeta, FindingId::FileTruncated, FindingId::DatabaseCopiedAsText];
+const ROOT_CAUSES: [FindingId; 4] = [
+    FindingId::EmptyFile,
+    FindingId::NoValidMeta,
+    FindingId::FileTruncated,
+    FindingId::DatabaseCopiedAsText,
+];
 /// Maximum number of servers that are listed. A corrupt configuration can have thousands.
 pub(crate) const MAX_ROWS: usize = 100;
 
@@ -45,12 +51,22 @@ impl TextReport<'_> {
         let rows = server_rows(report);
         let mut sections = vec![self.header(), servers_table(&rows), self.findings(detail)];
         if detail == Detail::Verbose && !report.nodes.is_empty() {
-            let members = report.members().map(|at| at.configuration).unwrap_or_default();
-            sections.extend(rows.iter().take(MAX_ROWS).map(|row| server_details(row, &members)));
+            let members = report
+                .members()
+                .map(|at| at.configuration)
+                .unwrap_or_default();
+            sections.extend(
+                rows.iter()
+                    .take(MAX_ROWS)
+                    .map(|row| server_details(row, &members)),
+            );
             sections.push(configuration_source(report));
             sections.push(outlook::text(&report.outlook));
         }
-        let mut environment = report.release.map(|release| release_check(report, release)).unwrap_or_default();
+        let mut environment = report
+            .release
+            .map(|release| release_check(report, release))
+            .unwrap_or_default();
         environment.extend(self.volumes.iter().map(volume_text));
         sections.push(environment);
         if !report.nodes.is_empty() {
@@ -63,7 +79,10 @@ impl TextReport<'_> {
         let mut text = result_line(self.headline.word, &self.headline.summary);
         text += &format!("Path: {}\n", self.path.display());
         if let Some(holder) = self.holder {
-            text += &format!("{} is in use by {holder}.\n", parent(&holder.store.path).display());
+            text += &format!(
+                "{} is in use by {holder}.\n",
+                parent(&holder.store.path).display()
+            );
         }
         text
     }
@@ -74,12 +93,20 @@ impl TextReport<'_> {
             Detail::Normal => abridged_findings(findings, &advised_servers(self.report)),
             Detail::Verbose => findings_text(findings),
         };
-        if let Some(worst) = main_findings(findings).into_iter().find(|finding| finding.severity > Severity::Note) {
-            text += &format!("For more information, run `op-conductor-init explain {}`.\n", worst.id);
+        if let Some(worst) = main_findings(findings)
+            .into_iter()
+            .find(|finding| finding.severity > Severity::Note)
+        {
+            text += &format!(
+                "For more information, run `op-conductor-init explain {}`.\n",
+                worst.id
+            );
         }
         if self.ignored_count > 0 {
-            text +=
-                &format!("{} hidden by --ignore.\n", count(self.ignored_count as u64, "finding is", "findings are"));
+            text += &format!(
+                "{} hidden by --ignore.\n",
+                count(self.ignored_count as u64, "finding is", "findings are")
+            );
         }
         text
     }
@@ -100,7 +127,10 @@ pub(crate) fn summarize_for_quiet(report: &Report, headline: &Headline) {
     let worst = most_severe(&report.findings);
     if !worst.is_empty() {
         let findings = abridged_findings(&worst, &BTreeSet::new());
-        set_quiet_summary(join_sections([result_line(headline.word, &headline.summary), findings]));
+        set_quiet_summary(join_sections([
+            result_line(headline.word, &headline.summary),
+            findings,
+        ]));
     }
 }
 
@@ -122,8 +152,15 @@ fn release_check(report: &Report, release: Release) -> String {
 }
 
 fn volume_text(forecast: &VolumeForecast) -> String {
-    let file_system = forecast.volume.file_system.as_deref().unwrap_or("unknown file system");
-    let mut text = format!("Volume: {file_system}, {} free.", bytes(forecast.volume.free));
+    let file_system = forecast
+        .volume
+        .file_system
+        .as_deref()
+        .unwrap_or("unknown file system");
+    let mut text = format!(
+        "Volume: {file_system}, {} free.",
+        bytes(forecast.volume.free)
+    );
     if let Some(growth) = forecast.growth {
         text += &format!(" {}.", growth_text(growth, forecast.volume.free));
     }
@@ -134,7 +171,10 @@ fn volume_text(forecast: &VolumeForecast) -> String {
 fn growth_text(growth: Growth, free: u64) -> String {
     let mut text = format!("The log grows by {} per hour", bytes(growth.bytes_per_hour));
     if let Some(hours) = growth.hours_to_fill(free) {
-        text += &format!(". Without snapshots, it fills the volume in {}", count(hours, "hour", "hours"));
+        text += &format!(
+            ". Without snapshots, it fills the volume in {}",
+            count(hours, "hour", "hours")
+        );
     }
     text
 }
@@ -143,9 +183,21 @@ fn servers_table(rows: &[ServerRow<'_>]) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    let header = ["SERVER", "STATUS", "SUFFRAGE", "TERM", "LAST INDEX", "UNSAFE HEAD"];
+    let header = [
+        "SERVER",
+        "STATUS",
+        "SUFFRAGE",
+        "TERM",
+        "LAST INDEX",
+        "UNSAFE HEAD",
+    ];
     let has_members = rows.iter().any(|row| row.member.is_some());
-    let mut text = narrow_table(&header, rows.iter().take(MAX_ROWS).map(|row| table_cells(row, has_members)));
+    let mut text = narrow_table(
+        &header,
+        rows.iter()
+            .take(MAX_ROWS)
+            .map(|row| table_cells(row, has_members)),
+    );
     if rows.len() > MAX_ROWS {
         text += &format!("and {} more\n", rows.len() - MAX_ROWS);
     }
@@ -159,9 +211,10 @@ fn table_cells(row: &ServerRow<'_>, has_members: bool) -> Vec<String> {
         None => "-".to_owned(),
     };
     let head = match row.node {
-        Some(node) if node.known_log().is_some() => {
-            node.head.map_or_else(|| "none".to_owned(), |stored| stored.head.number.to_string())
-        }
+        Some(node) if node.known_log().is_some() => node.head.map_or_else(
+            || "none".to_owned(),
+            |stored| stored.head.number.to_string(),
+        ),
         _ => "-".to_owned(),
     };
     vec![
@@ -185,10 +238,17 @@ fn server_details(row: &ServerRow<'_>, members: &Configuration) -> String {
             Some(meta) => format!("up to index {}", meta.index),
             None => "none".to_owned(),
         };
-        details.extend([("Last vote", vote_text(node, members)), ("Log", log_text(node)), ("Snapshot", snapshot)]);
+        details.extend([
+            ("Last vote", vote_text(node, members)),
+            ("Log", log_text(node)),
+            ("Snapshot", snapshot),
+        ]);
     }
     // A long address does not fit beside its label, and moves to the next line.
-    details.iter().map(|(label, value)| filled("", 2, &format!("{:<12}{value}", format!("{label}:")))).collect()
+    details
+        .iter()
+        .map(|(label, value)| filled("", 2, &format!("{:<12}{value}", format!("{label}:"))))
+        .collect()
 }
 
 fn log_text(node: &Node) -> String {
@@ -196,7 +256,9 @@ fn log_text(node: &Node) -> String {
         return "unknown".to_owned();
     };
     match log.first.zip(log.last) {
-        Some(((first, _), (last, term))) => format!("index {first} to {last}, last entry in term {term}"),
+        Some(((first, _), (last, term))) => {
+            format!("index {first} to {last}, last entry in term {term}")
+        }
         None => "empty".to_owned(),
     }
 }
@@ -209,8 +271,14 @@ fn vote_text(node: &Node, members: &Configuration) -> String {
     let Some((term, address)) = stable.vote() else {
         return "none".to_owned();
     };
-    let member = members.servers.iter().find(|server| server.address == address);
-    format!("{}, in term {term}", one_line(member.map_or(&address, |server| &server.id)))
+    let member = members
+        .servers
+        .iter()
+        .find(|server| server.address == address);
+    format!(
+        "{}, in term {term}",
+        one_line(member.map_or(&address, |server| &server.id))
+    )
 }
 
 /// Renders the log entry that the list of members comes from.
@@ -218,13 +286,27 @@ fn configuration_source(report: &Report) -> String {
     let Some(at) = report.members() else {
         return String::new();
     };
-    let mut logged =
-        report.nodes.iter().flat_map(|node| [&node.log.first_configuration, &node.log.latest_configuration]).flatten();
+    let mut logged = report
+        .nodes
+        .iter()
+        .flat_map(|node| {
+            [
+                &node.log.first_configuration,
+                &node.log.latest_configuration,
+            ]
+        })
+        .flatten();
     if logged.any(|configuration| *configuration == at) {
-        format!("The list of members comes from log entry {} (term {}).\n", at.index, at.term)
+        format!(
+            "The list of members comes from log entry {} (term {}).\n",
+            at.index, at.term
+        )
     } else {
         // A snapshot does not record the term in which its configuration was appended.
-        format!("The list of members comes from log entry {}, as recorded in a snapshot.\n", at.index)
+        format!(
+            "The list of members comes from log entry {}, as recorded in a snapshot.\n",
+            at.index
+        )
     }
 }
 
@@ -237,19 +319,26 @@ fn advised_servers(report: &Report) -> BTreeSet<&str> {
 fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> String {
     let main = main_findings(findings);
     let mut shown = Vec::new();
-    for group in main.chunk_by(|left, right| (left.id, left.severity) == (right.id, right.severity)) {
+    for group in main.chunk_by(|left, right| (left.id, left.severity) == (right.id, right.severity))
+    {
         for finding in group.iter().take(MAX_FINDINGS_PER_ID) {
             shown.push(*finding);
         }
     }
     let omitted: Vec<&Finding> = findings
         .iter()
-        .filter(|finding| !is_shown_by_table(finding) && !shown.iter().any(|other| std::ptr::eq(*other, *finding)))
+        .filter(|finding| {
+            !is_shown_by_table(finding) && !shown.iter().any(|other| std::ptr::eq(*other, *finding))
+        })
         .collect();
 
     let mut diagnostics: Vec<Finding> = shown.into_iter().cloned().collect();
     for finding in &mut diagnostics {
-        let is_advised = finding.place.node.as_deref().is_some_and(|id| advised_servers.contains(id));
+        let is_advised = finding
+            .place
+            .node
+            .as_deref()
+            .is_some_and(|id| advised_servers.contains(id));
         if is_advised && has_generic_fix(finding) {
             finding.hint = None;
         }
@@ -258,7 +347,14 @@ fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> 
     if !omitted.is_empty() {
         let ids: BTreeSet<&str> = omitted.iter().map(|finding| finding.id).collect();
         let more = count(omitted.len() as u64, "related finding", "related findings");
-        text += &filled("", 2, &format!("Add --verbose to see {more} ({}).", listed(&Vec::from_iter(ids))));
+        text += &filled(
+            "",
+            2,
+            &format!(
+                "Add --verbose to see {more} ({}).",
+                listed(&Vec::from_iter(ids))
+            ),
+        );
     }
     text
 }
@@ -271,17 +367,28 @@ fn has_generic_fix(finding: &Finding) -> bool {
 
 /// Returns whether the finding only says that some members were not checked, as the table does.
 fn is_shown_by_table(finding: &Finding) -> bool {
-    finding.severity == Severity::Note && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
+    finding.severity == Severity::Note
+        && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
 }
 
 /// Returns the findings that are neither shown by the table nor a consequence of corruption in the same file.
 fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
-    let corrupt: BTreeSet<_> = findings.iter().filter(|finding| is_damage(finding)).map(file_of).collect();
-    let explained: BTreeSet<_> = findings.iter().filter(|finding| finding.is_any(&ROOT_CAUSES)).map(file_of).collect();
+    let corrupt: BTreeSet<_> = findings
+        .iter()
+        .filter(|finding| is_damage(finding))
+        .map(file_of)
+        .collect();
+    let explained: BTreeSet<_> = findings
+        .iter()
+        .filter(|finding| finding.is_any(&ROOT_CAUSES))
+        .map(file_of)
+        .collect();
     let mut main = Vec::new();
     for finding in findings {
-        let follows_from_pages = finding.is_in(Category::RaftStore) && corrupt.contains(&file_of(finding));
-        let follows_from_root_cause = !finding.is_any(&ROOT_CAUSES) && explained.contains(&file_of(finding));
+        let follows_from_pages =
+            finding.is_in(Category::RaftStore) && corrupt.contains(&file_of(finding));
+        let follows_from_root_cause =
+            !finding.is_any(&ROOT_CAUSES) && explained.contains(&file_of(finding));
         if !follows_from_pages && !follows_from_root_cause && !is_shown_by_table(finding) {
             main.push(finding);
         }

@@ -42,23 +42,35 @@ pub(crate) struct Trial {
 pub(crate) fn try_plan(place: Place<'_>, head_source: RecoveryHead) -> Option<Trial> {
     let inputs = match recover::read_inputs(place.dirs) {
         Ok(inputs) => inputs.list,
-        Err(error) => return Some(Trial { needs: Some(with_sources(&error)), ..Trial::default() }),
+        Err(error) => {
+            return Some(Trial {
+                needs: Some(with_sources(&error)),
+                ..Trial::default()
+            });
+        }
     };
     // A list of members with its flags, in place of changes to those of the base.
-    let (mut trial, mut given, mut head) = (Trial::default(), None::<(Configuration, String)>, None);
+    let (mut trial, mut given, mut head) =
+        (Trial::default(), None::<(Configuration, String)>, None);
     let (mut flags, mut leader) = (String::new(), None::<String>);
     // Each error names one flag; then there may be another.
     for _ in 0..MOST_FLAGS {
-        let (members, choice) = (given.clone().map(|(list, _)| Members::List(list)), HeadChoice::Base(head));
+        let (members, choice) = (
+            given.clone().map(|(list, _)| Members::List(list)),
+            HeadChoice::Base(head),
+        );
         let members = members.unwrap_or_else(|| Members::Changed(changes(&trial.removed, place).0));
         let mut options = PlanOptions::new(&members, &choice);
         options.leader = leader.as_deref();
         let planned = recover::plan(inputs.clone(), &options);
         let known = match &planned {
             Ok(planned) => planned.file.members.clone(),
-            Err(Error::NoHead | Error::Head { .. }) => {
-                newest(&inputs)?.facts.members().unwrap_or_default().servers.clone()
-            }
+            Err(Error::NoHead | Error::Head { .. }) => newest(&inputs)?
+                .facts
+                .members()
+                .unwrap_or_default()
+                .servers
+                .clone(),
             Err(_) => Vec::new(),
         };
         if given.is_none() && trial.removed.is_empty() {
@@ -75,12 +87,20 @@ pub(crate) fn try_plan(place: Place<'_>, head_source: RecoveryHead) -> Option<Tr
                 if head_source == RecoveryHead::ExecutionClient {
                     trial.allow = format!(" --allow {}", FindingId::RecoveryChangesHead.code());
                 }
-                trial.allow.extend(recover::proposed(&planned.refused_by).iter().map(|id| format!(" --allow {id}")));
+                trial.allow.extend(
+                    recover::proposed(&planned.refused_by)
+                        .iter()
+                        .map(|id| format!(" --allow {id}")),
+                );
                 (trial.leader, trial.ids) = (Some(planned.file.leader.clone()), planned.file.ids());
             }
             Err(Error::UnclearHead { .. }) if head.is_none() => {
                 head = Some(WhichHead::Highest);
-                flags += if head_source == RecoveryHead::Stored { " --head highest" } else { "" };
+                flags += if head_source == RecoveryHead::Stored {
+                    " --head highest"
+                } else {
+                    ""
+                };
                 continue;
             }
             Err(Error::NoConfiguration) if let Some((file, members)) = described(place.dirs) => {
@@ -96,7 +116,11 @@ pub(crate) fn try_plan(place: Place<'_>, head_source: RecoveryHead) -> Option<Tr
             Err(Error::NoHead | Error::Head { .. }) => {
                 flags += " --execution-rpc URL";
                 trial.is_untried = true;
-                let ids = given.as_ref().map_or(&known, |(members, _)| &members.servers).iter().map(|it| it.id.clone());
+                let ids = given
+                    .as_ref()
+                    .map_or(&known, |(members, _)| &members.servers)
+                    .iter()
+                    .map(|it| it.id.clone());
                 trial.ids = ids.filter(|id| !trial.removed.contains(id)).collect();
             }
             Err(Error::NoEntries) => return None,
@@ -104,16 +128,25 @@ pub(crate) fn try_plan(place: Place<'_>, head_source: RecoveryHead) -> Option<Tr
         }
         break;
     }
-    trial.flags = given.map_or_else(|| changes(&trial.removed, place).1, |(_, flags)| flags) + &flags;
+    trial.flags =
+        given.map_or_else(|| changes(&trial.removed, place).1, |(_, flags)| flags) + &flags;
     Some(trial)
 }
 
 /// Returns the changes that remove the members `removed` and replace unusable addresses, and the
 /// flags of `recover plan` for them.
 pub(crate) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, String) {
-    let mut changes = MemberChanges { remove: removed.to_vec(), ..MemberChanges::default() };
+    let mut changes = MemberChanges {
+        remove: removed.to_vec(),
+        ..MemberChanges::default()
+    };
     let mut flags = String::new();
-    for server in place.members.servers.iter().filter(|server| !removed.contains(&server.id)) {
+    for server in place
+        .members
+        .servers
+        .iter()
+        .filter(|server| !removed.contains(&server.id))
+    {
         let id = &server.id;
         let new_address = match place.address_change(id) {
             Some(new_address) => new_address,
@@ -121,7 +154,13 @@ pub(crate) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, S
             None if check_address(&server.address).is_err() => NewAddress::Unknown,
             None => continue,
         };
-        flags += &format!(" {}", flag_with_value("--set", &list(&[format!("{id}={}", new_address.as_argument())])));
+        flags += &format!(
+            " {}",
+            flag_with_value(
+                "--set",
+                &list(&[format!("{id}={}", new_address.as_argument())])
+            )
+        );
         let address_for_trial = match new_address {
             NewAddress::Known(address) => address.to_owned(),
             NewAddress::Unknown => format!("{id}.invalid:50050"),
@@ -137,22 +176,43 @@ pub(crate) fn changes(removed: &[String], place: Place<'_>) -> (MemberChanges, S
 /// The members of which nothing is here, when no quorum is here without them: a plan that kept them would have no leader until their
 /// machines run again.
 pub(crate) fn lost(members: &[Arc<Server>], place: Place<'_>) -> Vec<String> {
-    let (here, lost): (Vec<&Arc<Server>>, Vec<_>) = members.iter().partition(|it| place.node(&it.id).is_some());
-    let voters = |servers: &[&Arc<Server>]| servers.iter().filter(|it| it.suffrage == Suffrage::Voter).count();
-    lost.iter().filter(|_| (1..=voters(&lost)).contains(&voters(&here))).map(|server| server.id.clone()).collect()
+    let (here, lost): (Vec<&Arc<Server>>, Vec<_>) =
+        members.iter().partition(|it| place.node(&it.id).is_some());
+    let voters = |servers: &[&Arc<Server>]| {
+        servers
+            .iter()
+            .filter(|it| it.suffrage == Suffrage::Voter)
+            .count()
+    };
+    lost.iter()
+        .filter(|_| (1..=voters(&lost)).contains(&voters(&here)))
+        .map(|server| server.id.clone())
+        .collect()
 }
 
 /// A list as one word. Without a comma, blanks would separate its items.
 fn list(items: &[String]) -> String {
     let list = items.join(",");
-    word(&if list.contains(char::is_whitespace) && items.len() == 1 { list + "," } else { list })
+    word(&if list.contains(char::is_whitespace) && items.len() == 1 {
+        list + ","
+    } else {
+        list
+    })
 }
 
 /// The flags that describe a cluster of these servers.
 pub(crate) fn members_flags(servers: &[Arc<Server>], leader: &str) -> String {
-    let all =
-        |part: fn(&Server) -> Option<&String>| servers.iter().filter_map(|it| part(it)).cloned().collect::<Vec<_>>();
-    let (ids, nodes) = (list(&all(|it| Some(&it.id))), list(&all(|it| Some(&it.address))));
+    let all = |part: fn(&Server) -> Option<&String>| {
+        servers
+            .iter()
+            .filter_map(|it| part(it))
+            .cloned()
+            .collect::<Vec<_>>()
+    };
+    let (ids, nodes) = (
+        list(&all(|it| Some(&it.id))),
+        list(&all(|it| Some(&it.address))),
+    );
     let nonvoters = all(|it| Some(&it.id).filter(|_| it.suffrage != Suffrage::Voter));
     let nonvoters = if nonvoters.is_empty() {
         String::new()
@@ -174,17 +234,35 @@ fn survivors(inputs: &[Input]) -> Option<(Configuration, String)> {
     let known = &newest.configuration.as_ref()?.servers;
     let is_here = |server: &Arc<Server>| inputs.iter().any(|input| input.facts.id == server.id);
     // Of one that was removed the log is left, and all members get it.
-    let left = known.iter().filter(|server| is_here(server) || !known.iter().any(is_here));
-    let members: Configuration =
-        left.map(|server| Server { suffrage: Suffrage::Voter, ..Server::clone(server) }).collect();
-    let first = members.server(&newest.id).or(members.voters().next())?.id.clone();
+    let left = known
+        .iter()
+        .filter(|server| is_here(server) || !known.iter().any(is_here));
+    let members: Configuration = left
+        .map(|server| Server {
+            suffrage: Suffrage::Voter,
+            ..Server::clone(server)
+        })
+        .collect();
+    let first = members
+        .server(&newest.id)
+        .or(members.voters().next())?
+        .id
+        .clone();
     Some((members, first))
 }
 
 /// Where cluster.json is, in these directories or beside one, and the members that it has.
 pub(crate) fn described(dirs: &[PathBuf]) -> Option<(PathBuf, Configuration)> {
-    let mut files = dirs.iter().flat_map(|dir| [dir, parent(dir)]).map(|dir| dir.join(CLUSTER_FILE));
+    let mut files = dirs
+        .iter()
+        .flat_map(|dir| [dir, parent(dir)])
+        .map(|dir| dir.join(CLUSTER_FILE));
     let file = files.find(|file| file.exists())?;
     let members = MembersFile::parse(&decode_text(&read_file(&file, MAX_LEN).ok()?).ok()?).ok()?;
-    Some((file, Configuration { servers: members.list_of_network(None).ok()?.servers.clone() }))
+    Some((
+        file,
+        Configuration {
+            servers: members.list_of_network(None).ok()?.servers.clone(),
+        },
+    ))
 }

@@ -1,7 +1,10 @@
 //! The answers for programs, a function for each verb. docs/schema says what each key means; `output` adds `format_version`.
 //!
 //! Keys are only ever added. A path that isn't UTF-8 is shown as people see it, with U+FFFD for what isn't text.
-#![allow(non_camel_case_types, reason = "each value of an `object!` has a type of its own, with the name of its key")]
+#![allow(
+    non_camel_case_types,
+    reason = "each value of an `object!` has a type of its own, with the name of its key"
+)]
 
 mod pages;
 mod state;
@@ -72,7 +75,11 @@ pub(crate) fn backups(backup_dir: &Path, listed: &[Listed]) -> impl Serialize {
     object! { backup_dir: shown(backup_dir), backups: listed }
 }
 
-pub(crate) fn verified_backup(backup: &Path, verified: &Verified, verdict: Verdict) -> impl Serialize {
+pub(crate) fn verified_backup(
+    backup: &Path,
+    verified: &Verified,
+    verdict: Verdict,
+) -> impl Serialize {
     object! {
         backup: shown(backup),
         verdict: verdict,
@@ -101,10 +108,25 @@ pub(crate) fn compaction(files: &[Compacted], replaced: Option<&Path>) -> impl S
     object! { files: files, replaced: replaced.map(shown) }
 }
 
-pub(crate) fn generate(plan: &Plan<'_>, to: &Path, page_size: usize, outcome: Option<&Generated>) -> impl Serialize {
-    let mut changes = outcome.into_iter().flat_map(|outcome| outcome.nodes.iter().copied());
-    let nodes: Vec<_> = plan.nodes().map(|plan| generated(&plan, to, changes.next())).collect();
-    let warnings: Vec<String> = plan.spec().warnings().iter().map(ToString::to_string).collect();
+pub(crate) fn generate(
+    plan: &Plan<'_>,
+    to: &Path,
+    page_size: usize,
+    outcome: Option<&Generated>,
+) -> impl Serialize {
+    let mut changes = outcome
+        .into_iter()
+        .flat_map(|outcome| outcome.nodes.iter().copied());
+    let nodes: Vec<_> = plan
+        .nodes()
+        .map(|plan| generated(&plan, to, changes.next()))
+        .collect();
+    let warnings: Vec<String> = plan
+        .spec()
+        .warnings()
+        .iter()
+        .map(ToString::to_string)
+        .collect();
     object! {
         dry_run: outcome.is_none(),
         output_dir: shown(to),
@@ -118,8 +140,19 @@ pub(crate) fn generate(plan: &Plan<'_>, to: &Path, page_size: usize, outcome: Op
     }
 }
 
-fn generated(plan: &NodePlan<'_>, to: &Path, change: Option<crate::generate::Change>) -> impl Serialize + use<> {
-    let (stable, Server { id, address, suffrage }) = (plan.stable_state(), plan.server);
+fn generated(
+    plan: &NodePlan<'_>,
+    to: &Path,
+    change: Option<crate::generate::Change>,
+) -> impl Serialize + use<> {
+    let (
+        stable,
+        Server {
+            id,
+            address,
+            suffrage,
+        },
+    ) = (plan.stable_state(), plan.server);
     let entry = |log: &Log<'_>| {
         let data_len = log.data.as_ref().map_or(0, |data| data.len());
         object! { index: log.index, term: log.term, r#type: log.kind.to_string(), data_len: data_len }
@@ -165,13 +198,25 @@ pub(crate) fn absent(
 }
 
 /// `handover`: the calls of a dry run, or the steps and what they came to.
-pub(crate) fn handover(calls: &Calls, steps: &[Step], outcome: Option<Result<&Done, ErrorAnswer>>) -> impl Serialize {
+pub(crate) fn handover(
+    calls: &Calls,
+    steps: &[Step],
+    outcome: Option<Result<&Done, ErrorAnswer>>,
+) -> impl Serialize {
     let ms = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
-    let done = outcome.as_ref().and_then(|outcome| outcome.as_ref().ok().copied());
-    let step = |Step { elapsed, url, what, result }: &Step| {
+    let done = outcome
+        .as_ref()
+        .and_then(|outcome| outcome.as_ref().ok().copied());
+    let step = |Step {
+                    elapsed,
+                    url,
+                    what,
+                    result,
+                }: &Step| {
         object! { elapsed_ms: ms(*elapsed), url: url.clone(), what: *what, result: result.clone() }
     };
-    let call = |(url, method): &(String, &'static str)| object! { url: url.clone(), method: *method };
+    let call =
+        |(url, method): &(String, &'static str)| object! { url: url.clone(), method: *method };
     object! {
         is_done: done.is_some(),
         first_block: done.map(|done| object! { number: done.block.number, hash: done.block.hash, gap_ms: ms(done.gap) }),
@@ -204,7 +249,9 @@ impl Entry {
         let data = log.data.as_deref().unwrap_or_default();
         let members = (log.kind == LogType::Configuration).then(|| decode_configuration(data));
         let head = (log.kind == LogType::Command).then(|| Head::peek(data));
-        let error = members.as_ref().and_then(|it| it.as_ref().err().map(ToString::to_string));
+        let error = members
+            .as_ref()
+            .and_then(|it| it.as_ref().err().map(ToString::to_string));
         Entry {
             index: log.index,
             term: log.term,
@@ -225,7 +272,9 @@ pub(crate) fn in_snapshot(index: u64, term: u64, block: Head) -> impl Serialize 
 }
 
 fn range(bounds: Bounds) -> Option<impl Serialize> {
-    bounds.map(|(first_index, last_index)| object! { first_index: first_index, last_index: last_index })
+    bounds.map(
+        |(first_index, last_index)| object! { first_index: first_index, last_index: last_index },
+    )
 }
 
 /// Of two logs with their directories: where they are equal, and the first index at which they differ with the bytes of both.
@@ -241,7 +290,8 @@ pub(crate) fn diff(
         Ok(log) => Either::One(Entry::new(&log)),
         Err(error) => Either::Other(object! { error: error.to_string() }),
     };
-    let differs = differs.map(|(index, a, b)| object! { index: *index, a: decoded(a), b: decoded(b) });
+    let differs =
+        differs.map(|(index, a, b)| object! { index: *index, a: decoded(a), b: decoded(b) });
     object! { a: side(0), b: side(1), equal: range(equal), only_in_one: only_in_one, differs: differs }
 }
 
@@ -260,14 +310,26 @@ pub(crate) fn recover_plan(planned: &Planned, output: Option<&Path>) -> impl Ser
     }
 }
 
-pub(crate) fn recover_apply(plan: &PlanFile, applied: &Applied, directory: &Path) -> impl Serialize {
-    let servers: Vec<_> = applied.servers.iter().map(|(id, change)| object! { id: id, change: *change }).collect();
+pub(crate) fn recover_apply(
+    plan: &PlanFile,
+    applied: &Applied,
+    directory: &Path,
+) -> impl Serialize {
+    let servers: Vec<_> = applied
+        .servers
+        .iter()
+        .map(|(id, change)| object! { id: id, change: *change })
+        .collect();
     let replaced = applied.replaced.as_deref().map(shown);
     object! { directory: shown(directory), leader: &plan.leader, servers: servers, replaced: replaced }
 }
 
 pub(crate) fn recover_collect(collected: &CollectedFile, output: &Path) -> impl Serialize {
-    let servers: Vec<&str> = collected.servers.iter().map(|server| server.facts.id.as_str()).collect();
+    let servers: Vec<&str> = collected
+        .servers
+        .iter()
+        .map(|server| server.facts.id.as_str())
+        .collect();
     object! { output: shown(output), servers: servers }
 }
 

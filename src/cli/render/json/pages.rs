@@ -24,12 +24,15 @@ pub(crate) fn use_word(kind: PageUse) -> &'static str {
 }
 
 fn damaged(survey: &Survey) -> impl Serialize + use<> {
-    let damage = |(page, error): &(PageId, _)| object! { page: page.0, error: ToString::to_string(error) };
+    let damage =
+        |(page, error): &(PageId, _)| object! { page: page.0, error: ToString::to_string(error) };
     survey.damaged.iter().map(damage).collect::<Vec<_>>()
 }
 
 /// Of each branch and leaf: its elements, the bytes that these use, and its bytes.
-pub(crate) fn fill<R: ReadAt>(reader: &Reader<R>) -> Result<BTreeMap<PageId, (usize, u64, u64)>, bolt::Error> {
+pub(crate) fn fill<R: ReadAt>(
+    reader: &Reader<R>,
+) -> Result<BTreeMap<PageId, (usize, u64, u64)>, bolt::Error> {
     let mut found = BTreeMap::new();
     reader.walk_tree(&mut |item| {
         if let TreeItem::Page(page) = item {
@@ -43,8 +46,9 @@ pub(crate) fn fill<R: ReadAt>(reader: &Reader<R>) -> Result<BTreeMap<PageId, (us
 pub(crate) fn pages<R: ReadAt>(reader: &Reader<R>) -> Result<impl Serialize + use<R>, bolt::Error> {
     let (survey, found) = (reader.survey()?, fill(reader)?);
     let run = |(kind, first, pages): (PageUse, PageId, u64)| {
-        let of_tree =
-            found.get(&first).map(|(count, used, len)| object! { elements: *count, used_len: *used, len: *len });
+        let of_tree = found
+            .get(&first)
+            .map(|(count, used, len)| object! { elements: *count, used_len: *used, len: *len });
         object! { first: first.0, pages: pages, r#use: use_word(kind), #[serde(flatten)] of_tree: of_tree }
     };
     let pages: Vec<_> = survey.runs().map(run).collect();
@@ -90,8 +94,7 @@ pub(crate) fn page<R: ReadAt>(
 
 /// From the top, and from left to right.
 pub(crate) fn tree<R: ReadAt>(reader: &Reader<R>) -> Result<impl Serialize + use<R>, bolt::Error> {
-    let bucket =
-        |name: &[u8], header: &BucketHeader| object! { name: const_hex::encode(name), sequence: header.sequence };
+    let bucket = |name: &[u8], header: &BucketHeader| object! { name: const_hex::encode(name), sequence: header.sequence };
     let mut items = Vec::new();
     reader.walk_tree(&mut |item| {
         let item = match item {
@@ -106,9 +109,9 @@ pub(crate) fn tree<R: ReadAt>(reader: &Reader<R>) -> Result<impl Serialize + use
                 last_key: page.keys.as_ref().map(|(_, last)| const_hex::encode(last)),
                 bucket: page.bucket.as_ref().map(|(name, header)| bucket(name, header)),
             }),
-            TreeItem::Inline(depth, name, header) => {
-                Either::Other(Either::One(object! { item: "inline", depth: depth, bucket: bucket(name, &header) }))
-            }
+            TreeItem::Inline(depth, name, header) => Either::Other(Either::One(
+                object! { item: "inline", depth: depth, bucket: bucket(name, &header) },
+            )),
             TreeItem::Damaged(depth, page, error) => Either::Other(Either::Other(object! {
                 item: "damaged", depth: depth, page: page.0, error: error.to_string(),
             })),
@@ -136,6 +139,8 @@ pub(crate) fn metas(metas: &Metas, file_len: u64) -> impl Serialize + use<> {
 
 pub(crate) fn map(survey: &Survey) -> impl Serialize + use<> {
     let mut by_use = BTreeMap::new();
-    survey.runs().for_each(|(kind, _, pages)| *by_use.entry(use_word(kind)).or_insert(0) += pages);
+    survey
+        .runs()
+        .for_each(|(kind, _, pages)| *by_use.entry(use_word(kind)).or_insert(0) += pages);
     object! { page_count: survey.page_count(), by_use: by_use, damaged: damaged(survey) }
 }

@@ -41,11 +41,17 @@ pub(crate) fn snapshots(
     snapshots: Vec<impl Serialize>,
     ignored: impl Iterator<Item = (String, String)>,
 ) -> impl Serialize {
-    let ignored: Vec<_> = ignored.map(|(name, reason)| object! { name: name, reason: reason }).collect();
+    let ignored: Vec<_> = ignored
+        .map(|(name, reason)| object! { name: name, reason: reason })
+        .collect();
     object! { snapshots: snapshots, ignored: ignored }
 }
 
-pub(crate) fn snapshot_check(verdict: Verdict, snapshot_count: usize, findings: &[Finding]) -> impl Serialize {
+pub(crate) fn snapshot_check(
+    verdict: Verdict,
+    snapshot_count: usize,
+    findings: &[Finding],
+) -> impl Serialize {
     object! { verdict: verdict, snapshot_count: snapshot_count, findings: findings }
 }
 
@@ -83,7 +89,11 @@ fn facts(node: &Node) -> impl Serialize {
 }
 
 fn server<'a>(node: &'a Node, entries: Option<&'a VecDeque<Row>>) -> impl Serialize + use<'a> {
-    let by_type = node.log.by_type.iter().map(|(kind, count)| (LogType::from_byte(*kind).to_string(), *count));
+    let by_type = node
+        .log
+        .by_type
+        .iter()
+        .map(|(kind, count)| (LogType::from_byte(*kind).to_string(), *count));
     let snapshot = |it: &'a SnapshotMeta| object! { id: &it.id, index: it.index, term: it.term, size: it.size };
     let store = |store: &Store| {
         object! {
@@ -141,7 +151,11 @@ pub(crate) fn verify(
             reads_stores: report.stores_are_read(),
         }
     });
-    let volume = |VolumeForecast { volume, nodes, growth }: &VolumeForecast| {
+    let volume = |VolumeForecast {
+                      volume,
+                      nodes,
+                      growth,
+                  }: &VolumeForecast| {
         object! {
             nodes: nodes.clone(),
             file_system: volume.file_system.clone(),
@@ -191,7 +205,9 @@ fn outlook(outlook: &verify::Outlook) -> impl Serialize {
         Sequence::NoHead => "no_head",
         Sequence::Crashes => "crashes",
     };
-    let needs = needed.iter().map(|it| object! { id: &it.candidate, votes: it.count, of: &it.voters });
+    let needs = needed
+        .iter()
+        .map(|it| object! { id: &it.candidate, votes: it.count, of: &it.voters });
     let block = |head: Head| object! { number: head.number, hash: head.hash };
     let (lost, head) = (&outlook.one_lost, outlook.sequence.head());
     object! {
