@@ -187,7 +187,7 @@ semver BASELINE="":
 
 # Build the release archives, .deb packages, bill of materials and checksums in dist/ (see CONTRIBUTING.md).
 dist *TARGETS:
-    deploy/dist.sh {{TARGETS}}
+    release/dist.sh {{TARGETS}}
 
 # Check the licenses, security advisories and sources of the dependencies (needs cargo-deny).
 deny:

@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 tag=${1:-op-conductor-init:local}
-program=$(deploy/compile.sh)
+program=$(release/compile.sh)
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 install -d -m 1777 "$root/root/tmp"

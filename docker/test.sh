@@ -9,7 +9,7 @@ leader=sequencer-2
 head=../tests/vectors/payload/v3.ssz
 
 tool() {
-    "$(../deploy/compile.sh)" "$@"
+    "$(../release/compile.sh)" "$@"
 }
 
 compose() {

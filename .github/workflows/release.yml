@@ -33,7 +33,7 @@ jobs:
       - name: Make the packages
         run: |
           # shellcheck disable=SC2086 # a list of words
-          deploy/dist.sh $TARGETS
+          release/dist.sh $TARGETS
       - uses: actions/upload-artifact@v6
         with:
           name: packages-${{ runner.os }}

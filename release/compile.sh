@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Compiles the program as releases and images have it, with `gate`, and prints where it is: on Linux it is static, so it runs on any
 # distribution and in an image from scratch. The same commit gives the same bytes.
-# Usage: deploy/compile.sh [TARGET]; without one, for this machine.
+# Usage: release/compile.sh [TARGET]; without one, for this machine.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -13,7 +13,7 @@ cargo=${CARGO_HOME:-$HOME/.cargo}
 remap="--remap-path-prefix=$PWD=. --remap-path-prefix=$cargo=cargo"
 
 missing() {
-    echo "deploy/compile.sh needs $1: $2" >&2
+    echo "release/compile.sh needs $1: $2" >&2
     exit 2
 }
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Makes the packages of a release in dist/: for each target an archive with the program, completions, man pages and licences,
 # for Linux a .deb too; the bill of materials; SHA256SUMS. The same commit gives the same bytes.
-# Usage: deploy/dist.sh [TARGET...]; without one, that of this machine. As `just dist`.
+# Usage: release/dist.sh [TARGET...]; without one, that of this machine. As `just dist`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -14,7 +14,7 @@ build=target/dist
 tar=$(command -v gtar || echo tar)
 
 missing() {
-    echo "deploy/dist.sh needs $1: $2" >&2
+    echo "release/dist.sh needs $1: $2" >&2
     exit 2
 }
 
@@ -35,7 +35,7 @@ extras() {
     done
     "$program" man --output-dir "$place/man" >/dev/null
     gzip -9n "$place"/man/*.1
-    cargo about generate --frozen --features gate --config deploy/about.toml --output-file "$place/THIRD-PARTY.txt" deploy/about.hbs
+    cargo about generate --frozen --features gate --config release/about.toml --output-file "$place/THIRD-PARTY.txt" release/about.hbs
     cp README.md CHANGELOG.md LICENSE-APACHE LICENSE-MIT "$place"
     cp -R docs "$place/docs"
 }
@@ -63,10 +63,10 @@ need_tools
 cargo fetch --quiet --locked
 [ $# -gt 0 ] || set -- "$host"
 rm -rf dist && mkdir dist
-for target in "$@"; do deploy/compile.sh "$target"; done
+for target in "$@"; do release/compile.sh "$target"; done
 rm -rf "$build/extras"
 # The program of this machine writes the man pages.
-extras "$(deploy/compile.sh)" "$build/extras"
+extras "$(release/compile.sh)" "$build/extras"
 for target in "$@"; do package "$target"; done
 cargo cyclonedx --quiet --format json --features gate --override-filename "$name-$version.cdx"
 # References have the path of this machine.
