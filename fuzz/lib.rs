@@ -1,10 +1,11 @@
 //! The fuzz targets, and how inputs are changed.
 
-mod targets;
+mod harness;
 
-pub use targets::*;
+pub use harness::*;
 
-/// Changes a database as libFuzzer does, and mends its checksums most of the time: few other changes come further than there.
+/// Changes a database as libFuzzer does, and mends its checksums most of the time: few other
+/// changes come further than there.
 pub fn mutate_database(data: &mut [u8], size: usize, max_size: usize, seed: u32) -> usize {
     let size = libfuzzer_sys::fuzzer_mutate(data, size, max_size);
     let page_size = data[..size]

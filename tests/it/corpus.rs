@@ -1,6 +1,6 @@
 //! The corpus of the fuzz targets once more, on stable Rust: each file ends soon, and none panics.
 
-#[path = "../../fuzz/targets/mod.rs"]
+#[path = "../../fuzz/harness/mod.rs"]
 pub(crate) mod targets;
 
 use std::fs;

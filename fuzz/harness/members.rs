@@ -35,7 +35,8 @@ fn text(recipe: &mut Recipe<'_>) -> Vec<u8> {
     json::bent(&value, recipe)
 }
 
-/// Reads a file in any of the formats. A list that is taken has members that can be dialled, each once.
+/// Reads a file in any of the formats. A list that is taken has members that can be dialled, each
+/// once.
 pub fn members(input: &[u8]) {
     let made = Recipe::of(input).map(|mut recipe| text(&mut recipe));
     let bytes = made.as_deref().unwrap_or(input);

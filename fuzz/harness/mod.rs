@@ -1,7 +1,8 @@
-//! What the fuzz targets do with their inputs. tests/it/corpus.rs does the same with the corpus, on stable Rust.
+//! What the fuzz targets do with their inputs. tests/it/corpus.rs does the same with the corpus, on
+//! stable Rust.
 //!
-//! An input that begins with 0xff is a [`recipe`]: it says how to make something sound, and where to bend it. All others are taken as
-//! they are.
+//! An input that begins with 0xff is a [`recipe`]: it says how to make something sound, and where
+//! to bend it. All others are taken as they are.
 #![allow(
     unreachable_pub,
     clippy::unwrap_used,
@@ -75,7 +76,8 @@ pub fn payload(input: &[u8]) {
     }
 }
 
-/// An empty directory that is kept from call to call: making one each time takes longer than what is to be tried.
+/// An empty directory that is kept from call to call: making one each time takes longer than what
+/// is to be tried.
 fn in_directory(run: impl FnOnce(&Path)) {
     thread_local! {
         static DIRECTORY: RefCell<Option<tempfile::TempDir>> = const { RefCell::new(None) };

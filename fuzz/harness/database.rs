@@ -222,7 +222,8 @@ impl Database {
         }
     }
 
-    /// Puts another number of `len` bytes in the place of the first of `fields`, and in those of the others.
+    /// Puts another number of `len` bytes in the place of the first of `fields`, and in those of
+    /// the others.
     fn change(&mut self, fields: &[usize], len: usize, recipe: &mut Recipe<'_>) {
         let field = |at: usize| at..at.saturating_add(len);
         let Some(first) = self.file.get(field(fields[0])) else {
@@ -298,7 +299,8 @@ fn put(page_size: usize, transactions: &[Transaction]) -> (Vec<u8>, Vec<u8>) {
     (db.into_storage(), before)
 }
 
-/// A tree of branches, each of which leads to the next in so many `ways`: there are ways^levels to its leaf.
+/// A tree of branches, each of which leads to the next in so many `ways`: there are ways^levels to
+/// its leaf.
 fn ladder(levels: usize, ways: usize) -> Vec<u8> {
     const PAGE: usize = 1024;
     let (mut file, _) = put(PAGE, &[Transaction::new()]);
@@ -363,7 +365,8 @@ fn packed(page_size: usize, transactions: &[Transaction]) -> Vec<u8> {
     writer.finish().unwrap()
 }
 
-/// Makes the checksums of both metas right, FNV-1a over all before them: without that, no change comes further than there.
+/// Makes the checksums of both metas right, FNV-1a over all before them: without that, no change
+/// comes further than there.
 pub fn mend_metas(file: &mut [u8], page_size: usize) {
     for slot in 0..2 {
         if let Some(meta) = file.get_mut(slot * page_size + 16..slot * page_size + 80) {

@@ -73,7 +73,8 @@ fn sha256(bytes: &[u8]) -> String {
         .collect()
 }
 
-/// Decodes a manifest; what was decoded is the same after it was encoded, and no path leads out of the backup.
+/// Decodes a manifest; what was decoded is the same after it was encoded, and no path leads out of
+/// the backup.
 pub fn manifest(input: &[u8]) {
     let made = Recipe::of(input).map(|mut recipe| json::bent(&BACKUP.1, &mut recipe));
     let manifest = match Manifest::decode(made.as_deref().unwrap_or(input)) {
@@ -97,7 +98,8 @@ pub fn manifest(input: &[u8]) {
     assert_eq!(again, manifest);
 }
 
-/// The files of a backup in which something was changed; the sums are mended, or are those from before.
+/// The files of a backup in which something was changed; the sums are mended, or are those from
+/// before.
 fn bent_backup(recipe: &mut Recipe<'_>) -> Files {
     let (mut files, mut manifest) = BACKUP.clone();
     for _ in 0..recipe.below(3) {

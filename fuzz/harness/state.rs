@@ -18,8 +18,8 @@ use super::database::{Database, Pairs};
 use super::recipe::Recipe;
 use super::{LOCK_TIMEOUT, entries, in_directory, servers};
 
-/// Verifies a cluster by recipe. Or one server with these two databases: the first byte says how many of the others are the log's,
-/// in 64ths; the rest is the stable store's.
+/// Verifies a cluster by recipe. Or one server with these two databases: the first byte says how
+/// many of the others are the log's, in 64ths; the rest is the stable store's.
 pub fn verify_directory(input: &[u8]) {
     in_directory(|directory| {
         if let Some(mut recipe) = Recipe::of(input) {
@@ -59,7 +59,8 @@ fn pairs(path: &Path) -> Pairs {
     found
 }
 
-/// Salvages a server: what is written is sound, has only entries that were there, and the input stays as it was.
+/// Salvages a server: what is written is sound, has only entries that were there, and the input
+/// stays as it was.
 pub fn salvage(input: &[u8]) {
     let Some(mut recipe) = Recipe::of(input) else {
         return;
@@ -104,7 +105,8 @@ pub fn salvage(input: &[u8]) {
                 which == WhichLog::Older || is_entry(),
                 "an entry that raft can't read"
             );
-            // The first byte alone first: each comparison of more is a call that the fuzzer listens to.
+            // The first byte alone first: each comparison of more is a call that the fuzzer listens
+            // to.
             let is_same = |bytes: &[u8]| bytes.first() == value.first() && bytes == value;
             let is_there = value.is_empty() || log.windows(value.len()).any(is_same);
             assert!(is_there, "an entry that was nowhere");
@@ -125,7 +127,8 @@ static LONG: LazyLock<Database> = LazyLock::new(|| {
     Database::long(LOGS_BUCKET, &(1..=1000).map(entry).collect())
 });
 
-/// Verifies a long log by recipe: threads find what one does. What they find nothing in can be packed.
+/// Verifies a long log by recipe: threads find what one does. What they find nothing in can be
+/// packed.
 pub fn long_log(input: &[u8]) {
     let Some(mut recipe) = Recipe::of(input) else {
         return;

@@ -65,7 +65,8 @@ fn write_plan(file: &PlanFile, to: &std::path::Path) {
     }
 }
 
-/// Plans the recovery of servers' directories, or of facts that were collected. What is planned can be applied.
+/// Plans the recovery of servers' directories, or of facts that were collected. What is planned can
+/// be applied.
 pub fn recover(input: &[u8]) {
     let mut made = Recipe::of(input);
     let is_collected = made.as_mut().is_some_and(|recipe| recipe.one_in(2));

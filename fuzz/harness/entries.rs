@@ -141,7 +141,8 @@ pub(crate) fn bend(bytes: &mut Vec<u8>, recipe: &mut Recipe<'_>) {
     }
 }
 
-/// An entry in any form: a map in any order or an array, numbers and bytes of all kinds, keys that nobody knows.
+/// An entry in any form: a map in any order or an array, numbers and bytes of all kinds, keys that
+/// nobody knows.
 fn any_form(log: &Log<'_>, recipe: &mut Recipe<'_>, out: &mut Vec<u8>) {
     // In the order of Go's declaration.
     const NAMES: [&str; 6] = ["Index", "Term", "Type", "Data", "Extensions", "AppendedAt"];

@@ -1,15 +1,15 @@
-//! Servers' directories by recipe: logs that began as one, votes, snapshots, and what lies beside them.
+//! Servers' directories by recipe: logs that began as one, votes, snapshots, and what lies beside
+//! them.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
 use op_conductor_init::cluster::CLUSTER_FILE;
-use op_conductor_init::raft::checksum;
 use op_conductor_init::raft::codec::encode_peers;
 use op_conductor_init::raft::{
     CONF_BUCKET, CURRENT_TERM, Index, LAST_VOTE_CAND, LAST_VOTE_TERM, LOGS_BUCKET, SnapshotMeta,
-    Term, encode_meta,
+    Term, checksum, encode_meta,
 };
 use op_conductor_init::state::SALVAGE_FILE;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};

@@ -1,6 +1,8 @@
-//! Bytes read as a recipe: choices, each of which takes a byte or a few. So a fuzzer that changes bytes changes what is made.
+//! Bytes read as a recipe: choices, each of which takes a byte or a few. So a fuzzer that changes
+//! bytes changes what is made.
 
-/// What a recipe begins with. No database, no entry and no text of ours begins so: they are taken as they are.
+/// What a recipe begins with. No database, no entry and no text of ours begins so: they are taken
+/// as they are.
 const MARK: u8 = 0xff;
 
 /// Numbers at which something changes.

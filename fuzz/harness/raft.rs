@@ -13,7 +13,8 @@ use op_conductor_init::state::snapshots;
 use super::recipe::Recipe;
 use super::{entries, in_directory, json};
 
-/// Decodes an entry; what was decoded is the same after it was encoded. And checks a log of it, twice.
+/// Decodes an entry; what was decoded is the same after it was encoded. And checks a log of it,
+/// twice.
 pub fn log_entry(input: &[u8]) {
     let made = Recipe::of(input)
         .map(|mut recipe| entries::entry(recipe.number(), recipe.number(), &mut recipe));
@@ -82,7 +83,8 @@ pub fn configuration(input: &[u8]) {
     assert_eq!(decode_configuration(&again).unwrap(), members);
 }
 
-/// Decodes the meta.json of a snapshot; what was decoded is the same after it was encoded. Then lists and checks the snapshot.
+/// Decodes the meta.json of a snapshot; what was decoded is the same after it was encoded. Then
+/// lists and checks the snapshot.
 pub fn snapshot_meta(input: &[u8]) {
     let made = Recipe::of(input).map(|mut recipe| json::bent(&meta(), &mut recipe));
     let bytes = made.as_deref().unwrap_or(input);

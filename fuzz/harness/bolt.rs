@@ -21,7 +21,8 @@ fn file(input: &[u8]) -> Vec<u8> {
     )
 }
 
-/// Reads a file in all ways that there are: buckets, pages, trees, and leaves that no tree leads to.
+/// Reads a file in all ways that there are: buckets, pages, trees, and leaves that no tree leads
+/// to.
 pub fn bolt_read(input: &[u8]) {
     let file = file(input);
     read_leaves(&file);
@@ -149,7 +150,8 @@ pub fn bolt_check(input: &[u8]) {
     assert_eq!(counts, [check.pages.branch, check.pages.leaf]);
 }
 
-/// Puts pairs into a file. A sound one is sound afterwards, has them, and all that it had; so has its packed copy.
+/// Puts pairs into a file. A sound one is sound afterwards, has them, and all that it had; so has
+/// its packed copy.
 pub fn bolt_write(input: &[u8]) {
     let Some(mut recipe) = Recipe::of(input) else {
         return;
@@ -262,7 +264,8 @@ pub fn bolt_live(input: &[u8]) {
         long_len: recipe.one_of(&[1 << 20, 40 << 10]),
         copied_len: recipe.one_of(&[1 << 20, 0, 40 << 10]),
         pause: Duration::ZERO,
-        // After the last state nothing is committed, and to wait for that is most of the time otherwise.
+        // After the last state nothing is committed, and to wait for that is most of the time
+        // otherwise.
         next_commit: Duration::ZERO,
     };
     let (at, reads) = (
