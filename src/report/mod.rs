@@ -1,34 +1,34 @@
 //! Findings, what they mean, and the progress of a long job.
 
+mod encoding;
+mod escape;
 pub mod explain;
 mod finding;
 mod finding_id;
-mod json;
+mod format_version;
+mod json_keys;
 pub(crate) mod junit;
 #[doc(hidden)]
 pub mod progress;
 mod redact;
-mod shown;
 #[doc(hidden)]
 pub mod symptoms;
-mod text;
-mod version;
-mod words;
+mod user_input;
 
+pub use encoding::TextError;
+#[doc(hidden)]
+pub use encoding::decode_text;
+pub(crate) use encoding::utf8_of;
+pub(crate) use escape::{is_invisible, name, one_line, printable, remember, shortened};
 pub use finding::{Finding, Findings, Place, Severity};
 pub(crate) use finding::{judge, worst_first};
 pub(crate) use finding_id::{Category, FindingId};
-pub(crate) use json::{Json, Keys};
+pub use format_version::Newer;
+pub(crate) use format_version::check_version;
+pub(crate) use json_keys::{Json, Keys};
 pub use progress::Progress;
 pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
-pub(crate) use shown::{is_invisible, name, one_line, printable, remember, shortened};
-pub use text::TextError;
-#[doc(hidden)]
-pub use text::decode_text;
-pub(crate) use text::utf8_of;
-pub use version::Newer;
-pub(crate) use version::check_version;
-pub(crate) use words::{flag_with_value, items, look_alike, percent_decode, plain, unfilled};
+pub(crate) use user_input::{flag_with_value, items, look_alike, percent_decode, plain, unfilled};
 
 /// Serializes a path as people see it: what isn't UTF-8 is shown as U+FFFD, and is no error.
 pub(crate) fn lossy_path<S: serde::Serializer>(
@@ -38,7 +38,8 @@ pub(crate) fn lossy_path<S: serde::Serializer>(
     serializer.collect_str(&path.display())
 }
 
-/// An error with all that led to it, in one line; what an error says of its cause itself is not said again.
+/// An error with all that led to it, in one line; what an error says of its cause itself is not
+/// said again.
 #[doc(hidden)]
 pub fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();

@@ -1,4 +1,5 @@
-//! Text as other programs write it: with a byte order mark, in UTF-16, or after the headers of an HTTP answer.
+//! Text as other programs write it: with a byte order mark, in UTF-16, or after the headers of an
+//! HTTP answer.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, Read};
@@ -36,11 +37,12 @@ fn titled(title: &str) -> String {
     }
 }
 
-/// Decodes UTF-8 with or without a byte order mark, and UTF-16. Of an HTTP answer, as `curl -i` prints it, the body is
-/// returned.
+/// Decodes UTF-8 with or without a byte order mark, and UTF-16. Of an HTTP answer, as `curl -i`
+/// prints it, the body is returned.
 ///
 /// # Errors
-/// Fails if there is no text, or a page of HTML, or if the bytes are compressed or in another encoding.
+/// Fails if there is no text, or a page of HTML, or if the bytes are compressed or in another
+/// encoding.
 pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     if let Some(error) = compressed(bytes) {
         return Err(error);
@@ -95,7 +97,8 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
         .ok_or(TextError::Encoding { offset: 2 })
 }
 
-/// Text after the headers of an HTTP answer, or of several: a proxy's come first. All of any other text.
+/// Text after the headers of an HTTP answer, or of several: a proxy's come first. All of any other
+/// text.
 fn body(mut text: &str) -> &str {
     while text.starts_with("HTTP/") {
         let ends = ["\r\n\r\n", "\n\n"]

@@ -1,7 +1,8 @@
 //! Words as people type, paste and save them: ids, addresses, names, and lists of these.
 //!
-//! Whatever gives us a word, a flag, a variable or a file, it goes through here: [`plain`] leaves out what nobody means by
-//! it, [`items`] makes words of a list, and [`unfilled`] finds what a template or a shell should have filled in.
+//! Whatever gives us a word, a flag, a variable or a file, it goes through here: [`plain`] leaves
+//! out what nobody means by it, [`items`] makes words of a list, and [`unfilled`] finds what a
+//! template or a shell should have filled in.
 
 use super::is_invisible;
 
@@ -18,8 +19,8 @@ const QUOTES: [(char, char); 8] = [
 ];
 /// Brackets around a list in JSON, Go and shells.
 const BRACKETS: [(char, char); 3] = [('[', ']'), ('(', ')'), ('{', '}')];
-/// Separators of the words of a list, which is split at the first of these kinds that it has: the commas of several
-/// keyboards, the semicolons of spreadsheets, line ends, blanks.
+/// Separators of the words of a list, which is split at the first of these kinds that it has: the
+/// commas of several keyboards, the semicolons of spreadsheets, line ends, blanks.
 const SEPARATORS: [fn(char) -> bool; 4] = [
     |letter| matches!(letter, ',' | '\u{ff0c}' | '\u{3001}'),
     |letter| matches!(letter, ';' | '\u{ff1b}'),
@@ -27,7 +28,8 @@ const SEPARATORS: [fn(char) -> bool; 4] = [
     char::is_whitespace,
 ];
 
-/// A word without what is around it by accident: blanks, line ends, invisible characters, and a pair of quotes.
+/// A word without what is around it by accident: blanks, line ends, invisible characters, and a
+/// pair of quotes.
 pub(crate) fn plain(text: &str) -> &str {
     let text = text.trim_matches(|letter: char| {
         letter.is_whitespace() || letter.is_control() || is_invisible(letter)
@@ -42,8 +44,8 @@ fn within(text: &str, (open, close): (char, char)) -> Option<&str> {
     text.strip_prefix(open)?.strip_suffix(close)
 }
 
-/// The words of a list, at least one, as flags, variables, JSON, YAML, shells and spreadsheets have it. Each is plain; one
-/// that is missing between two separators is empty.
+/// The words of a list, at least one, as flags, variables, JSON, YAML, shells and spreadsheets have
+/// it. Each is plain; one that is missing between two separators is empty.
 pub(crate) fn items(list: &str) -> Vec<&str> {
     let mut list = plain(list);
     // An IPv6 address without a port has brackets too.
@@ -74,8 +76,8 @@ pub(crate) fn items(list: &str) -> Vec<&str> {
     }
 }
 
-/// The part of a template that a text still has: the first thing that a shell, Kubernetes, Helm, Terraform or a person
-/// should have replaced.
+/// The part of a template that a text still has: the first thing that a shell, Kubernetes, Helm,
+/// Terraform or a person should have replaced.
 pub(crate) fn unfilled(text: &str) -> Option<&str> {
     if ["null", "undefined", "nil"].contains(&text) {
         return Some(text);
@@ -95,7 +97,8 @@ pub(crate) fn unfilled(text: &str) -> Option<&str> {
 
 /// Joins a flag and its value, which is already quoted for a shell, for a command that is printed.
 ///
-/// A value that begins with a dash, such as the server id `-q`, is attached with `=` so that it is not read as a flag.
+/// A value that begins with a dash, such as the server id `-q`, is attached with `=` so that it is
+/// not read as a flag.
 pub(crate) fn flag_with_value(flag: &str, quoted_value: &str) -> String {
     let begins_with_dash = quoted_value
         .trim_start_matches(['$', '\''])
@@ -104,7 +107,8 @@ pub(crate) fn flag_with_value(flag: &str, quoted_value: &str) -> String {
     format!("{flag}{separator}{quoted_value}")
 }
 
-/// Decodes the `%XX` escapes of a URL. A percent sign without two hexadecimal digits stays as it is.
+/// Decodes the `%XX` escapes of a URL. A percent sign without two hexadecimal digits stays as it
+/// is.
 pub(crate) fn percent_decode(text: &str) -> Vec<u8> {
     let mut pieces = text.split('%');
     let mut decoded = pieces.next().unwrap_or_default().as_bytes().to_vec();
@@ -151,7 +155,8 @@ fn of_windows(text: &str) -> Option<&str> {
         .then(|| &text[start..start + len + 2])
 }
 
-/// The ASCII character that another one is taken for: letters of other alphabets that look the same, wide forms, dashes.
+/// The ASCII character that another one is taken for: letters of other alphabets that look the
+/// same, wide forms, dashes.
 pub(crate) fn look_alike(letter: char) -> Option<char> {
     const ALIKE: [(&str, &str); 3] = [
         // Cyrillic.

@@ -34,8 +34,8 @@ struct Stored {
     tool_version: Option<serde_json::Value>,
 }
 
-/// Checks that the JSON of a stored form is of the version `newest` or an earlier one. What names no version is left to the
-/// reader of the form.
+/// Checks that the JSON of a stored form is of the version `newest` or an earlier one. What names
+/// no version is left to the reader of the form.
 pub(crate) fn check_version(json: &[u8], newest: u32) -> Result<(), Newer> {
     match serde_json::from_slice::<Stored>(json) {
         Ok(Stored {

@@ -1,8 +1,8 @@
-//! Names that come from elsewhere, as text: ids, addresses, paths. What they hold must not look like lines of ours, move the
-//! cursor or turn the writing around.
+//! Names that come from elsewhere, as text: ids, addresses, paths. What they hold must not look
+//! like lines of ours, move the cursor or turn the writing around.
 //!
-//! A text for people is made in a hundred places, and has line ends of its own. So a name with a line end is remembered where
-//! it comes in, and escaped where text goes out.
+//! A text for people is made in a hundred places, and has line ends of its own. So a name with a
+//! line end is remembered where it comes in, and escaped where text goes out.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -13,8 +13,8 @@ const MOST: usize = 1000;
 
 static WITH_LINES: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Whether a character can't be seen, though it isn't a blank: it is copied from pages without anybody noticing. Among them
-/// are those that change the direction of what follows.
+/// Whether a character can't be seen, though it isn't a blank: it is copied from pages without
+/// anybody noticing. Among them are those that change the direction of what follows.
 pub(crate) fn is_invisible(letter: char) -> bool {
     matches!(letter,
         '\u{ad}' | '\u{34f}' | '\u{61c}' | '\u{115f}' | '\u{1160}' | '\u{180e}' | '\u{200b}'..='\u{200f}'
@@ -22,7 +22,8 @@ pub(crate) fn is_invisible(letter: char) -> bool {
         | '\u{fff9}'..='\u{fffb}' | '\u{e0000}'..='\u{e007f}')
 }
 
-/// Remembers a name that has a line end, so that [`printable`] knows it. One at its end leads to no line of its own.
+/// Remembers a name that has a line end, so that [`printable`] knows it. One at its end leads to no
+/// line of its own.
 pub(crate) fn remember(name: &str) {
     let name = name.trim_matches('\n');
     if !name.contains('\n') {
