@@ -1,16 +1,25 @@
-//! Text as other programs write it: with a byte order mark, in UTF-16, or after the headers of an
-//! HTTP answer.
+//! Decodes text files as other programs save them: with a byte order mark, in UTF-16, or preceded
+//! by HTTP headers.
 
 use std::borrow::Cow;
-use std::io::{self, BufRead, Read};
 
-/// Mark that `>` and Out-File of PowerShell write before UTF-8.
-const UTF8_MARK: &[u8] = b"\xef\xbb\xbf";
+/// The byte order mark that PowerShell's `>` and `Out-File` write before UTF-8.
+const UTF8_BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+/// The magic numbers of compressed formats, each with the program that decompresses it.
+const COMPRESSED_FORMATS: [(&[u8], &str); 5] = [
+    (b"\x1f\x8b", "gunzip"),
+    (b"\x28\xb5\x2f\xfd", "unzstd"),
+    (b"\xfd7zXZ", "unxz"),
+    (b"BZh", "bunzip2"),
+    (b"PK\x03\x04", "unzip"),
+];
+/// The maximum number of characters that an error message quotes from an HTML title.
+const MAX_TITLE_CHARS: usize = 80;
 
-/// Reasons why bytes are not text.
+/// The reason why a file cannot be used as text input.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages document the variants")]
 pub enum TextError {
     #[error("the file is compressed. Decompress it first with {program}")]
     Compressed { program: &'static str },
@@ -18,7 +27,7 @@ pub enum TextError {
     Empty,
     #[error(
         "the file is an HTML page{}, probably an error page from a proxy or another web server",
-        titled(title)
+        quote_title(title)
     )]
     Page { title: String },
     #[error("line {line} is a Git conflict marker. Resolve the merge conflict first")]
@@ -29,7 +38,8 @@ pub enum TextError {
     Encoding { offset: usize },
 }
 
-fn titled(title: &str) -> String {
+/// Formats the title of an HTML page for an error message, or returns nothing if it is empty.
+fn quote_title(title: &str) -> String {
     if title.is_empty() {
         String::new()
     } else {
@@ -37,186 +47,142 @@ fn titled(title: &str) -> String {
     }
 }
 
-/// Decodes UTF-8 with or without a byte order mark, and UTF-16. Of an HTTP answer, as `curl -i`
-/// prints it, the body is returned.
+/// The byte order of UTF-16 text.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum ByteOrder {
+    LittleEndian,
+    BigEndian,
+}
+
+impl ByteOrder {
+    /// If `bytes` start with a UTF-16 byte order mark, returns the order and the bytes after the
+    /// mark.
+    pub(super) fn strip_mark(bytes: &[u8]) -> Option<(ByteOrder, &[u8])> {
+        match bytes {
+            [0xff, 0xfe, rest @ ..] => Some((ByteOrder::LittleEndian, rest)),
+            [0xfe, 0xff, rest @ ..] => Some((ByteOrder::BigEndian, rest)),
+            _ => None,
+        }
+    }
+
+    /// Detects UTF-16 that has no byte order mark. In ASCII text, every other byte is then zero.
+    fn guess(bytes: &[u8]) -> Option<ByteOrder> {
+        match bytes {
+            [1..=255, 0, 1..=255, 0, ..] => Some(ByteOrder::LittleEndian),
+            [0, 1..=255, 0, 1..=255, ..] => Some(ByteOrder::BigEndian),
+            _ => None,
+        }
+    }
+
+    /// Returns the UTF-16 code unit that two bytes encode.
+    pub(super) fn code_unit(self, pair: [u8; 2]) -> u16 {
+        match self {
+            ByteOrder::LittleEndian => u16::from_le_bytes(pair),
+            ByteOrder::BigEndian => u16::from_be_bytes(pair),
+        }
+    }
+}
+
+/// Decodes UTF-8 or UTF-16, with or without a byte order mark. If the text is an HTTP response, as
+/// `curl -i` prints it, only the body is returned.
 ///
 /// # Errors
-/// Fails if there is no text, or a page of HTML, or if the bytes are compressed or in another
-/// encoding.
+/// Fails if the bytes are compressed or in another encoding, or if the text is empty, has a Git
+/// conflict marker or is an HTML page.
 pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
-    if let Some(error) = compressed(bytes) {
-        return Err(error);
+    check_not_compressed(bytes)?;
+    let text = match decode_unicode(bytes)? {
+        Cow::Borrowed(text) => Cow::Borrowed(strip_http_headers(text)),
+        Cow::Owned(text) => Cow::Owned(strip_http_headers(&text).to_owned()),
+    };
+
+    let content = text.trim_start();
+    if content.is_empty() {
+        return Err(TextError::Empty);
     }
-    let text = match bytes {
-        [0xff, 0xfe, rest @ ..] => Cow::Owned(utf16(rest, u16::from_le_bytes)?),
-        [0xfe, 0xff, rest @ ..] => Cow::Owned(utf16(rest, u16::from_be_bytes)?),
-        // ASCII in UTF-16 without a mark.
-        [a, 0, b, 0, ..] if *a > 0 && *b > 0 => Cow::Owned(utf16(bytes, u16::from_le_bytes)?),
-        [0, a, 0, b, ..] if *a > 0 && *b > 0 => Cow::Owned(utf16(bytes, u16::from_be_bytes)?),
-        _ => {
-            let rest = bytes.strip_prefix(UTF8_MARK).unwrap_or(bytes);
-            let offset =
-                |error: std::str::Utf8Error| bytes.len() - rest.len() + error.valid_up_to();
-            Cow::Borrowed(
-                std::str::from_utf8(rest).map_err(|error| TextError::Encoding {
-                    offset: offset(error),
-                })?,
-            )
+    if let Some(line) = find_conflict_marker(&text) {
+        return Err(TextError::Conflict { line });
+    }
+    if content.starts_with('<') {
+        let title = html_title(content).unwrap_or_default();
+        return Err(TextError::Page { title });
+    }
+    Ok(text)
+}
+
+/// Fails if `bytes` start with the magic number of a compressed format.
+pub(super) fn check_not_compressed(bytes: &[u8]) -> Result<(), TextError> {
+    for (magic, program) in COMPRESSED_FORMATS {
+        if bytes.starts_with(magic) {
+            return Err(TextError::Compressed { program });
         }
-    };
-    let text = match text {
-        Cow::Borrowed(text) => Cow::Borrowed(body(text)),
-        Cow::Owned(text) => Cow::Owned(body(&text).to_owned()),
-    };
-    match text.trim_start() {
-        "" => Err(TextError::Empty),
-        _ if let Some(line) = conflict(&text) => Err(TextError::Conflict { line }),
-        page if page.starts_with('<') => Err(TextError::Page { title: title(page) }),
-        _ => Ok(text),
+    }
+    Ok(())
+}
+
+/// Detects the encoding of `bytes` and decodes them, without any byte order mark.
+fn decode_unicode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
+    if let Some((byte_order, rest)) = ByteOrder::strip_mark(bytes) {
+        return decode_utf16(rest, byte_order).map(Cow::Owned);
+    }
+    if let Some(byte_order) = ByteOrder::guess(bytes) {
+        return decode_utf16(bytes, byte_order).map(Cow::Owned);
+    }
+
+    let rest = bytes.strip_prefix(UTF8_BYTE_ORDER_MARK).unwrap_or(bytes);
+    let mark_len = bytes.len() - rest.len();
+    match std::str::from_utf8(rest) {
+        Ok(text) => Ok(Cow::Borrowed(text)),
+        Err(error) => Err(TextError::Encoding {
+            offset: mark_len + error.valid_up_to(),
+        }),
     }
 }
 
-/// Whether bytes begin as those of a compressed file.
-pub(super) fn compressed(bytes: &[u8]) -> Option<TextError> {
-    let marks: [(&[u8], &str); 5] = [
-        (b"\x1f\x8b", "gunzip"),
-        (b"\x28\xb5\x2f\xfd", "unzstd"),
-        (b"\xfd7zXZ", "unxz"),
-        (b"BZh", "bunzip2"),
-        (b"PK\x03\x04", "unzip"),
-    ];
-    let found = marks.into_iter().find(|(mark, _)| bytes.starts_with(mark));
-    found.map(|(_, program)| TextError::Compressed { program })
+fn decode_utf16(bytes: &[u8], byte_order: ByteOrder) -> Result<String, TextError> {
+    // The standard library does not report the position of an error, so point past the byte order
+    // mark.
+    const INVALID: TextError = TextError::Encoding { offset: 2 };
+
+    let (pairs, odd_byte) = bytes.as_chunks::<2>();
+    if !odd_byte.is_empty() {
+        return Err(INVALID);
+    }
+    let units: Vec<u16> = pairs
+        .iter()
+        .map(|pair| byte_order.code_unit(*pair))
+        .collect();
+    String::from_utf16(&units).map_err(|_| INVALID)
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-    let (pairs, rest) = bytes.as_chunks::<2>();
-    let text = String::from_utf16(&pairs.iter().map(|pair| unit(*pair)).collect::<Vec<_>>());
-    text.ok()
-        .filter(|_| rest.is_empty())
-        .ok_or(TextError::Encoding { offset: 2 })
-}
-
-/// Text after the headers of an HTTP answer, or of several: a proxy's come first. All of any other
-/// text.
-fn body(mut text: &str) -> &str {
+/// Returns the body if `text` is an HTTP response, and all of `text` otherwise.
+///
+/// There can be several blocks of headers, because the response of a proxy comes first.
+fn strip_http_headers(mut text: &str) -> &str {
     while text.starts_with("HTTP/") {
-        let ends = ["\r\n\r\n", "\n\n"]
+        let body_start = ["\r\n\r\n", "\n\n"]
             .into_iter()
-            .filter_map(|end| Some((text.find(end)?, end.len())));
-        let Some((at, len)) = ends.min() else { break };
-        text = &text[at + len..];
+            .filter_map(|blank_line| Some(text.find(blank_line)? + blank_line.len()))
+            .min();
+        let Some(body_start) = body_start else { break };
+        text = &text[body_start..];
     }
     text
 }
 
-/// The line at which git wrote both sides of a merge.
-fn conflict(text: &str) -> Option<usize> {
-    const MARKER: &str = "\n<<<<<<< ";
-    let before = if text.starts_with(&MARKER[1..]) {
-        ""
-    } else {
-        text.split_once(MARKER)?.0
-    };
-    Some(before.lines().count() + 1)
+/// Returns the number of the first line that starts a Git merge conflict, counting from 1.
+fn find_conflict_marker(text: &str) -> Option<usize> {
+    let index = text.lines().position(|line| line.starts_with("<<<<<<< "))?;
+    Some(index + 1)
 }
 
-/// The title of a page, on one line.
-fn title(page: &str) -> String {
-    let after = |text: &str, tag: &str| {
-        Some(
-            text.get(text.to_ascii_lowercase().find(tag)? + tag.len()..)?
-                .to_owned(),
-        )
-    };
-    let title = after(page, "<title").and_then(|rest| after(&rest, ">"));
-    let words = title
-        .as_deref()
-        .and_then(|rest| rest.split('<').next())
-        .unwrap_or_default()
-        .split_whitespace();
-    words
-        .collect::<Vec<_>>()
-        .join(" ")
-        .chars()
-        .take(80)
-        .collect()
-}
-
-/// Units that are decoded at a time.
-const UNITS: usize = 32 << 10;
-
-/// Lines of text in UTF-8 or, with a byte order mark, in UTF-16; the mark is left out.
-pub(crate) fn utf8_of(mut source: Box<dyn BufRead + Send>) -> io::Result<Box<dyn BufRead + Send>> {
-    let mut first = Vec::with_capacity(4);
-    (&mut source).take(4).read_to_end(&mut first)?;
-    if let Some(error) = compressed(&first) {
-        return Err(io::Error::new(io::ErrorKind::InvalidData, error));
-    }
-    let unit = match first.as_slice() {
-        [0xff, 0xfe, ..] => u16::from_le_bytes,
-        [0xfe, 0xff, ..] => u16::from_be_bytes,
-        _ => return Ok(Box::new(io::Cursor::new(first).chain(source))),
-    };
-    let source = Box::new(io::Cursor::new(first.split_off(2)).chain(source));
-    Ok(Box::new(io::BufReader::new(Utf16 {
-        source,
-        unit,
-        left: Vec::new(),
-        text: io::Cursor::default(),
-    })))
-}
-
-struct Utf16 {
-    source: Box<dyn BufRead + Send>,
-    unit: fn([u8; 2]) -> u16,
-    /// The first half of a pair, whose other half comes next.
-    left: Vec<u16>,
-    text: io::Cursor<Vec<u8>>,
-}
-
-impl Read for Utf16 {
-    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        loop {
-            let read = self.text.read(bytes)?;
-            // Half a pair alone is no text yet.
-            if read > 0 || bytes.is_empty() || !self.decode()? {
-                return Ok(read);
-            }
-        }
-    }
-}
-
-impl Utf16 {
-    /// Decodes the next units; false at the end.
-    fn decode(&mut self) -> io::Result<bool> {
-        let invalid = || {
-            io::Error::new(
-                io::ErrorKind::InvalidData,
-                "the file starts with a UTF-16 byte order mark, but is not valid UTF-16",
-            )
-        };
-        let mut bytes = Vec::new();
-        (&mut self.source)
-            .take(2 * UNITS as u64)
-            .read_to_end(&mut bytes)?;
-        let (pairs, rest) = bytes.as_chunks::<2>();
-        if !rest.is_empty() || bytes.is_empty() && !self.left.is_empty() {
-            return Err(invalid());
-        }
-        let mut units = std::mem::take(&mut self.left);
-        units.extend(pairs.iter().map(|pair| (self.unit)(*pair)));
-        if let Some(half @ 0xd800..0xdc00) = units.last().copied() {
-            units.pop();
-            self.left.push(half);
-        }
-        self.text = io::Cursor::new(
-            String::from_utf16(&units)
-                .map_err(|_| invalid())?
-                .into_bytes(),
-        );
-        Ok(!bytes.is_empty())
-    }
+/// Returns the title of an HTML page, shortened and on one line.
+fn html_title(page: &str) -> Option<String> {
+    let tag_start = page.to_ascii_lowercase().find("<title")?;
+    let (_, after_tag) = page[tag_start..].split_once('>')?;
+    let title = after_tag.split('<').next()?;
+    let words: Vec<&str> = title.split_whitespace().collect();
+    Some(words.join(" ").chars().take(MAX_TITLE_CHARS).collect())
 }
 
 #[cfg(test)]
@@ -224,7 +190,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_merge_that_is_not_done_is_named_with_its_line() {
+    fn merge_conflict_is_reported_with_its_line() {
         for (text, line) in [("<<<<<<< HEAD\n{}", 1), ("{\r\n\r\n<<<<<<< HEAD\r\n", 3)] {
             assert_eq!(
                 decode_text(text.as_bytes()),
@@ -233,41 +199,43 @@ mod tests {
         }
     }
 
+    const TEXT: &str = "[\"\u{e9}\"]";
+
+    fn encode_utf16(text: &str, to_bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(to_bytes).collect()
+    }
+
     #[test]
-    fn text_of_every_kind_is_decoded() {
-        let utf16 = |text: &str, bytes: fn(u16) -> [u8; 2]| {
-            text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>()
-        };
-        let wanted = "[\"\u{e9}\"]";
-        assert_eq!(decode_text(wanted.as_bytes()).unwrap(), wanted);
-        assert_eq!(
-            decode_text(&[UTF8_MARK, wanted.as_bytes()].concat()).unwrap(),
-            wanted
-        );
-        let with_mark = format!("\u{feff}{wanted}");
-        assert_eq!(
-            decode_text(&utf16(&with_mark, u16::to_le_bytes)).unwrap(),
-            wanted
-        );
-        assert_eq!(
-            decode_text(&utf16(&with_mark, u16::to_be_bytes)).unwrap(),
-            wanted
-        );
-        let answer = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{wanted}");
-        assert_eq!(decode_text(answer.as_bytes()).unwrap(), wanted);
-        let answers =
-            format!("HTTP/1.1 200 Connection established\r\n\r\nHTTP/2 200\nserver: x\n\n{wanted}");
-        assert_eq!(decode_text(answers.as_bytes()).unwrap(), wanted);
-        assert_eq!(
-            decode_text(&utf16(wanted, u16::to_le_bytes)).unwrap(),
-            wanted
-        );
-        // Only what looks like an answer has headers to leave out.
+    fn utf8_and_utf16_are_decoded_with_or_without_a_byte_order_mark() {
+        let with_mark = format!("\u{feff}{TEXT}");
+        let inputs = [
+            TEXT.as_bytes().to_vec(),
+            with_mark.as_bytes().to_vec(),
+            encode_utf16(TEXT, u16::to_le_bytes),
+            encode_utf16(TEXT, u16::to_be_bytes),
+            encode_utf16(&with_mark, u16::to_le_bytes),
+            encode_utf16(&with_mark, u16::to_be_bytes),
+        ];
+        for input in inputs {
+            assert_eq!(decode_text(&input).unwrap(), TEXT, "{input:?}");
+        }
+    }
+
+    #[test]
+    fn http_headers_are_removed() {
+        let response = format!("HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n\r\n{TEXT}");
+        assert_eq!(decode_text(response.as_bytes()).unwrap(), TEXT);
+
+        let through_proxy =
+            format!("HTTP/1.1 200 Connection established\r\n\r\nHTTP/2 200\nserver: x\n\n{TEXT}");
+        assert_eq!(decode_text(through_proxy.as_bytes()).unwrap(), TEXT);
+
+        // A blank line in other text does not mark the end of headers.
         assert_eq!(decode_text(b"[a]\n\n[b]\n").unwrap(), "[a]\n\n[b]\n");
     }
 
     #[test]
-    fn what_is_not_text_is_named() {
+    fn unusable_input_is_reported_with_its_cause() {
         assert_eq!(
             decode_text(b"\x1f\x8b\x08"),
             Err(TextError::Compressed { program: "gunzip" })
@@ -288,37 +256,6 @@ mod tests {
         assert_eq!(
             decode_text(b"\xff\xfea"),
             Err(TextError::Encoding { offset: 2 })
-        );
-    }
-
-    #[test]
-    fn text_of_any_length_is_the_same_in_both_encodings() {
-        for text in [
-            String::new(),
-            "a\n".to_owned(),
-            "x".repeat(UNITS - 1) + &"\u{1f600}\u{e9}".repeat(UNITS),
-        ] {
-            for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-                let utf16: Vec<u8> = format!("\u{feff}{text}")
-                    .encode_utf16()
-                    .flat_map(bytes)
-                    .collect();
-                for source in [text.clone().into_bytes(), utf16] {
-                    let mut read = String::new();
-                    utf8_of(Box::new(io::Cursor::new(source)))
-                        .unwrap()
-                        .read_to_string(&mut read)
-                        .unwrap();
-                    assert!(read == text, "{} bytes", text.len());
-                }
-            }
-        }
-        let half = Box::new(io::Cursor::new(b"\xff\xfe\x00\xd8"));
-        assert!(
-            utf8_of(half)
-                .unwrap()
-                .read_to_string(&mut String::new())
-                .is_err()
         );
     }
 }

@@ -1,12 +1,12 @@
-//! The error catalog, parsed from docs/reference/error-codes.md, and the checks of `gate`, parsed from
-//! docs/reference/gate-checks.md.
+//! The error catalog, parsed from docs/reference/error-codes.md, and the checks of `gate`, parsed
+//! from docs/reference/gate-checks.md.
 
 use std::sync::LazyLock;
 
 use serde::Serialize;
 
-const PAGE: &str = include_str!("../../docs/reference/error-codes.md");
-const CHECKS_PAGE: &str = include_str!("../../docs/reference/gate-checks.md");
+const CATALOG_DOCUMENT: &str = include_str!("../../docs/reference/error-codes.md");
+const CHECKS_DOCUMENT: &str = include_str!("../../docs/reference/gate-checks.md");
 /// Shorter fragments occur in too many titles and phrases to be useful.
 pub(super) const MIN_FRAGMENT_LEN: usize = 4;
 
@@ -36,15 +36,20 @@ impl Explanation {
     }
 }
 
-static ALL: LazyLock<Vec<Explanation>> = LazyLock::new(|| sections(PAGE));
-static CHECKS: LazyLock<Vec<Explanation>> = LazyLock::new(|| sections(CHECKS_PAGE));
+static CATALOG: LazyLock<Vec<Explanation>> = LazyLock::new(|| parse_document(CATALOG_DOCUMENT));
+static CHECKS: LazyLock<Vec<Explanation>> = LazyLock::new(|| parse_document(CHECKS_DOCUMENT));
 
-fn sections(page: &'static str) -> Vec<Explanation> {
-    page.split("\n## ").skip(1).filter_map(parse).collect()
+/// Parses each `## ` section of a Markdown document as one entry.
+fn parse_document(document: &'static str) -> Vec<Explanation> {
+    document
+        .split("\n## ")
+        .skip(1)
+        .filter_map(parse_entry)
+        .collect()
 }
 
 /// Joins wrapped lines and collapses repeated whitespace.
-pub(super) fn one_line(text: &str) -> String {
+pub(super) fn collapse_whitespace(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
@@ -57,12 +62,12 @@ pub(super) fn contains_at_word_start(text: &str, fragment: &str) -> bool {
 
 /// Returns all entries of the catalog, in document order.
 pub fn all() -> &'static [Explanation] {
-    &ALL
+    &CATALOG
 }
 
 /// Returns the entries whose title contains `words`.
 pub(crate) fn titled(words: &str) -> Vec<&'static Explanation> {
-    let words = one_line(words);
+    let words = collapse_whitespace(words);
     if words.len() < MIN_FRAGMENT_LEN {
         return Vec::new();
     }
@@ -79,13 +84,15 @@ pub fn find(id: &str) -> Option<&'static Explanation> {
         .find(|explanation| explanation.id.eq_ignore_ascii_case(id))
 }
 
-/// Returns the `gate` check with this name. A repeated check has a suffix, as in `upgrade-2` or `upgrade-N`.
+/// Returns the `gate` check with this name. A repeated check has a suffix, as in `upgrade-2` or
+/// `upgrade-N`.
 pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
     let name = name.to_ascii_lowercase();
     let kind = name.strip_suffix("-n").unwrap_or(&name);
     let kind = kind
         .trim_end_matches(|c: char| c.is_ascii_digit())
         .trim_end_matches('-');
+    // Several checks share one entry.
     let kind = match kind {
         "new-snapshot" => "snapshot",
         "new-health" => "health",
@@ -96,18 +103,20 @@ pub(crate) fn find_check(name: &str) -> Option<&'static Explanation> {
     CHECKS.iter().find(|check| check.id == kind)
 }
 
-fn parse(section: &'static str) -> Option<Explanation> {
-    let (head, body) = section.split_once('\n')?;
-    let (id, title) = head.split_once(": ")?;
+/// Parses one section: a heading `ID: title`, followed by paragraphs for the severity, meaning,
+/// example, impact and fix.
+fn parse_entry(section: &'static str) -> Option<Explanation> {
+    let (heading, body) = section.split_once('\n')?;
+    let (id, title) = heading.split_once(": ")?;
     let mut paragraphs = body
         .split("\n\n")
         .map(str::trim)
         .filter(|text| !text.is_empty());
     let severity = paragraphs.next()?.strip_prefix("Severity: ")?;
-    let meaning = one_line(paragraphs.next()?);
-    let example = one_line(paragraphs.next()?.strip_prefix("Example:")?);
-    let consequence = one_line(paragraphs.next()?.strip_prefix("Impact:")?);
-    let cure = one_line(paragraphs.next()?.strip_prefix("Fix:")?);
+    let meaning = collapse_whitespace(paragraphs.next()?);
+    let example = collapse_whitespace(paragraphs.next()?.strip_prefix("Example:")?);
+    let consequence = collapse_whitespace(paragraphs.next()?.strip_prefix("Impact:")?);
+    let cure = collapse_whitespace(paragraphs.next()?.strip_prefix("Fix:")?);
     Some(Explanation {
         id,
         title,
@@ -119,11 +128,12 @@ fn parse(section: &'static str) -> Option<Explanation> {
     })
 }
 
-/// Ids of findings, each of which has the severity that the page gives it.
+/// Returns the ids of `findings`, and asserts that the catalog lists each with its severity.
 #[cfg(test)]
 pub(crate) fn documented(findings: &[super::Finding]) -> Vec<&'static str> {
     for finding in findings {
-        let known = find(finding.id).unwrap_or_else(|| panic!("{} is not on the page", finding.id));
+        let known =
+            find(finding.id).unwrap_or_else(|| panic!("{} is not in the catalog", finding.id));
         let severity = finding.severity.to_string();
         assert!(known.allows(&severity), "{}: {severity}", finding.id);
     }
@@ -135,9 +145,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_section_of_the_page_is_whole_and_its_id_is_its_own() {
-        let headings = PAGE.lines().filter(|line| line.starts_with("## ")).count();
-        assert_eq!(all().len(), headings, "a section has another form");
+    fn every_catalog_section_parses_and_has_a_unique_id() {
+        let headings = CATALOG_DOCUMENT
+            .lines()
+            .filter(|line| line.starts_with("## "))
+            .count();
+        assert_eq!(all().len(), headings, "a section cannot be parsed");
         let mut ids: Vec<&str> = all().iter().map(|explanation| explanation.id).collect();
         ids.dedup();
         assert_eq!(ids.len(), headings);
@@ -158,6 +171,10 @@ mod tests {
                 assert!(find(other).is_some(), "{id}: {other}");
             }
         }
+    }
+
+    #[test]
+    fn lookup_ignores_case_and_the_suffix_of_a_repeated_check() {
         assert_eq!(find("bolt-017").unwrap().id, "BOLT-017");
         assert_eq!(find("BOLT-999"), None);
         assert!(
@@ -165,10 +182,14 @@ mod tests {
                 .iter()
                 .all(|name| find_check(name).is_some())
         );
+    }
+
+    #[test]
+    fn every_section_of_the_gate_checks_parses() {
         assert_eq!(
             CHECKS.len(),
-            CHECKS_PAGE.matches("\n## ").count(),
-            "a check has another form"
+            CHECKS_DOCUMENT.matches("\n## ").count(),
+            "a check cannot be parsed"
         );
     }
 }

@@ -1,62 +1,71 @@
-//! Versions of stored forms. Each that a release wrote has a reader; only a later one is refused.
+//! Checks the format version of stored JSON files, such as manifests and plans.
+//!
+//! Every version that an earlier release wrote can be read. Only newer versions are refused.
 
 use std::fmt;
 
 use serde::Deserialize;
 
-/// A stored form that only a newer release can read.
+/// The error for a file whose format version only a newer release can read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub struct Newer {
-    /// Its version.
+pub struct UnsupportedVersion {
+    /// The format version of the file.
     pub found: u32,
-    /// The release that wrote it, where the file names one.
+    /// The release that wrote the file, if the file records it.
     pub written_by: Option<String>,
 }
 
-impl fmt::Display for Newer {
+impl fmt::Display for UnsupportedVersion {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
             "format version {} needs a newer op-conductor-init",
             self.found
         )?;
-        self.written_by
-            .iter()
-            .try_for_each(|release| write!(f, ": {release} or later"))
+        if let Some(release) = &self.written_by {
+            write!(f, ": {release} or later")?;
+        }
+        Ok(())
     }
 }
 
-/// Versions that each stored form has in it, whatever its other keys mean.
+/// The keys that all stored formats have in common, in every version.
 #[derive(Deserialize)]
-struct Stored {
+struct VersionHeader {
     #[serde(alias = "version")]
     format_version: u32,
     tool_version: Option<serde_json::Value>,
 }
 
-/// Checks that the JSON of a stored form is of the version `newest` or an earlier one. What names
-/// no version is left to the reader of the form.
-pub(crate) fn check_version(json: &[u8], newest: u32) -> Result<(), Newer> {
-    match serde_json::from_slice::<Stored>(json) {
-        Ok(Stored {
-            format_version: found,
-            tool_version,
-        }) if found > newest => {
-            let written_by = tool_version.and_then(|release| release.as_str().map(str::to_owned));
-            Err(Newer { found, written_by })
-        }
-        _ => Ok(()),
+/// Fails if `json` declares a format version greater than `newest_supported`.
+///
+/// Input without a readable version passes, so that the parser of the format reports the error.
+pub(crate) fn check_version(json: &[u8], newest_supported: u32) -> Result<(), UnsupportedVersion> {
+    let Ok(header) = serde_json::from_slice::<VersionHeader>(json) else {
+        return Ok(());
+    };
+    if header.format_version <= newest_supported {
+        return Ok(());
     }
+    let written_by = header
+        .tool_version
+        .and_then(|release| release.as_str().map(str::to_owned));
+    Err(UnsupportedVersion {
+        found: header.format_version,
+        written_by,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn check(json: &str) -> Result<(), String> {
+        check_version(json.as_bytes(), 2).map_err(|error| error.to_string())
+    }
+
     #[test]
-    fn only_a_later_version_is_refused_with_the_release_that_reads_it() {
-        let check =
-            |json: &str| check_version(json.as_bytes(), 2).map_err(|error| error.to_string());
+    fn only_a_newer_version_is_refused_and_the_error_names_the_release() {
         for known in [
             r#"{"format_version":1}"#,
             r#"{"version":2,"other":[]}"#,

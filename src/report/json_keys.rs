@@ -1,4 +1,7 @@
-//! Values of JSON, with a rule for the keys of their objects.
+//! Parses any JSON value with a custom policy for object keys.
+//!
+//! `serde_json` silently keeps the last of two equal keys. Callers use this module to refuse
+//! duplicates, or to match keys as Go does.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -6,26 +9,26 @@ use std::marker::PhantomData;
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// A rule for the keys of objects.
-pub(crate) trait Keys {
-    /// Adds a value to an object.
+/// Decides how each key is inserted into the object that is being parsed.
+pub(crate) trait KeyPolicy {
+    /// Inserts a key and its value into `object`, or fails if the policy refuses the key.
     fn add<E: Error>(object: &mut Map<String, Value>, key: String, value: Value) -> Result<(), E>;
 }
 
-/// A value whose objects were made by the rule `K`.
-pub(crate) struct Json<K>(pub(crate) Value, PhantomData<K>);
+/// A JSON value whose objects, at every depth, were built with the policy `K`.
+pub(crate) struct ValueWithKeyPolicy<K>(pub(crate) Value, PhantomData<K>);
 
-impl<'de, K: Keys> Deserialize<'de> for Json<K> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Json<K>, D::Error> {
-        deserializer
-            .deserialize_any(AnyValue(PhantomData::<K>))
-            .map(|value| Json(value, PhantomData))
+impl<'de, K: KeyPolicy> Deserialize<'de> for ValueWithKeyPolicy<K> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let value = deserializer.deserialize_any(ValueVisitor(PhantomData::<K>))?;
+        Ok(ValueWithKeyPolicy(value, PhantomData))
     }
 }
 
-struct AnyValue<K>(PhantomData<K>);
+/// Builds a [`Value`], and passes each object key to the policy `K`.
+struct ValueVisitor<K>(PhantomData<K>);
 
-impl<'de, K: Keys> Visitor<'de> for AnyValue<K> {
+impl<'de, K: KeyPolicy> Visitor<'de> for ValueVisitor<K> {
     type Value = Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -58,7 +61,9 @@ impl<'de, K: Keys> Visitor<'de> for AnyValue<K> {
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
         let mut list = Vec::new();
-        while let Some(Json(item, _)) = items.next_element::<Json<K>>()? {
+        while let Some(ValueWithKeyPolicy(item, _)) =
+            items.next_element::<ValueWithKeyPolicy<K>>()?
+        {
             list.push(item);
         }
         Ok(Value::Array(list))
@@ -66,7 +71,9 @@ impl<'de, K: Keys> Visitor<'de> for AnyValue<K> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
         let mut object = Map::new();
-        while let Some((key, Json(value, _))) = entries.next_entry::<String, Json<K>>()? {
+        while let Some((key, ValueWithKeyPolicy(value, _))) =
+            entries.next_entry::<String, ValueWithKeyPolicy<K>>()?
+        {
             K::add(&mut object, key, value)?;
         }
         Ok(Value::Object(object))

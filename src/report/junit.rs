@@ -1,20 +1,42 @@
-//! JUnit's XML, for the findings of `verify` and the checks of `gate`.
+//! Builds JUnit XML, for the findings of `verify` and the checks of `gate`.
 
 use quick_junit::{Report, SerializeError, TestCase, TestCaseStatus, TestSuite};
 
-/// A case: one that passed has its text as output, and the others as their message.
-pub(crate) fn case(class: &str, name: &str, mut status: TestCaseStatus, text: &str) -> TestCase {
-    let is_output = matches!(status, TestCaseStatus::Success { .. }) && !text.is_empty();
-    status.set_message(text);
+/// Creates a test case. `detail` becomes the output of a case that passed, and the message of any
+/// other case.
+pub(crate) fn test_case(
+    class: &str,
+    name: &str,
+    mut status: TestCaseStatus,
+    detail: &str,
+) -> TestCase {
+    let has_passed = matches!(status, TestCaseStatus::Success { .. });
+    status.set_message(detail);
+
     let mut case = TestCase::new(name, status);
-    case.set_classname(class).system_out = is_output.then(|| text.into());
+    case.set_classname(class);
+    if has_passed && !detail.is_empty() {
+        case.set_system_out(detail);
+    }
     case
 }
 
-/// A whole file.
-pub(crate) fn xml(
+/// Serializes test suites as a complete JUnit XML document.
+pub(crate) fn to_xml(
     name: &str,
     suites: impl IntoIterator<Item = TestSuite>,
 ) -> Result<String, SerializeError> {
     Report::new(name).add_test_suites(suites).to_string()
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `test_case`")]
+pub(crate) fn case(class: &str, name: &str, status: TestCaseStatus, text: &str) -> TestCase {
+    test_case(class, name, status, text)
+}
+#[deprecated(since = "TEMP", note = "renamed to `to_xml`")]
+pub(crate) fn xml(
+    name: &str,
+    suites: impl IntoIterator<Item = TestSuite>,
+) -> Result<String, SerializeError> {
+    to_xml(name, suites)
 }

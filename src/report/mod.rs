@@ -1,5 +1,11 @@
-//! Findings, what they mean, and the progress of a long job.
+//! Findings and the error catalog, and the text utilities that all other modules share.
+//!
+//! A check reports each problem as a [`Finding`] with a stable id, and [`explain`] describes every
+//! id. The utilities decode and clean up text that users provide, and escape and redact text before
+//! it is printed.
 
+mod collector;
+mod compat;
 mod encoding;
 mod escape;
 pub mod explain;
@@ -14,34 +20,46 @@ mod redact;
 #[doc(hidden)]
 pub mod symptoms;
 mod user_input;
+mod utf16_reader;
 
+use std::error::Error;
+use std::path::Path;
+
+pub use collector::Findings;
+#[allow(deprecated)]
+pub use compat::{Newer, Place};
 pub use encoding::TextError;
 #[doc(hidden)]
 pub use encoding::decode_text;
-pub(crate) use encoding::utf8_of;
 pub(crate) use escape::{is_invisible, name, one_line, printable, remember, shortened};
-pub use finding::{Finding, Findings, Place, Severity};
-pub(crate) use finding::{judge, worst_first};
+pub use finding::{Finding, Location, Severity};
+pub(crate) use finding::{apply_allow_list, sort_by_severity};
 pub(crate) use finding_id::{Category, FindingId};
-pub use format_version::Newer;
+pub use format_version::UnsupportedVersion;
 pub(crate) use format_version::check_version;
-pub(crate) use json_keys::{Json, Keys};
+pub(crate) use json_keys::{
+    KeyPolicy, KeyPolicy as Keys, ValueWithKeyPolicy, ValueWithKeyPolicy as Json,
+};
 pub use progress::Progress;
 pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
-pub(crate) use user_input::{flag_with_value, items, look_alike, percent_decode, plain, unfilled};
+pub(crate) use user_input::{
+    ascii_look_alike, find_placeholder, flag_with_value, percent_decode, split_list, trim_pasted,
+};
+pub(crate) use utf16_reader::utf8_reader;
 
-/// Serializes a path as people see it: what isn't UTF-8 is shown as U+FFFD, and is no error.
+/// Serializes a path as a string, in which bytes that are not UTF-8 become U+FFFD.
 pub(crate) fn lossy_path<S: serde::Serializer>(
-    path: &std::path::Path,
+    path: &Path,
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     serializer.collect_str(&path.display())
 }
 
-/// An error with all that led to it, in one line; what an error says of its cause itself is not
-/// said again.
+/// Formats an error and its chain of sources on one line.
+///
+/// A source is skipped if an earlier message already includes its text.
 #[doc(hidden)]
-pub fn with_sources(error: &dyn std::error::Error) -> String {
+pub fn with_sources(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -52,4 +70,39 @@ pub fn with_sources(error: &dyn std::error::Error) -> String {
         source = cause.source();
     }
     text
+}
+
+#[deprecated(since = "TEMP", note = "renamed to `apply_allow_list`")]
+pub(crate) fn judge(
+    findings: &mut [Finding],
+    allow: &[String],
+    refuses: fn(&Finding) -> bool,
+) -> Vec<&'static str> {
+    apply_allow_list(findings, allow, refuses)
+}
+#[deprecated(since = "TEMP", note = "renamed to `sort_by_severity`")]
+pub(crate) fn worst_first(findings: &mut [Finding]) {
+    sort_by_severity(findings)
+}
+#[deprecated(since = "TEMP", note = "renamed to `split_list`")]
+pub(crate) fn items(list: &str) -> Vec<&str> {
+    split_list(list)
+}
+#[deprecated(since = "TEMP", note = "renamed to `trim_pasted`")]
+pub(crate) fn plain(text: &str) -> &str {
+    trim_pasted(text)
+}
+#[deprecated(since = "TEMP", note = "renamed to `find_placeholder`")]
+pub(crate) fn unfilled(text: &str) -> Option<&str> {
+    find_placeholder(text)
+}
+#[deprecated(since = "TEMP", note = "renamed to `ascii_look_alike`")]
+pub(crate) fn look_alike(c: char) -> Option<char> {
+    ascii_look_alike(c)
+}
+#[deprecated(since = "TEMP", note = "renamed to `utf8_reader`")]
+pub(crate) fn utf8_of(
+    source: Box<dyn std::io::BufRead + Send>,
+) -> std::io::Result<Box<dyn std::io::BufRead + Send>> {
+    utf8_reader(source)
 }

@@ -1,14 +1,14 @@
-//! The progress of a long job.
+//! Progress reporting for long operations.
 
-/// Receives the progress of a job, in bytes. Several threads may do the job.
+/// Receives the progress of an operation, in bytes. Several threads may call it at once.
 pub trait Progress: Sync {
-    /// Adds to the number of bytes that the job has.
+    /// Adds to the total number of bytes that the operation will process.
     fn expect(&self, bytes: u64);
-    /// Adds to the number of bytes that are done.
+    /// Adds to the number of bytes that have been processed.
     fn advance(&self, bytes: u64);
 }
 
-/// Ignores the progress.
+/// Passing `&()` discards all progress reports.
 impl Progress for () {
     fn expect(&self, _: u64) {}
     fn advance(&self, _: u64) {}

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde::Serialize;
 
-use super::explain::{MIN_FRAGMENT_LEN, contains_at_word_start, one_line};
+use super::explain::{MIN_FRAGMENT_LEN, collapse_whitespace, contains_at_word_start};
 
 const DOCUMENT: &str = include_str!("../../docs/runbooks/log-messages.md");
 const OPERATIONS_GUIDE: &str = include_str!("../../docs/guides/operations.md");
@@ -31,7 +31,8 @@ pub struct Symptom {
 }
 
 impl Symptom {
-    /// Returns the sections of the operations guide that the fix links to, each starting with its title.
+    /// Returns the sections of the operations guide that the fix links to, each starting with its
+    /// title.
     pub(crate) fn procedures(&self) -> impl Iterator<Item = &'static str> {
         self.cure
             .split(PROCEDURE_LINK)
@@ -40,6 +41,7 @@ impl Symptom {
     }
 }
 
+/// Returns the section of the operations guide that has this Markdown anchor.
 fn procedure(anchor: &str) -> Option<&'static str> {
     OPERATIONS_GUIDE.split("\n## ").skip(1).find(|section| {
         let title = section.lines().next().unwrap_or_default();
@@ -75,7 +77,8 @@ pub fn all() -> &'static [Symptom] {
     &ALL
 }
 
-/// Returns the symptoms that have a phrase in `line`. If there are none, returns those with a phrase that contains `line`.
+/// Returns the symptoms that have a phrase in `line`. If there are none, returns those with a
+/// phrase that contains `line`.
 pub fn in_line(line: &str) -> Vec<&'static Symptom> {
     let found = with_phrase_in(line);
     if found.is_empty() {
@@ -87,10 +90,11 @@ pub fn in_line(line: &str) -> Vec<&'static Symptom> {
 
 /// Returns the symptoms that have a whole phrase in `line`.
 ///
-/// A phrase does not count if it is part of a longer phrase that also matches. For example, "safe head is not
-/// progressing" is part of "unsafe head is not progressing", which has a different cause.
+/// A phrase does not count if it is part of a longer phrase that also matches. For example, "safe
+/// head is not progressing" is part of "unsafe head is not progressing", which has a different
+/// cause.
 pub(crate) fn with_phrase_in(line: &str) -> Vec<&'static Symptom> {
-    let line = one_line(line).to_lowercase();
+    let line = collapse_whitespace(line).to_lowercase();
     let mut matches = Vec::new();
     for symptom in all() {
         for phrase in &symptom.phrases {
@@ -115,7 +119,7 @@ pub(crate) fn with_phrase_in(line: &str) -> Vec<&'static Symptom> {
 
 /// Returns the symptoms with a phrase that contains `fragment`.
 pub(crate) fn with_fragment(fragment: &str) -> Vec<&'static Symptom> {
-    let fragment = one_line(fragment);
+    let fragment = collapse_whitespace(fragment);
     if fragment.len() < MIN_FRAGMENT_LEN {
         return Vec::new();
     }
@@ -130,7 +134,8 @@ pub(crate) fn with_fragment(fragment: &str) -> Vec<&'static Symptom> {
         .collect()
 }
 
-/// Returns the symptoms and topics with a keyword that equals `query`, ignoring word order and inflection.
+/// Returns the symptoms and topics with a keyword that equals `query`, ignoring word order and
+/// inflection.
 pub(crate) fn with_keyword(query: &str) -> Vec<&'static Symptom> {
     let query = search_terms(query);
     KEYWORD_ENTRIES
@@ -147,7 +152,8 @@ pub(crate) fn with_keyword(query: &str) -> Vec<&'static Symptom> {
 
 /// Returns the symptoms and topics with the longest keyword that is part of `query`.
 ///
-/// The keyword must make up at least half of the query, so that one word of an unknown log line selects nothing.
+/// The keyword must make up at least half of the query, so that one word of an unknown log line
+/// selects nothing.
 pub(crate) fn with_keyword_in(query: &str) -> Vec<&'static Symptom> {
     let query = search_terms(query);
     let mut best_len = query.len().div_ceil(2);
@@ -207,6 +213,7 @@ pub(crate) fn nearest(line: &str) -> Option<&'static str> {
         .map(|(_, phrase)| phrase)
 }
 
+/// Returns the lower-case words of `text` that are long enough to be distinctive.
 fn long_words(text: &str) -> BTreeSet<String> {
     text.split(|character: char| !character.is_alphanumeric())
         .filter(|word| word.len() >= MIN_FRAGMENT_LEN)
@@ -218,6 +225,8 @@ fn sections() -> impl Iterator<Item = &'static str> {
     DOCUMENT.split("\n## ").skip(1)
 }
 
+/// Parses a section whose heading is the first phrase, and whose paragraphs have labels such as
+/// `Fix:`.
 fn parse_symptom(section: &'static str) -> Option<Symptom> {
     let mut phrases = vec![section.lines().next()?];
     phrases.extend(code_spans(
@@ -231,6 +240,7 @@ fn parse_symptom(section: &'static str) -> Option<Symptom> {
     })
 }
 
+/// Parses a section that has a `Keywords:` paragraph. Its title counts as a keyword too.
 fn parse_keyword_entry(section: &'static str) -> Option<KeywordEntry> {
     let symptom = parse_symptom(section)?;
     let mut keywords = code_spans(labeled_paragraph(section, "Keywords:")?);
@@ -271,7 +281,7 @@ fn code_spans(text: &'static str) -> Vec<&'static str> {
 fn unwrap_lines(paragraph: &str) -> String {
     paragraph
         .split("\n- ")
-        .map(one_line)
+        .map(collapse_whitespace)
         .collect::<Vec<_>>()
         .join("\n- ")
 }
@@ -288,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn each_section_of_the_page_is_whole() {
+    fn every_section_parses_and_its_links_resolve() {
         let entry_count = sections()
             .filter(|section| !section.starts_with("Other topics"))
             .count();
@@ -306,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_of_a_log_finds_its_symptom_and_a_part_of_a_phrase_all_that_have_it() {
+    fn log_lines_and_phrase_fragments_find_their_symptoms() {
         let line = "lvl=error msg=\"failed to execute step, queueing another one to retry\" err=\"Unsafe  head mismatch\"";
         assert_eq!(titles(line), ["unsafe head mismatch"]);
         assert_eq!(

@@ -1,12 +1,13 @@
-//! Words as people type, paste and save them: ids, addresses, names, and lists of these.
+//! Cleans up values as users type, paste and save them: ids, addresses, names, and lists of these.
 //!
-//! Whatever gives us a word, a flag, a variable or a file, it goes through here: [`plain`] leaves
-//! out what nobody means by it, [`items`] makes words of a list, and [`unfilled`] finds what a
-//! template or a shell should have filled in.
+//! Values from flags, environment variables and files all pass through this module, so that they
+//! follow the same rules.
+
+use std::net::Ipv6Addr;
 
 use super::is_invisible;
 
-/// Quotes that belong together, also those of word processors.
+/// Pairs of opening and closing quotation marks, including those that word processors insert.
 const QUOTES: [(char, char); 8] = [
     ('"', '"'),
     ('\'', '\''),
@@ -17,82 +18,175 @@ const QUOTES: [(char, char); 8] = [
     ('\u{201a}', '\u{2018}'),
     ('\u{ab}', '\u{bb}'),
 ];
-/// Brackets around a list in JSON, Go and shells.
+/// The brackets that enclose a list in JSON, Go and shells.
 const BRACKETS: [(char, char); 3] = [('[', ']'), ('(', ')'), ('{', '}')];
-/// Separators of the words of a list, which is split at the first of these kinds that it has: the
-/// commas of several keyboards, the semicolons of spreadsheets, line ends, blanks.
-const SEPARATORS: [fn(char) -> bool; 4] = [
-    |letter| matches!(letter, ',' | '\u{ff0c}' | '\u{3001}'),
-    |letter| matches!(letter, ';' | '\u{ff1b}'),
-    |letter| matches!(letter, '\n' | '\r'),
-    char::is_whitespace,
+/// The opening and closing delimiters of placeholders in Kubernetes, shells, Helm and manuals.
+const PLACEHOLDER_DELIMITERS: [(&str, &str); 4] =
+    [("$(", ")"), ("${", "}"), ("{{", "}}"), ("<", ">")];
+/// Characters that resemble ASCII, each string paired with the ASCII characters at the same
+/// positions.
+const LOOK_ALIKES: [(&str, &str); 3] = [
+    // Cyrillic letters.
+    (
+        "аеорсухіјѕԛԝһӏАВЕКМНОРСТУХІЈЅ",
+        "aeopcyxijsqwhlABEKMHOPCTYXIJS",
+    ),
+    // Greek letters.
+    ("οναιΑΒΕΖΗΙΚΜΝΟΡΤΥΧ", "ovaiABEZHIKMNOPTYX"),
+    // Dashes and the minus sign.
+    (
+        "\u{2010}\u{2011}\u{2012}\u{2013}\u{2014}\u{2015}\u{2212}\u{fe63}",
+        "--------",
+    ),
 ];
 
-/// A word without what is around it by accident: blanks, line ends, invisible characters, and a
-/// pair of quotes.
-pub(crate) fn plain(text: &str) -> &str {
-    let text = text.trim_matches(|letter: char| {
-        letter.is_whitespace() || letter.is_control() || is_invisible(letter)
-    });
-    // With more of the same quotes within, they are those of several words.
-    let quoted =
-        |pair: (char, char)| within(text, pair).filter(|inner| !inner.contains([pair.0, pair.1]));
-    QUOTES.into_iter().find_map(quoted).map_or(text, plain)
+/// A class of characters that separates the items of a list.
+#[derive(Clone, Copy, PartialEq)]
+enum Separator {
+    Comma,
+    Semicolon,
+    Newline,
+    Whitespace,
 }
 
-fn within(text: &str, (open, close): (char, char)) -> Option<&str> {
+impl Separator {
+    /// Returns the separator of `list`. If several occur, the one that is declared first wins.
+    fn detect(list: &str) -> Option<Separator> {
+        [
+            Separator::Comma,
+            Separator::Semicolon,
+            Separator::Newline,
+            Separator::Whitespace,
+        ]
+        .into_iter()
+        .find(|separator| list.contains(|c| separator.matches(c)))
+    }
+
+    /// Returns whether `c` is this separator, in its ASCII form or an East Asian one.
+    fn matches(self, c: char) -> bool {
+        match self {
+            Separator::Comma => matches!(c, ',' | '\u{ff0c}' | '\u{3001}'),
+            Separator::Semicolon => matches!(c, ';' | '\u{ff1b}'),
+            Separator::Newline => matches!(c, '\n' | '\r'),
+            Separator::Whitespace => c.is_whitespace(),
+        }
+    }
+}
+
+/// Removes what often surrounds a pasted value: whitespace, invisible characters and pairs of
+/// quotation marks.
+pub(crate) fn trim_pasted(mut text: &str) -> &str {
+    loop {
+        text = text.trim_matches(|c: char| c.is_whitespace() || c.is_control() || is_invisible(c));
+        match strip_quotes(text) {
+            Some(unquoted) => text = unquoted,
+            None => return text,
+        }
+    }
+}
+
+/// Returns the text between a pair of quotation marks that encloses all of `text`.
+fn strip_quotes(text: &str) -> Option<&str> {
+    QUOTES.into_iter().find_map(|(open, close)| {
+        let inner = strip_enclosing(text, open, close)?;
+        // In `"a" and "b"`, the outer marks belong to different values.
+        if inner.contains([open, close]) {
+            None
+        } else {
+            Some(inner)
+        }
+    })
+}
+
+fn strip_enclosing(text: &str, open: char, close: char) -> Option<&str> {
     text.strip_prefix(open)?.strip_suffix(close)
 }
 
-/// The words of a list, at least one, as flags, variables, JSON, YAML, shells and spreadsheets have
-/// it. Each is plain; one that is missing between two separators is empty.
-pub(crate) fn items(list: &str) -> Vec<&str> {
-    let mut list = plain(list);
-    // An IPv6 address without a port has brackets too.
-    let is_list = |inner: &&str| inner.parse::<std::net::Ipv6Addr>().is_err();
-    if let Some(inner) = BRACKETS
-        .into_iter()
-        .find_map(|pair| within(list, pair))
-        .filter(is_list)
-    {
-        list = inner.trim();
-    }
-    let Some(is_separator) = SEPARATORS
-        .into_iter()
-        .find(|is_separator| list.contains(is_separator))
-    else {
-        return vec![plain(list)];
+/// Splits a list as it is written in flags, JSON, YAML, shells or spreadsheets, and trims each
+/// item.
+///
+/// The result has at least one item. An item that is missing between two commas is returned as an
+/// empty string, so that the caller can report it.
+pub(crate) fn split_list(list: &str) -> Vec<&str> {
+    let list = strip_list_brackets(trim_pasted(list));
+    let Some(separator) = Separator::detect(list) else {
+        return vec![trim_pasted(list)];
     };
-    // A loop of a template ends each word with the separator.
+
+    // A loop in a template often writes the separator after the last item too.
     let list = list.trim_end();
-    let list = list.strip_suffix(is_separator).unwrap_or(list);
-    let words = list.split(is_separator).map(|word| {
-        let word = plain(word);
-        word.strip_prefix("- ").map_or(word, plain)
-    });
-    match is_separator(',') {
-        true => words.collect(),
-        false => words.filter(|word| !word.is_empty()).collect(),
+    let list = list.strip_suffix(|c| separator.matches(c)).unwrap_or(list);
+
+    let mut items: Vec<&str> = list
+        .split(|c| separator.matches(c))
+        .map(trim_list_item)
+        .collect();
+    if separator != Separator::Comma {
+        items.retain(|item| !item.is_empty());
+    }
+    items
+}
+
+/// Removes the brackets around a list. Those around an IPv6 address, as in `[::1]`, are kept.
+fn strip_list_brackets(list: &str) -> &str {
+    let inner = BRACKETS
+        .into_iter()
+        .find_map(|(open, close)| strip_enclosing(list, open, close));
+    match inner {
+        Some(inner) if inner.parse::<Ipv6Addr>().is_err() => inner.trim(),
+        _ => list,
     }
 }
 
-/// The part of a template that a text still has: the first thing that a shell, Kubernetes, Helm,
-/// Terraform or a person should have replaced.
-pub(crate) fn unfilled(text: &str) -> Option<&str> {
+/// Trims one item of a list, including the dash of a YAML sequence.
+fn trim_list_item(item: &str) -> &str {
+    let item = trim_pasted(item);
+    item.strip_prefix("- ").map_or(item, trim_pasted)
+}
+
+/// Returns a placeholder in `text` that a shell, Kubernetes, Helm, Terraform or the user should
+/// have replaced with a value.
+pub(crate) fn find_placeholder(text: &str) -> Option<&str> {
+    // Templates print these words for a missing value.
     if ["null", "undefined", "nil"].contains(&text) {
         return Some(text);
     }
-    let pairs = [("$(", ")"), ("${", "}"), ("{{", "}}"), ("<", ">")];
-    let in_pair = |(open, close): (&str, &str)| {
-        let start = text.find(open)?;
-        let len = text[start..].find(close)?;
-        Some(&text[start..start + len + close.len()])
-    };
-    pairs
+    PLACEHOLDER_DELIMITERS
         .into_iter()
-        .find_map(in_pair)
-        .or_else(|| of_shell(text))
-        .or_else(|| of_windows(text))
+        .find_map(|(open, close)| find_delimited(text, open, close))
+        .or_else(|| find_shell_variable(text))
+        .or_else(|| find_windows_variable(text))
+}
+
+/// Returns the first part of `text` that starts with `open` and ends with `close`.
+fn find_delimited<'a>(text: &'a str, open: &str, close: &str) -> Option<&'a str> {
+    let from_open = &text[text.find(open)?..];
+    let end = from_open.find(close)? + close.len();
+    Some(&from_open[..end])
+}
+
+/// Returns the first reference of the form `$NAME`.
+fn find_shell_variable(text: &str) -> Option<&str> {
+    for (dollar, _) in text.match_indices('$') {
+        let rest = &text[dollar + 1..];
+        if rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
+            let name_len = rest
+                .find(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+                .unwrap_or(rest.len());
+            return Some(&text[dollar..=dollar + name_len]);
+        }
+    }
+    None
+}
+
+/// Returns a reference of the form `%NAME%`, if the first percent sign starts one.
+fn find_windows_variable(text: &str) -> Option<&str> {
+    let start = text.find('%')?;
+    let (name, _) = text[start + 1..].split_once('%')?;
+    if name.is_empty() || !name.chars().all(|c| c.is_ascii_uppercase() || c == '_') {
+        return None;
+    }
+    Some(&text[start..start + name.len() + 2])
 }
 
 /// Joins a flag and its value, which is already quoted for a shell, for a command that is printed.
@@ -113,74 +207,31 @@ pub(crate) fn percent_decode(text: &str) -> Vec<u8> {
     let mut pieces = text.split('%');
     let mut decoded = pieces.next().unwrap_or_default().as_bytes().to_vec();
     for piece in pieces {
-        match piece
-            .get(..2)
-            .map(const_hex::decode)
-            .as_ref()
-            .map(|bytes| bytes.as_deref())
+        if let Some(digits) = piece.get(..2)
+            && let Ok([byte]) = const_hex::decode_to_array(digits)
         {
-            Some(Ok(&[byte])) => {
-                decoded.push(byte);
-                decoded.extend(piece[2..].bytes());
-            }
-            _ => {
-                decoded.push(b'%');
-                decoded.extend(piece.bytes());
-            }
+            decoded.push(byte);
+            decoded.extend(piece[2..].bytes());
+        } else {
+            decoded.push(b'%');
+            decoded.extend(piece.bytes());
         }
     }
     decoded
 }
 
-/// `$NAME`.
-fn of_shell(text: &str) -> Option<&str> {
-    let is_of_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
-    text.match_indices('$').find_map(|(at, _)| {
-        let name = &text[at + 1..];
-        let len = name
-            .find(|letter| !is_of_name(letter))
-            .unwrap_or(name.len());
-        name.starts_with(|letter: char| is_of_name(letter) && !letter.is_ascii_digit())
-            .then(|| &text[at..=at + len])
-    })
-}
+/// Returns the ASCII character that `c` can be mistaken for, if `c` is a Cyrillic or Greek letter,
+/// a full-width form or a dash.
+pub(crate) fn ascii_look_alike(c: char) -> Option<char> {
+    /// The distance between a full-width form and its ASCII character.
+    const FULL_WIDTH_OFFSET: u32 = 0xfee0;
 
-/// `%NAME%`.
-fn of_windows(text: &str) -> Option<&str> {
-    let start = text.find('%')?;
-    let len = text[start + 1..].find('%').filter(|len| *len > 0)?;
-    let name = &text[start + 1..start + 1 + len];
-    name.chars()
-        .all(|letter| letter.is_ascii_uppercase() || letter == '_')
-        .then(|| &text[start..start + len + 2])
-}
-
-/// The ASCII character that another one is taken for: letters of other alphabets that look the
-/// same, wide forms, dashes.
-pub(crate) fn look_alike(letter: char) -> Option<char> {
-    const ALIKE: [(&str, &str); 3] = [
-        // Cyrillic.
-        (
-            "аеорсухіјѕԛԝһӏАВЕКМНОРСТУХІЈЅ",
-            "aeopcyxijsqwhlABEKMHOPCTYXIJS",
-        ),
-        // Greek.
-        ("οναιΑΒΕΖΗΙΚΜΝΟΡΤΥΧ", "ovaiABEZHIKMNOPTYX"),
-        // Dashes, and the sign for minus.
-        (
-            "\u{2010}\u{2011}\u{2012}\u{2013}\u{2014}\u{2015}\u{2212}\u{fe63}",
-            "--------",
-        ),
-    ];
-    if let wide @ '\u{ff01}'..='\u{ff5e}' = letter {
-        return char::from_u32(wide as u32 - 0xfee0);
+    if ('\u{ff01}'..='\u{ff5e}').contains(&c) {
+        return char::from_u32(u32::from(c) - FULL_WIDTH_OFFSET);
     }
-    ALIKE.into_iter().find_map(|(others, ascii)| {
-        others
-            .chars()
-            .zip(ascii.chars())
-            .find(|(other, _)| *other == letter)
-            .map(|(_, ascii)| ascii)
+    LOOK_ALIKES.into_iter().find_map(|(look_alikes, ascii)| {
+        let position = look_alikes.chars().position(|candidate| candidate == c)?;
+        ascii.chars().nth(position)
     })
 }
 
@@ -189,7 +240,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_around_a_word_is_left_out() {
+    fn whitespace_and_quotes_around_a_value_are_trimmed() {
         for text in [
             "n1",
             " n1\t",
@@ -200,7 +251,7 @@ mod tests {
             "\u{201c}n1\u{201d}",
             "\u{200b} \"n1 \" ",
         ] {
-            assert_eq!(plain(text), "n1", "{text:?}");
+            assert_eq!(trim_pasted(text), "n1", "{text:?}");
         }
         for text in [
             "n\"1",
@@ -211,12 +262,12 @@ mod tests {
             "\"",
             "",
         ] {
-            assert_eq!(plain(text), text);
+            assert_eq!(trim_pasted(text), text);
         }
     }
 
     #[test]
-    fn a_list_is_the_same_however_it_is_written() {
+    fn all_list_notations_give_the_same_items() {
         for list in [
             "a,b,c",
             " a, b ,c",
@@ -234,21 +285,24 @@ mod tests {
             "a\u{ff0c}b\u{ff0c}c",
             "a,b,\u{a0}\u{200b}c",
         ] {
-            assert_eq!(items(list), ["a", "b", "c"], "{list:?}");
+            assert_eq!(split_list(list), ["a", "b", "c"], "{list:?}");
         }
         assert_eq!(
-            items("a,,c"),
+            split_list("a,,c"),
             ["a", "", "c"],
-            "a missing word is not left out"
+            "a missing item is kept as an empty string"
         );
-        assert_eq!(items(""), [""]);
-        assert_eq!(items("[::1]:1,[::2]:1"), ["[::1]:1", "[::2]:1"]);
-        assert_eq!(items("[\"[::1]:1\",\"[::2]:1\"]"), ["[::1]:1", "[::2]:1"]);
-        assert_eq!(items("[::1]"), ["[::1]"]);
+        assert_eq!(split_list(""), [""]);
+        assert_eq!(split_list("[::1]:1,[::2]:1"), ["[::1]:1", "[::2]:1"]);
+        assert_eq!(
+            split_list("[\"[::1]:1\",\"[::2]:1\"]"),
+            ["[::1]:1", "[::2]:1"]
+        );
+        assert_eq!(split_list("[::1]"), ["[::1]"]);
     }
 
     #[test]
-    fn what_nothing_filled_in_is_found() {
+    fn unreplaced_placeholders_are_found() {
         for (text, found) in [
             ("n1,$(POD_NAME)", "$(POD_NAME)"),
             ("${HOSTNAME}-1", "${HOSTNAME}"),
@@ -259,7 +313,7 @@ mod tests {
             ("%POD_NAME%", "%POD_NAME%"),
             ("null", "null"),
         ] {
-            assert_eq!(unfilled(text), Some(found), "{text:?}");
+            assert_eq!(find_placeholder(text), Some(found), "{text:?}");
         }
         for text in [
             "n1",
@@ -271,16 +325,16 @@ mod tests {
             "nullable",
             "~/raft",
         ] {
-            assert_eq!(unfilled(text), None, "{text:?}");
+            assert_eq!(find_placeholder(text), None, "{text:?}");
         }
     }
 
     #[test]
-    fn letters_that_look_the_same_are_known() {
+    fn look_alike_characters_map_to_ascii() {
         assert_eq!(
-            ['\u{441}', '\u{2013}', '\u{ff2e}', '\u{3bf}'].map(look_alike),
+            ['\u{441}', '\u{2013}', '\u{ff2e}', '\u{3bf}'].map(ascii_look_alike),
             ['c', '-', 'N', 'o'].map(Some)
         );
-        assert_eq!(['c', 'ü', 'ж', '定'].map(look_alike), [None; 4]);
+        assert_eq!(['c', 'ü', 'ж', '定'].map(ascii_look_alike), [None; 4]);
     }
 }

@@ -7,7 +7,7 @@ mod table;
 
 pub(crate) use table::FindingId;
 
-/// What a finding is about.
+/// The subject of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Category {
     /// A file of a backup is missing or has changed.
@@ -43,7 +43,7 @@ pub(crate) enum Category {
     RecoveryCheck,
     /// How a server's state relates to a recovery plan.
     RecoveryPlan,
-    /// What `salvage` could not save or prove.
+    /// Data that `salvage` could not save, or could not prove to be complete.
     Salvage,
     /// A safety check of `log cut`, which `--allow` can override.
     CutCheck,
@@ -142,7 +142,8 @@ impl FindingId {
         }
     }
 
-    /// Returns whether an error with this id means that a server cannot be started from its directory.
+    /// Returns whether an error with this id means that a server cannot be started from its
+    /// directory.
     ///
     /// An error about the cluster or about a block does not: the directory is still a faithful
     /// record of the server, and worth backing up.
