@@ -1,12 +1,15 @@
-//! What is wrong with a server's id or address.
+//! The error type for invalid server ids and addresses.
 
-/// Longest name of a directory in bytes. (Linux NAME_MAX)
+/// The maximum length of a directory name in bytes (`NAME_MAX` on Linux).
 pub(super) const NAME_MAX_LEN: usize = 255;
 
-/// Reasons why a text can't be an id, which is also the name of the server's directory, or an address that other servers can dial.
+/// The reason why a server id or a Raft address is invalid.
+///
+/// An id must be usable as the name of the server's directory, and other servers must be able to
+/// connect to an address. Each message is a predicate that follows the invalid value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the messages document the variants")]
 pub enum NameError {
     #[error("is empty")]
     Empty,
@@ -24,7 +27,7 @@ pub enum NameError {
     Reserved,
     #[error("contains {found:?}, which is not allowed in a server id")]
     Character { found: char },
-    #[error("contains {found:?} (U+{:04X}), {}", u32::from(*found), instead(*like))]
+    #[error("contains {found:?} (U+{:04X}), {}", u32::from(*found), describe_character(*like))]
     Alike { found: char, like: Option<char> },
     #[error("contains {found}, which looks like an unexpanded variable or placeholder")]
     Unfilled { found: String },
@@ -56,12 +59,11 @@ pub enum NameError {
     Network { found: String },
 }
 
-fn instead(like: Option<char>) -> String {
-    like.map_or_else(
-        || {
-            "an invisible or special character. Type the value again instead of pasting it"
-                .to_owned()
-        },
-        |like| format!("which only looks like the ASCII character {like:?}"),
-    )
+/// Describes a non-ASCII character in an id, given the ASCII character that it resembles, if any.
+fn describe_character(look_alike: Option<char>) -> String {
+    match look_alike {
+        Some(ascii) => format!("which only looks like the ASCII character {ascii:?}"),
+        None => "an invisible or special character. Type the value again instead of pasting it"
+            .to_owned(),
+    }
 }

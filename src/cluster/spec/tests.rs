@@ -1,6 +1,10 @@
-use super::*;
+//! Tests of parsing and validating the description of a cluster.
 
-const GOOD: SpecText<'_> = SpecText {
+use super::*;
+use crate::cluster::{NameError, check_address, check_id, have_common_member};
+use crate::raft::{LAST_NUMBER, Suffrage};
+
+const VALID: SpecText<'_> = SpecText {
     nodes: "a.example:50050,b.example:50050,[2001:db8::3]:50050",
     server_ids: "a,b,c",
     nonvoters: "",
@@ -10,28 +14,29 @@ const GOOD: SpecText<'_> = SpecText {
     election: Election::Named,
 };
 
+/// Returns the errors of a description that must be invalid.
 fn errors(text: &SpecText<'_>) -> Vec<SpecError> {
     ClusterSpec::parse(text)
-        .expect_err("a bad cluster was taken")
+        .expect_err("an invalid cluster was accepted")
         .0
 }
 
 fn id_error(id: &str) -> NameError {
-    check_id(id).expect_err("a bad id was taken")
+    check_id(id).expect_err("an invalid id was accepted")
 }
 
 fn address_error(address: &str) -> NameError {
-    check_address(address).expect_err("a bad address was taken")
+    check_address(address).expect_err("an invalid address was accepted")
 }
 
 #[test]
-fn blanks_around_items_do_not_count() {
+fn whitespace_around_items_is_ignored() {
     let text = SpecText {
         nodes: " a:1 ,\tb:2",
         server_ids: "a , b",
         nonvoters: " b ",
         network: Some(" x "),
-        ..GOOD
+        ..VALID
     };
     let spec = ClusterSpec::parse(&text).unwrap();
     assert_eq!(spec.network(), Some("x"));
@@ -47,9 +52,9 @@ fn blanks_around_items_do_not_count() {
 }
 
 #[test]
-fn what_is_parsed_satisfies_raft() {
+fn parsed_configuration_passes_the_checks_of_raft() {
     assert_eq!(
-        ClusterSpec::parse(&GOOD).unwrap().configuration().check(),
+        ClusterSpec::parse(&VALID).unwrap().configuration().check(),
         Ok(())
     );
 }
@@ -70,14 +75,14 @@ fn an_id_must_be_a_safe_name_of_a_directory() {
 }
 
 #[test]
-fn the_longest_id_is_taken() {
+fn id_of_maximum_length_is_accepted() {
     let id = "x".repeat(255);
     assert!(
         ClusterSpec::parse(&SpecText {
             nodes: "a:1",
             server_ids: &id,
             initial_leader: &id,
-            ..GOOD
+            ..VALID
         })
         .is_ok()
     );
@@ -85,16 +90,18 @@ fn the_longest_id_is_taken() {
 
 #[test]
 fn an_address_must_be_host_and_port() {
-    let port = |found: &str| NameError::Port {
-        found: found.to_owned(),
-    };
     assert_eq!(address_error(""), NameError::Empty);
     assert_eq!(address_error("a b:1"), NameError::Blank);
     assert_eq!(address_error("http://a:1"), NameError::Scheme);
     assert_eq!(address_error("a"), NameError::NoPort);
     assert_eq!(address_error("[::1]"), NameError::NoPort);
     for bad in ["", "0", "65536", "+1", "01", "http", "-1"] {
-        assert_eq!(address_error(&format!("a:{bad}")), port(bad));
+        assert_eq!(
+            address_error(&format!("a:{bad}")),
+            NameError::Port {
+                found: bad.to_owned()
+            }
+        );
     }
     assert_eq!(address_error(":50050"), NameError::NoHost);
     assert_eq!(address_error("2001:db8::1:50050"), NameError::Unbracketed);
@@ -107,12 +114,12 @@ fn an_address_must_be_host_and_port() {
 }
 
 #[test]
-fn an_ipv6_zone_and_the_highest_port_are_taken() {
+fn an_ipv6_zone_and_the_highest_port_are_accepted() {
     assert!(
         ClusterSpec::parse(&SpecText {
             nodes: "[fe80::1%eth0]:65535",
             server_ids: "a",
-            ..GOOD
+            ..VALID
         })
         .is_ok()
     );
@@ -123,7 +130,7 @@ fn lists_of_different_lengths_are_refused() {
     let found = errors(&SpecText {
         nodes: "a:1",
         server_ids: "a,b",
-        ..GOOD
+        ..VALID
     });
     assert_eq!(
         found,
@@ -146,7 +153,7 @@ fn one_address_in_two_spellings_is_refused() {
             nodes: &nodes,
             server_ids: "a,b",
             initial_leader: "a",
-            ..GOOD
+            ..VALID
         };
         let errors = ClusterSpec::parse(&text).unwrap_err();
         assert!(
@@ -168,7 +175,7 @@ fn duplicates_that_differ_in_case_alone_are_refused() {
     let found = errors(&SpecText {
         nodes: "H:1,h:1,x:1",
         server_ids: "a,b,A",
-        ..GOOD
+        ..VALID
     });
     let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
     insta::assert_snapshot!(lines.join("\n"));
@@ -178,7 +185,7 @@ fn duplicates_that_differ_in_case_alone_are_refused() {
 fn a_nonvoter_named_twice_is_refused() {
     let found = errors(&SpecText {
         nonvoters: "b,b",
-        ..GOOD
+        ..VALID
     });
     assert!(matches!(
         found.as_slice(),
@@ -197,7 +204,7 @@ fn the_leader_must_be_a_voter_of_the_cluster() {
     assert_eq!(
         errors(&SpecText {
             initial_leader: "z",
-            ..GOOD
+            ..VALID
         }),
         [SpecError::UnknownLeader { leader }]
     );
@@ -205,7 +212,7 @@ fn the_leader_must_be_a_voter_of_the_cluster() {
     assert_eq!(
         errors(&SpecText {
             nonvoters: "a",
-            ..GOOD
+            ..VALID
         }),
         [SpecError::NonvotingLeader { leader }]
     );
@@ -217,7 +224,7 @@ fn a_nonvoter_must_be_a_server() {
     assert_eq!(
         errors(&SpecText {
             nonvoters: "b,z",
-            ..GOOD
+            ..VALID
         }),
         [SpecError::UnknownNonvoter { position: 2, item }]
     );
@@ -228,18 +235,18 @@ fn a_cluster_needs_a_voter() {
     assert!(
         errors(&SpecText {
             nonvoters: "a,b,c",
-            ..GOOD
+            ..VALID
         })
         .contains(&SpecError::NoVoter)
     );
 }
 
 #[test]
-fn the_election_after_the_plan_must_have_a_term() {
+fn initial_term_must_leave_space_for_the_first_election() {
     assert_eq!(
         errors(&SpecText {
             initial_term: 0,
-            ..GOOD
+            ..VALID
         }),
         [SpecError::ZeroTerm]
     );
@@ -247,19 +254,19 @@ fn the_election_after_the_plan_must_have_a_term() {
     assert!(
         ClusterSpec::parse(&SpecText {
             initial_term: max,
-            ..GOOD
+            ..VALID
         })
         .is_ok()
     );
     let found = errors(&SpecText {
         initial_term: max + 1,
-        ..GOOD
+        ..VALID
     });
     assert_eq!(found, [SpecError::TermTooHigh { term: max + 1, max }]);
     let open = SpecText {
         initial_term: LAST_NUMBER - 1,
         election: Election::Open,
-        ..GOOD
+        ..VALID
     };
     assert!(ClusterSpec::parse(&open).is_ok());
     assert!(
@@ -278,7 +285,7 @@ fn all_errors_are_reported_at_once() {
         server_ids: "a,,c",
         initial_leader: "z",
         initial_term: 0,
-        ..GOOD
+        ..VALID
     };
     let lines = ClusterSpec::parse(&text).unwrap_err().to_string();
     insta::assert_snapshot!(lines);
@@ -286,65 +293,81 @@ fn all_errors_are_reported_at_once() {
 
 #[test]
 fn an_even_number_of_voters_is_a_warning() {
-    assert_eq!(ClusterSpec::parse(&GOOD).unwrap().warnings(), []);
+    assert_eq!(ClusterSpec::parse(&VALID).unwrap().warnings(), []);
     let even = ClusterSpec::parse(&SpecText {
         nonvoters: "b",
-        ..GOOD
+        ..VALID
     })
     .unwrap();
     assert_eq!(even.warnings(), [SpecWarning::EvenVoters { voters: 2 }]);
     insta::assert_snapshot!(even.warnings()[0]);
 }
 
-#[test]
-fn addresses_that_others_cannot_dial_are_named() {
-    let unreached = |nodes| {
-        let spec = ClusterSpec::parse(&SpecText { nodes, ..GOOD }).unwrap();
-        let place = |error| match error {
-            SpecError::Unreached { position, item, .. } => (position, item),
-            other => panic!("{nodes}: {other}"),
+/// Returns the position and address of each unreachable server, and asserts that each also has a
+/// warning.
+fn unreachable_addresses(nodes: &str) -> Vec<(usize, String)> {
+    let spec = ClusterSpec::parse(&SpecText { nodes, ..VALID }).unwrap();
+    let mut addresses = Vec::new();
+    for error in spec.reachability_errors() {
+        let SpecError::Unreached { position, item, .. } = error else {
+            panic!("{nodes}: {error}")
         };
-        let found: Vec<_> = spec.unreached().into_iter().map(place).collect();
-        assert_eq!(spec.warnings().len(), found.len(), "{nodes}");
-        found
-    };
-    assert_eq!(unreached("127.0.0.1:1,[::1]:2,localhost:3"), []);
+        addresses.push((position, item));
+    }
+    assert_eq!(spec.warnings().len(), addresses.len(), "{nodes}");
+    addresses
+}
+
+#[test]
+fn unreachable_addresses_are_reported() {
+    assert_eq!(unreachable_addresses("127.0.0.1:1,[::1]:2,localhost:3"), []);
     assert_eq!(
-        unreached("127.0.0.1:1,b:2,c:3"),
+        unreachable_addresses("127.0.0.1:1,b:2,c:3"),
         [(1, "127.0.0.1:1".to_owned())]
     );
-    assert_eq!(unreached("a:1,[::]:2,c:3"), [(2, "[::]:2".to_owned())]);
     assert_eq!(
-        unreached("localhost:1,127.0.0.1:1,[::1]:2"),
+        unreachable_addresses("a:1,[::]:2,c:3"),
+        [(2, "[::]:2".to_owned())]
+    );
+    assert_eq!(
+        unreachable_addresses("localhost:1,127.0.0.1:1,[::1]:2"),
         [(2, "127.0.0.1:1".to_owned())]
     );
-    let of_one = SpecText::new("0.0.0.0:1", "a", "a");
-    let (id, address) = ("a".to_owned(), "0.0.0.0:1".to_owned());
+    let single_server = SpecText::new("0.0.0.0:1", "a", "a");
+    let id = "a".to_owned();
+    let address = "0.0.0.0:1".to_owned();
     assert_eq!(
-        ClusterSpec::parse(&of_one).unwrap().warnings(),
+        ClusterSpec::parse(&single_server).unwrap().warnings(),
         [SpecWarning::Unspecified { id, address }]
     );
 }
 
-#[test]
-fn a_member_is_the_same_however_its_address_is_spelled() {
-    let of = |servers: &[(&str, &str)]| -> Configuration {
-        let server = |&(id, address): &(&str, &str)| Server {
+/// Builds a configuration of voters from pairs of id and address.
+fn voters(servers: &[(&str, &str)]) -> Configuration {
+    servers
+        .iter()
+        .map(|&(id, address)| Server {
             suffrage: Suffrage::Voter,
             id: id.into(),
             address: address.into(),
-        };
-        servers.iter().map(server).collect()
-    };
-    let cluster = of(&[("a", "a.test:1"), ("b", "[2001:db8::1]:1")]);
+        })
+        .collect()
+}
+
+#[test]
+fn common_member_is_found_in_any_spelling_of_its_address() {
+    let cluster = voters(&[("a", "a.test:1"), ("b", "[2001:db8::1]:1")]);
     for same in [("a", "A.test.:1"), ("b", "[2001:db8:0::1]:1")] {
         assert!(
-            have_common_member(&cluster, &of(&[("c", "c.test:1"), same])),
+            have_common_member(&cluster, &voters(&[("c", "c.test:1"), same])),
             "{same:?}"
         );
-        assert!(have_common_member(&of(&[same]), &cluster), "{same:?}");
+        assert!(have_common_member(&voters(&[same]), &cluster), "{same:?}");
     }
     for other in [("a", "a.test:2"), ("b", "a.test:1")] {
-        assert!(!have_common_member(&cluster, &of(&[other])), "{other:?}");
+        assert!(
+            !have_common_member(&cluster, &voters(&[other])),
+            "{other:?}"
+        );
     }
 }

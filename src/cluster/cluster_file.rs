@@ -1,4 +1,7 @@
-//! cluster.json: what was generated, beside the servers' directories. raft doesn't read it; `verify` compares with it.
+//! The file `cluster.json`, which records what was generated.
+//!
+//! It is stored beside the servers' directories. Raft does not read it, but `verify` compares the
+//! state with it.
 
 use std::sync::Arc;
 
@@ -9,33 +12,34 @@ use super::{ClusterSpec, Election};
 use crate::raft::{Index, Server, Term};
 use crate::report::{check_version, decode_text, remember};
 
-/// Name of the file.
+/// The name of the file.
 pub const CLUSTER_FILE: &str = "cluster.json";
+/// The format version that this release writes.
 pub(super) const FORMAT_VERSION: u32 = 1;
 
 /// The content of cluster.json. Its keys are in the order of these fields.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterFile {
-    /// 1; another number means other fields.
+    /// The format version, which is 1. Other versions may have different fields.
     pub format_version: u32,
-    /// The label given at generation, or null.
+    /// The name of the network, if one was given.
     pub network: Option<String>,
-    /// All members, in the order of the ids: suffrage ("voter" or "nonvoter"), id, address.
+    /// All members, in the order in which they were given.
     pub servers: Vec<Arc<Server>>,
-    /// Id of the named leader.
+    /// The id of the initial leader.
     pub leader: String,
-    /// "named" or "open".
+    /// Which servers can win the first election.
     pub election: Election,
-    /// Term of the first entry.
+    /// The term of the first log entry.
     pub initial_term: Term,
-    /// CurrentTerm of every node.
+    /// The `CurrentTerm` in every server's stable store.
     pub current_term: Term,
-    /// Index of the snapshot that a recovered cluster started from; absent of a generated one.
+    /// For a recovered cluster, the index of the snapshot that it started from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered_at: Option<Index>,
-    /// Page size of the stores in bytes.
+    /// The page size of the databases, in bytes.
     pub page_size: usize,
-    /// Version of the tool that wrote it.
+    /// The version of op-conductor-init that wrote the file.
     pub tool_version: String,
 }
 
@@ -69,7 +73,7 @@ impl ClusterFile {
         }
     }
 
-    /// Index of the first entry, which has all members.
+    /// Returns the index of the first log entry, which holds the configuration.
     pub fn first_index(&self) -> Index {
         Index(
             self.recovered_at
@@ -77,34 +81,35 @@ impl ClusterFile {
         )
     }
 
-    /// Decodes a file, also as editors save it; keys that this version doesn't know are ignored.
+    /// Decodes the file from UTF-8 or UTF-16. Unknown keys are ignored.
     ///
     /// # Errors
-    /// Also for a file that only a newer release can read.
+    /// Fails if the JSON is invalid, or if only a newer release can read its format.
     pub fn decode(bytes: &[u8]) -> Result<ClusterFile, serde_json::Error> {
-        // What isn't text is no JSON either, and that error says so.
+        // If the bytes are not text, pass them on unchanged so that the JSON parser reports the
+        // error.
         let text = decode_text(bytes);
         let bytes = text.as_ref().map_or(bytes, |text| text.as_bytes());
         check_version(bytes, FORMAT_VERSION).map_err(serde_json::Error::custom)?;
         let file: ClusterFile = serde_json::from_slice(bytes)?;
-        file.network.iter().for_each(|network| remember(network));
+        remember(file.network.as_deref().unwrap_or_default());
         Ok(file)
     }
 
-    /// Encodes it, for people to read too.
+    /// Encodes the file as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes = serde_json::to_vec_pretty(self).expect("it has only strings and numbers");
+        let mut bytes =
+            serde_json::to_vec_pretty(self).expect("strings and numbers always serialize");
         bytes.push(b'\n');
         bytes
     }
 
-    /// Whether both describe the same state, whichever version of the tool wrote them.
+    /// Returns whether both files are equal apart from the version of the tool that wrote them.
     pub(crate) fn is_same_state(&self, other: &ClusterFile) -> bool {
-        let ClusterFile { tool_version, .. } = self;
-        *self
-            == ClusterFile {
-                tool_version: tool_version.clone(),
-                ..other.clone()
-            }
+        let other_with_own_version = ClusterFile {
+            tool_version: self.tool_version.clone(),
+            ..other.clone()
+        };
+        *self == other_with_own_version
     }
 }

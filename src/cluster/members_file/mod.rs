@@ -1,0 +1,149 @@
+//! Files in which operators list the members that a cluster should have.
+//!
+//! The supported formats are our `cluster.json`, Raft's `peers.json`, the `config.toml` of
+//! op-conductor-ops, and a response of the RPC `conductor_clusterMembership`.
+
+mod diagnose;
+mod error;
+mod json_object;
+mod member;
+mod parse;
+mod settings;
+#[cfg(test)]
+mod tests;
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+pub use error::MembersError;
+use json_object::LenientObject;
+use serde_json::{Map, Value};
+pub(crate) use settings::ClusterSettings;
+
+use super::check_address;
+use crate::raft::Server;
+
+/// The content of a members file: one list of members for each network that it describes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MembersFile {
+    lists: Vec<MemberList>,
+    /// The object that contains the list of servers. It is empty if the file is only a list.
+    top_level_object: Map<String, Value>,
+}
+
+/// The members of one network.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberList {
+    /// The name of the network, if the file groups its members by network.
+    pub network: Option<String>,
+    /// All members, in the order of the file.
+    pub servers: Vec<Arc<Server>>,
+}
+
+impl MembersFile {
+    /// Returns the settings that a `cluster.json` has besides its members.
+    ///
+    /// # Errors
+    /// Fails if a setting has an invalid value, or if its key appears to be misspelled.
+    pub(crate) fn settings(&self) -> Result<ClusterSettings, MembersError> {
+        ClusterSettings::read(LenientObject::new(&self.top_level_object))
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `settings`")]
+    pub(crate) fn described(&self) -> Result<ClusterSettings, MembersError> {
+        self.settings()
+    }
+
+    /// Returns the list of the network to which the servers `ids` belong. That is the only list, or
+    /// else the one that contains most of them.
+    ///
+    /// # Errors
+    /// Fails if no network has any of these servers, or if the list is empty or has a duplicate id
+    /// or an invalid address.
+    pub fn list_of(&self, ids: &[&str]) -> Result<&MemberList, MembersError> {
+        if let [only] = self.lists.as_slice() {
+            return only.validated();
+        }
+        match self
+            .lists
+            .iter()
+            .max_by_key(|list| list.count_members_among(ids))
+        {
+            Some(best) if best.count_members_among(ids) > 0 => best.validated(),
+            _ => Err(MembersError::OtherNetworks {
+                networks: self.network_names(),
+                ids: ids.iter().map(|id| (*id).to_owned()).collect(),
+            }),
+        }
+    }
+
+    /// Returns the list of the network `name`. If the file does not name its networks, its only
+    /// list matches any name.
+    ///
+    /// # Errors
+    /// Fails if the file has no network of this name, or has several and `name` is `None`. Also
+    /// fails if the list is empty or has a duplicate id or an invalid address.
+    pub fn list_of_network(&self, name: Option<&str>) -> Result<&MemberList, MembersError> {
+        if let [only] = self.lists.as_slice()
+            && (name.is_none() || only.network.is_none())
+        {
+            return only.validated();
+        }
+        let Some(name) = name else {
+            return Err(MembersError::SeveralNetworks {
+                networks: self.network_names(),
+            });
+        };
+        match self
+            .lists
+            .iter()
+            .find(|list| list.network.as_deref() == Some(name))
+        {
+            Some(list) => list.validated(),
+            None => Err(MembersError::UnknownNetwork {
+                name: name.to_owned(),
+                networks: self.network_names(),
+            }),
+        }
+    }
+
+    fn network_names(&self) -> Vec<String> {
+        self.lists
+            .iter()
+            .filter_map(|list| list.network.clone())
+            .collect()
+    }
+}
+
+impl MemberList {
+    /// Returns how many members of this list have one of the `ids`.
+    fn count_members_among(&self, ids: &[&str]) -> usize {
+        self.servers
+            .iter()
+            .filter(|server| ids.contains(&server.id.as_str()))
+            .count()
+    }
+
+    /// Returns the list if it is not empty, its addresses are valid and its ids are unique.
+    fn validated(&self) -> Result<&MemberList, MembersError> {
+        if self.servers.is_empty() {
+            return Err(MembersError::Empty);
+        }
+        let mut ids = HashSet::new();
+        for server in &self.servers {
+            if let Err(reason) = check_address(&server.address) {
+                return Err(MembersError::Address {
+                    id: server.id.clone(),
+                    address: server.address.clone(),
+                    reason,
+                });
+            }
+            if !ids.insert(&server.id) {
+                return Err(MembersError::Duplicate {
+                    id: server.id.clone(),
+                });
+            }
+        }
+        Ok(self)
+    }
+}
