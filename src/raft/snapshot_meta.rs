@@ -1,4 +1,5 @@
-//! meta.json of a snapshot, as raft's FileSnapshotStore writes and reads it. (hashicorp/raft file_snapshot.go)
+//! meta.json of a snapshot, as raft's FileSnapshotStore writes and reads it. (hashicorp/raft
+//! file_snapshot.go)
 
 use std::sync::Arc;
 
@@ -11,9 +12,10 @@ use serde_json::{Map, Value};
 use super::configuration::{Configuration, Server, Suffrage};
 use super::error::{DecodeError, Error};
 use super::log::{Index, Term};
-use crate::report::{Json, Keys};
+use crate::report::{KeyPolicy, ValueWithKeyPolicy};
 
-/// Name of the file in which raft describes a snapshot. (hashicorp/raft file_snapshot.go metaFilePath)
+/// Name of the file in which raft describes a snapshot. (hashicorp/raft file_snapshot.go
+/// metaFilePath)
 pub const META_FILE: &str = "meta.json";
 /// The state machine's state. (hashicorp/raft file_snapshot.go stateFilePath)
 pub const STATE_FILE: &str = "state.bin";
@@ -83,7 +85,8 @@ pub fn decode_meta(text: &[u8], name: &str) -> Result<SnapshotMeta, Error> {
     })
 }
 
-/// Encodes a meta.json as Go does: one line, `<`, `>` and `&` escaped. (hashicorp/raft file_snapshot.go writeMeta)
+/// Encodes a meta.json as Go does: one line, `<`, `>` and `&` escaped. (hashicorp/raft
+/// file_snapshot.go writeMeta)
 pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
     let server = |server: &Arc<Server>| GoServer {
         suffrage: i64::from(server.suffrage.to_byte()),
@@ -117,8 +120,9 @@ pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
     (escaped + "\n").into_bytes()
 }
 
-/// raft's fileSnapshotMeta, as encoding/json writes it, and as its Decoder reads it: a key in any case, null for what isn't said,
-/// nothing required, and what follows it ignored. Keys are read in lower case, see [`LowerKeys`].
+/// raft's fileSnapshotMeta, as encoding/json writes it, and as its Decoder reads it: a key in any
+/// case, null for what isn't said, nothing required, and what follows it ignored. Keys are read in
+/// lower case, see [`LowerKeys`].
 #[derive(Serialize, Deserialize, Default)]
 #[serde(default, rename_all(serialize = "PascalCase"))]
 struct GoMeta {
@@ -138,16 +142,19 @@ struct GoMeta {
 
 impl GoMeta {
     fn parse(text: &str) -> serde_json::Result<GoMeta> {
-        let value =
-            Json::<LowerKeys>::deserialize(&mut serde_json::Deserializer::from_str(text))?.0;
+        let value = ValueWithKeyPolicy::<LowerKeys>::deserialize(
+            &mut serde_json::Deserializer::from_str(text),
+        )?
+        .0;
         Ok(Option::<GoMeta>::deserialize(value)?.unwrap_or_default())
     }
 }
 
-/// Keys are in lower case; of those that differ in case alone, or not at all, the last in the text counts. Null changes nothing.
+/// Keys are in lower case; of those that differ in case alone, or not at all, the last in the text
+/// counts. Null changes nothing.
 struct LowerKeys;
 
-impl Keys for LowerKeys {
+impl KeyPolicy for LowerKeys {
     fn add<E>(object: &mut Map<String, Value>, key: String, value: Value) -> Result<(), E> {
         if !value.is_null() {
             object.insert(key.to_ascii_lowercase(), value);

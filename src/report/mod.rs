@@ -37,9 +37,7 @@ pub(crate) use finding::{apply_allow_list, sort_by_severity};
 pub(crate) use finding_id::{Category, FindingId};
 pub use format_version::UnsupportedVersion;
 pub(crate) use format_version::check_version;
-pub(crate) use json_keys::{
-    KeyPolicy, KeyPolicy as Keys, ValueWithKeyPolicy, ValueWithKeyPolicy as Json,
-};
+pub(crate) use json_keys::{KeyPolicy, ValueWithKeyPolicy};
 pub use progress::Progress;
 pub(crate) use redact::{REDACTED, describe_toml_error, redact_url, redact_urls};
 pub(crate) use user_input::{
