@@ -5,12 +5,12 @@ use std::path::Path;
 use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
-use super::checksums::BackupChecksums;
+use super::backup_checksums::BackupChecksums;
 use super::error::{Error, FormatError};
 use super::facts::Facts;
-use super::head::WhichHead;
 use super::input::{Heads, Input, Origin};
-use super::witnesses::compare;
+use super::rollback_check::compare;
+use super::stored_heads::WhichHead;
 use crate::report::{check_version, decode_text};
 use crate::state::Servers;
 
@@ -30,7 +30,8 @@ pub struct CollectedFile {
 /// One server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectedServer {
-    /// Whether the facts were read from the server's own directory or from a copy. Releases up to 0.4.0 did not record it.
+    /// Whether the facts were read from the server's own directory or from a copy. Releases up to
+    /// 0.4.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origin: Option<Origin>,
     /// The facts.
@@ -42,7 +43,8 @@ pub struct CollectedServer {
     pub last_head_ssz: Option<String>,
 }
 
-/// Collects the facts about the servers in `path`: one server's directory, or one of several. Nothing is changed.
+/// Collects the facts about the servers in `path`: one server's directory, or one of several.
+/// Nothing is changed.
 pub fn collect(path: &Path) -> Result<CollectedFile, Error> {
     let servers = Servers::find(path)?;
     let mut inputs = BackupChecksums::default().read_servers(&servers)?;

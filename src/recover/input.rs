@@ -6,9 +6,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::Error;
+use super::copy_detection::is_copy;
 use super::facts::{ContentHash, Damage, Facts, History, Position};
-use super::head::{Replay, WhichHead, read_head};
-use super::provenance::is_copy;
+use super::stored_heads::{Replay, WhichHead, read_head};
 use crate::durable::{self, Pending, REPLACED_PREFIX, replaced_in};
 use crate::payload::Head;
 use crate::raft::{Index, Log, LogType, Term};
@@ -22,7 +22,8 @@ use crate::state::{Depth, Node, Servers, StateDir, lock_shared, snapshots};
 pub enum Origin {
     /// The server's own directory.
     Directory,
-    /// A copy, after which the server may have run: a backup, replaced state or salvaged state, or facts collected from one.
+    /// A copy, after which the server may have run: a backup, replaced state or salvaged state, or
+    /// facts collected from one.
     Backup,
     /// Facts that `recover collect` read from the server's own directory.
     Collected,
@@ -89,7 +90,8 @@ impl Input {
         Ok(input)
     }
 
-    /// Reads the stores in `dir`; `path` is what was asked for, such as the backup that is unpacked there.
+    /// Reads the stores in `dir`; `path` is what was asked for, such as the backup that is unpacked
+    /// there.
     pub(super) fn read_as(dir: &StateDir, origin: Origin, path: &Path) -> Result<Input, Error> {
         let listed = snapshots::list(&dir.snapshots_path())?;
         let snapshot = listed.listed.first().map_or(Index(0), |meta| meta.index);
@@ -235,7 +237,8 @@ impl Seen {
     }
 }
 
-/// The last entry as raft has it: a snapshot counts when it is above the log. (hashicorp/raft state.go getLastEntry)
+/// The last entry as raft has it: a snapshot counts when it is above the log. (hashicorp/raft
+/// state.go getLastEntry)
 fn last_entry(node: &Node) -> Option<(Index, Term)> {
     let snapshot = node
         .snapshots
@@ -248,9 +251,11 @@ fn last_entry(node: &Node) -> Option<(Index, Term)> {
         .max_by_key(|(index, _)| *index)
 }
 
-/// Whether a replacement of the directory was interrupted: then it may be the old one or the new one.
+/// Whether a replacement of the directory was interrupted: then it may be the old one or the new
+/// one.
 fn interrupted(dir: &StateDir, beside: &Beside) -> Result<Option<Damage>, Error> {
-    // What a journal that can't be read decides is unknown. A volume's files are replaced within it.
+    // What a journal that can't be read decides is unknown. A volume's files are replaced within
+    // it.
     let concerned = beside.pending.iter().any(|it| it.may_have_moved(dir.id()))
         || durable::pending(dir.path())?
             .iter()
@@ -263,8 +268,8 @@ fn interrupted(dir: &StateDir, beside: &Beside) -> Result<Option<Damage>, Error>
     }))
 }
 
-/// Whether the server has forgotten what was replaced in its place: a term, or the last entry, which its log or its snapshot would
-/// have if a leader had brought it back.
+/// Whether the server has forgotten what was replaced in its place: a term, or the last entry,
+/// which its log or its snapshot would have if a leader had brought it back.
 fn set_back(dir: &StateDir, beside: &Beside, now: &Input) -> Option<String> {
     for (name, path) in replaced(dir, beside) {
         // Not through a symbolic link, and no state in it is fine.
@@ -310,8 +315,8 @@ fn has_entry(dir: &StateDir, now: &Input, (index, term): (Index, Term)) -> bool 
         .is_some_and(|log| (log.index, log.term) == (index, term))
 }
 
-/// Whether the state was replaced together with that of all other voters, and the server has run since: then the cluster began anew on
-/// purpose.
+/// Whether the state was replaced together with that of all other voters, and the server has run
+/// since: then the cluster began anew on purpose.
 fn is_given_up(name: &str, path: &Path, now: &Input) -> bool {
     let together = durable::parent(path);
     let members = now.facts.members().unwrap_or_default();
@@ -321,7 +326,8 @@ fn is_given_up(name: &str, path: &Path, now: &Input) -> bool {
             .all(|voter| together.join(&voter.id).is_dir())
 }
 
-/// State that was replaced in this server's place: its name and its path. A mounted volume keeps that inside.
+/// State that was replaced in this server's place: its name and its path. A mounted volume keeps
+/// that inside.
 fn replaced(dir: &StateDir, beside: &Beside) -> Vec<(String, PathBuf)> {
     let root = durable::parent(dir.path());
     let beside = beside

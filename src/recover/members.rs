@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::Error;
-use super::base::Base;
 use super::input::Input;
+use super::source_server::Base;
 use crate::cluster::{ClusterSpec, SpecError, SpecErrors, check_id, member_meant};
 use crate::raft::{Configuration, Server, Suffrage, Term};
 
@@ -122,7 +122,8 @@ fn unknown(id: &str, members: &Configuration) -> Error {
     }
 }
 
-/// The voter that has most of what is left, undamaged before damaged; none when no voter's state is here.
+/// The voter that has most of what is left, undamaged before damaged; none when no voter's state is
+/// here.
 fn first_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Option<&'a str> {
     let most = |id: &str| {
         let own = inputs.iter().filter(|input| input.facts.id == id);
@@ -137,8 +138,9 @@ fn first_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Option<&'a s
         .map(|(_, id)| id)
 }
 
-/// The cluster that is planned. Without a named leader it is the base's server, or another one that is here when that won't be a
-/// voter. New addresses must be some at which the members reach each other.
+/// The cluster that is planned. Without a named leader it is the base's server, or another one that
+/// is here when that won't be a voter. New addresses must be some at which the members reach each
+/// other.
 pub(super) fn cluster(
     members: &Configuration,
     leader: Option<&str>,

@@ -1,14 +1,15 @@
 //! One decision for all servers, made of what is left of them.
 
-use super::Error;
-use super::base::{Base, above_everything, ranked};
-use super::coverage::{Coverage, exclusion};
 use super::facts::{Facts, History};
-use super::file::{Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, planned_servers};
-use super::guard;
-use super::head::{Client, HeadChoice, WhichHead};
 use super::input::Input;
 use super::members::{Members, cluster};
+use super::plan_file::{
+    Override, PlanFile, PlannedBase, PlannedHead, PlannedInput, planned_servers,
+};
+use super::quorum_coverage::{Coverage, exclusion};
+use super::source_server::{Base, above_everything, ranked};
+use super::stored_heads::{Client, HeadChoice, WhichHead};
+use super::{Error, safety_checks as guard};
 use crate::cluster::have_common_member;
 use crate::payload::{Envelope, EnvelopeError, Head, Release};
 use crate::plan::Plan;
@@ -21,7 +22,8 @@ use crate::report::{Finding, Severity, judge};
 pub struct PlanOptions<'a> {
     /// Its members.
     pub members: &'a Members,
-    /// Id of the named leader: without one the base's server, or another one that is here when that won't be a voter.
+    /// Id of the named leader: without one the base's server, or another one that is here when
+    /// that won't be a voter.
     pub leader: Option<&'a str>,
     /// Its head.
     pub head: &'a HeadChoice,
@@ -70,7 +72,8 @@ pub fn plan(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<Planned, Er
 #[derive(Debug)]
 pub(crate) struct Assessment {
     pub(crate) planned: Planned,
-    /// Index of the first block that execution clients can replay, if the plan would lower the head needlessly.
+    /// Index of the first block that execution clients can replay, if the plan would lower the
+    /// head needlessly.
     pub(crate) replay_from: Option<Index>,
 }
 
@@ -188,8 +191,8 @@ pub(crate) fn assess(inputs: Vec<Input>, options: &PlanOptions<'_>) -> Result<As
     })
 }
 
-/// Inputs that may be of another cluster than the base's, of which backups and collected facts say less than directories do. A
-/// recovery may have given all members other addresses.
+/// Inputs that may be of another cluster than the base's, of which backups and collected facts say
+/// less than directories do. A recovery may have given all members other addresses.
 ///
 /// # Errors
 /// Fails if one is of another cluster for sure: its log began with other members.
@@ -298,7 +301,8 @@ fn choose_head(base: &Base<'_>, inputs: &[Input], choice: &HeadChoice) -> Result
     })
 }
 
-/// The input with the highest block, if the base is damaged and has a lower one: it may have lost that.
+/// The input with the highest block, if the base is damaged and has a lower one: it may have lost
+/// that.
 fn higher_than_damaged<'a>(base: &Base<'_>, inputs: &'a [Input]) -> Option<&'a Input> {
     let number = |input: &Input| input.facts.head.as_ref().map(|head| head.number);
     let sound = inputs.iter().filter(|input| input.facts.damage.is_empty());

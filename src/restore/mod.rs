@@ -1,16 +1,18 @@
 //! Replaces servers' directories by a backup: all of them or none, and never worse than before.
 //!
-//! 1. [`prepare`] stages the backup inside the state directory, hashes it in the same pass, and verifies what it staged.
+//! 1. [`prepare`] stages the backup inside the state directory, hashes it in the same pass, and
+//!    verifies what it staged.
 //! 2. The [`RestorePlan`] says what would change, and which guards refuse it.
-//! 3. [`Prepared::commit`] swaps the directories in, by the journal of [`durable`]. Dropped instead, nothing has changed.
+//! 3. [`Prepared::commit`] swaps the directories in, by the journal of [`durable`]. Dropped
+//!    instead, nothing has changed.
 
-mod compare;
+mod comparison;
+mod compat;
+mod destination;
 mod error;
-mod guard;
-pub(crate) mod new_names;
-mod place;
-mod released;
 mod rename;
+pub(crate) mod rewrite_members;
+mod safety_checks;
 mod stage;
 mod undo;
 
@@ -18,22 +20,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::Serialize;
-
-use compare::Comparison;
-use place::Destinations;
-use stage::Staged;
-use undo::Undo;
-
 #[doc(hidden)]
 pub use RestorePlan as Plan;
-pub use error::Error;
-#[doc(hidden)]
-pub use guard::GUARDS;
+use comparison::Comparison;
 #[doc(hidden)]
 #[expect(deprecated, reason = "who uses it is warned")]
-pub use released::{Options, PreparedPath, discard};
+pub use compat::{Options, PreparedPath, discard};
+use destination::Destinations;
+pub use error::Error;
 pub use rename::Rename;
+pub(crate) use rewrite_members as new_names; // TEMP
+#[doc(hidden)]
+pub use safety_checks::GUARDS;
+use serde::Serialize;
+use stage::Staged;
+use undo::Undo;
 pub(crate) use undo::{has_record, is_replaced};
 
 use crate::backup::{Backup, ConfigurationInfo, NodeEntry, NodeInfo};
@@ -54,8 +55,8 @@ pub struct RestoreOptions<'a> {
     pub state_dir: &'a Path,
     /// The only server to restore.
     pub node: Option<&'a str>,
-    /// The owner of everything; otherwise that of what is replaced, or of the state directory, or where that is root the one that the
-    /// backup recorded, when these may be set.
+    /// The owner of everything; otherwise that of what is replaced, or of the state directory, or
+    /// where that is root the one that the backup recorded, when these may be set.
     pub owner: Option<Owner>,
     /// Guards to override.
     pub allow: &'a [String],
@@ -155,12 +156,14 @@ pub struct Prepared {
     pub(crate) names: Option<Rename>,
     /// None when it was refused before anything was staged.
     held: Option<Stage>,
-    /// Whether this is an undo, and its record proves that no server has changed since the replacement.
+    /// Whether this is an undo, and its record proves that no server has changed since the
+    /// replacement.
     pub(crate) is_lossless_undo: bool,
 }
 
 impl Prepared {
-    /// Swaps the servers in; returns the plan, and where what was there is now. A plan that is refused changes nothing.
+    /// Swaps the servers in; returns the plan, and where what was there is now. A plan that is
+    /// refused changes nothing.
     ///
     /// # Errors
     /// Also when a node started since the plan was made, or something else changed what is there.
@@ -192,7 +195,8 @@ impl Request for RestoreOptions<'_> {
     }
 }
 
-/// Stages and verifies a backup, and judges what restoring it would mean. What is there isn't changed.
+/// Stages and verifies a backup, and judges what restoring it would mean. What is there isn't
+/// changed.
 pub fn prepare<R: Request>(options: &R, progress: &dyn Progress) -> Result<R::Prepared, Error> {
     options.prepare(progress)
 }
@@ -260,7 +264,8 @@ fn stage_and_judge(
     })
 }
 
-/// Locks the servers, and starts a plan with the safety checks that must pass before anything is staged.
+/// Locks the servers, and starts a plan with the safety checks that must pass before anything is
+/// staged.
 fn lock_and_check_space(
     replacement: &mut Replacement,
     options: &RestoreOptions<'_>,
@@ -273,14 +278,14 @@ fn lock_and_check_space(
         ..RestorePlan::default()
     };
     match replacement.lock(options.lock_timeout) {
-        Err(dir::Error::Locked { path, .. }) => plan.findings.push(guard::locked(&path)),
-        Err(error @ dir::Error::InUse { .. }) => plan.findings.push(guard::in_use(&error)),
+        Err(dir::Error::Locked { path, .. }) => plan.findings.push(safety_checks::locked(&path)),
+        Err(error @ dir::Error::InUse { .. }) => plan.findings.push(safety_checks::in_use(&error)),
         locked => locked?,
     }
     match replacement.needs(needed_len) {
-        Err(dir::Error::NoSpace { path, needed, free }) => {
-            plan.findings.push(guard::space(&path, needed, free))
-        }
+        Err(dir::Error::NoSpace { path, needed, free }) => plan
+            .findings
+            .push(safety_checks::space(&path, needed, free)),
         fits => fits?,
     }
     plan.judge(options.allow);
@@ -309,7 +314,8 @@ pub(crate) fn open(path: &Path) -> Result<Backup, Error> {
     }?)
 }
 
-/// The members by the newest configuration of the backup. A server that was down may still have members that were removed.
+/// The members by the newest configuration of the backup. A server that was down may still have
+/// members that were removed.
 fn newest_members(nodes: &[NodeEntry]) -> Option<ConfigurationAt> {
     let latest = nodes
         .iter()
@@ -368,8 +374,8 @@ fn chosen(backup: &Backup, options: &RestoreOptions<'_>) -> Result<Vec<(String, 
         .collect())
 }
 
-/// Refuses a backup inside a directory that would be replaced, because it would be moved away, and a target inside the
-/// backup, because the backup would be changed.
+/// Refuses a backup inside a directory that would be replaced, because it would be moved away, and
+/// a target inside the backup, because the backup would be changed.
 fn refuse_inside(backup: &Path, place: &Destinations) -> Result<(), Error> {
     let looking = IoError::when("inspecting", backup);
     if backup.is_dir() && durable::is_within(&place.places.root, [backup]).map_err(&looking)? {

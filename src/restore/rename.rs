@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::Error;
-use super::new_names::NewNames;
+use super::rewrite_members::NewNames;
 use crate::backup::NodeInfo;
 use crate::cluster::{CLUSTER_FILE, canonical_address, check_address, check_new_id, unreachable};
 use crate::durable::IoError;
@@ -55,7 +55,8 @@ impl Rename {
         find(&self.servers, old).unwrap_or(old).to_owned()
     }
 
-    /// State of a server, in the new names: by these its vote is to be compared with one that is restored.
+    /// State of a server, in the new names: by these its vote is to be compared with one that is
+    /// restored.
     pub(super) fn info(&self, mut info: NodeInfo) -> NodeInfo {
         if let Some(vote) = &mut info.vote
             && let Some(new) = self.address(&vote.candidate)
@@ -65,7 +66,8 @@ impl Rename {
         info
     }
 
-    /// Whether each old name is somebody's in one of the latest configurations, and raft takes the new ones.
+    /// Whether each old name is somebody's in one of the latest configurations, and raft takes the
+    /// new ones.
     pub(super) fn check(&self, configurations: &[Configuration]) -> Result<(), Error> {
         for names in [&self.servers, &self.addresses] {
             for (at, (old, new)) in names.iter().enumerate() {

@@ -1,10 +1,12 @@
 //! Undo: restores a `.replaced-<time>` directory to the place where its state came from.
 //!
-//! An undo is a replacement like any other. It copies the old entries to a stage, verifies them, and swaps them in, so it
-//! is atomic and can itself be undone. It differs from the restore of a backup in two ways:
+//! An undo is a replacement like any other. It copies the old entries to a stage, verifies them,
+//! and swaps them in, so it is atomic and can itself be undone. It differs from the restore of a
+//! backup in two ways:
 //!
 //! - It reverses exactly the entries that the [`ReplacementRecord`] lists (`stage`).
-//! - It waives the safety checks against rolling back if no server has changed since the replacement (`safety`).
+//! - It waives the safety checks against rolling back if no server has changed since the
+//!   replacement (`safety`).
 //!
 //! Directories of releases up to 0.4.0 have no record. `legacy` infers what they hold.
 
@@ -14,8 +16,11 @@ mod stage;
 
 use std::path::{Path, PathBuf};
 
-use super::compare::Comparison;
-use super::place::Destinations;
+use safety::Evidence;
+use stage::StagePlan;
+
+use super::comparison::Comparison;
+use super::destination::Destinations;
 use super::stage::{Staged, verify_stage};
 use super::{Error, Prepared, RestoreOptions, lock_and_check_space};
 use crate::backup::NodeEntry;
@@ -26,8 +31,6 @@ use crate::state::dir::parent_and_name;
 use crate::state::replacement_record::{ReplacedEntry, ReplacementRecord, ServerRecord};
 use crate::state::{CLUSTER_FILE, Replacement, Servers, Stage};
 use crate::verify::Report;
-use safety::Evidence;
-use stage::StagePlan;
 
 /// Returns whether `path` has the name of a directory that keeps replaced state.
 pub(crate) fn is_replaced(path: &Path) -> bool {
@@ -37,7 +40,8 @@ pub(crate) fn is_replaced(path: &Path) -> bool {
     })
 }
 
-/// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if it has no database.
+/// Returns whether `path` is a `.replaced-*` directory with a record. It can then be undone even if
+/// it has no database.
 pub(crate) fn has_record(path: &Path) -> bool {
     is_replaced(path) && path.join(RECORD_FILE).exists()
 }
@@ -70,7 +74,8 @@ enum Provenance {
 enum ServerStatus {
     /// The state is the one that the replacement left.
     Unchanged,
-    /// The state is missing or unreadable, or later commands have replaced it. The server may have run.
+    /// The state is missing or unreadable, or later commands have replaced it. The server may have
+    /// run.
     Unknown,
     /// The state was modified, so the server may have voted or acknowledged entries.
     Changed,
@@ -129,8 +134,9 @@ pub(super) struct Undo {
 }
 
 impl Undo {
-    /// Returns the undo that `options` ask for. Returns `None` if they name a backup, or restore a `.replaced-*` directory
-    /// to another place or under other names: it is then treated as a backup.
+    /// Returns the undo that `options` ask for. Returns `None` if they name a backup, or restore a
+    /// `.replaced-*` directory to another place or under other names: it is then treated as a
+    /// backup.
     pub(super) fn find(options: &RestoreOptions<'_>) -> Result<Option<Undo>, Error> {
         if !is_replaced(options.backup) || !options.rename.is_empty() {
             return Ok(None);
@@ -174,7 +180,8 @@ impl Undo {
         Ok(Some(Undo { kept, place }))
     }
 
-    /// Stages and verifies the old state, and runs the safety checks. The present state is not changed.
+    /// Stages and verifies the old state, and runs the safety checks. The present state is not
+    /// changed.
     pub(super) fn prepare(
         &self,
         options: &RestoreOptions<'_>,
@@ -230,7 +237,8 @@ impl Undo {
     }
 }
 
-/// Verifies the staged state. The report is empty if no server had any state before the replacement.
+/// Verifies the staged state. The report is empty if no server had any state before the
+/// replacement.
 fn verify_old_state(stage: &Stage, place: &Destinations) -> Result<Report, Error> {
     if Servers::find_any(&stage.files.staged(""))?
         .dirs()
@@ -254,7 +262,8 @@ fn node_entries(report: &Report) -> Vec<NodeEntry> {
         .collect()
 }
 
-/// Returns the first component of an entry's name, which is a server's id unless the entry is inside the server.
+/// Returns the first component of an entry's name, which is a server's id unless the entry is
+/// inside the server.
 fn server_of(entry: &ReplacedEntry) -> &str {
     entry
         .name

@@ -1,12 +1,13 @@
 //! Decides which safety checks apply to an undo.
 //!
-//! If no server of the replacement has changed since, then none has voted or acknowledged an entry. Going back is then
-//! the same as never having replaced the state, whatever the other servers of the cluster have done in the meantime.
+//! If no server of the replacement has changed since, then none has voted or acknowledged an entry.
+//! Going back is then the same as never having replaced the state, whatever the other servers of
+//! the cluster have done in the meantime.
 
 use super::{KeptState, Provenance, ServerStatus, legacy};
 use crate::durable::{Root, replaced_in};
 use crate::report::{Finding, FindingId};
-use crate::restore::{RestorePlan, guard};
+use crate::restore::{RestorePlan, safety_checks};
 use crate::state::fingerprint::StateFingerprint;
 use crate::state::replacement_record::{ReplacementRecord, ServerRecord, is_replaced_by};
 use crate::state::{Part, Places};
@@ -38,7 +39,8 @@ pub(super) struct Evidence {
 }
 
 impl Evidence {
-    /// Compares the present state and the kept state with the record. `places` are the servers that the undo restores.
+    /// Compares the present state and the kept state with the record. `places` are the servers that
+    /// the undo restores.
     pub(super) fn gather(kept: &KeptState, places: &Places, root: &Root) -> Evidence {
         let mut evidence = Evidence {
             servers: Vec::new(),
@@ -75,7 +77,7 @@ impl Evidence {
                 }
             }
             Provenance::InvalidRecord(reason) => {
-                evidence.defects.push(guard::invalid_record(reason))
+                evidence.defects.push(safety_checks::invalid_record(reason))
             }
         }
         evidence
@@ -86,7 +88,8 @@ impl Evidence {
         self.has_record && self.is_lossless()
     }
 
-    /// Removes the findings that a lossless undo waives. Otherwise all findings stay, and those of the evidence are added.
+    /// Removes the findings that a lossless undo waives. Otherwise all findings stay, and those of
+    /// the evidence are added.
     pub(super) fn apply(&self, plan: &mut RestorePlan) {
         if self.is_lossless() {
             let mut waived = WAIVED_IF_UNCHANGED.to_vec();
@@ -108,13 +111,13 @@ impl Evidence {
                 Some(ServerStatus::Changed) => changed.push(node.id.as_str()),
                 // No other check compares a present state with the absence of one.
                 _ if node.now.is_some() && node.after.is_none() => {
-                    plan.findings.push(guard::state_removed(&node.id))
+                    plan.findings.push(safety_checks::state_removed(&node.id))
                 }
                 _ => {}
             }
         }
         if !changed.is_empty() {
-            plan.findings.push(guard::ran_since(&changed));
+            plan.findings.push(safety_checks::ran_since(&changed));
         }
         plan.findings.extend(self.defects.iter().cloned());
     }
@@ -129,12 +132,14 @@ impl Evidence {
 
     fn add_lost_files(&mut self, id: &str, paths: &[String]) {
         if !paths.is_empty() {
-            self.defects.push(guard::old_state_incomplete(id, paths));
+            self.defects
+                .push(safety_checks::old_state_incomplete(id, paths));
         }
     }
 }
 
-/// Classifies the `current` state of a server. `operations` holds the records of all replacements in the same directory.
+/// Classifies the `current` state of a server. `operations` holds the records of all replacements
+/// in the same directory.
 fn server_status(
     server: &ServerRecord,
     current: &StateFingerprint,
@@ -147,7 +152,8 @@ fn server_status(
         return ServerStatus::Unchanged;
     }
 
-    // Follow the replacements that began exactly where an earlier one ended. The server has not run between them.
+    // Follow the replacements that began exactly where an earlier one ended. The server has not run
+    // between them.
     let mut explained = vec![&server.after];
     let mut remaining: Vec<&ServerRecord> = operations
         .iter()
@@ -179,7 +185,8 @@ fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
 
 /// Returns the files of a server's old state that the undo cannot bring back as they were.
 ///
-/// The parts that were replaced come from the kept directory. The other parts must still be in the server's directory.
+/// The parts that were replaced come from the kept directory. The other parts must still be in the
+/// server's directory.
 fn lost_files(
     kept: &KeptState,
     server: &ServerRecord,
@@ -198,7 +205,8 @@ fn lost_files(
     for path in server.before.differences(&available) {
         let part = path.split('/').next().unwrap_or(path);
         let is_kept = is_replaced_by(&kept.entries, &places.entry_name(&server.id, part));
-        // The undo removes snapshots that were taken since. It keeps a stable store that has advanced, and so its vote.
+        // The undo removes snapshots that were taken since. It keeps a stable store that has
+        // advanced, and so its vote.
         let is_later_file = !server.before.contains(path);
         let is_advanced_database = Part::of(path).is_database() && available.contains(path);
         if is_kept || !(is_later_file || is_advanced_database) {

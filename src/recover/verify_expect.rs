@@ -1,13 +1,14 @@
 //! The findings of `verify --expect PLAN`.
 
-use super::descent::{AppliedState, applied_state};
+use super::applied_state::{AppliedState, applied_state};
 use super::error::{Difference, Error};
-use super::file::{PlanFile, PlannedBase};
+use super::plan_file::{PlanFile, PlannedBase};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 
-/// Compares each server's state with a plan: RECOVER-009 for other state, RECOVER-010 for state that has run since,
-/// RECOVER-011 for a server that the plan doesn't have, and RECOVER-014 for one that went on without it.
+/// Compares each server's state with a plan: RECOVER-009 for other state, RECOVER-010 for state
+/// that has run since, RECOVER-011 for a server that the plan doesn't have, and RECOVER-014 for one
+/// that went on without it.
 pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
     let mut found = Vec::new();
     for node in nodes {

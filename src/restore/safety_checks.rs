@@ -1,15 +1,15 @@
-//! Guards against a restore that would be worse than none. Each is a finding that can be allowed, one by one.
+//! Guards against a restore that would be worse than none. Each is a finding that can be allowed,
+//! one by one.
 
 use std::sync::Arc;
 
-use super::new_names::NewNames;
+use super::rename::Rename;
+use super::rewrite_members::NewNames;
 use crate::backup::{NodeInfo, Vote};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, FindingId, flag_with_value};
 use crate::state::{Node, Validity, dir};
-
-use super::rename::Rename;
 
 /// Ids of all guards: those that can be overridden.
 pub const GUARDS: [&str; 13] = [
@@ -114,7 +114,8 @@ pub(super) fn invalid_record(reason: &str) -> Finding {
     )
 }
 
-/// Most members get new addresses and others, which nobody named, keep theirs. When most keep theirs, a machine has moved.
+/// Most members get new addresses and others, which nobody named, keep theirs. When most keep
+/// theirs, a machine has moved.
 pub(super) fn kept_addresses(members: &Configuration, rename: &Rename) -> Option<Finding> {
     let (renamed, kept): (Vec<&Arc<Server>>, Vec<&Arc<Server>>) = members
         .servers
@@ -147,7 +148,8 @@ pub(super) fn unreadable(name: &str, reason: &str) -> Finding {
     guard(FindingId::RestoreCurrentStateUnreadable, message, hint).in_node(name)
 }
 
-/// One way in which a server would go back: from what it had, or another one of its cluster has, to what it would have.
+/// One way in which a server would go back: from what it had, or another one of its cluster has, to
+/// what it would have.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Back {
     guard: FindingId,
@@ -177,8 +179,8 @@ impl End {
     }
 }
 
-/// What `server` would forget of what is known of its cluster: by its own state, where that is `is_own`, or by another server's. Logs of
-/// others that never ran differ, and mean nothing yet.
+/// What `server` would forget of what is known of its cluster: by its own state, where that is
+/// `is_own`, or by another server's. Logs of others that never ran differ, and mean nothing yet.
 pub(super) fn backwards(
     server: &str,
     known: &NodeInfo,
@@ -226,8 +228,8 @@ pub(super) fn backwards(
     ways.into_iter().filter_map(back).collect()
 }
 
-/// One guard for each way, whatever number of servers. Where all servers of the cluster go back together, `is_whole`, nobody remembers their
-/// terms and votes: only the blocks count.
+/// One guard for each way, whatever number of servers. Where all servers of the cluster go back
+/// together, `is_whole`, nobody remembers their terms and votes: only the blocks count.
 pub(super) fn back(all: &[Back], is_whole: bool) -> Vec<Finding> {
     let is_log = |back: &Back| back.guard == FindingId::RestoreLosesEntries;
     let ids = if is_whole && all.iter().any(is_log) {
@@ -341,7 +343,8 @@ pub(super) fn names(name: &str, id: &str, node: Option<&Node>) -> Option<Finding
     Some(guard(FindingId::RestoreDirectoryNameMismatch, message, hint).in_node(name))
 }
 
-/// Returns the safety check that refuses a backup with these findings, if any of them blocks a restore.
+/// Returns the safety check that refuses a backup with these findings, if any of them blocks a
+/// restore.
 pub(super) fn verification(findings: &[Finding]) -> Option<Finding> {
     let mut blockers = Validity::new(findings).restore_blockers();
     let first = blockers.next()?.id;
@@ -373,7 +376,8 @@ pub(super) fn gap(findings: &[Finding]) -> Vec<Finding> {
         .collect()
 }
 
-/// Voters of the latest configuration, in the backup or of now, that have no directory among `names`.
+/// Voters of the latest configuration, in the backup or of now, that have no directory among
+/// `names`.
 pub(super) fn missing_voters(configurations: &[ConfigurationAt], names: &[&str]) -> Vec<String> {
     let latest = configurations.iter().max_by_key(|at| (at.term, at.index));
     let voters = latest

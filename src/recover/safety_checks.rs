@@ -1,10 +1,11 @@
-//! The safety checks of a recovery plan. Each reports a finding, and each error can be overridden by its id.
+//! The safety checks of a recovery plan. Each reports a finding, and each error can be overridden
+//! by its id.
 
-use super::base::Base;
-use super::coverage::{Coverage, Exclusion, exclusion};
 use super::facts::History;
-use super::head::Client;
 use super::input::{Input, Origin};
+use super::quorum_coverage::{Coverage, Exclusion, exclusion};
+use super::source_server::Base;
+use super::stored_heads::Client;
 use crate::cluster::{ClusterSpec, unreachable};
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::raft::Index;
@@ -23,7 +24,8 @@ pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryForeignInput.code(),
 ];
 
-/// Returns the ids that output may suggest overriding. The check for a running server is never among them.
+/// Returns the ids that output may suggest overriding. The check for a running server is never
+/// among them.
 pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
     refused_by
         .iter()
@@ -65,7 +67,8 @@ pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> 
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
-/// Refuses a plan that keeps addresses which lost servers know. Raft does not authenticate the sender of entries.
+/// Refuses a plan that keeps addresses which lost servers know. Raft does not authenticate the
+/// sender of entries.
 pub(super) fn reachable(
     coverage: &Coverage,
     base: &Base<'_>,
@@ -106,7 +109,8 @@ pub(super) fn reachable(
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
-/// Warns if the initial leader has no state while another voter has, because its host may be lost too.
+/// Warns if the initial leader has no state while another voter has, because its host may be lost
+/// too.
 pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
     let leader = &spec.leader().id;
     if has_input(inputs, leader) {
@@ -222,7 +226,8 @@ pub(super) fn lower_head(
     Some(Finding::error(ID, rollback).hint(ROLL_BACK))
 }
 
-/// Refuses a head below another input's block, for plans that cannot tell whether that block was committed.
+/// Refuses a head below another input's block, for plans that cannot tell whether that block was
+/// committed.
 pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -> Option<Finding> {
     let (id, highest) = inputs
         .iter()
@@ -338,7 +343,8 @@ pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
     Some(Finding::error(FindingId::RecoveryExecutionClientMismatch, message).hint(hint))
 }
 
-/// Explains why op-conductor cannot sequence on `head` with an execution client at `latest`, or returns `None` if it can.
+/// Explains why op-conductor cannot sequence on `head` with an execution client at `latest`, or
+/// returns `None` if it can.
 ///
 /// `head_name` is how the message refers to the head.
 pub(crate) fn never_sequences(head: &Head, latest: &Head, head_name: &str) -> Option<String> {

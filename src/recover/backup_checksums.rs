@@ -1,12 +1,13 @@
-//! Compares servers inside a backup with its manifest, and records each mismatch as damage of that server.
+//! Compares servers inside a backup with its manifest, and records each mismatch as damage of that
+//! server.
 
 use std::collections::hash_map::{Entry, HashMap};
 use std::path::{Path, PathBuf};
 
+use super::copy_detection::real_locations;
 use super::error::Error;
 use super::facts::Damage;
 use super::input::{Input, Origin};
-use super::provenance::real_locations;
 use crate::backup::{Backup, Content};
 use crate::durable::parent;
 use crate::report::{Finding, FindingId, Severity};
@@ -20,7 +21,8 @@ pub(super) struct BackupChecksums {
 }
 
 impl BackupChecksums {
-    /// Reads server directories. Those that are part of a backup are also checked against its manifest.
+    /// Reads server directories. Those that are part of a backup are also checked against its
+    /// manifest.
     pub(super) fn read_servers(&mut self, servers: &Servers) -> Result<Vec<Input>, Error> {
         let mut inputs = Input::read_all(servers)?;
         for input in inputs
@@ -39,7 +41,8 @@ impl BackupChecksums {
         Ok(inputs)
     }
 
-    /// Returns the checksum findings of the backup in `root`, or none if it has no readable manifest.
+    /// Returns the checksum findings of the backup in `root`, or none if it has no readable
+    /// manifest.
     fn findings(&mut self, root: &Path) -> Result<&[Finding], Error> {
         let findings = match self.findings_by_backup.entry(root.to_owned()) {
             Entry::Occupied(known) => known.into_mut(),
@@ -66,8 +69,9 @@ pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
         .collect()
 }
 
-/// Returns whether a finding about a backup affects this server: one of its files is changed or missing, its snapshots
-/// include a file that the manifest does not list, or the manifest is changed.
+/// Returns whether a finding about a backup affects this server: one of its files is changed or
+/// missing, its snapshots include a file that the manifest does not list, or the manifest is
+/// changed.
 fn concerns(finding: &Finding, id: &str) -> bool {
     let file = finding.place.file.as_deref().unwrap_or_default();
     match file

@@ -14,7 +14,8 @@ use crate::raft::{
     CONF_BUCKET, Configuration, ConfigurationError, LAST_VOTE_CAND, LOGS_BUCKET, Log, LogType,
     META_FILE, Server, encode_meta,
 };
-use crate::state::{StateDir, snapshots::list};
+use crate::state::StateDir;
+use crate::state::snapshots::list;
 
 /// The action that errors of the file system name.
 const DOING: &str = "renaming servers in";
@@ -44,9 +45,9 @@ pub(crate) trait NewNames {
     }
 }
 
-/// Changes the names in a server's directory, which nobody else uses: in each configuration of the log and of the
-/// snapshots, and in the vote. A file that is missing and what can't be decoded stay: verification reports them. After an
-/// error some may be changed already.
+/// Changes the names in a server's directory, which nobody else uses: in each configuration of the
+/// log and of the snapshots, and in the vote. A file that is missing and what can't be decoded
+/// stay: verification reports them. After an error some may be changed already.
 pub(crate) fn rename(dir: &StateDir, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
     rename_log(&dir.log_path(), names)?;
     rename_vote(&dir.stable_path(), names)?;
@@ -102,8 +103,8 @@ fn renamed_entry(value: &[u8], names: &(impl NewNames + ?Sized)) -> Result<Optio
     Ok(Some(encoded))
 }
 
-/// The candidate of the last vote is an address. (hashicorp/raft raft.go persistVote) A node that has run may hold a
-/// resolved one, which no configuration has; it counts in its own term only.
+/// The candidate of the last vote is an address. (hashicorp/raft raft.go persistVote) A node that
+/// has run may hold a resolved one, which no configuration has; it counts in its own term only.
 fn rename_vote(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
     let fail = |source| Error::Bolt {
         path: path.to_owned(),

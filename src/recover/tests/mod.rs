@@ -1,6 +1,6 @@
 //! Plans of what is left of made-up clusters.
 
-mod applying;
+mod apply_plan;
 mod descent;
 
 use std::fs;
@@ -9,7 +9,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use super::coverage::Exclusion;
+use super::quorum_coverage::Exclusion;
 use super::*;
 use crate::bolt::Db;
 use crate::cluster::CLUSTER_FILE;
@@ -24,8 +24,8 @@ use crate::state::dir::{self, LOG_FILE, STABLE_FILE, StateDir};
 use crate::state::{Depth, Node};
 use crate::verify::Advice;
 
-const BLOCK_100: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
-const BLOCK_101: &[u8] = include_bytes!("../../tests/vectors/payload/v4.ssz");
+const BLOCK_100: &[u8] = include_bytes!("../../../tests/vectors/payload/v3.ssz");
+const BLOCK_101: &[u8] = include_bytes!("../../../tests/vectors/payload/v4.ssz");
 
 fn members(ids: &[&str]) -> Configuration {
     let server = |id: &&str| Server {
@@ -83,7 +83,8 @@ impl Left {
         self.dir.path()
     }
 
-    /// Writes what a server that ran has left: entries, CurrentTerm, and whom it voted for in that term.
+    /// Writes what a server that ran has left: entries, CurrentTerm, and whom it voted for in that
+    /// term.
     fn server(&self, id: &str, entries: Vec<Log<'static>>, term: u64, vote: Option<&str>) -> &Left {
         let server = &members(&[id]).servers[0];
         let term = term.to_be_bytes().to_vec();
@@ -182,7 +183,7 @@ fn counts(coverage: &Coverage) -> (Vec<&str>, Vec<&str>, usize) {
 
 /// Returns why the input at `position` does not count toward the quorum.
 fn exclusion_at(inputs: &[Input], position: usize) -> Option<Exclusion> {
-    coverage::exclusion(&inputs[position], &Base::find(inputs).unwrap(), inputs)
+    quorum_coverage::exclusion(&inputs[position], &Base::find(inputs).unwrap(), inputs)
 }
 
 #[test]
@@ -220,7 +221,8 @@ fn terms_that_were_only_voted_in_count() {
     assert_eq!((file.index, file.term), (Index(4), Term(1006)));
 }
 
-/// b may have led, and died with entries that nobody else has: raft would compare one of the snapshot's index with that.
+/// b may have led, and died with entries that nobody else has: raft would compare one of the
+/// snapshot's index with that.
 #[test]
 fn a_server_that_is_not_here_can_have_some_entries_more() {
     let file = plan_of(three().inputs(&["a", "c"])).file;
@@ -304,7 +306,8 @@ fn a_running_sole_voter_or_one_of_two_voters_does_not_cover() {
     }
 }
 
-/// A removal that the base has not heard of was committed by others; one that it has heard of counts at once.
+/// A removal that the base has not heard of was committed by others; one that it has heard of
+/// counts at once.
 #[test]
 fn only_the_bases_own_configuration_counts_though_it_may_not_be_committed() {
     let left = Left::new();
@@ -519,7 +522,7 @@ fn only_votes_of_servers_that_ran_show_what_was_forgotten() {
         inputs[2].facts.history = history;
         let base = Base::find(&inputs).unwrap();
         assert_eq!(
-            coverage::exclusion(&inputs[0], &base, &inputs).is_some(),
+            quorum_coverage::exclusion(&inputs[0], &base, &inputs).is_some(),
             is_forgotten,
             "{history:?}"
         );
@@ -1217,7 +1220,7 @@ fn a_candidate_that_knows_its_vote_has_not_forgotten_the_term() {
     );
     let inputs = left.inputs(&["a", "b", "c"]);
     assert_eq!(
-        coverage::exclusion(&inputs[2], &Base::find(&inputs).unwrap(), &inputs),
+        quorum_coverage::exclusion(&inputs[2], &Base::find(&inputs).unwrap(), &inputs),
         None
     );
     let report = crate::verify::verify(left.path(), None, &()).unwrap();
@@ -1231,7 +1234,8 @@ fn a_candidate_that_knows_its_vote_has_not_forgotten_the_term() {
     );
 }
 
-/// A snapshot of a proves that two servers were set back; of collected facts this is all that says so.
+/// A snapshot of a proves that two servers were set back; of collected facts this is all that says
+/// so.
 #[test]
 fn facts_of_servers_that_lack_the_end_of_a_snapshot_prove_nothing() {
     let left = three();
@@ -1343,7 +1347,8 @@ fn servers_of_two_clusters_give_no_plan() {
         codec::encode_configuration(&members, &mut data);
         entry(index, 1, LogType::Configuration, Some(&data))
     };
-    // With directories, and with facts that were collected elsewhere; by the first entry, and by a later one.
+    // With directories, and with facts that were collected elsewhere; by the first entry, and by a
+    // later one.
     for index in [1, 2] {
         foreign.server("b", vec![staging(index), noop(9, 9)], 9, None);
         let collected = foreign.path().join("b.json");
@@ -1427,7 +1432,8 @@ fn facts_of_servers_that_lack_a_term_of_a_majority_prove_nothing() {
     );
 }
 
-/// State that was generated or restored on purpose, and has run since, is the server's present state.
+/// State that was generated or restored on purpose, and has run since, is the server's present
+/// state.
 #[test]
 fn state_that_was_replaced_counts_until_its_cluster_began_anew() {
     let left = three();
@@ -1936,7 +1942,7 @@ fn only_servers_that_were_stopped_can_lack_what_a_majority_had() {
     let doubted = |change: fn(&mut Input)| {
         let mut inputs = left.inputs(&["a", "b", "c"]);
         change(&mut inputs[1]);
-        witnesses::compare(&mut inputs).unwrap();
+        rollback_check::compare(&mut inputs).unwrap();
         inputs
             .into_iter()
             .filter(|input| input.facts.set_back.is_some())
@@ -1964,7 +1970,7 @@ fn a_head_behind_a_damaged_page_is_read_by_its_index() {
         let mut damaged = sound.clone();
         damaged[page * 4096] ^= 0x80;
         fs::write(&path, damaged).unwrap();
-        head::read_head(&left.path().join("a"), Index(40))
+        stored_heads::read_head(&left.path().join("a"), Index(40))
             .is_ok_and(|head| head.as_deref() == Some(BLOCK_101))
     };
     let pages = 2..sound.len() / 4096;

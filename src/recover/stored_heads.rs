@@ -29,8 +29,8 @@ pub enum HeadChoice {
     Base(Option<WhichHead>),
     /// A block that the caller has: an execution payload envelope, and where it is from.
     Given { bytes: Vec<u8>, source: String },
-    /// The latest block of an execution client, or the base's own when that is its child: op-conductor commits a block before
-    /// clients get it, and posts it to them at its start.
+    /// The latest block of an execution client, or the base's own when that is its child:
+    /// op-conductor commits a block before clients get it, and posts it to them at its start.
     Client { bytes: Vec<u8>, source: String },
 }
 
@@ -41,7 +41,8 @@ pub struct Client {
     pub head: Head,
 }
 
-/// Blocks that op-conductor's state machine would have applied. (op-conductor consensus/raft_fsm.go Apply)
+/// Blocks that op-conductor's state machine would have applied. (op-conductor consensus/raft_fsm.go
+/// Apply)
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Replay {
     snapshot: Index,
@@ -98,7 +99,8 @@ impl Replay {
     }
 }
 
-/// The bytes of the head that the stores of `directory` have at `index`: in the newest snapshot, or in an entry after it.
+/// The bytes of the head that the stores of `directory` have at `index`: in the newest snapshot, or
+/// in an entry after it.
 pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>>, Error> {
     let store = StateDir::new(directory).snapshots_path();
     if let Some(meta) = snapshots::list(&store)?
@@ -122,7 +124,8 @@ pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>
 mod tests {
     use super::*;
 
-    /// op-conductor takes a block from the log only when its number is higher than that of the state that it has.
+    /// op-conductor takes a block from the log only when its number is higher than that of the
+    /// state that it has.
     #[test]
     fn a_block_of_the_log_must_be_above_that_of_the_snapshot() {
         let block = include_bytes!("../../tests/vectors/payload/v3.ssz");

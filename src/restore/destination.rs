@@ -48,7 +48,8 @@ impl Destinations {
             Err(_) if !state_dir.exists() => false,
             Err(error) => return Err(error.into()),
         };
-        // op-conductor looks for a server's directory by its id, so one of another name is the one above.
+        // op-conductor looks for a server's directory by its id, so one of another name is the one
+        // above.
         if !is_one && (holds_nodes || !is_named) {
             return Ok(all());
         }
@@ -71,7 +72,8 @@ impl Destinations {
         ))
     }
 
-    /// Returns the destinations of an undo, which restores the servers `ids` to `root` under their own names.
+    /// Returns the destinations of an undo, which restores the servers `ids` to `root` under their
+    /// own names.
     pub(super) fn for_undo(root: &Path, is_inside_server: bool, ids: Vec<String>) -> Destinations {
         let nodes = ids.iter().map(|id| (id.clone(), id.clone())).collect();
         let places = Places {
@@ -110,8 +112,9 @@ impl Destinations {
         }
     }
 
-    /// The owner of what comes from `path` of the backup, when none was named: that of what it replaces, else of the directory that
-    /// it comes to unless that is root; none for the one that the backup recorded.
+    /// The owner of what comes from `path` of the backup, when none was named: that of what it
+    /// replaces, else of the directory that it comes to unless that is root; none for the one
+    /// that the backup recorded.
     pub(super) fn owner(&self, path: &str) -> Option<Owner> {
         let of = |path: &Path| {
             path.metadata().ok().map(|it| Owner {
@@ -137,8 +140,8 @@ impl Destinations {
         replaced.or_else(|| of(&self.places.root).filter(|owner| owner.uid != 0))
     }
 
-    /// The error for a replacement that is refused here. A server's directory that is a volume can be filled from
-    /// within, but not one in it.
+    /// The error for a replacement that is refused here. A server's directory that is a volume can
+    /// be filled from within, but not one in it.
     pub(super) fn refusal(&self, error: Error) -> Error {
         let holds = |path: &Path| self.places.dirs().iter().all(|dir| dir.path() != path);
         match error {
@@ -149,7 +152,8 @@ impl Destinations {
         }
     }
 
-    /// Destination of a file of the backup, relative to the root; none when it isn't asked for, or isn't raft's.
+    /// Destination of a file of the backup, relative to the root; none when it isn't asked for, or
+    /// isn't raft's.
     pub(super) fn file_target(&self, path: &str) -> Option<PathBuf> {
         match path.split_once('/') {
             None if path == CLUSTER_FILE => {

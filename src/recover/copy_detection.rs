@@ -47,7 +47,8 @@ fn is_salvaged(location: &Path) -> bool {
     !matches!(SalvageMark::read(location), Ok(None))
 }
 
-/// Returns whether the directory is in a `.replaced-<time>` directory or in an unfinished operation's staging area.
+/// Returns whether the directory is in a `.replaced-<time>` directory or in an unfinished
+/// operation's staging area.
 fn is_set_aside(location: &Path) -> bool {
     location.iter().any(is_left_over)
 }
@@ -68,7 +69,8 @@ fn is_in_backup(location: &Path) -> bool {
 
 /// Returns whether `root` has a backup's manifest or checksum list, in any condition.
 ///
-/// Both file names are common, so one of them alone is ignored if it clearly belongs to something else.
+/// Both file names are common, so one of them alone is ignored if it clearly belongs to something
+/// else.
 fn has_backup_markers(root: &Path) -> bool {
     let manifest = root.join(MANIFEST_FILE);
     let sums = root.join(SUMS_FILE);
@@ -95,7 +97,8 @@ fn is_unrelated_json(bytes: &[u8]) -> bool {
     document.get("format_version").is_none() && Manifest::decode(bytes).is_err()
 }
 
-/// Returns whether `bytes` are complete lines, none of which names a manifest as a backup's list does.
+/// Returns whether `bytes` are complete lines, none of which names a manifest as a backup's list
+/// does.
 fn is_unrelated_checksum_list(bytes: &[u8]) -> bool {
     bytes.ends_with(b"\n") && !String::from_utf8_lossy(bytes).contains(MANIFEST_FILE)
 }

@@ -1,15 +1,16 @@
 //! Whether a committed entry can be lost.
 //!
-//! It can't if a majority of the voters of the base's own latest configuration is among the inputs, committed or not,
-//! none of these was wiped, restored or generated again, and none runs after it was read. Then they could by themselves
-//! have elected the base's log, so the recovery is one election by raft's rules, and leader completeness holds over the
-//! whole history of membership changes. Half of the voters isn't enough.
+//! It can't if a majority of the voters of the base's own latest configuration is among the inputs,
+//! committed or not, none of these was wiped, restored or generated again, and none runs after it
+//! was read. Then they could by themselves have elected the base's log, so the recovery is one
+//! election by raft's rules, and leader completeness holds over the whole history of membership
+//! changes. Half of the voters isn't enough.
 
 use serde::{Deserialize, Serialize};
 
-use super::base::Base;
 use super::facts::History;
 use super::input::{Input, Origin};
+use super::source_server::Base;
 use crate::raft::{Index, Term};
 use crate::verify::{Proof, Votes};
 
@@ -70,7 +71,8 @@ impl Coverage {
         coverage
     }
 
-    /// Returns the counted voters that the quorum depends on although their facts may come from a backup.
+    /// Returns the counted voters that the quorum depends on although their facts may come from a
+    /// backup.
     pub(super) fn unconfirmed_voters(&self, base: &Base<'_>, inputs: &[Input]) -> Vec<&str> {
         let mut unconfirmed = Vec::new();
         for id in &self.counted {

@@ -5,11 +5,11 @@ use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use super::checksums::{BackupChecksums, backup_damage};
+use super::backup_checksums::{BackupChecksums, backup_damage};
 use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, Origin};
-use super::witnesses::compare;
+use super::rollback_check::compare;
 use crate::backup::{self, Backup, Content};
 use crate::durable::{IoError, open_file, parent, read_given};
 use crate::report::TextError;
@@ -77,7 +77,8 @@ impl Inputs {
         }
     }
 
-    /// `error` is why the directory isn't a backup. Of a directory of backups the newest of each server is taken.
+    /// `error` is why the directory isn't a backup. Of a directory of backups the newest of each
+    /// server is taken.
     fn add_directory(&mut self, path: &Path, error: &backup::Error) -> Result<(), Error> {
         let servers = match Servers::find(path) {
             Err(state::Error::NoState { .. }) if matches!(error, backup::Error::Parent { .. }) => {
@@ -137,7 +138,8 @@ fn server_of(path: &Path) -> &Path {
     }
 }
 
-/// Whether a path is a file that doesn't begin as an archive does, or a pipe: that can only have collected facts.
+/// Whether a path is a file that doesn't begin as an archive does, or a pipe: that can only have
+/// collected facts.
 fn is_text(path: &Path) -> Result<bool, Error> {
     const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
     if path.as_os_str() == "-" {

@@ -4,10 +4,10 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::new_names::NewNames;
-use super::place::Destinations;
+use super::destination::Destinations;
+use super::rewrite_members::NewNames;
 use super::stage::Staged;
-use super::{Error, FileChange, NodeChange, Rename, RestoreOptions, RestorePlan, guard};
+use super::{Error, FileChange, NodeChange, Rename, RestoreOptions, RestorePlan, safety_checks};
 use crate::backup::{NodeEntry, NodeInfo};
 use crate::durable::{self, IoError};
 use crate::raft::{Configuration, ConfigurationAt, Index, META_FILE, STATE_FILE, Server};
@@ -40,8 +40,9 @@ struct Kinship {
 }
 
 impl Comparison<'_> {
-    /// Adds the servers, the files and all findings to the plan. Returns the names under which the backup can take the place of
-    /// another cluster that is there. `files` are the paths and lengths of the files that would be written.
+    /// Adds the servers, the files and all findings to the plan. Returns the names under which the
+    /// backup can take the place of another cluster that is there. `files` are the paths and
+    /// lengths of the files that would be written.
     pub(super) fn add_to(
         &self,
         plan: &mut RestorePlan,
@@ -50,10 +51,10 @@ impl Comparison<'_> {
         let names = self.servers(plan)?;
         plan.files = self.files(files);
         let (found, report) = (&self.staged.found, &self.staged.report);
-        plan.findings.extend(guard::verification(
+        plan.findings.extend(safety_checks::verification(
             &[&found[..], &report.findings].concat(),
         ));
-        plan.findings.extend(guard::gap(&report.findings));
+        plan.findings.extend(safety_checks::gap(&report.findings));
         plan.findings
             .extend(found.iter().chain(&report.findings).cloned());
         Ok(names)
@@ -88,7 +89,7 @@ impl Comparison<'_> {
             plan.findings.extend(
                 now.unreadable
                     .iter()
-                    .map(|reason| guard::unreadable(name, reason)),
+                    .map(|reason| safety_checks::unreadable(name, reason)),
             );
             for known in now.node.iter().chain(&peers) {
                 let (Some(staged), Some(after)) = (staged, &after) else {
@@ -102,7 +103,7 @@ impl Comparison<'_> {
                         .as_ref()
                         .is_some_and(|own| std::ptr::eq(own, known));
                     let known_info = rename.info(NodeInfo::from(known));
-                    backs.extend(guard::backwards(
+                    backs.extend(safety_checks::backwards(
                         name,
                         &known_info,
                         is_own,
@@ -112,7 +113,7 @@ impl Comparison<'_> {
                 }
                 other = other.or(kinship.other);
             }
-            plan.findings.extend(guard::names(
+            plan.findings.extend(safety_checks::names(
                 name,
                 &rename.id(id),
                 staged.filter(|_| is_alone),
@@ -138,9 +139,11 @@ impl Comparison<'_> {
             .map(|(id, _)| rename.id(id))
             .collect();
         let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
-        let missing = guard::missing_voters(&configurations, &ids);
-        plan.findings
-            .extend(guard::back(&backs, missing.is_empty() && peers.is_empty()));
+        let missing = safety_checks::missing_voters(&configurations, &ids);
+        plan.findings.extend(safety_checks::back(
+            &backs,
+            missing.is_empty() && peers.is_empty(),
+        ));
         let (other, names) = other.unzip();
         plan.findings.extend(other);
         let has_run = has_run
@@ -149,12 +152,13 @@ impl Comparison<'_> {
                 .iter()
                 .any(|node| !node.info.snapshots.is_empty());
         if !missing.is_empty() && has_run && is_older {
-            plan.findings.push(guard::alone(&missing, &ids));
+            plan.findings.push(safety_checks::alone(&missing, &ids));
         }
         // A cluster that never ran has no servers elsewhere.
         let members = super::newest_members(self.nodes).filter(|_| has_run);
-        plan.findings
-            .extend(members.and_then(|at| guard::kept_addresses(&at.configuration, rename)));
+        plan.findings.extend(
+            members.and_then(|at| safety_checks::kept_addresses(&at.configuration, rename)),
+        );
         Ok(names.flatten())
     }
 
@@ -164,7 +168,8 @@ impl Comparison<'_> {
         Some(at)
     }
 
-    /// Compares the cluster of the server `known`, which may have the old names or the new ones, with the backup's.
+    /// Compares the cluster of the server `known`, which may have the old names or the new ones,
+    /// with the backup's.
     fn kinship(&self, known: &Node, staged: &Node) -> Kinship {
         let now = known
             .members()
@@ -176,13 +181,13 @@ impl Comparison<'_> {
             };
         };
         let is_one = super::newest_members(self.nodes)
-            .is_none_or(|backed_up| !guard::are_others(&now, &backed_up));
+            .is_none_or(|backed_up| !safety_checks::are_others(&now, &backed_up));
         // All members can have moved since the backup.
         let is_compared = is_one || has_its_block(known, staged);
-        let other = (!is_one && guard::are_others(&now, &restored)).then(|| {
+        let other = (!is_one && safety_checks::are_others(&now, &restored)).then(|| {
             let names = self.names_of(&now.configuration).filter(|_| !is_compared);
             (
-                guard::other_cluster(
+                safety_checks::other_cluster(
                     &staged.id,
                     &known.id,
                     &now.configuration,
@@ -194,7 +199,8 @@ impl Comparison<'_> {
         Kinship { is_compared, other }
     }
 
-    /// The names under which the backup's members take the place of those that are there, in their order.
+    /// The names under which the backup's members take the place of those that are there, in their
+    /// order.
     fn names_of(&self, now: &Configuration) -> Option<Rename> {
         let old = super::newest_members(self.nodes).filter(|_| self.options.rename.is_empty())?;
         let pairs = |name: fn(&Server) -> &String| -> Vec<(String, String)> {
@@ -231,7 +237,8 @@ impl Comparison<'_> {
         Ok(now)
     }
 
-    /// Other servers of the cluster, as far as the user named them or they are in the same directory.
+    /// Other servers of the cluster, as far as the user named them or they are in the same
+    /// directory.
     fn peers(&self) -> Result<Vec<Node>, Error> {
         let is_named = |id: &str| self.place.nodes.iter().any(|(_, name)| name == id);
         let mut dirs = Vec::new();

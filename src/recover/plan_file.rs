@@ -1,4 +1,5 @@
-//! The plan as a file: JSON, with everything that `apply` needs. (docs/schema/recover-plan-file.json)
+//! The plan as a file: JSON, with everything that `apply` needs.
+//! (docs/schema/recover-plan-file.json)
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,10 +7,10 @@ use std::sync::Arc;
 use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
-use super::coverage::Coverage;
 use super::error::{Error, FormatError, Inconsistency};
 use super::facts::Facts;
 use super::input::Origin;
+use super::quorum_coverage::Coverage;
 use crate::cluster::ClusterSpec;
 use crate::durable::sha256;
 use crate::payload::{Envelope, Head};
@@ -215,7 +216,8 @@ impl PlanFile {
 
     /// Checks that this release would write exactly the files that the plan lists.
     ///
-    /// The descriptions of entries are for people, and are not compared: the file hashes cover the entries.
+    /// The descriptions of entries are for people, and are not compared: the file hashes cover the
+    /// entries.
     pub(super) fn check(&self, plan: &Plan<'_>) -> Result<(), Error> {
         let rebuilt = planned_servers(plan)?;
         for (stored, rebuilt) in self.servers.iter().zip(&rebuilt) {

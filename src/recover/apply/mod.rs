@@ -6,9 +6,9 @@ use std::time::Duration;
 use rustix::fs::{Access, access};
 
 use super::Error;
-use super::descent::{AppliedState, applied_state};
-use super::file::{PlanFile, server_files};
+use super::applied_state::{AppliedState, applied_state};
 use super::input::Input;
+use super::plan_file::{PlanFile, server_files};
 use crate::cluster::{CLUSTER_FILE, ClusterFile, member_meant};
 use crate::durable::{self, IoError, LOCK_TIMEOUT, Owner, Recovery};
 use crate::plan::{NodePlan, Plan};
@@ -25,8 +25,8 @@ const SNAPSHOT_FILE_MODE: u32 = 0o644;
 pub enum Destination<'a> {
     /// A directory for new state, which holds no other.
     New(&'a Path),
-    /// The directory that holds the servers' directories, or one server's own: what is there is replaced when it is what
-    /// the plan saw.
+    /// The directory that holds the servers' directories, or one server's own: what is there is
+    /// replaced when it is what the plan saw.
     InPlace(&'a Path),
 }
 
@@ -69,8 +69,8 @@ pub enum Change {
 pub struct Applied {
     /// For each server that was asked for: its id and what became of it.
     pub servers: Vec<(String, Change)>,
-    /// Value of `--raft.storage.dir` with which op-conductor finds it there; none when the directory's name is not the
-    /// server's id.
+    /// Value of `--raft.storage.dir` with which op-conductor finds it there; none when the
+    /// directory's name is not the server's id.
     pub storage_dir: Option<PathBuf>,
     /// Directory that has the replaced state.
     pub replaced: Option<PathBuf>,
@@ -78,10 +78,11 @@ pub struct Applied {
     pub recovered: Vec<Recovery>,
 }
 
-/// Writes a plan: all servers that are asked for, or none. The same plan gives the same bytes everywhere.
+/// Writes a plan: all servers that are asked for, or none. The same plan gives the same bytes
+/// everywhere.
 ///
-/// Where a server's directory is a volume, what is in it is replaced, volume by volume, when all of it is ready. If that is interrupted,
-/// the same call goes on with it.
+/// Where a server's directory is a volume, what is in it is replaced, volume by volume, when all of
+/// it is ready. If that is interrupted, the same call goes on with it.
 ///
 /// # Errors
 /// Also when a target has state that the plan didn't see. Nothing is changed by any error, but for
@@ -94,7 +95,8 @@ pub fn apply(
     apply_by_volume(file, target, options).map(|(applied, _)| applied)
 }
 
-/// As [`apply()`]; also returns the directories that have more of the replaced state, each in a server's own volume.
+/// As [`apply()`]; also returns the directories that have more of the replaced state, each in a
+/// server's own volume.
 pub(crate) fn apply_by_volume(
     file: &PlanFile,
     target: Destination<'_>,
@@ -244,8 +246,8 @@ impl Destinations {
         Ok(Destinations { places, is_new })
     }
 
-    /// The same with each server by itself that has a volume of its own: a mount point stays, and what is in it is replaced. The others
-    /// come first, and cluster.json with them.
+    /// The same with each server by itself that has a volume of its own: a mount point stays, and
+    /// what is in it is replaced. The others come first, and cluster.json with them.
     fn by_volume(
         &self,
         is_mount_point: &dyn Fn(&Path) -> Result<bool, Error>,
@@ -277,7 +279,8 @@ impl Destinations {
                 together.push(id.clone());
             }
         }
-        // One that nobody may write to, as that of a container's mounts, has no cluster.json either.
+        // One that nobody may write to, as that of a container's mounts, has no cluster.json
+        // either.
         if !together.is_empty() || access(&self.places.root, Access::WRITE_OK).is_ok() {
             apart.insert(0, whole(together));
         }

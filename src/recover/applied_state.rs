@@ -5,7 +5,7 @@
 //! that it still holds of a recovery agrees with this plan, and the server has been used since.
 
 use super::error::{Difference, Error};
-use super::file::PlanFile;
+use super::plan_file::PlanFile;
 use crate::durable::read_file;
 use crate::payload::Head;
 use crate::plan::{NodePlan, Plan, Snapshot};
@@ -18,7 +18,8 @@ use crate::state::{Node, StateDir};
 pub enum AppliedState {
     /// The server has exactly the planned state.
     Planned,
-    /// The server started from the planned state, or received it from the leader, and has been used since.
+    /// The server started from the planned state, or received it from the leader, and has been used
+    /// since.
     GoneOn,
     /// The server has other state, or state whose origin cannot be established.
     Other(Difference),
@@ -105,7 +106,8 @@ struct LogStart {
     first: Option<EntryContent>,
     /// Entry S+2, which decides the first election.
     second: Option<EntryContent>,
-    /// The first block after these entries. It is read only if a later snapshot has replaced the planned head.
+    /// The first block after these entries. It is read only if a later snapshot has replaced the
+    /// planned head.
     first_block: Option<Head>,
 }
 
@@ -170,7 +172,8 @@ impl Expected<'_> {
             }
             return Ok(SnapshotKind::Received);
         }
-        // Old state that kept running also reaches higher numbers, but its members predate the plan.
+        // Old state that kept running also reaches higher numbers, but its members predate the
+        // plan.
         let is_later = newest.index > planned.index
             && newest.term >= planned.term
             && newest.configuration_index > planned.index;
@@ -226,7 +229,8 @@ impl Expected<'_> {
         if kind == SnapshotKind::Later {
             self.check_later_snapshot(node, log)?;
         }
-        // The first election is held in the term after the planned one, and only a leader dates entries.
+        // The first election is held in the term after the planned one, and only a leader dates
+        // entries.
         let has_been_used = node.seen_term() > Some(planned_term) || node.log.dated > 0;
         if !has_been_used {
             return Err(Difference::OtherPlan);
@@ -291,7 +295,8 @@ impl Expected<'_> {
         if log.second != Some(leaders_entry) {
             return Err(Difference::OtherPlan);
         }
-        // A log that ends with the leader's entry is also what another plan writes for its own leader.
+        // A log that ends with the leader's entry is also what another plan writes for its own
+        // leader.
         let leader_address = &self.plan.spec().leader().address;
         let voted_for_leader = node
             .stable
@@ -315,7 +320,8 @@ impl Expected<'_> {
         if log.first.is_some() {
             return Ok(());
         }
-        // The planned entries are compacted, so the snapshot's members and the head are the only evidence.
+        // The planned entries are compacted, so the snapshot's members and the head are the only
+        // evidence.
         let has_planned_members = node.snapshots.listed.first().is_some_and(|newest| {
             newest.configuration_index == self.index_at(1)
                 && newest.configuration == self.snapshot.meta.configuration

@@ -30,9 +30,10 @@ impl<'a> Base<'a> {
         Base::highest(inputs, is_candidate).ok_or(Error::NoEntries)
     }
 
-    /// The highest of the servers that are sound and have run; none when the base itself is one. It takes the base's place when these
-    /// servers are a quorum: then what a damaged log has beyond them was never committed, and what was recovered for a server was
-    /// not put in place everywhere, so that they went on without it.
+    /// The highest of the servers that are sound and have run; none when the base itself is one. It
+    /// takes the base's place when these servers are a quorum: then what a damaged log has
+    /// beyond them was never committed, and what was recovered for a server was not put in
+    /// place everywhere, so that they went on without it.
     pub(super) fn sound(&self, inputs: &'a [Input]) -> Option<Base<'a>> {
         let is_sound = |input: &Input| {
             let Facts {
@@ -82,7 +83,8 @@ impl<'a> Base<'a> {
         self.input.facts.configuration.as_ref()
     }
 
-    /// Between equal ones: sound before damaged, a directory before a backup, a voter before a nonvoter, then the first id.
+    /// Between equal ones: sound before damaged, a directory before a backup, a voter before a
+    /// nonvoter, then the first id.
     fn rank(&self) -> (Term, Index, bool, bool, bool, Reverse<&'a str>) {
         let Input { origin, facts, .. } = self.input;
         let known = self
@@ -104,12 +106,14 @@ fn has_run(facts: &Facts) -> bool {
     matches!(facts.history, History::Ran | History::Recovered)
 }
 
-/// Distance of a recovery's index from the highest of all others, when a member is not here: it can have entries that nobody else got,
-/// such as the last ones of a leader that died. With one of the snapshot's index it would compare that with the snapshot, and refuse
-/// what follows for ever. (hashicorp/raft raft.go appendEntries, state.go getLastEntry)
+/// Distance of a recovery's index from the highest of all others, when a member is not here: it can
+/// have entries that nobody else got, such as the last ones of a leader that died. With one of the
+/// snapshot's index it would compare that with the snapshot, and refuse what follows for ever.
+/// (hashicorp/raft raft.go appendEntries, state.go getLastEntry)
 const INDEX_DISTANCE: u64 = 16;
 
-/// The index and the term of the recovered cluster's snapshot: above everything that any input has stored.
+/// The index and the term of the recovered cluster's snapshot: above everything that any input has
+/// stored.
 pub(super) fn above_everything(inputs: &[Input], base: &Base<'_>) -> Result<(Index, Term), Error> {
     let facts = || inputs.iter().map(|input| &input.facts);
     let too_high = |number: u64| number >= LAST_NUMBER - 2 * TERM_DISTANCE;

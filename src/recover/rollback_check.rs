@@ -1,4 +1,5 @@
-//! Servers that have forgotten something, or are of another cluster, by what the others have: they prove nothing.
+//! Servers that have forgotten something, or are of another cluster, by what the others have: they
+//! prove nothing.
 
 use std::collections::BTreeMap;
 
@@ -49,8 +50,8 @@ pub(super) fn compare(inputs: &mut [Input]) -> Result<(), Error> {
     Ok(())
 }
 
-/// Voters that lack a term which a majority had: a leader appended an entry of it. Of collected facts no more can be compared than
-/// this, and the ends of logs and snapshots.
+/// Voters that lack a term which a majority had: a leader appended an entry of it. Of collected
+/// facts no more can be compared than this, and the ends of logs and snapshots.
 fn without_term(inputs: &[Input]) -> Option<Vec<(String, String)>> {
     let newest = whole(inputs)
         .filter(|it| it.history == History::Ran)
@@ -61,7 +62,8 @@ fn without_term(inputs: &[Input]) -> Option<Vec<(String, String)>> {
     too_many(inputs, newest, has, &format!("term {term}"))
 }
 
-/// Voters that lack the last entry of a snapshot, which a majority had: raft takes one of committed entries only.
+/// Voters that lack the last entry of a snapshot, which a majority had: raft takes one of committed
+/// entries only.
 fn without_snapshot(inputs: &[Input]) -> Option<Vec<(String, String)>> {
     let end = |it: &&Facts| it.snapshot.map(|end| (end.term, end.index));
     let newest = whole(inputs)
@@ -84,7 +86,8 @@ fn whole(inputs: &[Input]) -> impl Iterator<Item = &Facts> {
         .map(|input| &input.facts)
 }
 
-/// The voters of `newest` that are here and lack `what`, if they are so many that the others are no majority.
+/// The voters of `newest` that are here and lack `what`, if they are so many that the others are no
+/// majority.
 fn too_many(
     inputs: &[Input],
     newest: &Facts,
