@@ -1,362 +1,407 @@
-//! Comparison of the present state with the restored one, and the guards that look at both.
+//! Compares the staged state with the current state of the cluster, and runs the safety checks that
+//! need both.
 
-use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::destination::Destinations;
+use super::current_state::{CurrentState, read_peers};
+use super::destination::{Destinations, ServerDestination};
+use super::file_changes::list_file_changes;
+use super::regression::{
+    KnownFrom, Regression, RestoreScope, find_regressions, regression_findings,
+};
 use super::rewrite_members::NewNames;
-use super::stage::Staged;
-use super::{Error, FileChange, NodeChange, Rename, RestoreOptions, RestorePlan, safety_checks};
-use crate::backup::{NodeEntry, NodeInfo};
-use crate::durable::{self, IoError};
-use crate::raft::{Configuration, ConfigurationAt, Index, META_FILE, STATE_FILE, Server};
-use crate::report::{Finding, with_sources};
-use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::entries::{Entries, head};
-use crate::state::{Depth, Node, Servers, StateDir, has_state};
+use super::stage::StagedState;
+use super::{Error, NodeChange, Rename, RestoreOptions, RestorePlan, safety_checks};
+use crate::backup::{ConfigurationInfo, NodeEntry, NodeInfo};
+use crate::cluster::have_common_member;
+use crate::raft::{Configuration, ConfigurationAt, Index, Term};
+use crate::report::Finding;
+use crate::state::Node;
+use crate::state::entries::{self, Entries};
 
+/// The inputs for comparing a staged restore with the current state.
 pub(super) struct Comparison<'a> {
     /// All servers of the backup, including those that are not restored.
-    pub(super) nodes: &'a [NodeEntry],
-    pub(super) place: &'a Destinations,
-    pub(super) staged: &'a Staged,
+    pub(super) backup_nodes: &'a [NodeEntry],
+    pub(super) destinations: &'a Destinations,
+    pub(super) staged: &'a StagedState,
     pub(super) options: &'a RestoreOptions<'a>,
 }
 
-/// Present state of a server.
+/// The facts about the entire cluster that are collected while each server is compared.
 #[derive(Default)]
-struct Now {
-    node: Option<Node>,
-    unreadable: Option<String>,
+struct ClusterFacts {
+    /// Whether any current, staged or peer state has been used, or the backup has a snapshot.
+    is_used: bool,
+    /// Whether the restore changes the state of any server.
+    changes_state: bool,
+    /// The latest configuration of each peer, staged server and current server, with the new
+    /// names.
+    configurations: Vec<ConfigurationAt>,
+    regressions: Vec<Regression>,
+    /// The first sign that the backup belongs to another cluster.
+    foreign_cluster: Option<ForeignCluster>,
 }
 
-/// The cluster of a server that is there, beside that of the backup.
-struct Kinship {
-    /// Whether they have one history, in which a server can go back.
-    is_compared: bool,
-    /// The finding about another cluster, and the names by which the backup can take its place.
-    other: Option<(Finding, Option<Rename>)>,
+/// How the cluster of an existing server relates to the cluster of the backup.
+struct ClusterMatch {
+    /// Whether both have a common history, so that their terms, votes and logs can be compared.
+    shares_history: bool,
+    foreign_cluster: Option<ForeignCluster>,
+}
+
+/// An existing server whose members differ from those in the backup.
+struct ForeignCluster {
+    finding: Finding,
+    /// The renaming that would map the backup's members to that server's members.
+    suggested_rename: Option<Rename>,
 }
 
 impl Comparison<'_> {
-    /// Adds the servers, the files and all findings to the plan. Returns the names under which the
-    /// backup can take the place of another cluster that is there. `files` are the paths and
-    /// lengths of the files that would be written.
-    pub(super) fn add_to(
+    /// Adds the servers, the files and all findings to `plan`. `written_files` holds the path and
+    /// the length of each file to write.
+    ///
+    /// If the destination holds another cluster, this returns the renaming that would map the
+    /// backup's members to it.
+    pub(super) fn add_to_plan(
         &self,
         plan: &mut RestorePlan,
-        files: Vec<(PathBuf, u64)>,
+        written_files: Vec<(PathBuf, u64)>,
     ) -> Result<Option<Rename>, Error> {
-        let names = self.servers(plan)?;
-        plan.files = self.files(files);
-        let (found, report) = (&self.staged.found, &self.staged.report);
-        plan.findings.extend(safety_checks::verification(
-            &[&found[..], &report.findings].concat(),
-        ));
-        plan.findings.extend(safety_checks::gap(&report.findings));
+        let peers = read_peers(self.options.peer_states, self.destinations)?;
+        let mut cluster = self.initial_facts(&peers);
+        for server in &self.destinations.servers {
+            self.add_server(server, &peers, &mut cluster, plan)?;
+        }
+        plan.findings.extend(self.check_cluster(&cluster, &peers));
+        plan.files = list_file_changes(
+            written_files,
+            &self.destinations.targets,
+            &self.staged.stage,
+        );
+
+        let verify_findings = self.staged.report.findings.as_slice();
+        let backup_findings = [self.staged.checksum_findings.as_slice(), verify_findings].concat();
         plan.findings
-            .extend(found.iter().chain(&report.findings).cloned());
-        Ok(names)
+            .extend(safety_checks::check_backup_valid(&backup_findings));
+        plan.findings
+            .extend(safety_checks::check_log_start_covered(verify_findings));
+        plan.findings.extend(backup_findings);
+
+        Ok(cluster
+            .foreign_cluster
+            .and_then(|foreign| foreign.suggested_rename))
     }
 
-    fn servers(&self, plan: &mut RestorePlan) -> Result<Option<Rename>, Error> {
-        let (report, rename) = (&self.staged.report, self.options.rename);
-        let peers = self.peers()?;
-        let mut has_run = peers.iter().any(Node::has_run);
-        let (mut is_older, mut backs, mut other) = (false, Vec::new(), None);
-        let mut configurations: Vec<ConfigurationAt> = peers
+    /// Returns the facts that are known before the current state of any restored server is read.
+    fn initial_facts(&self, peers: &[Node]) -> ClusterFacts {
+        let has_snapshot = self
+            .backup_nodes
             .iter()
-            .filter_map(|node| self.renamed(node.latest_configuration()?))
-            .collect();
-        configurations.extend(report.nodes.iter().filter_map(Node::latest_configuration));
-        // A server that was removed is restored with the others as it was.
-        let is_alone = self.place.nodes.len() == 1;
-        for (id, name) in &self.place.nodes {
-            let staged = report.nodes.iter().find(|node| node.id == *name);
-            let after = staged.map(NodeInfo::from);
-            let directory = self.place.places.dir(name).path().to_owned();
-            let now = self.now(name)?;
-            has_run |=
-                staged.is_some_and(Node::has_run) || now.node.as_ref().is_some_and(Node::has_run);
-            configurations.extend(
-                now.node
-                    .as_ref()
-                    .and_then(|node| self.renamed(node.latest_configuration()?)),
-            );
-            let info = now.node.as_ref().map(NodeInfo::from);
-            is_older |= info.is_none() || info != after;
-            plan.findings.extend(
-                now.unreadable
-                    .iter()
-                    .map(|reason| safety_checks::unreadable(name, reason)),
-            );
-            for known in now.node.iter().chain(&peers) {
-                let (Some(staged), Some(after)) = (staged, &after) else {
-                    break;
-                };
-                let kinship = self.kinship(known, staged);
-                // Terms and votes that were planned are no way back.
-                if kinship.is_compared && known.planned_term().is_none() {
-                    let is_own = now
-                        .node
-                        .as_ref()
-                        .is_some_and(|own| std::ptr::eq(own, known));
-                    let known_info = rename.info(NodeInfo::from(known));
-                    backs.extend(safety_checks::backwards(
-                        name,
-                        &known_info,
-                        is_own,
-                        known.has_run(),
-                        after,
-                    ));
-                }
-                other = other.or(kinship.other);
-            }
-            plan.findings.extend(safety_checks::names(
-                name,
-                &rename.id(id),
-                staged.filter(|_| is_alone),
-            ));
-            let head = staged.and_then(|node| node.head).map(|stored| stored.head);
-            let (id, folder, now_unreadable) = (id.clone(), directory.clone(), now.unreadable);
-            // Numbers of which some are made up are not shown.
-            let now = info.filter(|_| now_unreadable.is_none());
-            plan.nodes.push(NodeChange {
-                id,
-                directory,
-                folder,
-                now,
-                now_unreadable,
-                after,
-                head,
-            });
-        }
-        let ids: Vec<String> = self
-            .place
+            .any(|node| !node.info.snapshots.is_empty());
+        let peer_configurations = peers
+            .iter()
+            .filter_map(|peer| self.renamed_configuration(peer));
+        let staged_configurations = self
+            .staged
+            .report
             .nodes
             .iter()
-            .map(|(id, _)| rename.id(id))
-            .collect();
-        let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
-        let missing = safety_checks::missing_voters(&configurations, &ids);
-        plan.findings.extend(safety_checks::back(
-            &backs,
-            missing.is_empty() && peers.is_empty(),
-        ));
-        let (other, names) = other.unzip();
-        plan.findings.extend(other);
-        let has_run = has_run
-            || self
-                .nodes
-                .iter()
-                .any(|node| !node.info.snapshots.is_empty());
-        if !missing.is_empty() && has_run && is_older {
-            plan.findings.push(safety_checks::alone(&missing, &ids));
+            .filter_map(Node::latest_configuration);
+        ClusterFacts {
+            is_used: has_snapshot || peers.iter().any(Node::has_run),
+            configurations: peer_configurations.chain(staged_configurations).collect(),
+            ..ClusterFacts::default()
         }
-        // A cluster that never ran has no servers elsewhere.
-        let members = super::newest_members(self.nodes).filter(|_| has_run);
-        plan.findings.extend(
-            members.and_then(|at| safety_checks::kept_addresses(&at.configuration, rename)),
-        );
-        Ok(names.flatten())
     }
 
-    /// These members in the new names.
-    fn renamed(&self, mut at: ConfigurationAt) -> Option<ConfigurationAt> {
-        at.configuration = Arc::new(self.options.rename.configuration(&at.configuration).ok()?);
-        Some(at)
-    }
+    /// Reads the current state of one server, records what it shows in `cluster`, and adds the
+    /// server to `plan`.
+    fn add_server(
+        &self,
+        server: &ServerDestination,
+        peers: &[Node],
+        cluster: &mut ClusterFacts,
+        plan: &mut RestorePlan,
+    ) -> Result<(), Error> {
+        let name = server.directory_name.as_str();
+        let targets = &self.destinations.targets;
+        let staged = self.staged.report.nodes.iter().find(|node| node.id == name);
+        let current = CurrentState::read(self.staged.stage.files.root(), targets, name)?;
 
-    /// Compares the cluster of the server `known`, which may have the old names or the new ones,
-    /// with the backup's.
-    fn kinship(&self, known: &Node, staged: &Node) -> Kinship {
-        let now = known
-            .members()
-            .filter(|at| !at.configuration.servers.is_empty());
-        let (Some(now), Some(restored)) = (now, staged.members()) else {
-            return Kinship {
-                is_compared: true,
-                other: None,
-            };
-        };
-        let is_one = super::newest_members(self.nodes)
-            .is_none_or(|backed_up| !safety_checks::are_others(&now, &backed_up));
-        // All members can have moved since the backup.
-        let is_compared = is_one || has_its_block(known, staged);
-        let other = (!is_one && safety_checks::are_others(&now, &restored)).then(|| {
-            let names = self.names_of(&now.configuration).filter(|_| !is_compared);
-            (
-                safety_checks::other_cluster(
-                    &staged.id,
-                    &known.id,
-                    &now.configuration,
-                    &restored.configuration,
-                ),
-                names,
-            )
+        if let Some(current) = &current.node {
+            cluster.is_used |= current.has_run();
+            cluster
+                .configurations
+                .extend(self.renamed_configuration(current));
+        }
+        if let Some(staged) = staged {
+            cluster.is_used |= staged.has_run();
+            if let Some(current) = &current.node {
+                self.compare_with_existing(staged, current, KnownFrom::SameServer, cluster);
+            }
+            for peer in peers {
+                self.compare_with_existing(
+                    staged,
+                    peer,
+                    KnownFrom::Peer {
+                        is_used: peer.has_run(),
+                    },
+                    cluster,
+                );
+            }
+        }
+        let current_info = current.node.as_ref().map(NodeInfo::from);
+        let staged_info = staged.map(NodeInfo::from);
+        cluster.changes_state |= current_info.is_none() || current_info != staged_info;
+
+        if let Some(reason) = &current.unreadable_reason {
+            plan.findings
+                .push(safety_checks::unreadable_state_finding(name, reason));
+        }
+        plan.findings
+            .extend(self.check_directory_name(server, staged));
+
+        let directory = targets.dir(name).path().to_owned();
+        plan.nodes.push(NodeChange {
+            id: server.backup_id.clone(),
+            folder: directory.clone(),
+            directory,
+            // Partly readable state is not shown, because some of its numbers are only defaults.
+            now: if current.unreadable_reason.is_some() {
+                None
+            } else {
+                current_info
+            },
+            now_unreadable: current.unreadable_reason,
+            after: staged_info,
+            head: staged.and_then(|node| node.head).map(|stored| stored.head),
         });
-        Kinship { is_compared, other }
+        Ok(())
     }
 
-    /// The names under which the backup's members take the place of those that are there, in their
-    /// order.
-    fn names_of(&self, now: &Configuration) -> Option<Rename> {
-        let old = super::newest_members(self.nodes).filter(|_| self.options.rename.is_empty())?;
-        let pairs = |name: fn(&Server) -> &String| -> Vec<(String, String)> {
-            let pairs = old.configuration.servers.iter().zip(&now.servers);
-            let pairs = pairs.map(|(old, new)| (name(old).clone(), name(new).clone()));
-            pairs.filter(|(old, new)| old != new).collect()
+    /// Checks that op-conductor would find the restored server in its directory.
+    fn check_directory_name(
+        &self,
+        server: &ServerDestination,
+        staged: Option<&Node>,
+    ) -> Option<Finding> {
+        // A server that was removed from the cluster may be restored together with others, so
+        // membership is required only of a single server.
+        let required_members = match staged {
+            Some(node) if self.destinations.servers.len() == 1 => node.latest_configuration(),
+            _ => None,
         };
-        let names = Rename {
-            servers: pairs(|server| &server.id),
-            addresses: pairs(|server| &server.address),
-        };
-        (old.configuration.servers.len() == now.servers.len()).then_some(names)
+        let id = self.options.rename.id(&server.backup_id);
+        safety_checks::check_directory_name(&server.directory_name, &id, required_members.as_ref())
     }
 
-    /// State of the server `name` at present, or when what was interrupted is settled.
-    fn now(&self, name: &str) -> Result<Now, Error> {
-        let (root, places) = (self.staged.new.files.root(), &self.place.places);
-        let mut now = if places.is_within && root.is_interrupted() {
-            // Some of its files are still in a stage: a directory of links shows them together.
-            let together = durable::temp_dir("restore")?;
-            let fail = IoError::when("creating a directory in", together.path());
-            for file in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
-                let target = std::path::absolute(root.path_after(file)).map_err(&fail)?;
-                symlink(target, together.path().join(file)).map_err(&fail)?;
-            }
-            read_now(together.path())?
-        } else {
-            read_now(places.dir_after(root, name).path())?
-        };
-        // Wherever it is now.
-        now.node
-            .iter_mut()
-            .for_each(|node| name.clone_into(&mut node.id));
-        Ok(now)
-    }
-
-    /// Other servers of the cluster, as far as the user named them or they are in the same
-    /// directory.
-    fn peers(&self) -> Result<Vec<Node>, Error> {
-        let is_named = |id: &str| self.place.nodes.iter().any(|(_, name)| name == id);
-        let mut dirs = Vec::new();
-        for directory in self.options.peer_states {
-            dirs.extend_from_slice(Servers::find(directory)?.dirs());
+    /// Records in `cluster` what the `staged` server lacks compared with an `existing` one, and
+    /// whether they belong to different clusters.
+    fn compare_with_existing(
+        &self,
+        staged: &Node,
+        existing: &Node,
+        known_from: KnownFrom,
+        cluster: &mut ClusterFacts,
+    ) {
+        let cluster_match = self.match_clusters(staged, existing);
+        // A term and a vote that were only generated can be discarded safely.
+        if cluster_match.shares_history && existing.planned_term().is_none() {
+            let known = self
+                .options
+                .rename
+                .with_renamed_vote(NodeInfo::from(existing));
+            cluster.regressions.extend(find_regressions(
+                &staged.id,
+                &known,
+                known_from,
+                &NodeInfo::from(staged),
+            ));
         }
-        if self.place.is_state_dir
-            && let Ok(beside) = Servers::find(&self.place.places.root)
-        {
-            dirs.extend(
-                beside
-                    .dirs()
-                    .iter()
-                    .filter(|dir| !is_named(dir.id()))
-                    .cloned(),
-            );
+        if cluster.foreign_cluster.is_none() {
+            cluster.foreign_cluster = cluster_match.foreign_cluster;
         }
-        dirs.iter()
-            .map(|dir| Ok(Node::look(dir, Depth::Content)?))
-            .collect()
     }
 
-    /// Each file that would be written, and each of raft's that would be gone.
-    fn files(&self, written: Vec<(PathBuf, u64)>) -> Vec<FileChange> {
-        let place = self.place;
-        let size = |path: &Path| {
-            place
-                .places
-                .root
-                .join(path)
-                .metadata()
-                .ok()
-                .filter(std::fs::Metadata::is_file)
-                .map(|it| it.len())
-        };
-        let mut changes: Vec<FileChange> = written
-            .into_iter()
-            .map(|(path, len)| FileChange {
-                now: size(&path),
-                after: Some(len),
-                path,
-            })
+    /// Runs the safety checks that concern the cluster rather than one server.
+    fn check_cluster(&self, cluster: &ClusterFacts, peers: &[Node]) -> Vec<Finding> {
+        let rename = self.options.rename;
+        let restored_ids: Vec<String> = self
+            .destinations
+            .servers
+            .iter()
+            .map(|server| rename.id(&server.backup_id))
             .collect();
-        for dir in place.places.dirs() {
-            let mut there = vec![dir.log_path(), dir.stable_path()];
-            for snapshot in std::fs::read_dir(dir.path().join(SNAPSHOTS_DIR))
-                .into_iter()
-                .flatten()
-                .flatten()
-            {
-                there.extend([META_FILE, STATE_FILE].map(|file| snapshot.path().join(file)));
+        let missing_voters = missing_voters(&cluster.configurations, &restored_ids);
+        let scope = if missing_voters.is_empty() && peers.is_empty() {
+            RestoreScope::AllServers
+        } else {
+            RestoreScope::SomeServers
+        };
+
+        let mut findings = regression_findings(&cluster.regressions, scope);
+        if let Some(foreign) = &cluster.foreign_cluster {
+            findings.push(foreign.finding.clone());
+        }
+        if !missing_voters.is_empty() && cluster.is_used && cluster.changes_state {
+            findings.push(safety_checks::partial_restore_finding(
+                &restored_ids,
+                &missing_voters,
+            ));
+        }
+        // A cluster that has never been used has no servers at its old addresses.
+        if cluster.is_used
+            && let Some(newest) = newest_configuration(self.backup_nodes)
+        {
+            findings.extend(safety_checks::check_kept_addresses(
+                &newest.configuration,
+                rename,
+            ));
+        }
+        findings
+    }
+
+    /// Returns the server's latest configuration with the new names, or `None` if it has none or
+    /// the result is invalid.
+    fn renamed_configuration(&self, node: &Node) -> Option<ConfigurationAt> {
+        let mut latest = node.latest_configuration()?;
+        latest.configuration = Arc::new(
+            self.options
+                .rename
+                .configuration(&latest.configuration)
+                .ok()?,
+        );
+        Some(latest)
+    }
+
+    /// Compares the cluster of an `existing` server, which may have the old or the new names, with
+    /// the backup's cluster.
+    fn match_clusters(&self, staged: &Node, existing: &Node) -> ClusterMatch {
+        const SAME_CLUSTER: ClusterMatch = ClusterMatch {
+            shares_history: true,
+            foreign_cluster: None,
+        };
+
+        let (Some(existing_members), Some(staged_members)) = (existing.members(), staged.members())
+        else {
+            return SAME_CLUSTER;
+        };
+        if existing_members.configuration.servers.is_empty() {
+            return SAME_CLUSTER;
+        }
+        let matches_old_names = newest_configuration(self.backup_nodes)
+            .is_none_or(|backed_up| !are_different_clusters(&existing_members, &backed_up));
+        if matches_old_names {
+            return SAME_CLUSTER;
+        }
+
+        // All members may have moved since the backup. The log then still shows the common history.
+        let shares_history = log_contains_head(existing, staged);
+        let matches_new_names = !are_different_clusters(&existing_members, &staged_members);
+        if matches_new_names {
+            return ClusterMatch {
+                shares_history,
+                foreign_cluster: None,
+            };
+        }
+
+        let finding = safety_checks::other_cluster_finding(
+            &staged.id,
+            &existing.id,
+            &existing_members.configuration,
+            &staged_members.configuration,
+        );
+        let suggested_rename = if shares_history {
+            None
+        } else {
+            self.suggest_rename(&existing_members.configuration)
+        };
+        ClusterMatch {
+            shares_history,
+            foreign_cluster: Some(ForeignCluster {
+                finding,
+                suggested_rename,
+            }),
+        }
+    }
+
+    /// Returns the renaming that maps the backup's members to the `existing` members by position.
+    /// Returns `None` if their numbers differ, or if the user already passed new names.
+    fn suggest_rename(&self, existing: &Configuration) -> Option<Rename> {
+        let backed_up = newest_configuration(self.backup_nodes)?.configuration;
+        if !self.options.rename.is_empty() || backed_up.servers.len() != existing.servers.len() {
+            return None;
+        }
+        let mut rename = Rename::default();
+        for (old, new) in backed_up.servers.iter().zip(&existing.servers) {
+            if old.id != new.id {
+                rename.servers.push((old.id.clone(), new.id.clone()));
             }
-            for path in there {
-                let Ok(path) = path.strip_prefix(&place.places.root).map(Path::to_owned) else {
-                    continue;
-                };
-                if size(&path).is_some() && !changes.iter().any(|change| change.path == path) {
-                    let after = self
-                        .staged
-                        .new
-                        .files
-                        .staged(&path)
-                        .metadata()
-                        .ok()
-                        .map(|it| it.len());
-                    changes.push(FileChange {
-                        now: size(&path),
-                        after,
-                        path,
-                    });
-                }
+            if old.address != new.address {
+                rename
+                    .addresses
+                    .push((old.address.clone(), new.address.clone()));
             }
         }
-        changes.sort_by(|a, b| a.path.cmp(&b.path));
-        changes
+        Some(rename)
     }
 }
 
-/// Whether the log of `known` has the last block of what is restored.
-fn has_its_block(known: &Node, staged: &Node) -> bool {
+/// Returns the newest configuration of any server in the backup. A server that was down may still
+/// list members that have been removed.
+///
+/// The manifest does not record the configuration's term, so it is 0.
+pub(super) fn newest_configuration(nodes: &[NodeEntry]) -> Option<ConfigurationAt> {
+    let configurations = nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref());
+    let ConfigurationInfo { index, servers } =
+        configurations.max_by_key(|latest| latest.index)?.clone();
+    Some(ConfigurationAt {
+        index: Index(index),
+        term: Term(0),
+        configuration: Arc::new(Configuration { servers }),
+    })
+}
+
+/// Returns whether two configurations have no member in common, or are different first entries of a
+/// log.
+///
+/// The former is also true for one cluster before and after all of its members have changed.
+fn are_different_clusters(left: &ConfigurationAt, right: &ConfigurationAt) -> bool {
+    let are_both_initial = left.index == Index(1) && right.index == Index(1);
+    !have_common_member(&left.configuration, &right.configuration)
+        || (are_both_initial && !left.configuration.has_same_members(&right.configuration))
+}
+
+/// Returns the voters in the newest of `configurations` that are not restored.
+fn missing_voters(configurations: &[ConfigurationAt], restored_ids: &[String]) -> Vec<String> {
+    let Some(newest) = configurations
+        .iter()
+        .max_by_key(|latest| (latest.term, latest.index))
+    else {
+        return Vec::new();
+    };
+    newest
+        .configuration
+        .voters()
+        .filter(|voter| !restored_ids.contains(&voter.id))
+        .map(|voter| voter.id.clone())
+        .collect()
+}
+
+/// Returns whether the log of `existing` has the unsafe head of `staged` at the same index.
+fn log_contains_head(existing: &Node, staged: &Node) -> bool {
     let Some(stored) = staged.head else {
         return false;
     };
-    let Ok(mut entries) = Entries::open(&known.path, Index(stored.index)).map(Entries::one) else {
+    let Ok(mut log) = Entries::open(&existing.path, Index(stored.index)).map(Entries::one) else {
         return false;
     };
-    let head = entries.next_log().ok().flatten().and_then(|log| head(&log));
-    head.is_some_and(|head| head.hash == stored.head.hash)
-}
-
-fn read_now(directory: &Path) -> Result<Now, Error> {
-    if !has_state(directory)? {
-        return Ok(Now::default());
-    }
-    Ok(
-        match Node::look(&StateDir::new(directory), Depth::Content) {
-            Err(error) => Now {
-                node: None,
-                unreadable: Some(with_sources(&error)),
-            },
-            Ok(node) if node.is_readable() => Now {
-                node: Some(node),
-                unreadable: None,
-            },
-            Ok(node) => {
-                let missing = [&node.log_store, &node.stable_store]
-                    .iter()
-                    .any(|store| store.file_len.is_none());
-                let reason = if missing {
-                    "a database is missing"
-                } else {
-                    "a database cannot be read completely"
-                };
-                Now {
-                    node: Some(node),
-                    unreadable: Some(reason.to_owned()),
-                }
-            }
-        },
-    )
+    let Ok(Some(entry)) = log.next_log() else {
+        return false;
+    };
+    entries::head(&entry).is_some_and(|block| block.hash == stored.head.hash)
 }

@@ -1,14 +1,20 @@
-//! A restore as 0.1.0 asked for it: all options in one literal, and a path as the answer.
-#![allow(deprecated, reason = "they are warned who use it")]
+//! Names and signatures that earlier releases exported from this module.
+#![allow(deprecated, reason = "this module implements deprecated items")]
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use super::{Error, Prepared, Rename, Request, RestoreOptions, RestorePlan, Stage, prepare};
+pub use super::RestorePlan as Plan;
+use super::{Error, PreparedRestore, Rename, Request, RestoreOptions, RestorePlan, prepare};
 use crate::durable::{Owner, Recovery};
 use crate::report::Progress;
+use crate::state::Stage;
 
-/// Options of a restore.
+/// The former name of [`PreparedRestore`].
+#[deprecated(since = "0.5.0", note = "renamed to `PreparedRestore`")]
+pub type Prepared = PreparedRestore;
+
+/// The options of a restore in release 0.1.0, which callers build as a struct literal.
 #[derive(Debug, Clone, Copy)]
 #[deprecated(since = "0.2.0", note = "use RestoreOptions::new")]
 #[expect(missing_docs, reason = "the fields are those of RestoreOptions")]
@@ -23,14 +29,14 @@ pub struct Options<'a> {
     pub lock_timeout: Duration,
 }
 
-/// A restore that is staged and verified.
+/// The result of [`prepare`] in release 0.1.0, whose commit returns only a path.
 #[derive(Debug)]
 pub struct PreparedPath {
-    /// The changes that it would make.
+    /// The changes that the restore would make.
     pub plan: RestorePlan,
-    /// Always none: what was interrupted is settled by the commit.
+    /// Always `None`, because the commit resolves interrupted replacements.
     pub recovery: Option<Recovery>,
-    held: Option<Stage>,
+    stage: Option<Stage>,
 }
 
 impl Request for Options<'_> {
@@ -57,26 +63,27 @@ impl Request for Options<'_> {
             rename,
             lock_timeout,
         };
-        let Prepared { plan, held, .. } = prepare(&options, progress)?;
+        let PreparedRestore { plan, stage, .. } = prepare(&options, progress)?;
         Ok(PreparedPath {
             plan,
             recovery: None,
-            held,
+            stage,
         })
     }
 }
 
 impl PreparedPath {
-    /// As [`Prepared::commit`]; returns where what was there is now.
+    /// Commits as [`PreparedRestore::commit`] does, and returns the directory that keeps the old
+    /// state.
     pub fn commit(self) -> (RestorePlan, Result<Option<PathBuf>, Error>) {
-        let PreparedPath { plan, held, .. } = self;
-        let (plan, committed) = Prepared {
+        let PreparedPath { plan, stage, .. } = self;
+        let prepared = PreparedRestore {
             plan,
             names: None,
-            held,
+            stage,
             is_lossless_undo: false,
-        }
-        .commit();
+        };
+        let (plan, committed) = prepared.commit();
         (
             plan,
             committed.map(|committed| committed.and_then(|committed| committed.replaced)),
@@ -84,8 +91,9 @@ impl PreparedPath {
     }
 }
 
-/// Removes what a restore kept, but for files that are no server's.
+/// Removes the old state that a restore kept. Files that belong to no server stay.
 #[deprecated(since = "0.2.0", note = "use state::discard")]
 pub fn discard(replaced: &Path) -> Result<(), Error> {
-    Ok(crate::state::discard(replaced).map(drop)?)
+    crate::state::discard(replaced)?;
+    Ok(())
 }

@@ -1,5 +1,6 @@
-//! Destination of each server of a backup.
+//! Maps the servers and the files of a backup to their paths in the state directory.
 
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
@@ -9,195 +10,262 @@ use crate::durable::{self, IoError, Owner};
 use crate::state::dir::parent_and_name;
 use crate::state::{Part, Places, Servers, StateDir, is_server};
 
-/// Destinations of the servers of one call.
+/// The directories to which the selected servers are restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Destinations {
-    pub(super) places: Places,
-    /// Whether their root is what the user named, and so holds the cluster.
-    pub(super) is_state_dir: bool,
-    /// Whether cluster.json is restored too.
+    pub(super) targets: Places,
+    /// Whether the root of `targets` is the cluster's directory, so that other servers in it are
+    /// peers.
+    pub(super) is_cluster_root: bool,
+    /// Whether `cluster.json` is restored too.
     pub(super) has_cluster_file: bool,
-    /// For each server its id in the backup, and the name of its directory.
-    pub(super) nodes: Vec<(String, String)>,
+    pub(super) servers: Vec<ServerDestination>,
+}
+
+/// A server of the backup, and the directory to which it is restored.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ServerDestination {
+    pub(super) backup_id: String,
+    pub(super) directory_name: String,
 }
 
 impl Destinations {
-    /// `ids` are those in the backup, with the ids that they will have.
-    pub(super) fn find(
+    /// Decides whether the state directory is one server's own directory, or the parent of the
+    /// servers' directories.
+    pub(super) fn resolve(
         options: &RestoreOptions<'_>,
-        ids: &[(String, String)],
+        servers: Vec<ServerDestination>,
     ) -> Result<Destinations, Error> {
         let state_dir = options.state_dir;
-        let looking = IoError::when("inspecting", state_dir);
-        let all =
-            || Destinations::new(state_dir, false, ids.to_vec(), Some(options.node.is_none()));
-        let is_one = is_server(state_dir)?;
-        let [(old_id, new_id)] = ids else {
-            return if is_one {
-                Err(Error::OneDirectory {
+        let is_server_dir = is_server(state_dir)?;
+        let [server] = servers.as_slice() else {
+            if is_server_dir {
+                return Err(Error::OneDirectory {
                     path: state_dir.to_owned(),
-                })
-            } else {
-                Ok(all())
-            };
+                });
+            }
+            return Ok(Destinations::in_cluster_root(options, servers));
         };
-        let (above, name) = parent_and_name(state_dir).map_err(&looking)?;
-        let is_named = name == new_id.as_str();
-        let holds_nodes = match Servers::find_any(state_dir) {
-            Ok(servers) => !servers.dirs().is_empty() || state_dir.join(CLUSTER_FILE).exists(),
-            Err(_) if !state_dir.exists() => false,
-            Err(error) => return Err(error.into()),
-        };
-        // op-conductor looks for a server's directory by its id, so one of another name is the one
-        // above.
-        if !is_one && (holds_nodes || !is_named) {
-            return Ok(all());
+
+        // op-conductor finds a server's directory by its id, so a directory without state and with
+        // another name must be the parent.
+        let inspect_error = IoError::when("inspecting", state_dir);
+        let (parent, name) = parent_and_name(state_dir).map_err(&inspect_error)?;
+        let holds_cluster = holds_cluster(state_dir)?;
+        if !is_server_dir && (holds_cluster || name != server.directory_name.as_str()) {
+            return Ok(Destinations::in_cluster_root(options, servers));
         }
-        let invalid = || looking(std::io::ErrorKind::InvalidInput.into());
-        let name = name
-            .into_string()
-            .ok()
-            .filter(|name| !name.is_empty())
-            .ok_or_else(invalid)?;
-        let nodes = vec![(old_id.clone(), name)];
-        let dir = StateDir::new(state_dir);
-        // A link stays one, and what it leads to is changed from within.
-        let stays = state_dir.is_symlink();
-        let inside = state_dir.is_dir() && (stays || !dir.can_be_replaced().map_err(looking)?);
-        Ok(Destinations::new(
-            if inside { state_dir } else { &above },
-            inside,
-            nodes,
-            None,
-        ))
+
+        let directory_name = match name.into_string() {
+            Ok(name) if !name.is_empty() => name,
+            _ => return Err(inspect_error(ErrorKind::InvalidInput.into()).into()),
+        };
+        // A symbolic link, or a directory that cannot be renamed, stays. Only its contents are
+        // replaced.
+        let replaces_contents = state_dir.is_dir()
+            && (state_dir.is_symlink()
+                || !StateDir::new(state_dir)
+                    .can_be_replaced()
+                    .map_err(inspect_error)?);
+        let root = if replaces_contents {
+            state_dir.to_owned()
+        } else {
+            parent
+        };
+        Ok(Destinations {
+            targets: Places {
+                root,
+                is_within: replaces_contents,
+                names: vec![directory_name.clone()],
+            },
+            is_cluster_root: false,
+            has_cluster_file: false,
+            servers: vec![ServerDestination {
+                backup_id: server.backup_id.clone(),
+                directory_name,
+            }],
+        })
+    }
+
+    /// Returns destinations with one subdirectory of the state directory per server.
+    fn in_cluster_root(
+        options: &RestoreOptions<'_>,
+        servers: Vec<ServerDestination>,
+    ) -> Destinations {
+        let names = servers
+            .iter()
+            .map(|server| server.directory_name.clone())
+            .collect();
+        Destinations {
+            targets: Places {
+                root: options.state_dir.to_owned(),
+                is_within: false,
+                names,
+            },
+            is_cluster_root: true,
+            has_cluster_file: options.node.is_none(),
+            servers,
+        }
     }
 
     /// Returns the destinations of an undo, which restores the servers `ids` to `root` under their
     /// own names.
     pub(super) fn for_undo(root: &Path, is_inside_server: bool, ids: Vec<String>) -> Destinations {
-        let nodes = ids.iter().map(|id| (id.clone(), id.clone())).collect();
-        let places = Places {
-            root: root.to_owned(),
-            is_within: is_inside_server,
-            names: ids,
-        };
-        // The undo stages cluster.json itself, like any other entry of the record.
-        Destinations {
-            places,
-            is_state_dir: !is_inside_server,
-            has_cluster_file: false,
-            nodes,
-        }
-    }
-
-    /// `cluster` says whether cluster.json is restored, when `root` holds the cluster.
-    fn new(
-        root: &Path,
-        is_within: bool,
-        nodes: Vec<(String, String)>,
-        cluster: Option<bool>,
-    ) -> Destinations {
-        let names = nodes.iter().map(|(_, name)| name.clone()).collect();
-        let places = Places {
-            root: root.to_owned(),
-            is_within,
-            names,
-        };
-        let (is_state_dir, has_cluster_file) = (cluster.is_some(), cluster.unwrap_or_default());
-        Destinations {
-            places,
-            is_state_dir,
-            has_cluster_file,
-            nodes,
-        }
-    }
-
-    /// The owner of what comes from `path` of the backup, when none was named: that of what it
-    /// replaces, else of the directory that it comes to unless that is root; none for the one
-    /// that the backup recorded.
-    pub(super) fn owner(&self, path: &str) -> Option<Owner> {
-        let of = |path: &Path| {
-            path.metadata().ok().map(|it| Owner {
-                uid: it.uid(),
-                gid: it.gid(),
+        let servers = ids
+            .iter()
+            .map(|id| ServerDestination {
+                backup_id: id.clone(),
+                directory_name: id.clone(),
             })
-        };
-        let (id, inside) = path.split_once('/').unwrap_or((path, ""));
-        let replaced = match self.nodes.iter().find(|(old, _)| old == id) {
-            Some((_, name)) => {
-                let dir = self.places.dir(name);
-                // op-conductor owns what it writes; the directory may be the system's.
-                let log = of(&dir.log_path());
-                let directory = of(dir.path()).filter(|owner| owner.uid != 0 || log.is_some());
-                if Part::of(inside) == Part::Server {
-                    directory
-                } else {
-                    log.or(directory)
-                }
-            }
-            None => of(&self.places.root.join(path)),
-        };
-        replaced.or_else(|| of(&self.places.root).filter(|owner| owner.uid != 0))
+            .collect();
+        Destinations {
+            targets: Places {
+                root: root.to_owned(),
+                is_within: is_inside_server,
+                names: ids,
+            },
+            is_cluster_root: !is_inside_server,
+            // The undo stages cluster.json itself, like any other entry of the record.
+            has_cluster_file: false,
+            servers,
+        }
     }
 
-    /// The error for a replacement that is refused here. A server's directory that is a volume can
-    /// be filled from within, but not one in it.
-    pub(super) fn refusal(&self, error: Error) -> Error {
-        let holds = |path: &Path| self.places.dirs().iter().all(|dir| dir.path() != path);
+    /// Returns the name of the directory for the server `backup_id`, or `None` if that server is
+    /// not restored.
+    pub(super) fn directory_name(&self, backup_id: &str) -> Option<&str> {
+        let server = self
+            .servers
+            .iter()
+            .find(|server| server.backup_id == backup_id)?;
+        Some(&server.directory_name)
+    }
+
+    /// Returns the owner that the entry at `backup_path` inherits from the destination.
+    ///
+    /// That is the owner of the entry that it replaces, or else the owner of the root directory
+    /// unless that is root.
+    pub(super) fn inherited_owner(&self, backup_path: &str) -> Option<Owner> {
+        let (id, relative_path) = split_server_path(backup_path);
+        let replaced_owner = match self.directory_name(id) {
+            Some(name) => owner_in_server_dir(&self.targets.dir(name), relative_path),
+            None => read_owner(&self.targets.root.join(backup_path)),
+        };
+        replaced_owner.or_else(|| read_owner(&self.targets.root).filter(|owner| owner.uid != 0))
+    }
+
+    /// Converts the error for a mount point to [`Error::MountedInside`], unless the mount point is
+    /// a server's directory.
+    ///
+    /// The two need different hints, because only a server's own volume can be restored by
+    /// replacing its contents.
+    pub(super) fn refine_mount_point_error(&self, error: Error) -> Error {
         match error {
-            Error::Durable(durable::Error::MountPoint { path }) if holds(&path) => {
+            Error::Durable(durable::Error::MountPoint { path }) if !self.is_server_dir(&path) => {
                 Error::MountedInside { path }
             }
             error => error,
         }
     }
 
-    /// Destination of a file of the backup, relative to the root; none when it isn't asked for, or
-    /// isn't raft's.
-    pub(super) fn file_target(&self, path: &str) -> Option<PathBuf> {
-        match path.split_once('/') {
-            None if path == CLUSTER_FILE => {
-                self.has_cluster_file.then(|| PathBuf::from(CLUSTER_FILE))
+    fn is_server_dir(&self, path: &Path) -> bool {
+        self.targets.dirs().iter().any(|dir| dir.path() == path)
+    }
+
+    /// Returns the destination of a file of the backup, relative to the root. Returns `None` if the
+    /// file is not selected or is not Raft's.
+    pub(super) fn file_target(&self, backup_path: &str) -> Option<PathBuf> {
+        match backup_path.split_once('/') {
+            None if backup_path == CLUSTER_FILE && self.has_cluster_file => {
+                Some(PathBuf::from(CLUSTER_FILE))
             }
-            Some((_, inside)) if Part::of(inside).is_file() => self.target(path),
+            Some((_, relative_path)) if Part::of(relative_path).is_file() => {
+                self.target(backup_path)
+            }
             _ => None,
         }
     }
 
-    /// The same for a directory.
-    pub(super) fn directory_target(&self, path: &str) -> Option<PathBuf> {
-        let inside = path.split_once('/').map_or("", |(_, inside)| inside);
-        self.target(path)
-            .filter(|_| Part::of(inside).is_directory())
+    /// Returns the destination of a directory of the backup, as [`Self::file_target`] does for a
+    /// file.
+    pub(super) fn directory_target(&self, backup_path: &str) -> Option<PathBuf> {
+        let (_, relative_path) = split_server_path(backup_path);
+        if !Part::of(relative_path).is_directory() {
+            return None;
+        }
+        self.target(backup_path)
     }
 
-    fn target(&self, path: &str) -> Option<PathBuf> {
-        let (id, rest) = path.split_once('/').unwrap_or((path, ""));
-        let (_, name) = self.nodes.iter().find(|(old, _)| old == id)?;
-        // The directory stays that is changed from within.
-        Some(self.places.path(name, rest)).filter(|path| path != Path::new(""))
+    fn target(&self, backup_path: &str) -> Option<PathBuf> {
+        let (id, relative_path) = split_server_path(backup_path);
+        let target = self.targets.path(self.directory_name(id)?, relative_path);
+        // An empty path is the root itself, which stays when only its contents are replaced.
+        if target.as_os_str().is_empty() {
+            None
+        } else {
+            Some(target)
+        }
     }
+}
+
+/// Returns whether `directory` has server state or a `cluster.json`.
+fn holds_cluster(directory: &Path) -> Result<bool, Error> {
+    match Servers::find_any(directory) {
+        Ok(servers) => Ok(!servers.dirs().is_empty() || directory.join(CLUSTER_FILE).exists()),
+        Err(_) if !directory.exists() => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Splits a path of the backup into a server's id and the path inside that server's directory.
+fn split_server_path(backup_path: &str) -> (&str, &str) {
+    backup_path.split_once('/').unwrap_or((backup_path, ""))
+}
+
+/// Returns the owner that the entry at `relative_path` inherits from an existing server directory.
+fn owner_in_server_dir(dir: &StateDir, relative_path: &str) -> Option<Owner> {
+    // op-conductor owns the log that it writes, but the system may have created the directory.
+    let log_owner = read_owner(&dir.log_path());
+    let directory_owner =
+        read_owner(dir.path()).filter(|owner| owner.uid != 0 || log_owner.is_some());
+    if Part::of(relative_path) == Part::Server {
+        directory_owner
+    } else {
+        log_owner.or(directory_owner)
+    }
+}
+
+fn read_owner(path: &Path) -> Option<Owner> {
+    let metadata = path.metadata().ok()?;
+    Some(Owner {
+        uid: metadata.uid(),
+        gid: metadata.gid(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn place() -> Destinations {
-        Destinations::new(
-            Path::new("/state"),
-            false,
-            vec![("a".to_owned(), "b".to_owned())],
-            Some(true),
-        )
+    /// Returns destinations that restore server `a` to `/state/b`.
+    fn destinations() -> Destinations {
+        let options = RestoreOptions::new(Path::new("/backup"), Path::new("/state"));
+        let server = ServerDestination {
+            backup_id: "a".to_owned(),
+            directory_name: "b".to_owned(),
+        };
+        Destinations::in_cluster_root(&options, vec![server])
+    }
+
+    fn error_for_mount_point(path: &str) -> Error {
+        destinations()
+            .refine_mount_point_error(durable::Error::MountPoint { path: path.into() }.into())
     }
 
     #[test]
-    fn a_volume_in_a_server_is_another_refusal_than_one_that_is_the_server() {
-        let refusal =
-            |path: &str| place().refusal(durable::Error::MountPoint { path: path.into() }.into());
+    fn mount_point_inside_server_directory_has_its_own_error() {
         assert!(matches!(
-            refusal("/state/b"),
+            error_for_mount_point("/state/b"),
             Error::Durable(durable::Error::MountPoint { .. })
         ));
         for path in [
@@ -205,35 +273,23 @@ mod tests {
             "/state/b/raft-log.db",
             "/state/cluster.json",
         ] {
-            let refused = refusal(path);
+            let error = error_for_mount_point(path);
             assert!(
-                matches!(&refused, Error::MountedInside { path: found } if found == Path::new(path)),
+                matches!(&error, Error::MountedInside { path: found } if found == Path::new(path)),
                 "{path}"
             );
-            assert!(refused.is_refusal() && refused.hint().is_some());
+            assert!(error.is_refusal() && error.hint().is_some());
         }
     }
 
-    /// `lost+found` is in each new volume, and only root may look into it.
+    /// Every new volume has a `lost+found` directory, which only root may read.
     #[test]
-    fn only_directories_that_raft_reads_have_a_place() {
-        let place = place();
-        let target = |path| {
-            place
-                .directory_target(path)
-                .map(|path| path.to_str().unwrap().to_owned())
-        };
-        assert_eq!(
-            target("a/snapshots/1-2-3").as_deref(),
-            Some("b/snapshots/1-2-3")
-        );
-        assert_eq!(
-            [
-                target("a/snapshots/lost+found"),
-                target("a/other"),
-                target("c")
-            ],
-            [None, None, None]
-        );
+    fn only_raft_directories_are_restored() {
+        let destinations = destinations();
+        let snapshot = destinations.directory_target("a/snapshots/1-2-3").unwrap();
+        assert_eq!(snapshot.to_str(), Some("b/snapshots/1-2-3"));
+        for path in ["a/snapshots/lost+found", "a/other", "c"] {
+            assert_eq!(destinations.directory_target(path), None, "{path}");
+        }
     }
 }

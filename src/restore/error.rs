@@ -1,4 +1,4 @@
-//! Reasons why nothing was restored.
+//! Errors of a restore.
 
 use std::io::ErrorKind;
 use std::path::PathBuf;
@@ -9,80 +9,81 @@ use crate::raft::ConfigurationError;
 use crate::state::{self, dir};
 use crate::{backup, bolt, durable};
 
-/// Reasons why nothing was restored. All leave the state as it was, but for [`durable::Error::Unfinished`].
+/// An error from a restore. No error changes the state, except [`durable::Error::Unfinished`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields say what they are")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum Error {
-    /// The backup can't be read.
+    /// The backup cannot be read.
     #[error(transparent)]
     Backup(#[from] backup::Error),
-    /// The present state can't be read.
+    /// The current state cannot be read.
     #[error(transparent)]
     Read(#[from] state::Error),
-    /// The directory can't be used.
+    /// The state directory cannot be used.
     #[error(transparent)]
     State(#[from] dir::Error),
-    /// The files can't be put in place.
+    /// The restored files cannot be staged or committed.
     #[error(transparent)]
     Durable(#[from] durable::Error),
-    /// The file system refused.
+    /// A file system operation failed.
     #[error(transparent)]
     Io(#[from] IoError),
-    /// A staged database can't be given other names.
+    /// The servers cannot be renamed in a staged database.
     #[error("cannot rename servers in {}", path.display())]
     Bolt { path: PathBuf, source: bolt::Error },
-    /// The only server to restore is not in the backup.
+    /// The selected server is not in the backup.
     #[error("the backup does not contain server {id:?} (it contains {})", known.join(", "))]
     UnknownNode { id: String, known: Vec<String> },
-    /// The backup of several servers can't go to the directory of one.
+    /// The destination is one server's directory, but several servers are selected.
     #[error("{} is the directory of a single server, but the backup contains several servers", path.display())]
     OneDirectory { path: PathBuf },
     /// The backup would be moved away by its own restore.
     #[error("the backup {} is inside a directory that the restore would replace", backup.display())]
     Inside { backup: PathBuf },
-    /// With the new addresses the members don't reach each other.
+    /// With the new addresses, the other members could not reach this member.
     #[error("server {id} would be unreachable at the address {address:?}: {reason}")]
     Unreached {
         id: String,
         address: String,
         reason: String,
     },
-    /// Other names for some of the members: the others would not know them.
+    /// Servers are renamed although some members are not restored, and would not know the new
+    /// names.
     #[error("renaming requires restoring all members, but this restore does not include {}", missing.join(", "))]
     RenameAlone { missing: Vec<String> },
-    /// A name that isn't there.
+    /// An old id or address belongs to no member. `what` is `"id"` or `"address"`.
     #[error("no member in the backup has the {what} {name:?}")]
     UnknownName { what: &'static str, name: String },
-    /// Two new names for one.
+    /// An old name has two different new names.
     #[error("cannot rename {name:?} to both {first:?} and {second:?}")]
     RenamedTwice {
         name: String,
         first: String,
         second: String,
     },
-    /// A new id that can't be one.
+    /// A new id is invalid.
     #[error("invalid server id {id:?}: {reason}")]
     BadId { id: String, reason: NameError },
-    /// A new address that can't be dialled.
+    /// A new address is invalid.
     #[error("invalid address {address:?}: {reason}")]
     BadAddress { address: String, reason: NameError },
-    /// A new name that is another member's in another spelling.
+    /// A new name is only another spelling of another member's name.
     #[error("{name:?} and {other:?} are different spellings of the same name")]
     SameName { name: String, other: String },
-    /// A volume, or a file of one, within what is replaced.
+    /// A directory or a file is mounted inside a directory that would be replaced.
     #[error("{} is a mount point inside a directory that the restore would replace", path.display())]
     MountedInside { path: PathBuf },
-    /// The backup's own directory, or a server's copy in it.
+    /// The destination is the backup's directory, or is inside it.
     #[error("the destination {} is inside the backup", path.display())]
     IntoBackup { path: PathBuf },
-    /// Members that raft would refuse.
+    /// Raft would reject the renamed configuration.
     #[error("the cluster configuration would be invalid after renaming")]
     BadNames(#[from] ConfigurationError),
 }
 
 impl Error {
-    /// The user's next step, if one is known.
+    /// Returns the next step to suggest to the user, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         match self {
             Error::Backup(error) => error.hint(),
@@ -113,7 +114,7 @@ impl Error {
         }
     }
 
-    /// Whether the call was refused for what is there, rather than failed.
+    /// Returns whether the restore was refused, as opposed to having failed.
     pub fn is_refusal(&self) -> bool {
         match self {
             Error::Backup(error) => error.is_refusal(),
@@ -142,40 +143,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_others_refuse_and_advise_is_passed_on() {
-        let path = PathBuf::from("x");
-        let parent = backup::Error::Parent {
-            path: path.clone(),
+    fn wrapped_errors_keep_their_hint_and_refusal() {
+        let cause = backup::Error::Parent {
+            path: "x".into(),
             names: Vec::new(),
         };
-        let parent_hint = parent.hint().unwrap();
-        let above = Error::Backup(parent);
-        assert_eq!(
-            (above.is_refusal(), above.hint()),
-            (true, Some(parent_hint))
-        );
-        let inside = Error::Inside {
-            backup: path.clone(),
-        };
-        let alone = Error::RenameAlone {
-            missing: Vec::new(),
-        };
-        assert_ne!(inside.hint().unwrap(), alone.hint().unwrap());
+        let hint = cause.hint().unwrap();
+        let error = Error::Backup(cause);
+        assert!(error.is_refusal());
+        assert_eq!(error.hint(), Some(hint));
+
         let cause = durable::Error::Locked {
-            path: path.clone(),
+            path: "x".into(),
             lock_timeout: Duration::ZERO,
         };
-        let lock_hint = cause.hint().unwrap();
-        let locked = Error::Durable(cause);
-        assert_eq!(
-            (locked.is_refusal(), locked.hint()),
-            (true, Some(lock_hint))
-        );
-        let without_locks = dir::Error::NoLocks {
-            path,
-            source: std::io::ErrorKind::Unsupported.into(),
+        let hint = cause.hint().unwrap();
+        let error = Error::Durable(cause);
+        assert!(error.is_refusal());
+        assert_eq!(error.hint(), Some(hint));
+
+        let cause = dir::Error::NoLocks {
+            path: "x".into(),
+            source: ErrorKind::Unsupported.into(),
         };
-        let hint = without_locks.hint();
-        assert!(hint.is_some() && Error::State(without_locks).hint() == hint);
+        let hint = cause.hint().unwrap();
+        assert_eq!(Error::State(cause).hint(), Some(hint));
+    }
+
+    #[test]
+    fn nested_backup_and_partial_rename_have_different_hints() {
+        let nested = Error::Inside { backup: "x".into() };
+        let partial = Error::RenameAlone {
+            missing: Vec::new(),
+        };
+        assert_ne!(nested.hint().unwrap(), partial.hint().unwrap());
     }
 }

@@ -1,4 +1,4 @@
-//! Other names: ids and addresses of servers, and where cluster.json has them.
+//! The mapping from old to new server ids and addresses, and its validation.
 
 use std::fs;
 use std::path::Path;
@@ -12,172 +12,194 @@ use crate::raft::{Configuration, Server};
 use crate::report::plain;
 use crate::state::read_cluster_file;
 
-/// Old and new names.
+/// New ids and addresses for restored servers.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Rename {
-    /// Ids.
+    /// Pairs of an old and a new server id.
     pub servers: Vec<(String, String)>,
-    /// Addresses.
+    /// Pairs of an old and a new address.
     pub addresses: Vec<(String, String)>,
 }
 
 impl NewNames for Rename {
     fn server(&self, old: &Server) -> Server {
-        let address = self
-            .address(&old.address)
-            .unwrap_or_else(|| old.address.clone());
         Server {
             suffrage: old.suffrage,
             id: self.id(&old.id),
-            address,
+            address: self
+                .address(&old.address)
+                .unwrap_or_else(|| old.address.clone()),
         }
     }
 
     fn address(&self, old: &str) -> Option<String> {
-        let is_it = |(name, _): &&(String, String)| {
-            name == old || canonical_address(name) == canonical_address(old)
-        };
-        self.addresses
-            .iter()
-            .find(is_it)
-            .map(|(_, new)| new.clone())
+        let (_, new) = self.addresses.iter().find(|(address, _)| {
+            address == old || canonical_address(address) == canonical_address(old)
+        })?;
+        Some(new.clone())
     }
 }
 
 impl Rename {
-    /// Whether all names stay.
+    /// Returns whether nothing is renamed.
     pub fn is_empty(&self) -> bool {
         self.servers.is_empty() && self.addresses.is_empty()
     }
 
-    /// The new id of a server.
+    /// Returns the new id of a server, which is `old` if the server is not renamed.
     pub fn id(&self, old: &str) -> String {
-        find(&self.servers, old).unwrap_or(old).to_owned()
+        find_new_name(&self.servers, old).unwrap_or(old).to_owned()
     }
 
-    /// State of a server, in the new names: by these its vote is to be compared with one that is
-    /// restored.
-    pub(super) fn info(&self, mut info: NodeInfo) -> NodeInfo {
+    /// Returns `info` with the new address in its vote, so that the vote can be compared with a
+    /// restored one.
+    pub(super) fn with_renamed_vote(&self, mut info: NodeInfo) -> NodeInfo {
         if let Some(vote) = &mut info.vote
-            && let Some(new) = self.address(&vote.candidate)
+            && let Some(new_address) = self.address(&vote.candidate)
         {
-            vote.candidate = new;
+            vote.candidate = new_address;
         }
         info
     }
 
-    /// Whether each old name is somebody's in one of the latest configurations, and raft takes the
-    /// new ones.
-    pub(super) fn check(&self, configurations: &[Configuration]) -> Result<(), Error> {
-        for names in [&self.servers, &self.addresses] {
-            for (at, (old, new)) in names.iter().enumerate() {
-                if let Some(first) = find(&names[..at], old).filter(|first| first != new) {
-                    let (name, first, second) = (old.clone(), first.to_owned(), new.clone());
-                    return Err(Error::RenamedTwice {
-                        name,
-                        first,
-                        second,
-                    });
-                }
-            }
+    /// Checks that each old name occurs in one of the `configurations`, and that all of them are
+    /// valid with the new names.
+    pub(super) fn validate(&self, configurations: &[Configuration]) -> Result<(), Error> {
+        refuse_conflicting_pairs(&self.servers)?;
+        refuse_conflicting_pairs(&self.addresses)?;
+
+        let members: Vec<&Server> = configurations
+            .iter()
+            .flat_map(|configuration| &configuration.servers)
+            .map(AsRef::as_ref)
+            .collect();
+        self.validate_ids(&members)?;
+        self.validate_addresses(&members)?;
+
+        for configuration in configurations {
+            self.validate_renamed_configuration(&self.configuration(configuration)?)?;
         }
-        let servers = || {
-            configurations
-                .iter()
-                .flat_map(|configuration| &configuration.servers)
-        };
-        for (old, id) in &self.servers {
-            if !servers().any(|server| server.id == *old || plain(&server.id) == old) {
+        Ok(())
+    }
+
+    /// Checks that each old id belongs to one of the `members`, and that each new id is valid.
+    fn validate_ids(&self, members: &[&Server]) -> Result<(), Error> {
+        for (old, new) in &self.servers {
+            if !members.iter().any(|member| refers_to(old, &member.id)) {
                 return Err(Error::UnknownName {
                     what: "id",
                     name: old.clone(),
                 });
             }
-            check_new_id(id).map_err(|reason| Error::BadId {
-                id: id.clone(),
+            check_new_id(new).map_err(|reason| Error::BadId {
+                id: new.clone(),
                 reason,
             })?;
         }
-        for (old, address) in &self.addresses {
-            if !servers().any(|server| canonical_address(&server.address) == canonical_address(old))
+        Ok(())
+    }
+
+    /// Checks that each old address belongs to one of the `members`, and that each new address is
+    /// valid.
+    fn validate_addresses(&self, members: &[&Server]) -> Result<(), Error> {
+        for (old, new) in &self.addresses {
+            if !members
+                .iter()
+                .any(|member| canonical_address(&member.address) == canonical_address(old))
             {
                 return Err(Error::UnknownName {
                     what: "address",
                     name: old.clone(),
                 });
             }
-            check_address(address).map_err(|reason| Error::BadAddress {
-                address: address.clone(),
+            check_address(new).map_err(|reason| Error::BadAddress {
+                address: new.clone(),
                 reason,
             })?;
-        }
-        for configuration in configurations {
-            let renamed = self.configuration(configuration)?;
-            refuse_same(
-                &self.servers,
-                renamed.servers.iter().map(|server| &server.id),
-                str::to_lowercase,
-            )?;
-            refuse_same(
-                &self.addresses,
-                renamed.servers.iter().map(|server| &server.address),
-                canonical_address,
-            )?;
-            let unreached = unreachable(&renamed)
-                .next()
-                .filter(|_| !self.addresses.is_empty());
-            if let Some((server, why)) = unreached {
-                let (id, address) = (server.id.clone(), server.address.clone());
-                return Err(Error::Unreached {
-                    id,
-                    address,
-                    reason: why.to_string(),
-                });
-            }
         }
         Ok(())
     }
 
-    /// Changes the names in a staged cluster.json.
-    pub(super) fn cluster_file(&self, root: &Path) -> Result<(), Error> {
+    /// Checks that the renamed members are distinct and, if any address changes, that they can
+    /// reach each other.
+    fn validate_renamed_configuration(&self, renamed: &Configuration) -> Result<(), Error> {
+        for member in &renamed.servers {
+            refuse_other_spelling(&self.servers, &member.id, str::to_lowercase)?;
+        }
+        for member in &renamed.servers {
+            refuse_other_spelling(&self.addresses, &member.address, canonical_address)?;
+        }
+        if !self.addresses.is_empty()
+            && let Some((member, reason)) = unreachable(renamed).next()
+        {
+            return Err(Error::Unreached {
+                id: member.id.clone(),
+                address: member.address.clone(),
+                reason: reason.to_string(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Changes the names in the `cluster.json` of the staging directory `root`.
+    pub(super) fn rewrite_cluster_file(&self, root: &Path) -> Result<(), Error> {
         let path = root.join(CLUSTER_FILE);
-        let fail = IoError::when("renaming servers in", &path);
-        // A file that is no description isn't compared with, either.
+        // An invalid file stays as it is, because no state is ever compared with it.
         let Some(Ok(mut file)) = read_cluster_file(&path)? else {
             return Ok(());
         };
+
         let members = Configuration {
             servers: file.servers,
         };
         file.servers = self.configuration(&members)?.servers;
         file.leader = self.id(&file.leader);
-        Ok(fs::write(&path, file.encode()).map_err(fail)?)
+        fs::write(&path, file.encode()).map_err(IoError::when("renaming servers in", &path))?;
+        Ok(())
     }
 }
 
-/// Refuses a new name that one of `all` is in another spelling, as for a new cluster.
-fn refuse_same<'a>(
-    names: &[(String, String)],
-    mut all: impl Iterator<Item = &'a String>,
-    spelling: fn(&str) -> String,
-) -> Result<(), Error> {
-    let same = |other: &String| {
-        let (_, name) = names
-            .iter()
-            .find(|(_, name)| name != other && spelling(name) == spelling(other))?;
-        Some(Error::SameName {
-            name: name.clone(),
-            other: other.clone(),
-        })
-    };
-    all.find_map(same).map_or(Ok(()), Err)
+/// Refuses two different new names for the same old name.
+fn refuse_conflicting_pairs(pairs: &[(String, String)]) -> Result<(), Error> {
+    for (position, (old, new)) in pairs.iter().enumerate() {
+        if let Some(earlier) = find_new_name(&pairs[..position], old)
+            && earlier != new
+        {
+            return Err(Error::RenamedTwice {
+                name: old.clone(),
+                first: earlier.to_owned(),
+                second: new.clone(),
+            });
+        }
+    }
+    Ok(())
 }
 
-fn find<'a>(names: &'a [(String, String)], old: &str) -> Option<&'a str> {
-    // A typed word has lost the quotes and blanks around it.
-    let is_meant = |name: &String| name == old || name == plain(old);
-    names
-        .iter()
-        .find(|(name, _)| is_meant(name))
-        .map(|(_, new)| new.as_str())
+/// Refuses a new name in `pairs` that is only another spelling of `member_name`. The same rule
+/// applies to a new cluster.
+fn refuse_other_spelling(
+    pairs: &[(String, String)],
+    member_name: &str,
+    normalize: fn(&str) -> String,
+) -> Result<(), Error> {
+    for (_, new) in pairs {
+        if new != member_name && normalize(new) == normalize(member_name) {
+            return Err(Error::SameName {
+                name: new.clone(),
+                other: member_name.to_owned(),
+            });
+        }
+    }
+    Ok(())
+}
+
+fn find_new_name<'a>(pairs: &'a [(String, String)], old: &str) -> Option<&'a str> {
+    let (_, new) = pairs.iter().find(|(typed, _)| refers_to(typed, old))?;
+    Some(new)
+}
+
+/// Returns whether a name that the user typed refers to a stored name. Typed names have lost their
+/// surrounding quotes and spaces.
+fn refers_to(typed: &str, stored: &str) -> bool {
+    typed == stored || typed == plain(stored)
 }

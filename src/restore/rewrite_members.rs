@@ -1,4 +1,5 @@
-//! Changes the ids and addresses of servers everywhere in raft's state.
+//! Rewrites server ids and addresses everywhere in a server's Raft state: in the log, the vote and
+//! the snapshots.
 
 use std::fs::{self, File};
 use std::io;
@@ -14,24 +15,24 @@ use crate::raft::{
     CONF_BUCKET, Configuration, ConfigurationError, LAST_VOTE_CAND, LOGS_BUCKET, Log, LogType,
     META_FILE, Server, encode_meta,
 };
-use crate::state::StateDir;
-use crate::state::snapshots::list;
+use crate::state::{StateDir, snapshots};
 
-/// The action that errors of the file system name.
-const DOING: &str = "renaming servers in";
+/// The operation that I/O errors name.
+const OPERATION: &str = "renaming servers in";
 
-/// New names for old ones.
+/// A mapping from old to new server ids and addresses.
 pub(crate) trait NewNames {
-    /// The server as a configuration must have it.
+    /// Returns the member with its new id and address.
     fn server(&self, old: &Server) -> Server;
 
-    /// The new address for an address without an id, as in a vote; none when it stays the same.
+    /// Returns the replacement for an address that is stored without an id, as in a vote. Returns
+    /// `None` if the address is kept.
     fn address(&self, old: &str) -> Option<String>;
 
-    /// The configuration with the new names.
+    /// Returns the configuration with the new names.
     ///
     /// # Errors
-    /// Fails if raft would refuse it, and would have taken the old one.
+    /// Fails if Raft would accept the old configuration, but not the new one.
     fn configuration(&self, old: &Configuration) -> Result<Configuration, ConfigurationError> {
         let new: Configuration = old
             .servers
@@ -45,172 +46,221 @@ pub(crate) trait NewNames {
     }
 }
 
-/// Changes the names in a server's directory, which nobody else uses: in each configuration of the
-/// log and of the snapshots, and in the vote. A file that is missing and what can't be decoded
-/// stay: verification reports them. After an error some may be changed already.
-pub(crate) fn rename(dir: &StateDir, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    rename_log(&dir.log_path(), names)?;
-    rename_vote(&dir.stable_path(), names)?;
-    rename_snapshots(&dir.snapshots_path(), names)
+/// A key and its new value in a bolt bucket.
+struct Update {
+    key: Vec<u8>,
+    value: Vec<u8>,
 }
 
-fn rename_log(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    let fail = |source| Error::Bolt {
-        path: path.to_owned(),
-        source,
-    };
-    let Some(file) = open(path)? else {
+/// Applies `names` to every configuration in the log and the snapshots of `dir`, and to the vote.
+/// No other process may be using `dir`.
+///
+/// Missing files and values that cannot be decoded are skipped, because verification reports them.
+/// After an error, the directory may be partly rewritten.
+pub(crate) fn rewrite_members(
+    dir: &StateDir,
+    names: &(impl NewNames + ?Sized),
+) -> Result<(), Error> {
+    rewrite_log(&dir.log_path(), names)?;
+    rewrite_vote(&dir.stable_path(), names)?;
+    rewrite_snapshots(&dir.snapshots_path(), names)
+}
+
+/// The former name of [`rewrite_members`].
+#[deprecated(since = "TEMP", note = "renamed to `rewrite_members`")]
+#[cfg(feature = "gate")]
+pub(crate) fn rename(dir: &StateDir, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
+    rewrite_members(dir, names)
+}
+
+/// Rewrites every configuration entry in the log database at `path`.
+fn rewrite_log(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
+    let Some(file) = open_database(path)? else {
         return Ok(());
     };
-    let mut changed = Vec::new();
-    {
-        let reader = Reader::open(&file).map_err(fail)?;
-        let Some(bucket) = reader.bucket(LOGS_BUCKET).map_err(fail)? else {
-            return Ok(());
-        };
-        let mut cursor = bucket.cursor();
-        while let Some(pair) = cursor.next().map_err(fail)? {
-            changed
-                .extend(renamed_entry(pair.value, names)?.map(|value| (pair.key.to_vec(), value)));
-        }
-    }
-    put(file, LOGS_BUCKET, &changed).map_err(fail)
+    let updates = collect_log_updates(&file, path, names)?;
+    write_updates(file, LOGS_BUCKET, &updates).map_err(bolt_error(path))
 }
 
-/// A configuration's entry with the new names; none for all other values.
-fn renamed_entry(value: &[u8], names: &(impl NewNames + ?Sized)) -> Result<Option<Vec<u8>>, Error> {
-    let log = decode_log(value)
-        .ok()
-        .filter(|log| log.kind == LogType::Configuration);
-    let Some(log) = log else { return Ok(None) };
-    let Some(old) = log
-        .data
-        .as_deref()
-        .and_then(|data| decode_configuration(data).ok())
-    else {
+/// Scans the log, and returns the new value of each configuration entry.
+fn collect_log_updates(
+    file: &File,
+    path: &Path,
+    names: &(impl NewNames + ?Sized),
+) -> Result<Vec<Update>, Error> {
+    let reader = Reader::open(file).map_err(bolt_error(path))?;
+    let Some(bucket) = reader.bucket(LOGS_BUCKET).map_err(bolt_error(path))? else {
+        return Ok(Vec::new());
+    };
+
+    let mut updates = Vec::new();
+    let mut cursor = bucket.cursor();
+    while let Some(pair) = cursor.next().map_err(bolt_error(path))? {
+        if let Some(value) = rewrite_entry(pair.value, names)? {
+            updates.push(Update {
+                key: pair.key.to_vec(),
+                value,
+            });
+        }
+    }
+    Ok(updates)
+}
+
+/// Returns the encoded entry with the new names, or `None` if it is not a valid configuration
+/// entry.
+fn rewrite_entry(
+    encoded: &[u8],
+    names: &(impl NewNames + ?Sized),
+) -> Result<Option<Vec<u8>>, Error> {
+    let Ok(entry) = decode_log(encoded) else {
         return Ok(None);
     };
+    if entry.kind != LogType::Configuration {
+        return Ok(None);
+    }
+    let Some(Ok(old)) = entry.data.as_deref().map(decode_configuration) else {
+        return Ok(None);
+    };
+
     let mut data = Vec::new();
     encode_configuration(&names.configuration(&old)?, &mut data);
-    let mut encoded = Vec::new();
+    let mut rewritten = Vec::new();
     encode_log(
         &Log {
             data: Some(data.into()),
-            ..log
+            ..entry
         },
-        &mut encoded,
+        &mut rewritten,
     );
-    Ok(Some(encoded))
+    Ok(Some(rewritten))
 }
 
-/// The candidate of the last vote is an address. (hashicorp/raft raft.go persistVote) A node that
-/// has run may hold a resolved one, which no configuration has; it counts in its own term only.
-fn rename_vote(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    let fail = |source| Error::Bolt {
-        path: path.to_owned(),
-        source,
-    };
-    let Some(file) = open(path)? else {
+/// Rewrites the candidate of the last vote, which is an address. (hashicorp/raft raft.go
+/// persistVote)
+///
+/// A server that has been used may have stored a resolved address, which no configuration has. That
+/// vote stays, and matters only in its own term.
+fn rewrite_vote(path: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
+    let Some(file) = open_database(path)? else {
         return Ok(());
     };
-    let vote = {
-        let reader = Reader::open(&file).map_err(fail)?;
-        let bucket = reader.bucket(CONF_BUCKET).map_err(fail)?;
-        bucket
-            .map_or(Ok(None), |bucket| bucket.get(LAST_VOTE_CAND.as_bytes()))
-            .map_err(fail)?
+    let Some(candidate) = read_candidate(&file).map_err(bolt_error(path))? else {
+        return Ok(());
     };
-    let new = vote.and_then(|vote| names.address(std::str::from_utf8(&vote).ok()?));
-    let pair = new.map(|new| (LAST_VOTE_CAND.as_bytes().to_vec(), new.into_bytes()));
-    put(file, CONF_BUCKET, pair.as_slice()).map_err(fail)
+    let Some(new_address) = names.address(&candidate) else {
+        return Ok(());
+    };
+
+    let update = Update {
+        key: LAST_VOTE_CAND.as_bytes().to_vec(),
+        value: new_address.into_bytes(),
+    };
+    write_updates(file, CONF_BUCKET, &[update]).map_err(bolt_error(path))
 }
 
-/// Those that raft lists; it ignores all others.
-fn rename_snapshots(directory: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
-    let listed = list(directory)?.listed;
-    for mut meta in listed {
+/// Reads the candidate of the last vote from a stable store. Returns `None` if it is missing or is
+/// not UTF-8.
+fn read_candidate(file: &File) -> Result<Option<String>, bolt::Error> {
+    let reader = Reader::open(file)?;
+    let Some(bucket) = reader.bucket(CONF_BUCKET)? else {
+        return Ok(None);
+    };
+    let candidate = bucket.get(LAST_VOTE_CAND.as_bytes())?;
+    Ok(candidate.and_then(|bytes| String::from_utf8(bytes).ok()))
+}
+
+/// Rewrites the metadata of each snapshot that Raft lists. Raft ignores all other snapshots.
+fn rewrite_snapshots(directory: &Path, names: &(impl NewNames + ?Sized)) -> Result<(), Error> {
+    for mut meta in snapshots::list(directory)?.listed {
         meta.configuration = names.configuration(&meta.configuration)?;
         meta.peers.clear();
         encode_peers(&meta.configuration, &mut meta.peers);
         let path = directory.join(&meta.directory).join(META_FILE);
-        fs::write(&path, encode_meta(&meta)).map_err(IoError::when(DOING, &path))?;
+        fs::write(&path, encode_meta(&meta)).map_err(IoError::when(OPERATION, &path))?;
     }
     Ok(())
 }
 
-/// Opens a database for reading and writing; none when it doesn't exist.
-fn open(path: &Path) -> Result<Option<File>, Error> {
-    let fail = IoError::when(DOING, path);
+/// Opens a database for reading and writing. Returns `None` if it does not exist.
+fn open_database(path: &Path) -> Result<Option<File>, IoError> {
+    let open_error = IoError::when(OPERATION, path);
+    // `open_file` is read-only, but rejects anything that is not a regular file.
     match open_file(path) {
+        Ok(_) => {}
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        checked => drop(checked.map_err(&fail)?),
+        Err(error) => return Err(open_error(error)),
     }
-    File::options()
+    let file = File::options()
         .read(true)
         .write(true)
         .open(path)
-        .map(Some)
-        .map_err(fail)
-        .map_err(Error::from)
+        .map_err(open_error)?;
+    Ok(Some(file))
 }
 
-/// One transaction, as raft would make it.
-fn put(file: File, bucket: &[u8], pairs: &[(Vec<u8>, Vec<u8>)]) -> Result<(), bolt::Error> {
-    if pairs.is_empty() {
+/// Writes all `updates` in one transaction, as Raft would. Without updates, the file is not
+/// changed.
+fn write_updates(file: File, bucket: &[u8], updates: &[Update]) -> Result<(), bolt::Error> {
+    if updates.is_empty() {
         return Ok(());
     }
     let mut db = Db::open(file)?;
-    let mut tx = db.begin()?;
-    pairs
-        .iter()
-        .try_for_each(|(key, value)| tx.put(bucket, key, value))?;
-    tx.commit()
+    let mut transaction = db.begin()?;
+    for update in updates {
+        transaction.put(bucket, &update.key, &update.value)?;
+    }
+    transaction.commit()
+}
+
+/// Returns a function that adds the database's path to a bolt error.
+fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
+    move |source| Error::Bolt {
+        path: path.to_owned(),
+        source,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::Suffrage;
+    use crate::restore::safety_checks::tests::voters;
 
-    /// Gives each server this address.
-    struct At(&'static str);
+    /// Moves every server to the same address.
+    struct SameAddress;
 
-    impl NewNames for At {
+    impl NewNames for SameAddress {
         fn server(&self, old: &Server) -> Server {
             Server {
-                address: self.0.to_owned(),
+                address: "x:1".to_owned(),
                 ..old.clone()
             }
         }
 
-        fn address(&self, _: &str) -> Option<String> {
-            Some(self.0.to_owned())
+        fn address(&self, _old: &str) -> Option<String> {
+            Some("x:1".to_owned())
         }
     }
 
     #[test]
-    fn names_that_raft_would_refuse_are_refused_unless_the_old_ones_were_no_better() {
-        let server = |id: &str| Server {
-            suffrage: Suffrage::Voter,
-            id: id.to_owned(),
-            address: format!("{id}:1"),
-        };
-        let named =
-            |ids: [&str; 2]| At("x:1").configuration(&Configuration::from_iter(ids.map(server)));
+    fn invalid_result_is_refused_only_if_the_old_configuration_was_valid() {
         assert!(matches!(
-            named(["a", "b"]),
+            SameAddress.configuration(&voters(&["a", "b"])),
             Err(ConfigurationError::DuplicateAddress { .. })
         ));
-        assert!(named(["a", "a"]).is_ok());
+        assert!(SameAddress.configuration(&voters(&["a", "a"])).is_ok());
     }
 
     #[test]
-    fn a_store_that_is_missing_stays_missing_and_one_that_is_no_file_is_an_error() {
+    fn missing_database_is_skipped_but_a_directory_in_its_place_is_an_error() {
         let temp = tempfile::tempdir().unwrap();
         let dir = StateDir::new(temp.path());
-        rename(&dir, &At("x:1")).unwrap();
+        rewrite_members(&dir, &SameAddress).unwrap();
         assert!(!dir.log_path().exists());
+
         fs::create_dir(dir.log_path()).unwrap();
-        assert!(matches!(rename(&dir, &At("x:1")), Err(Error::Io(_))));
+        assert!(matches!(
+            rewrite_members(&dir, &SameAddress),
+            Err(Error::Io(_))
+        ));
     }
 }

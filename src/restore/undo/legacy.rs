@@ -1,7 +1,8 @@
 //! `.replaced-*` directories without a record, as releases up to 0.4.0 left them.
 //!
-//! Such a directory does not say whether a server's whole directory was replaced or only its databases, nor what took
-//! their place. Both are inferred here, the latter from file times and entry times, which are all that exists.
+//! Such a directory does not say whether a server's whole directory was replaced or only its
+//! databases, nor what took their place. Both are inferred here, the latter from file times and
+//! entry times, which are all that exists.
 
 use std::fs;
 use std::path::Path;
@@ -18,7 +19,7 @@ use crate::state::replacement_record::{Attributes, OldEntry, ReplacedEntry, is_r
 use crate::state::{CLUSTER_FILE, Depth, Node, Part, Places, StateDir};
 
 /// Infers the entries that a replacement moved to the directory `path`.
-pub(super) fn infer(path: &Path, provenance: Provenance) -> Result<KeptState, Error> {
+pub(super) fn infer_kept_state(path: &Path, provenance: Provenance) -> Result<KeptState, Error> {
     let backup = Backup::of_replaced(path)?;
     let root = parent(path);
     let is_inside_server = backup.manifest().layout == Layout::Node;
@@ -32,7 +33,7 @@ pub(super) fn infer(path: &Path, provenance: Provenance) -> Result<KeptState, Er
             .map(|node| node.id.clone())
             .collect()
     };
-    let places = Places {
+    let targets = Places {
         root: root.to_owned(),
         is_within: is_inside_server,
         names: ids.clone(),
@@ -40,7 +41,7 @@ pub(super) fn infer(path: &Path, provenance: Provenance) -> Result<KeptState, Er
 
     let mut entries = Vec::new();
     for id in &ids {
-        entries.extend(infer_server_entries(path, &places, id)?);
+        entries.extend(infer_server_entries(path, &targets, id)?);
     }
     if !is_inside_server && path.join(CLUSTER_FILE).is_file() {
         entries.push(ReplacedEntry {
@@ -57,52 +58,55 @@ pub(super) fn infer(path: &Path, provenance: Provenance) -> Result<KeptState, Er
     })
 }
 
+/// Infers whether the directory of the server `id` was replaced entirely or in parts, and returns
+/// the replaced entries.
 fn infer_server_entries(
     kept: &Path,
-    places: &Places,
+    targets: &Places,
     id: &str,
 ) -> Result<Vec<ReplacedEntry>, IoError> {
-    let old = StateDir::new(kept.join(places.path(id, "")));
-    let reading = IoError::when("reading", old.path());
+    let old = StateDir::new(kept.join(targets.path(id, "")));
+    let read_error = IoError::when("reading", old.path());
     let mut has_only_databases = true;
-    for entry in fs::read_dir(old.path()).map_err(&reading)? {
-        let name = entry.map_err(&reading)?.file_name();
+    for entry in fs::read_dir(old.path()).map_err(&read_error)? {
+        let name = entry.map_err(&read_error)?.file_name();
         has_only_databases &= Part::of(&name).is_database() || name == RECORD_FILE;
     }
-    if !has_only_databases && !places.is_within {
+    if !has_only_databases && !targets.is_within {
         return Ok(vec![ReplacedEntry {
             name: id.to_owned(),
             old: OldEntry::Kept,
         }]);
     }
 
-    // `compact`, `salvage` and `log cut` replace only databases. The other parts then still belong to the old state.
-    // If in doubt, `salvage.json` stays: a needless warning is safer than a lost one.
-    let keeps_snapshots = has_only_databases && snapshots_belong_to(&old, &places.dir(id));
+    // `compact`, `salvage` and `log cut` replace only databases. The other parts then still belong
+    // to the old state. If in doubt, `salvage.json` stays: a needless warning is safer than a
+    // lost one.
+    let keeps_snapshots = has_only_databases && snapshots_belong_to(&old, &targets.dir(id));
     let mut entries = Vec::new();
     for part in STATE_PARTS {
         let old_entry = if old.path().join(part).symlink_metadata().is_ok() {
             OldEntry::Kept
         } else if part == SNAPSHOTS_DIR && !keeps_snapshots {
-            missing_snapshots_entry(places)
+            missing_snapshots_entry(targets)
         } else if !has_only_databases {
             OldEntry::Absent
         } else {
             continue;
         };
         entries.push(ReplacedEntry {
-            name: places.entry_name(id, part),
+            name: targets.entry_name(id, part),
             old: old_entry,
         });
     }
     Ok(entries)
 }
 
-/// Returns what a `snapshots/` directory was that is not in the kept directory. A replacement inside a server's directory
-/// does not keep an empty one, and op-conductor always creates it.
-fn missing_snapshots_entry(places: &Places) -> OldEntry {
-    match places.root.join(SNAPSHOTS_DIR).metadata() {
-        Ok(metadata) if places.is_within => OldEntry::EmptyDirectory(Attributes::from(&metadata)),
+/// Returns what a `snapshots/` directory was that is not in the kept directory. A replacement
+/// inside a server's directory does not keep an empty one, and op-conductor always creates it.
+fn missing_snapshots_entry(targets: &Places) -> OldEntry {
+    match targets.root.join(SNAPSHOTS_DIR).metadata() {
+        Ok(metadata) if targets.is_within => OldEntry::EmptyDirectory(Attributes::from(&metadata)),
         _ => OldEntry::Absent,
     }
 }
@@ -149,31 +153,36 @@ fn log_continues(dir: &StateDir, index: Index, term: Term) -> bool {
     }
 }
 
-/// Estimates what has happened to the `current` state since the replacement that left the directory `kept`.
+/// Estimates what has happened to the `current` state since the replacement that left the directory
+/// `kept`.
 pub(super) fn server_status(kept: &Path, current: &StateDir) -> ServerStatus {
     let databases = [current.log_path(), current.stable_path()];
     if !databases.iter().all(|path| path.is_file()) {
         return ServerStatus::Unknown;
     }
     // The kept directory was last modified when the old state was moved into it.
-    let replaced_at = modified(kept);
+    let replaced_at = modified_time(kept);
     let root = parent(kept);
     if replaced_in(root)
         .iter()
-        .any(|other| modified(&root.join(other)) > replaced_at)
+        .any(|other| modified_time(&root.join(other)) > replaced_at)
     {
-        // After a later replacement, file times do not show whether the server has run.
+        // After a later replacement, file times do not show whether the server has been used.
         return ServerStatus::Unknown;
     }
-    if databases.iter().any(|path| modified(path) > replaced_at) || has_later_entry(kept, current) {
+    if databases
+        .iter()
+        .any(|path| modified_time(path) > replaced_at)
+        || has_later_entry(kept, current)
+    {
         ServerStatus::Changed
     } else {
         ServerStatus::Unchanged
     }
 }
 
-/// Returns whether the log has an entry from after the time in the name of `kept`. This works on a copy of the volume,
-/// whose file times may differ.
+/// Returns whether the log has an entry from after the time in the name of `kept`. This works on a
+/// copy of the volume, whose file times may differ.
 fn has_later_entry(kept: &Path, current: &StateDir) -> bool {
     let replaced_at = kept
         .file_name()
@@ -185,21 +194,22 @@ fn has_later_entry(kept: &Path, current: &StateDir) -> bool {
     appended_at.map(jiff::Timestamp::as_second) > replaced_at.map(jiff::Timestamp::as_second)
 }
 
-fn modified(path: &Path) -> Option<SystemTime> {
+fn modified_time(path: &Path) -> Option<SystemTime> {
     path.metadata()
         .and_then(|metadata| metadata.modified())
         .ok()
 }
 
-/// Returns the databases that the server `id` would lack after the undo. They may have been deleted from `kept`.
-pub(super) fn missing_databases(kept: &KeptState, places: &Places, id: &str) -> Vec<String> {
+/// Returns the databases that the server `id` would lack after the undo. They may have been deleted
+/// from `kept`.
+pub(super) fn missing_databases(kept: &KeptState, targets: &Places, id: &str) -> Vec<String> {
     let mut missing = Vec::new();
     for database in [LOG_FILE, STABLE_FILE] {
-        let name = places.entry_name(id, database);
+        let name = targets.entry_name(id, database);
         let source = if is_replaced_by(&kept.entries, &name) {
             &kept.path
         } else {
-            &places.root
+            &targets.root
         };
         if !source.join(name).is_file() {
             missing.push(database.to_owned());

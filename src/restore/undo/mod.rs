@@ -16,13 +16,13 @@ mod stage;
 
 use std::path::{Path, PathBuf};
 
-use safety::Evidence;
+use safety::UndoEvidence;
 use stage::StagePlan;
 
 use super::comparison::Comparison;
 use super::destination::Destinations;
-use super::stage::{Staged, verify_stage};
-use super::{Error, Prepared, RestoreOptions, lock_and_check_space};
+use super::stage::{StagedState, verify_stage};
+use super::{Error, PreparedRestore, RestoreOptions, lock_and_check_space};
 use crate::backup::NodeEntry;
 use crate::cluster::member_meant;
 use crate::durable::{IoError, RECORD_FILE, REPLACED_PREFIX, parent};
@@ -69,7 +69,7 @@ enum Provenance {
     InvalidRecord(String),
 }
 
-/// The relation of a server's present state to the state that the replacement left.
+/// The relation of a server's current state to the state that the replacement left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum ServerStatus {
     /// The state is the one that the replacement left.
@@ -82,11 +82,15 @@ enum ServerStatus {
 }
 
 impl KeptState {
+    /// Reads the record in the `.replaced-*` directory `path`, or infers its content if it has no
+    /// valid record.
     fn read(path: &Path) -> Result<KeptState, Error> {
         match ReplacementRecord::read(path) {
             Ok(Some(record)) => KeptState::from_record(path, record),
-            Ok(None) => legacy::infer(path, Provenance::Legacy),
-            Err(error) => legacy::infer(path, Provenance::InvalidRecord(with_sources(&error))),
+            Ok(None) => legacy::infer_kept_state(path, Provenance::Legacy),
+            Err(error) => {
+                legacy::infer_kept_state(path, Provenance::InvalidRecord(with_sources(&error)))
+            }
         }
     }
 
@@ -103,7 +107,11 @@ impl KeptState {
                 // The volume may be mounted under another name by now.
                 server.id = directory_name(parent(path))?;
             }
-            if is_inside_server || entries.iter().any(|entry| server_of(entry) == server.id) {
+            if is_inside_server
+                || entries
+                    .iter()
+                    .any(|entry| entry_server_id(entry) == server.id)
+            {
                 ids.push(server.id.clone());
             }
         }
@@ -114,6 +122,42 @@ impl KeptState {
             entries,
             provenance: Provenance::Recorded(servers),
         })
+    }
+
+    /// Returns the id of the server that `only` names, or the ids of all servers that had entries
+    /// replaced.
+    fn select_ids(&self, only: Option<&str>) -> Result<Vec<String>, Error> {
+        let Some(only) = only else {
+            return Ok(self.ids.clone());
+        };
+        match member_meant(only, self.ids.iter().map(String::as_str)) {
+            Some(id) => Ok(vec![id.to_owned()]),
+            None => Err(Error::UnknownNode {
+                id: only.to_owned(),
+                known: self.ids.clone(),
+            }),
+        }
+    }
+
+    /// Returns the directory from which the entries were moved, or `None` if `state_dir` does not
+    /// refer to it.
+    fn original_root(
+        &self,
+        state_dir: &Path,
+        selected_ids: &[String],
+    ) -> Result<Option<PathBuf>, Error> {
+        let origin = parent(&self.path);
+        if is_same_directory(state_dir, origin) {
+            return Ok(Some(state_dir.to_owned()));
+        }
+        // The user may name the directory of the only server in place of its parent.
+        let (parent_dir, name) =
+            parent_and_name(state_dir).map_err(IoError::when("resolving", state_dir))?;
+        let is_only_server = matches!(selected_ids, [id] if name == id.as_str());
+        if self.is_inside_server || !is_only_server || !is_same_directory(&parent_dir, origin) {
+            return Ok(None);
+        }
+        Ok(Some(parent_dir))
     }
 
     /// Returns the record of the server `id`, if there is a record.
@@ -130,7 +174,7 @@ impl KeptState {
 pub(super) struct Undo {
     /// The kept state, reduced to the entries that this undo reverses.
     kept: KeptState,
-    place: Destinations,
+    destinations: Destinations,
 }
 
 impl Undo {
@@ -142,111 +186,87 @@ impl Undo {
             return Ok(None);
         }
         let mut kept = KeptState::read(options.backup)?;
-        let ids = match options.node {
-            None => kept.ids.clone(),
-            Some(node) => match member_meant(node, kept.ids.iter().map(String::as_str)) {
-                Some(id) => vec![id.to_owned()],
-                None => {
-                    return Err(Error::UnknownNode {
-                        id: node.to_owned(),
-                        known: kept.ids,
-                    });
-                }
-            },
-        };
-
-        let origin = parent(options.backup);
-        let root = if is_same_directory(options.state_dir, origin) {
-            options.state_dir.to_owned()
-        } else {
-            // The user may name the directory of the only server in place of its parent.
-            let (above, name) = parent_and_name(options.state_dir)
-                .map_err(IoError::when("resolving", options.state_dir))?;
-            let is_only_server = matches!(ids.as_slice(), [id] if name == id.as_str());
-            if kept.is_inside_server || !is_only_server || !is_same_directory(&above, origin) {
-                return Ok(None);
-            }
-            above
+        let ids = kept.select_ids(options.node)?;
+        let Some(root) = kept.original_root(options.state_dir, &ids)? else {
+            return Ok(None);
         };
 
         if !kept.is_inside_server {
             let has_cluster_file = options.node.is_none();
             kept.entries.retain(|entry| {
-                ids.iter().any(|id| id == server_of(entry))
+                ids.iter().any(|id| id == entry_server_id(entry))
                     || (has_cluster_file && entry.name == CLUSTER_FILE)
             });
         }
-        let place = Destinations::for_undo(&root, kept.is_inside_server, ids);
-        Ok(Some(Undo { kept, place }))
+        let destinations = Destinations::for_undo(&root, kept.is_inside_server, ids);
+        Ok(Some(Undo { kept, destinations }))
     }
 
-    /// Stages and verifies the old state, and runs the safety checks. The present state is not
+    /// Stages and verifies the old state, and runs the safety checks. The current state is not
     /// changed.
     pub(super) fn prepare(
         &self,
         options: &RestoreOptions<'_>,
         progress: &dyn Progress,
-    ) -> Result<Prepared, Error> {
-        let Undo { kept, place } = self;
+    ) -> Result<PreparedRestore, Error> {
+        let Undo { kept, destinations } = self;
         let mut stage_plan = StagePlan::from_kept_entries(kept)?;
-        let mut replacement =
-            Replacement::begin(place.places.clone(), options.owner, options.lock_timeout)?;
+        let mut replacement = Replacement::begin(
+            destinations.targets.clone(),
+            options.owner,
+            options.lock_timeout,
+        )?;
         let mut plan = lock_and_check_space(&mut replacement, options, stage_plan.total_len())?;
         if !plan.refused_by.is_empty() {
-            return Ok(Prepared {
-                plan,
-                names: None,
-                held: None,
-                is_lossless_undo: false,
-            });
+            return Ok(PreparedRestore::refused_before_staging(plan));
         }
 
         // The servers are locked from here on, so the evidence holds until the commit.
-        let evidence = Evidence::gather(kept, &place.places, replacement.root());
-        stage_plan.add_unreplaced_parts(kept, &place.places, replacement.root())?;
+        let evidence = UndoEvidence::gather(kept, &destinations.targets, replacement.root());
+        stage_plan.add_unreplaced_parts(kept, &destinations.targets, replacement.root())?;
         progress.expect(stage_plan.total_len());
         let mut stage = replacement.stage()?;
         stage_plan
             .write(&mut stage, progress)
-            .map_err(|error| place.refusal(error))?;
-        let report = verify_old_state(&stage, place)?;
+            .map_err(|error| destinations.refine_mount_point_error(error))?;
+        let report = verify_old_state(&stage, destinations)?;
 
         let nodes = node_entries(&report);
-        let staged = Staged {
-            new: stage,
-            found: Vec::new(),
+        let staged = StagedState {
+            stage,
+            checksum_findings: Vec::new(),
             report,
-            owner: None,
+            owner_change: None,
         };
-        Comparison {
-            nodes: &nodes,
-            place,
+        let comparison = Comparison {
+            backup_nodes: &nodes,
+            destinations,
             staged: &staged,
             options,
-        }
-        .add_to(&mut plan, stage_plan.files())?;
+        };
+        comparison.add_to_plan(&mut plan, stage_plan.files())?;
         plan.left_out = stage_plan.into_left_out();
-        evidence.apply(&mut plan);
-        plan.judge(options.allow);
-        Ok(Prepared {
+        evidence.adjust_findings(&mut plan);
+        plan.apply_overrides(options.allow);
+        Ok(PreparedRestore {
             plan,
             names: None,
-            held: Some(staged.new),
-            is_lossless_undo: evidence.is_proof(),
+            stage: Some(staged.stage),
+            is_lossless_undo: evidence.proves_lossless(),
         })
     }
 }
 
 /// Verifies the staged state. The report is empty if no server had any state before the
 /// replacement.
-fn verify_old_state(stage: &Stage, place: &Destinations) -> Result<Report, Error> {
+fn verify_old_state(stage: &Stage, destinations: &Destinations) -> Result<Report, Error> {
     if Servers::find_any(&stage.files.staged(""))?
         .dirs()
         .is_empty()
     {
         return Ok(Report::of_findings(Vec::new()));
     }
-    verify_stage(stage, place)
+    verify_stage(stage, destinations)
 }
 
 /// Describes the verified servers as the manifest of a backup would.
@@ -264,13 +284,14 @@ fn node_entries(report: &Report) -> Vec<NodeEntry> {
 
 /// Returns the first component of an entry's name, which is a server's id unless the entry is
 /// inside the server.
-fn server_of(entry: &ReplacedEntry) -> &str {
+fn entry_server_id(entry: &ReplacedEntry) -> &str {
     entry
         .name
         .split_once('/')
         .map_or(&entry.name, |(directory, _)| directory)
 }
 
+/// Returns the name of the directory at `path`, even if the path ends in `.` or `..`.
 fn directory_name(path: &Path) -> Result<String, IoError> {
     let (_, name) = parent_and_name(path).map_err(IoError::when("resolving", path))?;
     Ok(name.to_string_lossy().into_owned())

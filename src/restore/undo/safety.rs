@@ -1,7 +1,7 @@
 //! Decides which safety checks apply to an undo.
 //!
 //! If no server of the replacement has changed since, then none has voted or acknowledged an entry.
-//! Going back is then the same as never having replaced the state, whatever the other servers of
+//! The undo is then the same as never having replaced the state, whatever the other servers of
 //! the cluster have done in the meantime.
 
 use super::{KeptState, Provenance, ServerStatus, legacy};
@@ -30,7 +30,7 @@ const WAIVED_ON_PROOF: [FindingId; 2] = [
 
 /// The facts on which the safety of an undo depends.
 #[derive(Debug)]
-pub(super) struct Evidence {
+pub(super) struct UndoEvidence {
     /// Every server of the replacement, including those that this undo does not restore.
     servers: Vec<(String, ServerStatus)>,
     /// Reasons why the old state cannot be restored exactly.
@@ -38,59 +38,72 @@ pub(super) struct Evidence {
     has_record: bool,
 }
 
-impl Evidence {
-    /// Compares the present state and the kept state with the record. `places` are the servers that
-    /// the undo restores.
-    pub(super) fn gather(kept: &KeptState, places: &Places, root: &Root) -> Evidence {
-        let mut evidence = Evidence {
+impl UndoEvidence {
+    /// Compares the current state and the kept state with the record. `targets` are the servers
+    /// that the undo restores.
+    pub(super) fn gather(kept: &KeptState, targets: &Places, root: &Root) -> UndoEvidence {
+        let mut evidence = UndoEvidence {
             servers: Vec::new(),
             defects: Vec::new(),
             has_record: false,
         };
         match &kept.provenance {
             Provenance::Recorded(servers) => {
-                evidence.has_record = true;
-                let other_operations = recorded_servers_in(root);
-                for server in servers {
-                    let current = StateFingerprint::read(|part| {
-                        root.path_after(&places.entry_name(&server.id, part))
-                    });
-                    evidence.servers.push((
-                        server.id.clone(),
-                        server_status(server, &current, &other_operations),
-                    ));
-                    if places.names.contains(&server.id) {
-                        evidence
-                            .add_lost_files(&server.id, &lost_files(kept, server, places, root));
-                    }
-                }
+                evidence.add_recorded_servers(servers, kept, targets, root)
             }
-            Provenance::Legacy => {
-                for id in &kept.ids {
-                    evidence.servers.push((
-                        id.clone(),
-                        legacy::server_status(&kept.path, &places.dir(id)),
-                    ));
-                }
-                for id in &places.names {
-                    evidence.add_lost_files(id, &legacy::missing_databases(kept, places, id));
-                }
-            }
-            Provenance::InvalidRecord(reason) => {
-                evidence.defects.push(safety_checks::invalid_record(reason))
-            }
+            Provenance::Legacy => evidence.add_legacy_servers(kept, targets),
+            Provenance::InvalidRecord(reason) => evidence
+                .defects
+                .push(safety_checks::invalid_record_finding(reason)),
         }
         evidence
     }
 
+    /// Compares each server's current fingerprint, and its kept files, with the record.
+    fn add_recorded_servers(
+        &mut self,
+        servers: &[ServerRecord],
+        kept: &KeptState,
+        targets: &Places,
+        root: &Root,
+    ) {
+        self.has_record = true;
+        let other_operations = recorded_servers_in(root);
+        for server in servers {
+            let current = StateFingerprint::read(|part| {
+                root.path_after(&targets.entry_name(&server.id, part))
+            });
+            self.servers.push((
+                server.id.clone(),
+                server_status(server, &current, &other_operations),
+            ));
+            if targets.names.contains(&server.id) {
+                self.add_lost_files(&server.id, &lost_files(kept, server, targets, root));
+            }
+        }
+    }
+
+    /// Estimates the status of each server from file times, because there is no record.
+    fn add_legacy_servers(&mut self, kept: &KeptState, targets: &Places) {
+        for id in &kept.ids {
+            self.servers.push((
+                id.clone(),
+                legacy::server_status(&kept.path, &targets.dir(id)),
+            ));
+        }
+        for id in &targets.names {
+            self.add_lost_files(id, &legacy::missing_databases(kept, targets, id));
+        }
+    }
+
     /// Returns whether a record proves that the undo loses nothing.
-    pub(super) fn is_proof(&self) -> bool {
+    pub(super) fn proves_lossless(&self) -> bool {
         self.has_record && self.is_lossless()
     }
 
     /// Removes the findings that a lossless undo waives. Otherwise all findings stay, and those of
     /// the evidence are added.
-    pub(super) fn apply(&self, plan: &mut RestorePlan) {
+    pub(super) fn adjust_findings(&self, plan: &mut RestorePlan) {
         if self.is_lossless() {
             let mut waived = WAIVED_IF_UNCHANGED.to_vec();
             if self.has_record {
@@ -109,19 +122,21 @@ impl Evidence {
             match status {
                 Some(ServerStatus::Unchanged) => {}
                 Some(ServerStatus::Changed) => changed.push(node.id.as_str()),
-                // No other check compares a present state with the absence of one.
-                _ if node.now.is_some() && node.after.is_none() => {
-                    plan.findings.push(safety_checks::state_removed(&node.id))
-                }
+                // No other check compares a current state with the absence of one.
+                _ if node.now.is_some() && node.after.is_none() => plan
+                    .findings
+                    .push(safety_checks::state_removed_finding(&node.id)),
                 _ => {}
             }
         }
         if !changed.is_empty() {
-            plan.findings.push(safety_checks::ran_since(&changed));
+            plan.findings
+                .push(safety_checks::changed_since_replacement_finding(&changed));
         }
         plan.findings.extend(self.defects.iter().cloned());
     }
 
+    /// Returns whether the old state is complete, and no server has changed since the replacement.
     fn is_lossless(&self) -> bool {
         self.defects.is_empty()
             && self
@@ -130,10 +145,11 @@ impl Evidence {
                 .all(|(_, status)| *status == ServerStatus::Unchanged)
     }
 
+    /// Records a defect if any of the server's old files cannot be restored.
     fn add_lost_files(&mut self, id: &str, paths: &[String]) {
         if !paths.is_empty() {
             self.defects
-                .push(safety_checks::old_state_incomplete(id, paths));
+                .push(safety_checks::incomplete_old_state_finding(id, paths));
         }
     }
 }
@@ -190,11 +206,11 @@ fn recorded_servers_in(root: &Root) -> Vec<ServerRecord> {
 fn lost_files(
     kept: &KeptState,
     server: &ServerRecord,
-    places: &Places,
+    targets: &Places,
     root: &Root,
 ) -> Vec<String> {
     let available = StateFingerprint::read(|part| {
-        let name = places.entry_name(&server.id, part);
+        let name = targets.entry_name(&server.id, part);
         if is_replaced_by(&kept.entries, &name) {
             kept.path.join(name)
         } else {
@@ -204,7 +220,7 @@ fn lost_files(
     let mut lost = Vec::new();
     for path in server.before.differences(&available) {
         let part = path.split('/').next().unwrap_or(path);
-        let is_kept = is_replaced_by(&kept.entries, &places.entry_name(&server.id, part));
+        let is_kept = is_replaced_by(&kept.entries, &targets.entry_name(&server.id, part));
         // The undo removes snapshots that were taken since. It keeps a stable store that has
         // advanced, and so its vote.
         let is_later_file = !server.before.contains(path);

@@ -1,8 +1,8 @@
-//! Rebuilds the old state in a stage: every kept file, directory and symbolic link, with its mode and its owner.
+//! Rebuilds the old state in a stage: every kept file, directory and symbolic link, with its mode
+//! and its owner.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use rustix::fs::{Access, access};
 
@@ -18,35 +18,40 @@ use crate::state::{Part, Places, Stage};
 
 /// Number of nested directories that are copied.
 const MAX_DEPTH: usize = 32;
-/// Permission bits that a restored file can have. As with a backup, no file becomes set-user-id or set-group-id.
+/// Permission bits that a restored file can have. As with a backup, no file becomes set-user-id or
+/// set-group-id.
 const FILE_PERMISSIONS: u32 = 0o777;
 
-/// Everything that an undo puts into its stage. Paths are relative to the directory whose entries are replaced.
+/// Everything that an undo puts into its stage. Paths are relative to the directory whose entries
+/// are replaced.
 #[derive(Debug, Default)]
 pub(super) struct StagePlan {
     /// Server directories that stay, and in which single entries are replaced.
-    staying_directories: Vec<String>,
+    retained_directories: Vec<String>,
     /// Server directories that have gone missing, and of which only single entries were kept.
     missing_directories: Vec<(String, Attributes)>,
     /// The files, directories and links to create, parents before their children.
-    items: Vec<Item>,
+    items: Vec<StagedEntry>,
     /// Entries that did not exist in the old state.
     removals: Vec<String>,
-    /// Parts of the old state that were never replaced. They stay, and are verified together with the restored parts.
+    /// Parts of the old state that were never replaced. They stay, and are verified together with
+    /// the restored parts.
     unchanged: Vec<String>,
-    /// Kept entries that are not Raft's and cannot be copied: sockets, devices, and what this user may not read.
+    /// Kept entries that are not Raft's and cannot be copied: sockets, devices, and what this user
+    /// may not read.
     left_out: Vec<String>,
 }
 
+/// A file, directory or symbolic link to create in the stage.
 #[derive(Debug)]
-struct Item {
+struct StagedEntry {
     path: PathBuf,
-    content: Content,
+    content: EntryContent,
     attributes: Attributes,
 }
 
 #[derive(Debug)]
-enum Content {
+enum EntryContent {
     Directory,
     File { source: PathBuf, len: u64 },
     Symlink { target: PathBuf },
@@ -61,15 +66,16 @@ impl StagePlan {
             match entry.old {
                 OldEntry::Absent => plan.removals.push(entry.name.clone()),
                 OldEntry::EmptyDirectory(attributes) => {
-                    plan.items.push(Item {
+                    plan.items.push(StagedEntry {
                         path,
-                        content: Content::Directory,
+                        content: EntryContent::Directory,
                         attributes,
                     });
                 }
                 OldEntry::Kept => {
                     match plan.add_tree(&kept.path.join(&path), path, kept.is_inside_server) {
-                        // The safety checks report an entry that was deleted from the kept directory.
+                        // The safety checks report an entry that was deleted from the kept
+                        // directory.
                         Err(error) if error.is_not_found() => {
                             plan.removals.push(entry.name.clone())
                         }
@@ -85,29 +91,29 @@ impl StagePlan {
     pub(super) fn add_unreplaced_parts(
         &mut self,
         kept: &KeptState,
-        places: &Places,
+        targets: &Places,
         root: &Root,
     ) -> Result<(), IoError> {
-        for id in &places.names {
-            if !places.is_within {
+        for id in &targets.names {
+            if !targets.is_within {
                 if is_replaced_by(&kept.entries, id) {
                     continue;
                 }
-                if !places.dir_after(root, id).path().is_dir() {
+                if !targets.dir_after(root, id).path().is_dir() {
                     self.add_missing_directory(id);
                     continue;
                 }
-                self.staying_directories.push(id.clone());
+                self.retained_directories.push(id.clone());
             }
             for part in STATE_PARTS {
-                let name = places.entry_name(id, part);
+                let name = targets.entry_name(id, part);
                 let current = root.path_after(&name);
                 if is_replaced_by(&kept.entries, &name) || current.symlink_metadata().is_err() {
                     continue;
                 }
                 match kept.server_record(id) {
                     Some(record) if part == SNAPSHOTS_DIR => {
-                        self.add_snapshots(name, &current, &record.before, places)?;
+                        self.add_snapshots(name, &current, &record.before, targets)?;
                     }
                     _ => self.unchanged.push(name),
                 }
@@ -128,7 +134,7 @@ impl StagePlan {
     pub(super) fn files(&self) -> Vec<(PathBuf, u64)> {
         let mut files = Vec::new();
         for item in &self.items {
-            if let Content::File { len, .. } = item.content {
+            if let EntryContent::File { len, .. } = item.content {
                 files.push((item.path.clone(), len));
             }
         }
@@ -139,9 +145,9 @@ impl StagePlan {
         self.left_out
     }
 
-    /// Carries out the plan.
+    /// Creates all planned entries in `stage`, and registers the removals and the unchanged parts.
     pub(super) fn write(&self, stage: &mut Stage, progress: &dyn Progress) -> Result<(), Error> {
-        for id in &self.staying_directories {
+        for id in &self.retained_directories {
             stage.keep_directory(id)?;
         }
         for (id, attributes) in &self.missing_directories {
@@ -181,68 +187,61 @@ impl StagePlan {
             .retain(|name| !Path::new(name).starts_with(id));
     }
 
-    /// Plans for a `snapshots/` directory that was not replaced. Snapshots that were added since belong to another log,
-    /// so if there are any, the directory is rebuilt without them.
+    /// Plans for a `snapshots/` directory that was not replaced. Snapshots that were added since
+    /// belong to another log, so if there are any, the directory is rebuilt without them.
     fn add_snapshots(
         &mut self,
         name: String,
         current: &Path,
         before: &StateFingerprint,
-        places: &Places,
+        targets: &Places,
     ) -> Result<(), IoError> {
-        let later = before.later_snapshots(current);
-        if later.is_empty() {
+        let later_snapshots = before.later_snapshots(current);
+        if later_snapshots.is_empty() {
             self.unchanged.push(name);
             return Ok(());
         }
         let path = PathBuf::from(name);
-        self.add_tree(current, path.clone(), places.is_within)?;
+        self.add_tree(current, path.clone(), targets.is_within)?;
         self.items.retain(|item| {
-            !later
+            !later_snapshots
                 .iter()
                 .any(|snapshot| item.path.starts_with(path.join(snapshot)))
         });
         Ok(())
     }
 
-    /// Plans to copy `source`, with everything below it, to `path`. Symbolic links are copied and not followed.
+    /// Plans to copy `source`, with everything below it, to `path`. Symbolic links are copied and
+    /// not followed.
     fn add_tree(
         &mut self,
         source: &Path,
         path: PathBuf,
         is_inside_server: bool,
     ) -> Result<(), IoError> {
-        let reading = IoError::when("reading", source);
-        let metadata = source.symlink_metadata().map_err(&reading)?;
+        let read_error = IoError::when("reading", source);
+        let metadata = source.symlink_metadata().map_err(&read_error)?;
         let attributes = Attributes::from(&metadata);
         if metadata.is_symlink() {
-            let target = source.read_link().map_err(&reading)?;
-            self.items.push(Item {
+            let target = source.read_link().map_err(&read_error)?;
+            self.items.push(StagedEntry {
                 path,
-                content: Content::Symlink { target },
+                content: EntryContent::Symlink { target },
                 attributes,
             });
             return Ok(());
         }
 
-        let part = Part::of(
-            path.iter()
-                .skip(usize::from(!is_inside_server))
-                .collect::<PathBuf>(),
-        );
-        let is_rafts = part.is_file() || part.is_directory();
-        let is_special = !metadata.is_file() && !metadata.is_dir();
-        let is_too_deep = path.iter().count() > MAX_DEPTH;
-        if is_special || is_too_deep || (!is_rafts && access(source, Access::READ_OK).is_err()) {
+        if !can_copy(source, &metadata, &path, is_inside_server) {
             self.left_out.push(path.display().to_string());
             return Ok(());
         }
         if metadata.is_file() {
-            let content = Content::File {
+            let content = EntryContent::File {
                 source: source.to_owned(),
                 len: metadata.len(),
             };
-            self.items.push(Item {
+            self.items.push(StagedEntry {
                 path,
                 content,
                 attributes,
@@ -250,14 +249,14 @@ impl StagePlan {
             return Ok(());
         }
 
-        self.items.push(Item {
+        self.items.push(StagedEntry {
             path: path.clone(),
-            content: Content::Directory,
+            content: EntryContent::Directory,
             attributes,
         });
         let mut names = Vec::new();
-        for entry in fs::read_dir(source).map_err(&reading)? {
-            names.push(entry.map_err(&reading)?.file_name());
+        for entry in fs::read_dir(source).map_err(&read_error)? {
+            names.push(entry.map_err(&read_error)?.file_name());
         }
         names.sort();
         for name in names {
@@ -267,20 +266,21 @@ impl StagePlan {
     }
 }
 
-impl Item {
+impl StagedEntry {
+    /// Creates the entry. Its final mode is set later, by [`Self::set_attributes`].
     fn create(&self, stage: &mut Stage, progress: &dyn Progress) -> Result<(), Error> {
         match &self.content {
-            Content::Directory => stage.files.create_dir(&self.path, 0o700)?,
-            Content::Symlink { target } => {
+            EntryContent::Directory => stage.files.create_dir(&self.path, 0o700)?,
+            EntryContent::Symlink { target } => {
                 stage
                     .files
                     .create_symlink(&self.path, target, owner_to_set(self.attributes))?;
             }
-            Content::File { source, .. } => {
-                let copying = IoError::when("copying", source);
-                let mut file = open_file_itself(source).map_err(&copying)?;
+            EntryContent::File { source, .. } => {
+                let copy_error = IoError::when("copying", source);
+                let mut file = open_file_itself(source).map_err(&copy_error)?;
                 let len = io::copy(&mut file, &mut stage.files.create_file(&self.path)?)
-                    .map_err(copying)?;
+                    .map_err(copy_error)?;
                 progress.advance(len);
             }
         }
@@ -289,14 +289,29 @@ impl Item {
 
     fn set_attributes(&self, stage: &mut Stage) -> Result<(), Error> {
         let mode = match self.content {
-            Content::Directory => self.attributes.mode,
-            Content::File { .. } => self.attributes.mode & FILE_PERMISSIONS,
-            Content::Symlink { .. } => return Ok(()),
+            EntryContent::Directory => self.attributes.mode,
+            EntryContent::File { .. } => self.attributes.mode & FILE_PERMISSIONS,
+            EntryContent::Symlink { .. } => return Ok(()),
         };
         Ok(stage
             .files
             .set_attributes(&self.path, mode, owner_to_set(self.attributes))?)
     }
+}
+
+/// Returns whether the entry at `source`, which is restored to `path`, is copied.
+///
+/// Special files and very deep trees are left out. So is an unreadable entry that is not Raft's,
+/// whereas an unreadable Raft file must fail the undo.
+fn can_copy(source: &Path, metadata: &fs::Metadata, path: &Path, is_inside_server: bool) -> bool {
+    let is_special = !metadata.is_file() && !metadata.is_dir();
+    if is_special || path.iter().count() > MAX_DEPTH {
+        return false;
+    }
+    let server_components = if is_inside_server { 0 } else { 1 };
+    let path_in_server: PathBuf = path.iter().skip(server_components).collect();
+    let part = Part::of(path_in_server);
+    part.is_file() || part.is_directory() || access(source, Access::READ_OK).is_ok()
 }
 
 /// Returns the old owner if this process can restore it, which only root can.

@@ -1,0 +1,103 @@
+//! Reads the state that a restore would replace, and the state of the servers' peers.
+
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use super::Error;
+use super::destination::Destinations;
+use crate::durable::{self, IoError, Root};
+use crate::report::with_sources;
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::state::{Depth, Node, Places, Servers, StateDir, has_state};
+
+/// The state that a server has before the restore. Both fields are `None` if it has no state.
+#[derive(Default)]
+pub(super) struct CurrentState {
+    /// The state, as far as it can be read.
+    pub(super) node: Option<Node>,
+    /// The reason why the state cannot be read completely.
+    pub(super) unreadable_reason: Option<String>,
+}
+
+impl CurrentState {
+    /// Reads the state of the server `name`, as it will be once any interrupted replacement in
+    /// `root` is resolved.
+    pub(super) fn read(root: &Root, targets: &Places, name: &str) -> Result<CurrentState, Error> {
+        let mut current = if targets.is_within && root.is_interrupted() {
+            CurrentState::read_half_replaced(root)?
+        } else {
+            CurrentState::read_directory(targets.dir_after(root, name).path())?
+        };
+        // The directory that was read may have another name than the server.
+        if let Some(node) = &mut current.node {
+            name.clone_into(&mut node.id);
+        }
+        Ok(current)
+    }
+
+    /// Reads a server of which some files are still in the stage of an interrupted replacement. A
+    /// temporary directory of symbolic links brings them together.
+    fn read_half_replaced(root: &Root) -> Result<CurrentState, Error> {
+        let links = durable::temp_dir("restore")?;
+        let link_error = IoError::when("creating a directory in", links.path());
+        for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
+            let target = std::path::absolute(root.path_after(name)).map_err(&link_error)?;
+            symlink(target, links.path().join(name)).map_err(&link_error)?;
+        }
+        CurrentState::read_directory(links.path())
+    }
+
+    fn read_directory(directory: &Path) -> Result<CurrentState, Error> {
+        if !has_state(directory)? {
+            return Ok(CurrentState::default());
+        }
+        match Node::look(&StateDir::new(directory), Depth::Content) {
+            Ok(node) => Ok(CurrentState {
+                unreadable_reason: unreadable_reason(&node).map(str::to_owned),
+                node: Some(node),
+            }),
+            Err(error) => Ok(CurrentState {
+                node: None,
+                unreadable_reason: Some(with_sources(&error)),
+            }),
+        }
+    }
+}
+
+fn unreadable_reason(node: &Node) -> Option<&'static str> {
+    if node.is_readable() {
+        None
+    } else if node.log_store.file_len.is_none() || node.stable_store.file_len.is_none() {
+        Some("a database is missing")
+    } else {
+        Some("a database cannot be read completely")
+    }
+}
+
+/// Reads the other servers of the cluster: those in `peer_states`, and those in the state directory
+/// that are not restored.
+pub(super) fn read_peers(
+    peer_states: &[PathBuf],
+    destinations: &Destinations,
+) -> Result<Vec<Node>, Error> {
+    let mut dirs = Vec::new();
+    for directory in peer_states {
+        dirs.extend_from_slice(Servers::find(directory)?.dirs());
+    }
+    if destinations.is_cluster_root
+        && let Ok(siblings) = Servers::find(&destinations.targets.root)
+    {
+        for dir in siblings.dirs() {
+            let is_restored = destinations
+                .servers
+                .iter()
+                .any(|server| server.directory_name == dir.id());
+            if !is_restored {
+                dirs.push(dir.clone());
+            }
+        }
+    }
+    dirs.iter()
+        .map(|dir| Ok(Node::look(dir, Depth::Content)?))
+        .collect()
+}

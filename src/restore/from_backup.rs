@@ -1,0 +1,196 @@
+//! Prepares the restore of a backup: selects the servers, locks them, stages the files and runs the
+//! safety checks.
+
+use std::path::{Path, PathBuf};
+
+use super::comparison::{Comparison, newest_configuration};
+use super::destination::{Destinations, ServerDestination};
+use super::stage::StagedState;
+use super::{Error, PreparedRestore, Rename, RestoreOptions, lock_and_check_space, open_backup};
+use crate::backup::{Backup, NodeEntry};
+use crate::cluster::member_meant;
+use crate::durable::{self, IoError};
+use crate::raft::Configuration;
+use crate::report::Progress;
+use crate::state::{Replacement, StateDir, is_state};
+
+/// Stages and verifies the backup, and runs the safety checks. The current state is not changed.
+pub(super) fn prepare(
+    options: &RestoreOptions<'_>,
+    progress: &dyn Progress,
+) -> Result<PreparedRestore, Error> {
+    let backup = open_backup(options.backup)?;
+    let manifest = backup.manifest();
+    let servers = select_servers(&manifest.nodes, options)?;
+    let destinations = Destinations::resolve(options, servers)?;
+    refuse_nested_paths(options.backup, &destinations)?;
+    let files = files_to_write(&backup, &destinations);
+    let needed_len = files
+        .iter()
+        .map(|(_, len)| *len)
+        .fold(0, u64::saturating_add);
+
+    let mut replacement = Replacement::begin(
+        destinations.targets.clone(),
+        options.owner,
+        options.lock_timeout,
+    )?;
+    check_directories_replaceable(&replacement, &destinations)?;
+    let mut plan = lock_and_check_space(&mut replacement, options, needed_len)?;
+    if !plan.refused_by.is_empty() {
+        return Ok(PreparedRestore::refused_before_staging(plan));
+    }
+
+    progress.expect(manifest.total_size());
+    let staged = StagedState::from_backup(
+        replacement.stage()?,
+        &backup,
+        &destinations,
+        options,
+        progress,
+    )
+    .map_err(|error| destinations.refine_mount_point_error(error))?;
+    plan.owner = staged.owner_change;
+    plan.left_out = foreign_files(&backup, &destinations);
+
+    let comparison = Comparison {
+        backup_nodes: &manifest.nodes,
+        destinations: &destinations,
+        staged: &staged,
+        options,
+    };
+    let suggested_rename = comparison.add_to_plan(&mut plan, files)?;
+    plan.apply_overrides(options.allow);
+    Ok(PreparedRestore {
+        plan,
+        names: suggested_rename,
+        stage: Some(staged.stage),
+        is_lossless_undo: false,
+    })
+}
+
+/// Returns the servers to restore. Each goes to a directory that is named after its new id.
+fn select_servers(
+    nodes: &[NodeEntry],
+    options: &RestoreOptions<'_>,
+) -> Result<Vec<ServerDestination>, Error> {
+    let mut ids: Vec<String> = nodes.iter().map(|node| node.id.clone()).collect();
+    if let Some(only) = options.node {
+        let Some(id) = member_meant(only, ids.iter().map(String::as_str)) else {
+            return Err(Error::UnknownNode {
+                id: only.to_owned(),
+                known: ids,
+            });
+        };
+        ids = vec![id.to_owned()];
+    }
+    if !options.rename.is_empty() {
+        refuse_partial_rename(nodes, &ids)?;
+        validate_rename(nodes, options.rename)?;
+    }
+    Ok(ids
+        .into_iter()
+        .map(|id| ServerDestination {
+            directory_name: options.rename.id(&id),
+            backup_id: id,
+        })
+        .collect())
+}
+
+/// Refuses to rename servers unless all members are restored, because the other members would not
+/// know the new names.
+fn refuse_partial_rename(nodes: &[NodeEntry], selected_ids: &[String]) -> Result<(), Error> {
+    let Some(newest) = newest_configuration(nodes) else {
+        return Ok(());
+    };
+    let mut missing: Vec<String> = newest
+        .configuration
+        .servers
+        .iter()
+        .map(|member| member.id.clone())
+        .filter(|id| !selected_ids.contains(id))
+        .collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    missing.sort();
+    Err(Error::RenameAlone { missing })
+}
+
+/// Validates the new names against the latest configuration of every server in the backup.
+fn validate_rename(nodes: &[NodeEntry], rename: &Rename) -> Result<(), Error> {
+    let configurations: Vec<Configuration> = nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref())
+        .map(|latest| Configuration {
+            servers: latest.servers.clone(),
+        })
+        .collect();
+    rename.validate(&configurations)
+}
+
+/// Refuses a destination inside the backup, because the backup would be changed. Also refuses a
+/// backup inside a directory that would be replaced, because the backup would be moved away.
+fn refuse_nested_paths(backup: &Path, destinations: &Destinations) -> Result<(), Error> {
+    let targets = &destinations.targets;
+    let inspect_error = IoError::when("inspecting", backup);
+    if backup.is_dir() && durable::is_within(&targets.root, [backup]).map_err(&inspect_error)? {
+        return Err(Error::IntoBackup {
+            path: targets.root.clone(),
+        });
+    }
+
+    let moved_dirs = if targets.is_within {
+        Vec::new()
+    } else {
+        targets.dirs()
+    };
+    if durable::is_within(backup, moved_dirs.iter().map(StateDir::path)).map_err(inspect_error)? {
+        return Err(Error::Inside {
+            backup: backup.to_owned(),
+        });
+    }
+    Ok(())
+}
+
+/// Checks that each server directory can be moved away. A directory whose contents are replaced is
+/// not moved.
+fn check_directories_replaceable(
+    replacement: &Replacement,
+    destinations: &Destinations,
+) -> Result<(), Error> {
+    if destinations.targets.is_within {
+        return Ok(());
+    }
+    for name in &destinations.targets.names {
+        replacement
+            .root()
+            .check_replaceable(name, is_state)
+            .map_err(|error| destinations.refine_mount_point_error(error.into()))?;
+    }
+    Ok(())
+}
+
+/// Returns the destination path and the length of each file that is restored.
+fn files_to_write(backup: &Backup, destinations: &Destinations) -> Vec<(PathBuf, u64)> {
+    let mut files = Vec::new();
+    for file in &backup.manifest().files {
+        if let Some(path) = destinations.file_target(&file.path) {
+            files.push((path, file.size));
+        }
+    }
+    files
+}
+
+/// Returns the files of the restored servers that are in the backup but are not Raft's.
+fn foreign_files(backup: &Backup, destinations: &Destinations) -> Vec<String> {
+    let mut foreign = Vec::new();
+    for file in &backup.manifest().files {
+        let id = file.path.split('/').next().unwrap_or_default();
+        let is_restored_server = destinations.directory_name(id).is_some();
+        if is_restored_server && destinations.file_target(&file.path).is_none() {
+            foreign.push(file.path.clone());
+        }
+    }
+    foreign
+}

@@ -1,0 +1,88 @@
+//! The description of what a restore would change, and of the safety checks that refuse it.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use super::safety_checks::GUARDS;
+use crate::backup::NodeInfo;
+use crate::durable::Owner;
+use crate::payload::Head;
+use crate::report::{Finding, judge, lossy_path};
+
+/// The changes that a restore would make, and the results of its safety checks.
+#[derive(Debug, Default, Serialize)]
+pub struct RestorePlan {
+    /// The path of the backup.
+    #[serde(serialize_with = "lossy_path")]
+    pub backup: PathBuf,
+    /// The directory whose entries are replaced.
+    #[serde(serialize_with = "lossy_path")]
+    pub root: PathBuf,
+    /// The servers that would be restored.
+    pub nodes: Vec<NodeChange>,
+    /// The files that would be written or removed.
+    pub files: Vec<FileChange>,
+    /// Paths in the backup that are not restored, because they are not Raft's.
+    pub left_out: Vec<String>,
+    /// The findings about the backup, and those of the safety checks. An overridden check is a
+    /// warning.
+    pub findings: Vec<Finding>,
+    /// The ids of the safety checks that refuse the restore.
+    pub refused_by: Vec<&'static str>,
+    /// If files get another owner than the backup recorded: the new owner, and then the recorded
+    /// one.
+    #[serde(skip)]
+    pub owner: Option<[Owner; 2]>,
+}
+
+/// A server's state before and after a restore.
+#[derive(Debug, Serialize)]
+pub struct NodeChange {
+    /// The server's id in the backup.
+    pub id: String,
+    /// The directory to which the server is restored.
+    #[serde(serialize_with = "lossy_path")]
+    pub directory: PathBuf,
+    /// A copy of `directory`, under the name that release 0.1.0 used.
+    #[doc(hidden)]
+    #[serde(serialize_with = "lossy_path")]
+    pub folder: PathBuf,
+    /// The current state, or `None` if it is missing or unreadable.
+    pub now: Option<NodeInfo>,
+    /// The reason why the current state cannot be read.
+    pub now_unreadable: Option<String>,
+    /// The state after the restore.
+    pub after: Option<NodeInfo>,
+    /// The unsafe head after the restore, if it can be read from the backup.
+    #[serde(skip)]
+    pub head: Option<Head>,
+}
+
+/// A file's size before and after a restore.
+#[derive(Debug, Serialize)]
+pub struct FileChange {
+    /// The file's path, relative to [`RestorePlan::root`].
+    #[serde(serialize_with = "lossy_path")]
+    pub path: PathBuf,
+    /// The current size in bytes, or `None` if the file does not exist.
+    pub now: Option<u64>,
+    /// The size after the restore, or `None` if the file would be removed.
+    pub after: Option<u64>,
+}
+
+impl RestorePlan {
+    /// Turns the safety checks listed in `allow` into warnings, and records the other failed checks
+    /// in `refused_by`.
+    pub(crate) fn apply_overrides(&mut self, allow: &[String]) {
+        self.refused_by = judge(&mut self.findings, allow, |finding| {
+            GUARDS.contains(&finding.id)
+        });
+    }
+
+    /// The former name of [`RestorePlan::apply_overrides`].
+    #[deprecated(since = "TEMP", note = "renamed to `apply_overrides`")]
+    pub(crate) fn judge(&mut self, allow: &[String]) {
+        self.apply_overrides(allow);
+    }
+}
