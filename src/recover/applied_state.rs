@@ -37,37 +37,14 @@ pub fn applied_state(file: &PlanFile, node: &Node) -> Result<AppliedState, Error
     };
     let snapshot = plan.snapshot().expect("a recovery plan has a snapshot");
     let head = Head::peek(&head_bytes).expect("PlannedHead::bytes has decoded the head");
-    let expected = Expected {
+    let expected = ExpectedState {
         plan: &plan,
         server,
         snapshot,
+        snapshot_index: file.index,
         head,
     };
-
-    let kind = match expected.classify_snapshot(node) {
-        Ok(kind) => kind,
-        Err(difference) => return Ok(AppliedState::Other(difference)),
-    };
-    if node.known_log().is_none() || node.known_stable().is_none() {
-        return Ok(AppliedState::Other(Difference::Unreadable));
-    }
-    let log = match LogStart::read(node, file.index, kind) {
-        Ok(log) => log,
-        Err(entries::Error::Entry { .. }) => {
-            return Ok(AppliedState::Other(Difference::Unreadable));
-        }
-        Err(error) => return Err(error.into()),
-    };
-    if kind != SnapshotKind::Later && expected.has_planned_stores(node, &log) {
-        if expected.has_planned_head(node) {
-            return Ok(AppliedState::Planned);
-        }
-        return Ok(AppliedState::Other(Difference::Unreadable));
-    }
-    Ok(match expected.check_descent(node, kind, &log) {
-        Ok(()) => AppliedState::GoneOn,
-        Err(difference) => AppliedState::Other(difference),
-    })
+    expected.compare(node)
 }
 
 /// How a server's newest snapshot relates to the planned one.
@@ -112,10 +89,11 @@ struct LogStart {
 }
 
 impl LogStart {
+    /// Reads the entries after `snapshot_index`, and stops as soon as all fields are known.
     fn read(
         node: &Node,
         snapshot_index: Index,
-        kind: SnapshotKind,
+        snapshot_kind: SnapshotKind,
     ) -> Result<LogStart, entries::Error> {
         let mut start = LogStart::default();
         if node.log.count == 0 {
@@ -127,7 +105,7 @@ impl LogStart {
             match log.index.0.saturating_sub(first_index) {
                 0 => start.first = Some(EntryContent::from(&log)),
                 1 => start.second = Some(EntryContent::from(&log)),
-                _ if kind != SnapshotKind::Later || start.second.is_none() => break,
+                _ if snapshot_kind != SnapshotKind::Later || start.second.is_none() => break,
                 _ => start.first_block = entries::head(&log),
             }
             if start.first_block.is_some() {
@@ -139,23 +117,56 @@ impl LogStart {
 }
 
 /// The state that a plan prescribes for one server.
-struct Expected<'a> {
+struct ExpectedState<'a> {
     plan: &'a Plan<'a>,
     server: NodePlan<'a>,
     snapshot: Snapshot<'a>,
+    /// The index S of the planned snapshot.
+    snapshot_index: Index,
     head: Head,
 }
 
-impl Expected<'_> {
+impl ExpectedState<'_> {
+    /// Compares the server's snapshot, log and stable store with this state.
+    fn compare(&self, node: &Node) -> Result<AppliedState, Error> {
+        let snapshot_kind = match self.classify_snapshot(node) {
+            Ok(snapshot_kind) => snapshot_kind,
+            Err(difference) => return Ok(AppliedState::Other(difference)),
+        };
+        if node.known_log().is_none() || node.known_stable().is_none() {
+            return Ok(AppliedState::Other(Difference::Unreadable));
+        }
+        let log = match LogStart::read(node, self.snapshot_index, snapshot_kind) {
+            Ok(log) => log,
+            Err(entries::Error::Entry { .. }) => {
+                return Ok(AppliedState::Other(Difference::Unreadable));
+            }
+            Err(error) => return Err(error.into()),
+        };
+        if snapshot_kind != SnapshotKind::Later && self.has_planned_stores(node, &log) {
+            if self.has_planned_head(node) {
+                return Ok(AppliedState::Planned);
+            }
+            return Ok(AppliedState::Other(Difference::Unreadable));
+        }
+        Ok(match self.check_descent(node, snapshot_kind, &log) {
+            Ok(()) => AppliedState::GoneOn,
+            Err(difference) => AppliedState::Other(difference),
+        })
+    }
+
     /// Returns the index of the planned entry at `offset` after the snapshot.
     fn index_at(&self, offset: u64) -> Index {
         Index(self.snapshot.meta.index.0.saturating_add(offset))
     }
 
+    /// Returns the planned entry S+1 for `position` 0, and S+2 for `position` 1.
     fn planned_entry(&self, position: usize) -> Option<EntryContent> {
         self.server.entries.get(position).map(EntryContent::from)
     }
 
+    /// Relates the server's newest snapshot to the planned one. Fails if it cannot descend from the
+    /// plan.
     fn classify_snapshot(&self, node: &Node) -> Result<SnapshotKind, Difference> {
         let planned = &self.snapshot.meta;
         let Some(newest) = node.snapshots.listed.first() else {
@@ -211,10 +222,12 @@ impl Expected<'_> {
         read_file(&path, planned.len() as u64).is_ok_and(|stored| stored == planned)
     }
 
+    /// Checks that state which is not exactly as planned started from this plan, and has been used
+    /// since.
     fn check_descent(
         &self,
         node: &Node,
-        kind: SnapshotKind,
+        snapshot_kind: SnapshotKind,
         log: &LogStart,
     ) -> Result<(), Difference> {
         let planned_term = self.plan.final_term();
@@ -225,12 +238,12 @@ impl Expected<'_> {
             });
         }
         self.check_vote(node)?;
-        self.check_entries(node, kind, log)?;
-        if kind == SnapshotKind::Later {
+        self.check_entries(node, snapshot_kind, log)?;
+        if snapshot_kind == SnapshotKind::Later {
             self.check_later_snapshot(node, log)?;
         }
-        // The first election is held in the term after the planned one, and only a leader dates
-        // entries.
+        // The first election is held in the term after the planned one, and only a leader adds
+        // timestamps to entries.
         let has_been_used = node.seen_term() > Some(planned_term) || node.log.dated > 0;
         if !has_been_used {
             return Err(Difference::OtherPlan);
@@ -265,11 +278,11 @@ impl Expected<'_> {
     fn check_entries(
         &self,
         node: &Node,
-        kind: SnapshotKind,
+        snapshot_kind: SnapshotKind,
         log: &LogStart,
     ) -> Result<(), Difference> {
         let last_index = node.log.last.map(|(index, _)| index);
-        let first_matches = match (&log.first, kind) {
+        let first_matches = match (&log.first, snapshot_kind) {
             (Some(_), _) => log.first == self.planned_entry(0),
             // Raft removes entries only up to its newest snapshot.
             (None, SnapshotKind::Applied) => false,
@@ -303,7 +316,7 @@ impl Expected<'_> {
             .vote()
             .is_some_and(|(_, candidate)| candidate == *leader_address);
         let ends_here = last_index == Some(self.index_at(2));
-        if ends_here && kind == SnapshotKind::Applied && !voted_for_leader {
+        if ends_here && snapshot_kind == SnapshotKind::Applied && !voted_for_leader {
             return Err(Difference::OtherPlan);
         }
         Ok(())

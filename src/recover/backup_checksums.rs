@@ -31,7 +31,7 @@ impl BackupChecksums {
         {
             for location in real_locations(&StateDir::new(&input.path)) {
                 let id = location.file_name().unwrap_or_default().to_string_lossy();
-                let findings = self.findings(parent(&location))?;
+                let findings = self.cached_findings(parent(&location))?;
                 input
                     .facts
                     .damage
@@ -41,19 +41,21 @@ impl BackupChecksums {
         Ok(inputs)
     }
 
-    /// Returns the checksum findings of the backup in `root`, or none if it has no readable
-    /// manifest.
-    fn findings(&mut self, root: &Path) -> Result<&[Finding], Error> {
-        let findings = match self.findings_by_backup.entry(root.to_owned()) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(unknown) => unknown.insert(match Backup::open(root) {
-                Ok(backup) if !backup.by_go_tool() => {
-                    Content::read(&backup, "recover", &())?.findings
-                }
-                _ => Vec::new(),
-            }),
-        };
-        Ok(findings)
+    /// Returns the checksum findings of the backup in `root`, which are computed on first use.
+    fn cached_findings(&mut self, root: &Path) -> Result<&[Finding], Error> {
+        match self.findings_by_backup.entry(root.to_owned()) {
+            Entry::Occupied(cached) => Ok(cached.into_mut()),
+            Entry::Vacant(slot) => Ok(slot.insert(verify_checksums(root)?)),
+        }
+    }
+}
+
+/// Compares the backup in `root` with its manifest. Without a readable manifest, there are no
+/// findings.
+fn verify_checksums(root: &Path) -> Result<Vec<Finding>, Error> {
+    match Backup::open(root) {
+        Ok(backup) if !backup.by_go_tool() => Ok(Content::read(&backup, "recover", &())?.findings),
+        _ => Ok(Vec::new()),
     }
 }
 
@@ -61,7 +63,7 @@ impl BackupChecksums {
 pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
     findings
         .iter()
-        .filter(|finding| concerns(finding, id))
+        .filter(|finding| affects_server(finding, id))
         .map(|finding| Damage {
             id: finding.id.to_owned(),
             message: format!("{}: {}", finding.place, finding.message),
@@ -72,14 +74,15 @@ pub(super) fn backup_damage(findings: &[Finding], id: &str) -> Vec<Damage> {
 /// Returns whether a finding about a backup affects this server: one of its files is changed or
 /// missing, its snapshots include a file that the manifest does not list, or the manifest is
 /// changed.
-fn concerns(finding: &Finding, id: &str) -> bool {
+fn affects_server(finding: &Finding, id: &str) -> bool {
     let file = finding.place.file.as_deref().unwrap_or_default();
     match file
         .strip_prefix(id)
         .and_then(|rest| rest.strip_prefix('/'))
     {
-        Some(inside) => {
-            finding.severity == Severity::Error || Path::new(inside).starts_with(SNAPSHOTS_DIR)
+        Some(relative_path) => {
+            finding.severity == Severity::Error
+                || Path::new(relative_path).starts_with(SNAPSHOTS_DIR)
         }
         None => finding.is(FindingId::BackupSumsMismatch) && finding.severity == Severity::Error,
     }

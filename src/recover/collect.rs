@@ -1,4 +1,5 @@
-//! Facts and heads that a plan needs of servers whose directories can't be brought; no log.
+//! `recover collect`: writes the facts and heads of local servers to a file, so that a recovery can
+//! be planned on another host without copying their logs.
 
 use std::path::Path;
 
@@ -7,48 +8,48 @@ use serde::{Deserialize, Serialize};
 
 use super::backup_checksums::BackupChecksums;
 use super::error::{Error, FormatError};
-use super::facts::Facts;
-use super::input::{Heads, Input, Origin};
-use super::rollback_check::compare;
+use super::facts::ServerFacts;
+use super::input::{BlockLocation, Input, Origin};
+use super::rollback_check::mark_rolled_back;
 use super::stored_heads::WhichHead;
 use crate::report::{check_version, decode_text};
 use crate::state::Servers;
 
-/// The facts about the servers of one machine.
+/// The output of `recover collect`: the facts about the servers of one host.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectedFile {
-    /// [`CollectedFile::FORMAT`].
+    /// Always [`CollectedFile::FORMAT`].
     pub format: String,
-    /// 1; another number means other fields.
+    /// The version of the file format, currently [`CollectedFile::VERSION`].
     pub format_version: u32,
-    /// Version of the tool that wrote it.
+    /// The version of the tool that wrote the file.
     pub tool_version: String,
-    /// The servers.
+    /// The servers that were found.
     pub servers: Vec<CollectedServer>,
 }
 
-/// One server.
+/// The facts and the heads of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CollectedServer {
     /// Whether the facts were read from the server's own directory or from a copy. Releases up to
     /// 0.4.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     origin: Option<Origin>,
-    /// The facts.
+    /// The summary of the server's state.
     #[serde(flatten)]
-    pub facts: Facts,
-    /// Its highest block: the envelope, SSZ in hexadecimal with `0x`.
+    pub facts: ServerFacts,
+    /// The SSZ-encoded envelope of the highest block, in hexadecimal with `0x`.
     pub head_ssz: Option<String>,
-    /// The block that was stored last, where that is another one.
+    /// The envelope of the block that was stored last, if it differs from the highest.
     pub last_head_ssz: Option<String>,
 }
 
-/// Collects the facts about the servers in `path`: one server's directory, or one of several.
-/// Nothing is changed.
+/// Collects the facts about the servers in `path`, which is a server's directory or the parent of
+/// several. No state is changed.
 pub fn collect(path: &Path) -> Result<CollectedFile, Error> {
     let servers = Servers::find(path)?;
     let mut inputs = BackupChecksums::default().read_servers(&servers)?;
-    compare(&mut inputs)?;
+    mark_rolled_back(&mut inputs)?;
     Ok(CollectedFile {
         format: CollectedFile::FORMAT.to_owned(),
         format_version: CollectedFile::VERSION,
@@ -61,11 +62,14 @@ pub fn collect(path: &Path) -> Result<CollectedFile, Error> {
 }
 
 impl CollectedServer {
+    /// Reads the input's heads, and combines them with its facts.
     fn from_input(input: Input) -> Result<CollectedServer, Error> {
-        let head_ssz = input.head(WhichHead::Highest)?.map(hex::encode_prefixed);
+        let head_ssz = input
+            .read_head(WhichHead::Highest)?
+            .map(hex::encode_prefixed);
         let mut last_head_ssz = None;
         if input.facts.last_head.is_some() {
-            last_head_ssz = input.head(WhichHead::Last)?.map(hex::encode_prefixed);
+            last_head_ssz = input.read_head(WhichHead::Last)?.map(hex::encode_prefixed);
         }
         Ok(CollectedServer {
             origin: Some(input.origin),
@@ -77,68 +81,65 @@ impl CollectedServer {
 
     /// Converts the facts to an input of a plan. `path` is the file that held them.
     fn into_input(self, path: &Path) -> Result<Input, FormatError> {
-        let highest = self
-            .head_ssz
-            .map(hex::decode)
-            .transpose()
-            .map_err(FormatError::Block)?;
-        let last = self
-            .last_head_ssz
-            .map(hex::decode)
-            .transpose()
-            .map_err(FormatError::Block)?;
-        let (origin, is_origin_unknown) = match self.origin {
-            Some(Origin::Backup) => (Origin::Backup, false),
-            Some(Origin::Directory) => (Origin::Collected, false),
-            Some(Origin::Collected) | None => (Origin::Collected, true),
+        let highest = self.head_ssz.map(decode_block).transpose()?;
+        let last = self.last_head_ssz.map(decode_block).transpose()?;
+        let origin = match self.origin {
+            Some(Origin::Backup) => Origin::Backup,
+            Some(Origin::Directory | Origin::Collected) | None => Origin::Collected,
         };
+        let is_origin_unknown = matches!(self.origin, Some(Origin::Collected) | None);
         Ok(Input {
             origin,
             path: path.to_owned(),
             facts: self.facts,
-            heads: Heads::Collected { highest, last },
-            appended_at: None,
+            blocks: BlockLocation::Collected { highest, last },
+            last_appended_at: None,
             is_origin_unknown,
         })
     }
 }
 
+fn decode_block(hex_digits: String) -> Result<Vec<u8>, FormatError> {
+    hex::decode(hex_digits).map_err(FormatError::Block)
+}
+
 impl CollectedFile {
-    /// Name of the format, which the file has in it.
+    /// The value of the `format` field, which identifies the file.
     pub const FORMAT: &'static str = "op-conductor-init recover facts";
-    /// The version of its fields.
+    /// The format version that this release writes.
     pub const VERSION: u32 = 1;
 
-    /// Decodes a file.
+    /// Decodes the output of `recover collect`.
     ///
     /// # Errors
-    /// Fails if it is something else, or a later release wrote it.
+    /// Fails if the bytes have another format, or if a later release wrote them.
     pub fn decode(bytes: &[u8]) -> Result<CollectedFile, FormatError> {
-        let (text, other) = (
-            decode_text(bytes)?,
-            FormatError::Format {
-                expected: CollectedFile::FORMAT,
-            },
-        );
+        let wrong_format = FormatError::Format {
+            expected: CollectedFile::FORMAT,
+        };
+        let text = decode_text(bytes)?;
         if !text.contains(CollectedFile::FORMAT) {
-            return Err(other);
+            return Err(wrong_format);
         }
         check_version(text.as_bytes(), CollectedFile::VERSION)?;
-        let file: CollectedFile = serde_json::from_str(&text).map_err(FormatError::of_json)?;
-        Some(file)
-            .filter(|file| file.format == CollectedFile::FORMAT)
-            .ok_or(other)
+
+        let file: CollectedFile =
+            serde_json::from_str(&text).map_err(FormatError::from_json_error)?;
+        if file.format != CollectedFile::FORMAT {
+            return Err(wrong_format);
+        }
+        Ok(file)
     }
 
-    /// Encodes it, for people to read too.
+    /// Encodes the file as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = serde_json::to_vec_pretty(self).expect("it has only strings and numbers");
         bytes.push(b'\n');
         bytes
     }
 
-    /// The servers as inputs of a plan; `path` is the file.
-    pub(super) fn inputs(self, path: &Path) -> Result<Vec<Input>, Error> {
+    /// Converts the servers to inputs of a plan. `path` is the file that held them.
+    pub(super) fn into_inputs(self, path: &Path) -> Result<Vec<Input>, Error> {
         let inputs = self
             .servers
             .into_iter()

@@ -53,6 +53,7 @@ fn is_set_aside(location: &Path) -> bool {
     location.iter().any(is_left_over)
 }
 
+/// Returns whether the directory is part of a backup of this tool or of the Go tool.
 fn is_in_backup(location: &Path) -> bool {
     // The Go tool keeps each database's relative path, so its marker can be at any level above.
     if location
@@ -69,8 +70,8 @@ fn is_in_backup(location: &Path) -> bool {
 
 /// Returns whether `root` has a backup's manifest or checksum list, in any condition.
 ///
-/// Both file names are common, so one of them alone is ignored if it clearly belongs to something
-/// else.
+/// Both file names are common, so either one by itself is ignored if it clearly belongs to
+/// something else.
 fn has_backup_markers(root: &Path) -> bool {
     let manifest = root.join(MANIFEST_FILE);
     let sums = root.join(SUMS_FILE);

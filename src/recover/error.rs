@@ -1,4 +1,4 @@
-//! Reasons why no plan is made, or none is applied.
+//! Errors of planning and applying a recovery.
 
 use std::path::PathBuf;
 
@@ -12,48 +12,49 @@ use crate::report::{Newer, TextError};
 use crate::state::{self, dir, entries};
 use crate::{backup, bolt, durable, plan};
 
-/// Reasons why no plan is made, or none is applied. Nothing is changed by any, but for [`durable::Error::Unfinished`].
+/// An error from planning or applying a recovery. No error changes any state, except
+/// [`durable::Error::Unfinished`].
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields say what they are")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum Error {
-    /// A server's state can't be read.
+    /// A server's state cannot be read.
     #[error(transparent)]
     Read(#[from] state::Error),
-    /// The entries of a log can't be read.
+    /// The entries of a log cannot be read.
     #[error(transparent)]
     Entries(#[from] entries::Error),
-    /// A server's directory can't be used.
+    /// A server's directory cannot be used.
     #[error(transparent)]
     State(#[from] dir::Error),
-    /// A backup can't be read.
+    /// A backup cannot be read.
     #[error(transparent)]
     Backup(#[from] backup::Error),
-    /// The files can't be put in place.
+    /// The new files cannot be staged or committed.
     #[error(transparent)]
     Durable(#[from] durable::Error),
-    /// The file system refused.
+    /// A file system operation failed.
     #[error(transparent)]
     Io(#[from] IoError),
-    /// A whole file can't be read.
+    /// A file cannot be read into memory.
     #[error(transparent)]
     File(#[from] ReadError),
-    /// A path that is not one of the kinds that a plan reads.
+    /// A path is not a server directory, a storage directory, a backup or a `recover collect` file.
     #[error("{}: expected a server directory, a storage directory, a backup, or a file written by `recover collect`", path.display())]
     Unknown { path: PathBuf },
-    /// A JSON file is not what it should be.
+    /// A plan or a `recover collect` file is invalid.
     #[error("{}: invalid file: {cause}", path.display())]
     Format { path: PathBuf, cause: FormatError },
-    /// No input at all has an entry or a snapshot.
+    /// No input has a log entry or a snapshot.
     #[error("nothing can be recovered, because no input has a log entry or a snapshot")]
     NoEntries,
-    /// One of the inputs is of another cluster than the others.
+    /// The input `id` belongs to another cluster than the other inputs.
     #[error("{id}: {reason}")]
     TwoClusters { id: String, reason: String },
-    /// The base says nothing of the members.
+    /// The source server has no configuration from which the members could be taken.
     #[error("the members are unknown, because the source server has no configuration")]
     NoConfiguration,
-    /// The stored numbers are too close to 2^64.
+    /// A stored index or term is too close to 2^64.
     #[error(
         "server {id} has index {index} and term {term}, which is too close to 2^64 for the cluster to continue"
     )]
@@ -62,121 +63,122 @@ pub enum Error {
         index: Index,
         term: Term,
     },
-    /// The plan's index leaves no room.
+    /// The planned index is too high for the entries that must follow it.
     #[error(transparent)]
     Plan(#[from] plan::Error),
-    /// A change names somebody who isn't a member.
+    /// An option names a server that is not a member.
     #[error("{id:?} is not a member (members: {})", known.join(", "))]
     UnknownMember { id: String, known: Vec<String> },
-    /// Two changes of one member.
+    /// A member is moved or removed more than once.
     #[error("{id:?} is named more than once in --set and --remove")]
     ChangedTwice { id: String },
-    /// The members can't be those of a cluster.
+    /// The members do not form a valid cluster.
     #[error("{0}")]
     Members(SpecErrors),
-    /// The base's server won't be a voter, and no leader was named.
+    /// No initial leader was named, and no voter has an input.
     #[error(
         "an initial leader is required, because the source server {base:?} will not be a voter"
     )]
     NoLeader { base: String },
-    /// The base has no block, and none was given.
+    /// The source server has no block, and none was given.
     #[error("no unsafe head: the source server has stored no block, and none was given")]
     NoHead,
-    /// The last block isn't the highest.
+    /// The block that was stored last is not the highest.
     #[error(
         "the unsafe head is ambiguous: block {last} was stored last, but block {highest} is the highest"
     )]
     UnclearHead { highest: u64, last: u64 },
-    /// A head that is not a block of op-conductor.
+    /// The unsafe head is not a valid execution payload envelope.
     #[error("invalid unsafe head from {from}: {source}")]
     Head { from: String, source: EnvelopeError },
-    /// A plan that doesn't agree with itself.
+    /// The plan contradicts itself.
     #[error("the plan is inconsistent: {0}")]
     Inconsistent(#[from] Inconsistency),
-    /// The plan has no such server.
+    /// The selected server is not in the plan.
     #[error("{id:?} is not in the plan (servers: {})", known.join(", "))]
     UnknownServer { id: String, known: Vec<String> },
-    /// A server's directory was named, and the plan has several servers.
+    /// The destination is one server's directory, but several servers are selected.
     #[error("{} is the directory of one server, but the plan has {servers} servers", path.display())]
     OneDirectory { path: PathBuf, servers: usize },
-    /// The target's state is not the one that was planned for.
+    /// The server's state has changed since the plan was created.
     #[error("{id}: the state in {} has changed since the plan was created (the server has run, another plan was applied, or the files are corrupt or belong to another server)", path.display())]
     RanAgain { id: String, path: PathBuf },
-    /// A server without state, beside one that has run on the recovered state.
+    /// The server `id` has no state, although the server `other` has been used since the plan was
+    /// applied.
     #[error(
         "server {id} has no state, but server {other} has run since the plan was applied, so {id} may have lost entries that it acknowledged"
     )]
     Forgotten { id: String, other: String },
-    /// The target has state that the plan doesn't know.
+    /// The server has state that was not an input of the plan.
     #[error("{id}: {} has state that was not an input of the plan", path.display())]
     Unseen { id: String, path: PathBuf },
-    /// The directory for new state has other state.
+    /// The directory for new state already holds other state.
     #[error("{} already holds other state", path.display())]
     Existing { path: PathBuf },
     /// The staged state differs from the planned one.
     #[error("{id}: the written state differs from the plan: {difference}")]
     Staged { id: String, difference: Difference },
-    /// The stores of a server can't be made.
+    /// A server's databases cannot be created.
     #[error("creating the databases of {id:?}")]
     Bolt { id: String, source: bolt::Error },
 }
 
-/// Reasons why a file that this tool should have written can't be used.
+/// An error from decoding a plan or a `recover collect` file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what the fields are")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum FormatError {
-    /// Not JSON, or other fields.
+    /// The file is not JSON, or has the wrong fields.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
-    /// The file ends within the JSON.
+    /// The file is truncated.
     #[error("the file is truncated; copy it again")]
     CutOff,
-    /// Not text.
+    /// The file is not text.
     #[error(transparent)]
     Text(#[from] TextError),
-    /// It says that it is something else, or nothing.
+    /// The `format` field is missing or names another format.
     #[error("expected the format {expected:?}")]
     Format { expected: &'static str },
-    /// A later release wrote it.
+    /// A later release wrote the file.
     #[error(transparent)]
     Newer(#[from] Newer),
-    /// A block that isn't written in digits.
+    /// A block is not valid hexadecimal.
     #[error("invalid block: {0}")]
     Block(FromHexError),
 }
 
-/// Ways in which a plan contradicts itself: it was changed by hand, or another version wrote it.
+/// A way in which a plan contradicts itself, because it was edited or another version wrote it.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what the fields are")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum Inconsistency {
-    /// The head isn't written in digits.
+    /// The unsafe head is not valid hexadecimal.
     #[error("the unsafe head is not hexadecimal: {0}")]
     Digits(#[from] FromHexError),
     /// The head's bytes are not a block.
     #[error("invalid unsafe head: {0}")]
     Head(#[from] EnvelopeError),
-    /// The head's bytes are another block than the plan says.
+    /// The head's bytes encode a different block than the plan names.
     #[error("expected the unsafe head to be block {number} {hash}, found {found}")]
     OtherHead {
         number: u64,
         hash: String,
         found: Head,
     },
-    /// The plan's decisions lead to other files than it lists.
+    /// The plan's decisions produce files with other hashes than the plan lists.
     #[error("the file hashes of {id:?} do not match the planned state")]
     Files { id: String },
     /// The listed servers are not the members.
     #[error("the list of servers does not match the list of members")]
     Servers,
-    /// Stores with other pages.
+    /// The plan has an unsupported page size.
     #[error("expected pages of {expected} bytes, found {found}")]
     PageSize { expected: usize, found: usize },
 }
 
 impl FormatError {
-    pub(super) fn of_json(error: serde_json::Error) -> FormatError {
+    pub(super) fn from_json_error(error: serde_json::Error) -> FormatError {
         if error.is_eof() {
             FormatError::CutOff
         } else {
@@ -185,24 +187,24 @@ impl FormatError {
     }
 }
 
-/// Differences of a server's state from the planned one, and from any that went on from it.
+/// The reason why a server's state is not the planned state, and does not descend from it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what the fields are")]
+#[expect(missing_docs, reason = "the messages explain the fields")]
 pub enum Difference {
-    /// The plan is for other servers.
+    /// The server is not in the plan.
     #[error("{id:?} is not a server of the plan")]
     Server { id: String },
-    /// Recovered state begins with a snapshot.
+    /// The server has no snapshot, although recovered state always has one.
     #[error("expected the snapshot {expected}, found none")]
     NoSnapshot { expected: String },
     /// The newest snapshot is neither the planned one nor a later one.
     #[error("expected the snapshot {expected} or a later one, found {found}")]
     Snapshot { expected: String, found: String },
-    /// The server has not been where the plan begins.
+    /// The server's term is below the planned term.
     #[error("expected a term of at least {expected}, found {found}")]
     Term { expected: Term, found: Term },
-    /// The log did not go on from the plan's first entry.
+    /// The log does not continue from the plan's first entry.
     #[error("the log does not have the planned configuration at index {index} in term {term}")]
     Log { index: Index, term: Term },
     /// The state was written by, or started from, a different recovery plan.
@@ -217,7 +219,7 @@ pub enum Difference {
 }
 
 impl Error {
-    /// The user's next step, if one is known.
+    /// Returns the next step to suggest to the user, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
         Some(match self {
             Error::NoHead => "pass the unsafe head with --execution-rpc URL or --unsafe-head FILE",
@@ -256,7 +258,7 @@ impl Error {
         })
     }
 
-    /// Whether the call was refused, rather than impossible.
+    /// Returns whether the operation was refused for safety, as opposed to having failed.
     pub fn is_refusal(&self) -> bool {
         match self {
             Error::TwoClusters { .. }

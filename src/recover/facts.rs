@@ -1,93 +1,95 @@
-//! Facts that a plan needs of one server's state: a few numbers, and no log.
+//! The summary of one server's state from which a recovery is planned. It holds no log entries.
 
 use serde::{Deserialize, Serialize};
 
-use crate::durable::Sha256;
 use crate::payload::StoredHead;
-use crate::raft::{Configuration, ConfigurationAt, Index, Log, Term, Vote, codec};
+use crate::raft::{Configuration, ConfigurationAt, Index, Term, Vote};
 use crate::state::Node;
 use crate::verify::Proof;
 
-/// The facts about one server's state.
+/// A summary of one server's Raft state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Facts {
-    /// Id of the server.
+pub struct ServerFacts {
+    /// The server's id.
     pub id: String,
-    /// History of the state since it was made.
+    /// How the state was created, and whether it has been used since.
     pub history: History,
-    /// CurrentTerm.
+    /// The `CurrentTerm` in the stable store.
     pub current_term: Term,
-    /// The last vote.
+    /// The last vote that the server cast.
     pub vote: Option<Vote>,
-    /// The last entry, as raft compares it in an election: of the log, or of a snapshot above it.
+    /// The last entry, as Raft compares it in an election. A snapshot counts if it is ahead of the
+    /// log.
     pub last: Option<Position>,
-    /// The highest term of anything that is stored.
+    /// The highest term in the stable store, the log and the snapshots.
     pub highest_term: Term,
-    /// The highest index of anything that is stored.
+    /// The highest index in the log and the snapshots.
     pub highest_index: Index,
-    /// The latest configuration. Of planned state that never ran, that of all members.
+    /// The latest configuration. For unused generated or recovered state, this is the
+    /// configuration of all members.
     pub configuration: Option<ConfigurationAt>,
-    /// The newest snapshot.
+    /// The last entry that the newest snapshot includes.
     pub snapshot: Option<Position>,
-    /// The block with the highest number that is stored, which op-conductor takes for its head.
+    /// The stored block with the highest number, which op-conductor treats as its unsafe head.
     pub head: Option<StoredBlock>,
-    /// The block that was stored last, where that is another one.
+    /// The block that was stored last, if it differs from `head`.
     pub last_head: Option<StoredBlock>,
-    /// Problems of the state, errors only.
+    /// The errors that were found in the state. Warnings are not included.
     pub damage: Vec<Damage>,
-    /// Whether the server ran when it was read.
+    /// Whether the server was running when its state was read.
     pub running: bool,
-    /// Reason to think that the state is older than what the server had before, when that shows.
+    /// Evidence that the state was rolled back, which means that the server once had newer state.
     pub set_back: Option<String>,
-    /// SHA-256 of what is stored, in hexadecimal: entries, stable keys and metas of snapshots. Opening a store doesn't change it.
+    /// The hexadecimal SHA-256 of the log entries, the stable store's values and the snapshot
+    /// metadata. Opening a database does not change it.
     pub sha256: String,
 }
 
-/// History of a server's state since it was made.
+/// How a server's state was created, and whether it has been used since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum History {
-    /// A leader's entries are in it.
+    /// The state has been used: it has entries that a leader appended.
     Ran,
-    /// As `generate` or raft's bootstrap made it.
+    /// The state is still as `generate` or Raft's bootstrap created it.
     Generated,
-    /// As `recover apply` made it.
+    /// The state is still as `recover apply` created it.
     Recovered,
-    /// Nothing is stored.
+    /// The state has no log entry and no snapshot.
     Empty,
 }
 
-/// Position of an entry in a log.
+/// The term and the index of a log entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Position {
-    /// Term of the entry.
+    /// The entry's term.
     pub term: Term,
-    /// Its index.
+    /// The entry's index.
     pub index: Index,
 }
 
-/// A block that is stored.
+/// A block in a server's log or snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredBlock {
-    /// Its number.
+    /// The block number.
     pub number: u64,
-    /// Its hash: `0x` and 64 digits.
+    /// The block hash, as `0x` and 64 hexadecimal digits.
     pub hash: String,
-    /// Index of its entry, or of the snapshot that holds it.
+    /// The index of the log entry or the snapshot that holds the block.
     pub index: Index,
 }
 
-/// Something that is wrong with the state.
+/// An error that was found in a server's state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Damage {
-    /// Id of the finding.
+    /// The finding's id, such as `BOLT-002`.
     pub id: String,
-    /// Description of the problem.
+    /// The finding's message.
     pub message: String,
 }
 
 impl History {
-    pub(super) fn of(node: &Node) -> History {
+    pub(super) fn from_node(node: &Node) -> History {
         if node.log.count == 0 && node.snapshots.listed.is_empty() {
             History::Empty
         } else if node.is_recovered() {
@@ -100,32 +102,55 @@ impl History {
     }
 }
 
-impl Facts {
-    /// The members of the latest configuration, when there is one.
+impl ServerFacts {
+    /// Returns the members of the latest configuration, if the server has one.
     pub fn members(&self) -> Option<Configuration> {
         self.configuration
             .as_ref()
-            .map(|at| at.configuration.as_ref().clone())
+            .map(|latest| latest.configuration.as_ref().clone())
     }
 
-    /// Returns whether both describe the same state. Releases word their messages differently, so those are ignored.
-    pub(super) fn describes_same_state(&self, other: &Facts) -> bool {
-        self.without_prose() == other.without_prose()
+    /// Returns the term and the index of the last entry. The greater pair belongs to the more
+    /// up-to-date log.
+    pub fn last_log_id(&self) -> Option<(Term, Index)> {
+        self.last.map(|last| (last.term, last.index))
     }
 
-    fn without_prose(&self) -> Facts {
+    /// Returns the number of the highest stored block.
+    pub(super) fn head_number(&self) -> Option<u64> {
+        self.head.as_ref().map(|head| head.number)
+    }
+
+    /// Returns whether no error was found in the state.
+    pub(super) fn is_intact(&self) -> bool {
+        self.damage.is_empty()
+    }
+
+    /// Returns whether the state comes from a cluster that has been used, either directly or
+    /// through a recovery.
+    pub(super) fn is_from_used_cluster(&self) -> bool {
+        matches!(self.history, History::Ran | History::Recovered)
+    }
+
+    /// Returns whether both describe the same state. Releases word their messages differently, so
+    /// those are ignored.
+    pub(super) fn describes_same_state(&self, other: &ServerFacts) -> bool {
+        self.without_messages() == other.without_messages()
+    }
+
+    fn without_messages(&self) -> ServerFacts {
         let mut facts = self.clone();
         for damage in &mut facts.damage {
             damage.message.clear();
         }
-        if let Some(reason) = &mut facts.set_back {
-            reason.clear();
+        if let Some(evidence) = &mut facts.set_back {
+            evidence.clear();
         }
         facts
     }
 
-    /// What the server proves about others.
-    pub(super) fn proof(&self) -> Proof<'_> {
+    /// Returns the server's term and vote, which can show that a candidate has lost its own term.
+    pub(super) fn vote_record(&self) -> Proof<'_> {
         let vote = self
             .vote
             .as_ref()
@@ -133,14 +158,9 @@ impl Facts {
         let members = self
             .configuration
             .as_ref()
-            .map(|at| at.configuration.as_ref());
+            .map(|latest| latest.configuration.as_ref());
         let is_planned = matches!(self.history, History::Recovered | History::Generated);
         Proof::new(&self.id, self.current_term, vote, members, is_planned)
-    }
-
-    /// Term and index of the last entry: what a vote goes by.
-    pub fn rank(&self) -> Option<(Term, Index)> {
-        self.last.map(|last| (last.term, last.index))
     }
 }
 
@@ -154,51 +174,17 @@ impl From<StoredHead> for StoredBlock {
     }
 }
 
-/// The hash of a server's content, whatever pages it is on.
-#[derive(Debug, Default, Clone)]
-pub(super) struct ContentHash(Sha256);
-
-impl ContentHash {
-    pub(super) fn add(&mut self, log: &Log<'_>) {
-        self.0.update(log.index.0.to_be_bytes());
-        self.0.update(log.term.0.to_be_bytes());
-        self.0.update([log.kind.to_byte()]);
-        self.bytes(log.data.as_deref());
-        self.bytes(log.extensions.as_deref());
-        self.0.update(log.appended_at.seconds.to_be_bytes());
-        self.0.update(log.appended_at.nanos.to_be_bytes());
-    }
-
-    /// Adds what isn't in the log. A missing CurrentTerm is 0: raft writes that back when it starts.
-    pub(super) fn finish(mut self, node: &Node) -> String {
-        self.0.update(node.stable.term().0.to_be_bytes());
-        let vote_term = node.stable.last_vote_term.map(|term| term.0.to_be_bytes());
-        self.bytes(vote_term.as_ref().map(|bytes| &bytes[..]));
-        self.bytes(node.stable.last_vote_cand.as_deref());
-        for meta in &node.snapshots.listed {
-            self.bytes(Some(meta.id.as_bytes()));
-            for number in [
-                meta.index.0,
-                meta.term.0,
-                meta.configuration_index.0,
-                meta.size,
-            ] {
-                self.0.update(number.to_be_bytes());
-            }
-            let mut members = Vec::new();
-            codec::encode_configuration(&meta.configuration, &mut members);
-            self.bytes(Some(&members));
-            self.bytes(Some(&meta.crc));
-        }
-        self.0.finish()
-    }
-
-    fn bytes(&mut self, bytes: Option<&[u8]>) {
-        self.0.update(
-            bytes
-                .map_or(u64::MAX, |bytes| bytes.len() as u64)
-                .to_be_bytes(),
-        );
-        self.0.update(bytes.unwrap_or_default());
-    }
+/// Returns the last entry as Raft sees it: a snapshot counts if it is ahead of the log.
+/// (hashicorp/raft state.go getLastEntry)
+pub(super) fn last_entry(node: &Node) -> Option<Position> {
+    let snapshot_end = node
+        .snapshots
+        .listed
+        .first()
+        .map(|meta| (meta.index, meta.term));
+    let (index, term) = snapshot_end
+        .into_iter()
+        .chain(node.log.last)
+        .max_by_key(|(index, _)| *index)?;
+    Some(Position { term, index })
 }

@@ -1,4 +1,5 @@
-//! Meaning of the paths of a call: directories of servers, backups, and files with collected facts.
+//! Turns the paths that a user passes into inputs. A path can name server directories, backups, or
+//! a `recover collect` file.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -9,62 +10,79 @@ use super::backup_checksums::{BackupChecksums, backup_damage};
 use super::collect::CollectedFile;
 use super::error::{Error, FormatError};
 use super::input::{Input, Origin};
-use super::rollback_check::compare;
+use super::rollback_check::mark_rolled_back;
 use crate::backup::{self, Backup, Content};
 use crate::durable::{IoError, open_file, parent, read_given};
 use crate::report::TextError;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{self, Servers, StateDir, is_server};
 
-/// Bytes of the longest file with facts that is read: it has a head for each server, of a few MiB.
+/// Size limit for a `recover collect` file, which has a block of up to a few MiB for each server.
 const MAX_COLLECTED_LEN: u64 = 1 << 30;
+/// The first bytes of a backup archive.
+const ZSTD_MAGIC: &[u8] = b"\x28\xb5\x2f\xfd";
 
-/// The inputs of a plan. Backups that are archives are unpacked as long as this lives.
+/// The inputs of a plan. Backup archives stay unpacked until this value is dropped.
 #[derive(Debug)]
 pub struct Inputs {
-    /// Each server's state.
+    /// The state of each server that was found.
     pub list: Vec<Input>,
-    /// Files that have no server's state, among several paths: a shell's `*` names them too.
+    /// Files that were ignored because they hold no server state. A shell's `*` often matches such
+    /// files.
     pub left_out: Vec<PathBuf>,
     /// Corrupt backups that were skipped in a directory of backups.
     pub(crate) skipped_backups: Vec<backup::SkippedBackup>,
     checksums: BackupChecksums,
-    _unpacked: Vec<TempDir>,
+    _unpacked_archives: Vec<TempDir>,
 }
 
-/// Reads everything that `paths` mean. Nothing is changed.
+/// Reads all server state at `paths` without changing it.
+///
+/// # Errors
+/// Fails if a path cannot be read, or if the directories belong to two clusters. An unrecognized
+/// file is an error only if no other path has server state.
 pub fn read_inputs(paths: &[impl AsRef<Path>]) -> Result<Inputs, Error> {
     let mut inputs = Inputs {
         list: Vec::new(),
         left_out: Vec::new(),
         skipped_backups: Vec::new(),
         checksums: BackupChecksums::default(),
-        _unpacked: Vec::new(),
+        _unpacked_archives: Vec::new(),
     };
-    let mut other = None;
-    let mut paths: Vec<&Path> = paths.iter().map(|path| server_of(path.as_ref())).collect();
-    // Of a server that is named by its databases, both may be given.
+    let mut paths: Vec<&Path> = paths
+        .iter()
+        .map(|path| resolve_database_path(path.as_ref()))
+        .collect();
+    // The two databases of a server resolve to the same directory.
     paths.dedup();
+
+    let mut first_unrecognized = None;
     for path in paths {
-        match inputs.add(path) {
+        match inputs.add_path(path) {
+            Ok(()) => {}
             Err(error @ Error::Unknown { .. }) => {
                 inputs.left_out.push(path.to_owned());
-                other.get_or_insert(error);
+                first_unrecognized.get_or_insert(error);
             }
-            added => added?,
+            Err(error) => return Err(error),
         }
     }
-    if let Some(error) = other.filter(|_| inputs.list.is_empty()) {
+    if inputs.list.is_empty()
+        && let Some(error) = first_unrecognized
+    {
         return Err(error);
     }
-    compare(&mut inputs.list)?;
+
+    mark_rolled_back(&mut inputs.list)?;
     Ok(inputs)
 }
 
 impl Inputs {
-    fn add(&mut self, path: &Path) -> Result<(), Error> {
-        if is_text(path)? {
-            self.list.extend(collected(path)?);
+    /// Adds the servers at `path`. Returns [`Error::Unknown`] for a file that holds no server
+    /// state.
+    fn add_path(&mut self, path: &Path) -> Result<(), Error> {
+        if may_be_collected_file(path)? {
+            self.list.extend(read_collected_file(path)?);
             return Ok(());
         }
         match Backup::open(path) {
@@ -77,82 +95,91 @@ impl Inputs {
         }
     }
 
-    /// `error` is why the directory isn't a backup. Of a directory of backups the newest of each
-    /// server is taken.
-    fn add_directory(&mut self, path: &Path, error: &backup::Error) -> Result<(), Error> {
-        let servers = match Servers::find(path) {
-            Err(state::Error::NoState { .. }) if matches!(error, backup::Error::Parent { .. }) => {
-                let selection = backup::select(path, None)?;
-                self.skipped_backups.extend(selection.skipped);
-                return selection.backups.iter().try_for_each(|path| self.add(path));
+    /// Adds the servers in a directory that failed to open as a backup with `open_error`.
+    fn add_directory(&mut self, path: &Path, open_error: &backup::Error) -> Result<(), Error> {
+        let holds_backups = matches!(open_error, backup::Error::Parent { .. });
+        match Servers::find(path) {
+            Ok(servers) => {
+                self.list.extend(self.checksums.read_servers(&servers)?);
+                Ok(())
             }
-            servers => servers?,
-        };
-        self.list.extend(self.checksums.read_servers(&servers)?);
+            Err(state::Error::NoState { .. }) if holds_backups => self.add_newest_backups(path),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Adds the newest backup of each server from a directory of backups.
+    fn add_newest_backups(&mut self, directory: &Path) -> Result<(), Error> {
+        let selection = backup::select(directory, None)?;
+        self.skipped_backups.extend(selection.skipped);
+        for path in &selection.backups {
+            self.add_path(path)?;
+        }
         Ok(())
     }
 
-    /// Adds the servers of a backup; a file that isn't what the manifest says counts as damage.
+    /// Adds the servers of a backup. A file that differs from the manifest counts as damage.
     fn add_backup(&mut self, backup: &Backup) -> Result<(), Error> {
         let content = Content::read(backup, "recover", &())?;
         for node in &backup.manifest().nodes {
             let dir = StateDir::new(content.root.join(&node.id));
-            let mut input = Input::read_as(&dir, Origin::Backup, backup.path())?;
+            let mut input = Input::read_stores(&dir, Origin::Backup, backup.path())?;
+            // Checksum mismatches come first, because only the first damage is reported.
             input
                 .facts
                 .damage
                 .splice(0..0, backup_damage(&content.findings, &node.id));
             self.list.push(input);
         }
-        self._unpacked.extend(content.unpacked);
+        self._unpacked_archives.extend(content.unpacked);
         Ok(())
     }
 }
 
-fn collected(path: &Path) -> Result<Vec<Input>, Error> {
+/// Reads the servers in a `recover collect` file. Returns [`Error::Unknown`] for any other kind of
+/// file.
+fn read_collected_file(path: &Path) -> Result<Vec<Input>, Error> {
     let bytes = read_given(path, MAX_COLLECTED_LEN)?;
-    let file = CollectedFile::decode(&bytes).map_err(|cause| match cause {
-        FormatError::Format { .. } | FormatError::Text(TextError::Encoding { .. }) => {
-            Error::Unknown {
+    match CollectedFile::decode(&bytes) {
+        Ok(file) => file.into_inputs(path),
+        Err(FormatError::Format { .. } | FormatError::Text(TextError::Encoding { .. })) => {
+            Err(Error::Unknown {
                 path: path.to_owned(),
-            }
+            })
         }
-        cause => Error::Format {
+        Err(cause) => Err(Error::Format {
             path: path.to_owned(),
             cause,
-        },
-    })?;
-    file.inputs(path)
+        }),
+    }
 }
 
-/// The directory of the server whose database `path` is, or the path itself.
-fn server_of(path: &Path) -> &Path {
-    let is_database = [LOG_FILE, STABLE_FILE]
-        .iter()
-        .any(|name| path.ends_with(name))
-        && path.is_file();
-    if is_database && is_server(parent(path)).unwrap_or_default() {
+/// Returns the server's directory if `path` is one of its databases, and otherwise `path` itself.
+fn resolve_database_path(path: &Path) -> &Path {
+    let is_database = (path.ends_with(LOG_FILE) || path.ends_with(STABLE_FILE)) && path.is_file();
+    if is_database && is_server(parent(path)).unwrap_or(false) {
         parent(path)
     } else {
         path
     }
 }
 
-/// Whether a path is a file that doesn't begin as an archive does, or a pipe: that can only have
-/// collected facts.
-fn is_text(path: &Path) -> Result<bool, Error> {
-    const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+/// Returns whether `path` is standard input, a pipe, or a file that is not an archive. These can
+/// only hold collected facts.
+fn may_be_collected_file(path: &Path) -> Result<bool, Error> {
     if path.as_os_str() == "-" {
         return Ok(true);
     }
-    let fail = IoError::when("reading", path);
-    let metadata = path.metadata().map_err(&fail)?;
+    let read_error = IoError::when("reading", path);
+    let metadata = path.metadata().map_err(&read_error)?;
     if !metadata.is_file() {
         return Ok(!metadata.is_dir());
     }
-    let mut first = Vec::new();
-    open_file(path)
-        .and_then(|file| file.take(4).read_to_end(&mut first))
-        .map_err(fail)?;
-    Ok(first != ZSTD)
+
+    let mut magic = Vec::new();
+    let file = open_file(path).map_err(&read_error)?;
+    file.take(ZSTD_MAGIC.len() as u64)
+        .read_to_end(&mut magic)
+        .map_err(read_error)?;
+    Ok(magic != ZSTD_MAGIC)
 }

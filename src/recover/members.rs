@@ -1,4 +1,4 @@
-//! Members of the recovered cluster.
+//! Determines the members and the initial leader of the recovered cluster.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
@@ -6,16 +6,16 @@ use std::sync::Arc;
 
 use super::Error;
 use super::input::Input;
-use super::source_server::Base;
+use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, SpecError, SpecErrors, check_id, member_meant};
 use crate::raft::{Configuration, Server, Suffrage, Term};
 
-/// Members of the recovered cluster.
+/// The members of the recovered cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Members {
-    /// These.
+    /// An explicit list of all members.
     List(Configuration),
-    /// Those of the base's latest configuration, with changes.
+    /// The source server's latest configuration, with these changes.
     Changed(MemberChanges),
 }
 
@@ -23,166 +23,215 @@ pub enum Members {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct MemberChanges {
-    /// Other addresses: id and address.
+    /// The id and the new address of each member that moves.
     pub set: Vec<(String, String)>,
-    /// New voters: id and address.
+    /// The id and the address of each new voter.
     pub add: Vec<(String, String)>,
-    /// Ids of the members to remove.
+    /// The ids of the members to remove.
     pub remove: Vec<String>,
-    /// Ids of all nonvoters; `None` leaves each member's suffrage as it is.
+    /// The ids of all nonvoters. With `None`, each member keeps its suffrage.
     pub nonvoters: Option<Vec<String>>,
 }
 
 impl Members {
-    /// The members after the recovery.
-    pub(super) fn after(&self, base: &Base<'_>) -> Result<Configuration, Error> {
+    /// Returns the configuration of the recovered cluster.
+    pub(super) fn resolve(&self, source: &SourceServer<'_>) -> Result<Configuration, Error> {
         match self {
             Members::List(members) => Ok(members.clone()),
             Members::Changed(changes) => {
-                changes.apply(base.input.facts.members().ok_or(Error::NoConfiguration)?)
+                let old_members = source.facts().members().ok_or(Error::NoConfiguration)?;
+                changes.with_resolved_ids(&old_members).apply(old_members)
             }
         }
     }
 }
 
 impl MemberChanges {
+    /// Returns the changes with every id of an existing member spelled as in `members`.
+    fn with_resolved_ids(&self, members: &Configuration) -> MemberChanges {
+        let mut changes = self.clone();
+        let moved_ids = changes.set.iter_mut().map(|(id, _)| id);
+        let nonvoter_ids = changes.nonvoters.iter_mut().flatten();
+        for id in moved_ids.chain(&mut changes.remove).chain(nonvoter_ids) {
+            *id = resolve_id(id, members).to_owned();
+        }
+        changes
+    }
+
+    /// Removes, moves and adds members, in this order, and then sets their suffrage.
     fn apply(&self, mut members: Configuration) -> Result<Configuration, Error> {
-        let ids: Vec<String> = members
-            .servers
-            .iter()
-            .map(|server| server.id.clone())
-            .collect();
-        let meant = |id: &String| {
-            member_meant(id, ids.iter().map(String::as_str))
-                .unwrap_or(id)
-                .to_owned()
-        };
-        let set: Vec<(String, &String)> = self
-            .set
-            .iter()
-            .map(|(id, address)| (meant(id), address))
-            .collect();
-        let remove: Vec<String> = self.remove.iter().map(meant).collect();
-        let mut seen = HashSet::new();
-        let mut changed = set.iter().map(|(id, _)| id).chain(&remove);
-        if let Some(id) = changed.find(|id| !seen.insert(*id)) {
-            return Err(Error::ChangedTwice { id: id.clone() });
-        }
-        if let Some(id) = set
-            .iter()
-            .map(|(id, _)| id)
-            .chain(&remove)
-            .find(|id| !ids.contains(id))
-        {
-            return Err(unknown(id, &members));
-        }
+        self.check_changed_ids(&members)?;
+
         members
             .servers
-            .retain(|server| !remove.contains(&server.id));
+            .retain(|server| !self.remove.contains(&server.id));
         for server in &mut members.servers {
-            let new = set.iter().find(|(id, _)| *id == server.id);
-            new.into_iter()
-                .for_each(|(_, address)| Arc::make_mut(server).address.clone_from(address));
+            if let Some((_, address)) = self.set.iter().find(|(id, _)| *id == server.id) {
+                Arc::make_mut(server).address.clone_from(address);
+            }
         }
         for (id, address) in &self.add {
-            let (id, address) = (id.clone(), address.clone());
             members.servers.push(Arc::new(Server {
                 suffrage: Suffrage::Voter,
-                id,
-                address,
+                id: id.clone(),
+                address: address.clone(),
             }));
         }
         if let Some(nonvoters) = &self.nonvoters {
-            let nonvoters: Vec<String> = nonvoters.iter().map(meant).collect();
-            if let Some(id) = nonvoters.iter().find(|id| members.server(id).is_none()) {
-                return Err(unknown(id, &members));
-            }
-            for server in &mut members.servers {
-                let votes = !nonvoters.contains(&server.id);
-                Arc::make_mut(server).suffrage = if votes {
-                    Suffrage::Voter
-                } else {
-                    Suffrage::Nonvoter
-                };
-            }
+            set_nonvoters(&mut members, nonvoters)?;
         }
         Ok(members)
     }
-}
 
-fn unknown(id: &str, members: &Configuration) -> Error {
-    let known = members
-        .servers
-        .iter()
-        .map(|server| server.id.clone())
-        .collect();
-    Error::UnknownMember {
-        id: id.to_owned(),
-        known,
+    /// Checks that each server that is moved or removed is named only once, and is a member.
+    fn check_changed_ids(&self, members: &Configuration) -> Result<(), Error> {
+        let changed_ids: Vec<&String> = self
+            .set
+            .iter()
+            .map(|(id, _)| id)
+            .chain(&self.remove)
+            .collect();
+        let mut seen = HashSet::new();
+        for &id in &changed_ids {
+            if !seen.insert(id) {
+                return Err(Error::ChangedTwice { id: id.clone() });
+            }
+        }
+        for id in changed_ids {
+            require_member(id, members)?;
+        }
+        Ok(())
     }
 }
 
-/// The voter that has most of what is left, undamaged before damaged; none when no voter's state is
-/// here.
-fn first_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Option<&'a str> {
-    let most = |id: &str| {
-        let own = inputs.iter().filter(|input| input.facts.id == id);
-        own.map(|input| (input.facts.damage.is_empty(), input.facts.rank()))
-            .max()
-    };
-    let here = members
-        .voters()
-        .filter_map(|voter| Some((most(&voter.id)?, voter.id.as_str())));
-    // Of equal ones the first id, whatever the order of the members.
-    here.max_by_key(|(most, id)| (*most, Reverse(*id)))
-        .map(|(_, id)| id)
+/// Makes the listed members nonvoters, and all other members voters.
+fn set_nonvoters(members: &mut Configuration, nonvoters: &[String]) -> Result<(), Error> {
+    for id in nonvoters {
+        require_member(id, members)?;
+    }
+    for server in &mut members.servers {
+        let suffrage = if nonvoters.contains(&server.id) {
+            Suffrage::Nonvoter
+        } else {
+            Suffrage::Voter
+        };
+        Arc::make_mut(server).suffrage = suffrage;
+    }
+    Ok(())
 }
 
-/// The cluster that is planned. Without a named leader it is the base's server, or another one that
-/// is here when that won't be a voter. New addresses must be some at which the members reach each
-/// other.
-pub(super) fn cluster(
+/// Returns the id of the member that the user's `typed_id` refers to, or `typed_id` itself if there
+/// is none.
+fn resolve_id<'a>(typed_id: &'a str, members: &'a Configuration) -> &'a str {
+    let ids = members.servers.iter().map(|server| server.id.as_str());
+    member_meant(typed_id, ids).unwrap_or(typed_id)
+}
+
+fn require_member(id: &str, members: &Configuration) -> Result<(), Error> {
+    if members.server(id).is_some() {
+        return Ok(());
+    }
+    Err(Error::UnknownMember {
+        id: id.to_owned(),
+        known: members
+            .servers
+            .iter()
+            .map(|server| server.id.clone())
+            .collect(),
+    })
+}
+
+/// Chooses the initial leader, validates the members, and returns the cluster to plan for.
+pub(super) fn build_cluster_spec(
     members: &Configuration,
-    leader: Option<&str>,
-    base: &Base<'_>,
+    requested_leader: Option<&str>,
+    source: &SourceServer<'_>,
     inputs: &[Input],
     term: Term,
 ) -> Result<ClusterSpec, Error> {
-    let own = base.input.facts.id.as_str();
-    let ids = || members.servers.iter().map(|server| server.id.as_str());
-    let leader = match leader.map(|leader| member_meant(leader, ids()).unwrap_or(leader)) {
-        Some(leader) if members.server(leader).is_none() => return Err(unknown(leader, members)),
-        Some(leader) => leader,
-        None if members.voters().any(|voter| voter.id == own) => own,
-        None => first_voter(members, inputs).ok_or_else(|| Error::NoLeader {
-            base: own.to_owned(),
-        })?,
-    };
+    let leader = choose_leader(members, requested_leader, source, inputs)?;
     let spec = ClusterSpec::from_members(members, leader, term).map_err(Error::Members)?;
-    // Addresses that were there before are reported by a guard.
-    let before = base.input.facts.members().unwrap_or_default();
-    let added = (1..)
-        .zip(&members.servers)
-        .filter(|(_, server)| before.server(&server.id).is_none());
-    let bad_id = |(position, server): (usize, &Arc<Server>)| {
-        let error = check_id(&server.id).err()?;
-        Some(SpecError::Id {
-            position,
-            item: server.id.clone(),
-            error,
-        })
-    };
-    let mut errors: Vec<SpecError> = added.filter_map(bad_id).collect();
-    let is_new = |error: &SpecError| match error {
-        SpecError::Unreached { item, .. } => {
-            !before.servers.iter().any(|server| server.address == *item)
-        }
-        _ => true,
-    };
-    errors.extend(spec.unreached().into_iter().filter(is_new));
-    if errors.is_empty() {
-        Ok(spec)
-    } else {
-        Err(Error::Members(SpecErrors(errors)))
+
+    let old_members = source.facts().members().unwrap_or_default();
+    let errors = validate_new_names(members, &spec, &old_members);
+    if !errors.is_empty() {
+        return Err(Error::Members(SpecErrors(errors)));
     }
+    Ok(spec)
+}
+
+/// Returns the requested leader. The default is the source server or, if that will not be a voter,
+/// the best surviving voter.
+fn choose_leader<'a>(
+    members: &'a Configuration,
+    requested: Option<&'a str>,
+    source: &SourceServer<'a>,
+    inputs: &[Input],
+) -> Result<&'a str, Error> {
+    if let Some(requested) = requested {
+        let leader = resolve_id(requested, members);
+        require_member(leader, members)?;
+        return Ok(leader);
+    }
+    if members.voters().any(|voter| voter.id == source.id()) {
+        return Ok(source.id());
+    }
+    best_surviving_voter(members, inputs).ok_or_else(|| Error::NoLeader {
+        base: source.id().to_owned(),
+    })
+}
+
+/// Returns the best voter that has an input: an intact one if possible, and then the one with the
+/// most up-to-date log.
+///
+/// The lowest id wins a tie, so the result does not depend on the order of the members.
+fn best_surviving_voter<'a>(members: &'a Configuration, inputs: &[Input]) -> Option<&'a str> {
+    let mut candidates = Vec::new();
+    for voter in members.voters() {
+        for input in inputs.iter().filter(|input| input.facts.id == voter.id) {
+            candidates.push((
+                input.facts.is_intact(),
+                input.facts.last_log_id(),
+                Reverse(voter.id.as_str()),
+            ));
+        }
+    }
+    let (_, _, Reverse(id)) = candidates.into_iter().max()?;
+    Some(id)
+}
+
+/// Returns an error for each new id that is invalid, and for each new address that other members
+/// cannot reach.
+///
+/// An unreachable address that the cluster already had is only a warning, which a safety check
+/// reports.
+fn validate_new_names(
+    members: &Configuration,
+    spec: &ClusterSpec,
+    old_members: &Configuration,
+) -> Vec<SpecError> {
+    let mut errors = Vec::new();
+    for (position, server) in (1..).zip(&members.servers) {
+        if old_members.server(&server.id).is_none()
+            && let Err(error) = check_id(&server.id)
+        {
+            errors.push(SpecError::Id {
+                position,
+                item: server.id.clone(),
+                error,
+            });
+        }
+    }
+    for error in spec.unreached() {
+        if let SpecError::Unreached { item: address, .. } = &error
+            && old_members
+                .servers
+                .iter()
+                .any(|server| server.address == *address)
+        {
+            continue;
+        }
+        errors.push(error);
+    }
+    errors
 }

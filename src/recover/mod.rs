@@ -1,36 +1,42 @@
-//! Restarts a cluster that lost its quorum, its addresses or its head, and reports first what may
-//! be lost.
+//! Recovers a cluster that has lost its quorum, its addresses or its unsafe head, and reports
+//! beforehand what may be lost.
 //!
 //! ```text
-//! directories, backups, collected facts -> Input -> Base, Coverage, head -> PlanFile -> apply, anywhere -> check
+//! directories, backups, collected facts -> Input -> SourceServer, Coverage -> PlanFile -> apply
 //! ```
 //!
-//! 1. [`read_inputs`] reads what is left of the servers: nothing is changed. [`collect()`] does it
-//!    on another machine.
-//! 2. [`plan()`] decides once, for all servers: the base, what that covers, the members, the leader
-//!    and the head. What speaks against it is reported as findings, RECOVER-001 to -008 and -012,
-//!    and each can be allowed.
-//! 3. [`apply()`] writes the servers' state of a [`PlanFile`], which has everything needed: the
-//!    same bytes on any machine.
-//! 4. [`compare`] says whether servers have the planned state, or have run since.
+//! 1. [`read_inputs`] reads the surviving state without changing it. [`collect()`] does so on a
+//!    host whose directories cannot be copied.
+//! 2. [`plan()`] decides once for all servers on the source server, the members, the initial leader
+//!    and the unsafe head. Its safety checks (RECOVER-001 to -008 and -012) are reported as
+//!    findings, and each can be overridden.
+//! 3. [`apply()`] writes the state that a [`PlanFile`] describes. The file is self-contained, so
+//!    every host writes the same bytes.
+//! 4. [`compare_with_plan`] reports whether servers have the planned state or have been used since.
 //!
-//! The reasons for what is written, and why it is safe, are in [`crate::plan::recovered`].
+//! [`crate::plan::recovered`] explains the state that is written, and why it is safe.
 
 mod applied_state;
 mod apply;
 mod backup_checksums;
 mod collect;
+mod compat;
+mod content_hash;
 mod copy_detection;
 mod error;
 mod facts;
+mod foreign_inputs;
+mod head_choice;
 mod input;
 mod input_paths;
 mod members;
 mod plan_file;
 mod planning;
 mod quorum_coverage;
+mod replaced_state;
 mod rollback_check;
 mod safety_checks;
+mod snapshot_position;
 mod source_server;
 mod stored_heads;
 #[cfg(test)]
@@ -40,24 +46,41 @@ mod verify_expect;
 #[doc(hidden)]
 pub use applied_state::{AppliedState, applied_state};
 pub(crate) use apply::apply_by_volume;
-pub use apply::{Applied, ApplyOptions, Change, Destination, apply};
+pub use apply::{ApplyOptions, ApplyOutcome, Destination, ServerOutcome, apply};
 pub use collect::{CollectedFile, collect};
+#[allow(deprecated)]
+pub use compat::{Applied, Base, Change, Client, Facts, Planned, compare};
+#[doc(hidden)]
+pub use compat::{MembersAt, Vote};
 pub use error::{Difference, Error, FormatError, Inconsistency};
-pub use facts::{Damage, Facts, History, Position};
+pub use facts::{Damage, History, Position, ServerFacts};
+pub use head_choice::{ExecutionClient, HeadChoice};
 pub use input::{Input, Origin};
 pub use input_paths::{Inputs, read_inputs};
 pub use members::{MemberChanges, Members};
 pub use plan_file::{PlanFile, PlannedHead, PlannedInput, PlannedServer};
 pub(crate) use planning::{Assessment, assess};
-pub use planning::{PlanOptions, Planned, plan};
+pub use planning::{PlanOptions, PlanOutcome, plan};
 pub use quorum_coverage::{Coverage, Uncounted};
 #[doc(hidden)]
 pub use safety_checks::GUARDS;
-pub(crate) use safety_checks::{never_sequences, proposed};
-pub use source_server::Base;
-pub use stored_heads::{Client, HeadChoice, WhichHead};
-pub use verify_expect::compare;
+pub(crate) use safety_checks::{explain_head_mismatch, suggested_overrides};
+pub use source_server::SourceServer;
+pub use stored_heads::WhichHead;
+pub use verify_expect::compare_with_plan;
 
-// Here in 0.2.0.
-#[doc(hidden)]
-pub use crate::raft::{ConfigurationAt as MembersAt, Vote};
+/// The former name of [`suggested_overrides`].
+#[deprecated(since = "TEMP", note = "renamed to `suggested_overrides`")]
+pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
+    suggested_overrides(refused_by)
+}
+
+/// The former name of [`explain_head_mismatch`].
+#[deprecated(since = "TEMP", note = "renamed to `explain_head_mismatch`")]
+pub(crate) fn never_sequences(
+    head: &crate::payload::Head,
+    latest: &crate::payload::Head,
+    head_name: &str,
+) -> Option<String> {
+    explain_head_mismatch(head, latest, head_name)
+}

@@ -1,4 +1,4 @@
-//! The plan as a file: JSON, with everything that `apply` needs.
+//! The JSON file that stores a recovery plan, with everything that `recover apply` needs.
 //! (docs/schema/recover-plan-file.json)
 
 use std::collections::BTreeMap;
@@ -8,49 +8,49 @@ use const_hex as hex;
 use serde::{Deserialize, Serialize};
 
 use super::error::{Error, FormatError, Inconsistency};
-use super::facts::Facts;
+use super::facts::ServerFacts;
 use super::input::Origin;
 use super::quorum_coverage::Coverage;
 use crate::cluster::ClusterSpec;
 use crate::durable::sha256;
 use crate::payload::{Envelope, Head};
 use crate::plan::{NodePlan, Plan, Role};
-use crate::raft::{Configuration, Index, Log, Server, Term};
+use crate::raft::{Configuration, Index, Server, Term};
 use crate::report::{check_version, decode_text};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 
-/// A recovery that is decided: what each server will start from, and why.
+/// A recovery plan: the state that each server will start from, and the evidence for it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlanFile {
-    /// [`PlanFile::FORMAT`].
+    /// Always [`PlanFile::FORMAT`].
     pub format: String,
-    /// 1; another number means other fields.
+    /// The version of the file format, currently [`PlanFile::VERSION`].
     pub format_version: u32,
-    /// Version of the tool that wrote it.
+    /// The version of the tool that wrote the file.
     pub tool_version: String,
-    /// The inputs, the highest last entry first.
+    /// The inputs, with the most up-to-date log first.
     pub inputs: Vec<PlannedInput>,
-    /// The server whose log is used.
+    /// The source server, on whose log the plan is based.
     pub base: PlannedBase,
-    /// Voters that the inputs cover: whether a committed entry can be lost.
+    /// Whether the inputs cover a quorum, so that no committed entry can be lost.
     pub coverage: Coverage,
-    /// The members by the base's latest configuration.
+    /// The members in the source server's latest configuration.
     pub members_before: Vec<Arc<Server>>,
     /// The members of the recovered cluster.
     pub members: Vec<Arc<Server>>,
-    /// Id of the server that leads first.
+    /// The id of the initial leader.
     pub leader: String,
     /// The unsafe head.
     pub head: PlannedHead,
-    /// Index of the snapshot: above everything.
+    /// The index of the new snapshot, which is above every index of the inputs.
     pub index: Index,
-    /// Term of the snapshot: above everything.
+    /// The term of the new snapshot, which is above every term of the inputs.
     pub term: Term,
-    /// Page size of the stores in bytes.
+    /// The page size of the databases, in bytes.
     pub page_size: usize,
-    /// The release of op-conductor that it is for, when one was named.
+    /// The release of op-conductor that the plan was checked against, if one was named.
     pub release: Option<String>,
-    /// Findings against it that were allowed.
+    /// The safety checks that were overridden.
     pub overrides: Vec<Override>,
     /// Each server's state, in the order of the members.
     pub servers: Vec<PlannedServer>,
@@ -59,68 +59,68 @@ pub struct PlanFile {
 /// An input of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedInput {
-    /// Its origin.
+    /// Where the input was read from.
     pub origin: Origin,
-    /// Its path, as it was asked for; what isn't UTF-8 is shown as U+FFFD.
+    /// The path as the caller passed it. Bytes that are not UTF-8 are replaced with U+FFFD.
     pub path: String,
-    /// Reason why it doesn't count as a witness of what was committed; null when it does.
+    /// The reason why the input does not count toward the quorum, or `None` if it counts.
     pub uncounted: Option<String>,
-    /// Its facts.
+    /// The summary of the server's state.
     #[serde(flatten)]
-    pub facts: Facts,
+    pub facts: ServerFacts,
 }
 
-/// The server whose log is used.
+/// The source server, on whose log a plan is based.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedBase {
-    /// Id of the server.
+    /// The server's id.
     pub id: String,
-    /// Path of the input.
+    /// The path of its input.
     pub path: String,
-    /// Term of its last entry.
+    /// The term of its last entry.
     pub term: Term,
-    /// Index of its last entry.
+    /// The index of its last entry.
     pub index: Index,
 }
 
 /// The unsafe head that all servers start from.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedHead {
-    /// Its source.
+    /// A description of the block's origin.
     pub source: String,
-    /// Number of the block.
+    /// The block number.
     pub number: u64,
-    /// Its hash: `0x` and 64 digits.
+    /// The block hash, as `0x` and 64 hexadecimal digits.
     pub hash: String,
-    /// Hash of its parent.
+    /// The hash of the parent block.
     pub parent_hash: String,
-    /// Seconds since 1970.
+    /// The block's time, in seconds since the Unix epoch.
     pub timestamp: u64,
-    /// Its form: V3 or V4.
+    /// The payload version, such as `V3` or `V4`.
     pub form: String,
-    /// The envelope, SSZ in hexadecimal with `0x`.
+    /// The SSZ-encoded execution payload envelope, in hexadecimal with `0x`.
     pub ssz: String,
 }
 
-/// Something that spoke against the plan, and was allowed.
+/// The finding of a safety check that was overridden.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Override {
-    /// Id of the finding.
+    /// The finding's id.
     pub id: String,
-    /// Message of the finding.
+    /// The finding's message.
     pub message: String,
 }
 
-/// A server's state.
+/// The state that a plan writes for one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PlannedServer {
-    /// Id of the server, which is the name of its directory.
+    /// The server's id, which is also the name of its directory.
     pub id: String,
     /// `leader`, `follower` or `nonvoter`.
     pub role: String,
-    /// Its entries: index/term and type.
+    /// A description of each log entry, in the form `index/term type`.
     pub entries: Vec<String>,
-    /// SHA-256 of each file, by its path in the server's directory.
+    /// The SHA-256 of each file, by its path in the server's directory.
     pub files: BTreeMap<String, String>,
 }
 
@@ -137,12 +137,15 @@ impl PlannedHead {
         }
     }
 
-    /// The envelope's bytes.
+    /// Returns the encoded envelope.
+    ///
+    /// # Errors
+    /// Fails if [`PlannedHead::ssz`] is invalid, or is not the block that `number` and `hash` name.
     pub fn bytes(&self) -> Result<Vec<u8>, Error> {
         let bytes = hex::decode(&self.ssz).map_err(Inconsistency::from)?;
         Envelope::decode(&bytes).map_err(Inconsistency::from)?;
         let found = Head::peek(&bytes).map_err(|error| Inconsistency::Head(error.into()))?;
-        if (found.number, found.hash.to_string()) != (self.number, self.hash.clone()) {
+        if found.number != self.number || found.hash.to_string() != self.hash {
             return Err(Inconsistency::OtherHead {
                 number: self.number,
                 hash: self.hash.clone(),
@@ -155,50 +158,52 @@ impl PlannedHead {
 }
 
 impl PlanFile {
-    /// Name of the format, which the file has in it.
+    /// The value of the `format` field, which identifies the file.
     pub const FORMAT: &'static str = "op-conductor-init recover plan";
-    /// The version of its fields.
+    /// The format version that this release writes.
     pub const VERSION: u32 = 1;
-    /// Page size of the stores in bytes.
+    /// The page size of the databases, in bytes. It is fixed so that all hosts write the same
+    /// files.
     pub const PAGE_SIZE: usize = 4096;
 
     /// Decodes a plan.
     ///
     /// # Errors
-    /// Fails if it is something else, or a later release wrote it.
+    /// Fails if the bytes have another format, or if a later release wrote them.
     pub fn decode(bytes: &[u8]) -> Result<PlanFile, FormatError> {
         let text = decode_text(bytes)?;
-        if !PlanFile::is_one(text.as_bytes()) {
+        if !PlanFile::is_plan(text.as_bytes()) {
             return Err(FormatError::Format {
                 expected: PlanFile::FORMAT,
             });
         }
         check_version(text.as_bytes(), PlanFile::VERSION)?;
-        serde_json::from_str(&text).map_err(FormatError::of_json)
+        serde_json::from_str(&text).map_err(FormatError::from_json_error)
     }
 
-    /// Whether a file says that it is a plan, also when it was cut off.
-    pub fn is_one(bytes: &[u8]) -> bool {
+    /// Returns whether `bytes` identify themselves as a plan, even if they are truncated.
+    pub fn is_plan(bytes: &[u8]) -> bool {
         #[derive(Deserialize)]
-        struct Format {
+        struct Header {
             format: String,
         }
-        match serde_json::from_slice::<Format>(bytes) {
-            Ok(it) => it.format == PlanFile::FORMAT,
+        match serde_json::from_slice::<Header>(bytes) {
+            Ok(header) => header.format == PlanFile::FORMAT,
             Err(error) => {
                 error.is_eof() && String::from_utf8_lossy(bytes).contains(PlanFile::FORMAT)
             }
         }
     }
 
-    /// Encodes it, for people to read too.
+    /// Encodes the plan as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = serde_json::to_vec_pretty(self).expect("it has only strings and numbers");
         bytes.push(b'\n');
         bytes
     }
 
-    /// The cluster that is planned, checked as if it were new.
+    /// Returns the planned cluster. Its members are validated again, because the file may have been
+    /// edited.
     pub fn cluster(&self) -> Result<ClusterSpec, Error> {
         let members = Configuration {
             servers: self.members.clone(),
@@ -206,7 +211,7 @@ impl PlanFile {
         ClusterSpec::from_members(&members, &self.leader, self.term).map_err(Error::Members)
     }
 
-    /// Ids of its servers.
+    /// Returns the ids of the planned members.
     pub fn ids(&self) -> Vec<String> {
         self.members
             .iter()
@@ -218,8 +223,8 @@ impl PlanFile {
     ///
     /// The descriptions of entries are for people, and are not compared: the file hashes cover the
     /// entries.
-    pub(super) fn check(&self, plan: &Plan<'_>) -> Result<(), Error> {
-        let rebuilt = planned_servers(plan)?;
+    pub(super) fn check_consistency(&self, plan: &Plan<'_>) -> Result<(), Error> {
+        let rebuilt = describe_servers(plan)?;
         for (stored, rebuilt) in self.servers.iter().zip(&rebuilt) {
             if stored.id != rebuilt.id
                 || stored.role != rebuilt.role
@@ -245,46 +250,48 @@ impl PlanFile {
     }
 }
 
-/// Each server of a plan as the file says it.
-pub(super) fn planned_servers(plan: &Plan<'_>) -> Result<Vec<PlannedServer>, Error> {
+/// Describes each server of `plan` as the plan file stores it.
+pub(super) fn describe_servers(plan: &Plan<'_>) -> Result<Vec<PlannedServer>, Error> {
     plan.nodes()
-        .map(|node| planned_server(plan, &node))
+        .map(|node| describe_server(plan, &node))
         .collect()
 }
 
-fn planned_server(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<PlannedServer, Error> {
+fn describe_server(plan: &Plan<'_>, node: &NodePlan<'_>) -> Result<PlannedServer, Error> {
     let role = match node.role {
         Role::Leader => "leader",
         Role::Follower(_) => "follower",
         Role::Nonvoter => "nonvoter",
     };
-    let entry = |log: &Log<'_>| format!("{}/{} {}", log.index, log.term, log.kind);
-    let files = server_files(plan, node)?
+    let entries = node
+        .entries
+        .iter()
+        .map(|entry| format!("{}/{} {}", entry.index, entry.term, entry.kind))
+        .collect();
+    let files = build_server_files(plan, node)?
         .into_iter()
         .map(|(path, bytes)| (path, sha256(bytes)))
         .collect();
-    let (id, entries) = (
-        node.server.id.clone(),
-        node.entries.iter().map(entry).collect(),
-    );
     Ok(PlannedServer {
-        id,
+        id: node.server.id.clone(),
         role: role.to_owned(),
         entries,
         files,
     })
 }
 
-/// The files of a server, by their path in its directory.
-pub(super) fn server_files(
+/// Returns the path and the content of each file of a server. Paths are relative to the server's
+/// directory.
+pub(super) fn build_server_files(
     plan: &Plan<'_>,
     node: &NodePlan<'_>,
 ) -> Result<Vec<(String, Vec<u8>)>, Error> {
-    let fail = |source| Error::Bolt {
-        id: node.server.id.clone(),
-        source,
-    };
-    let stores = node.files(PlanFile::PAGE_SIZE).map_err(fail)?;
+    let stores = node
+        .files(PlanFile::PAGE_SIZE)
+        .map_err(|source| Error::Bolt {
+            id: node.server.id.clone(),
+            source,
+        })?;
     let mut files = vec![
         (LOG_FILE.to_owned(), stores.log),
         (STABLE_FILE.to_owned(), stores.stable),

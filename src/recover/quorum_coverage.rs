@@ -1,54 +1,57 @@
-//! Whether a committed entry can be lost.
+//! Decides whether the inputs cover a quorum, in which case a recovery loses no committed entry.
 //!
-//! It can't if a majority of the voters of the base's own latest configuration is among the inputs,
-//! committed or not, none of these was wiped, restored or generated again, and none runs after it
-//! was read. Then they could by themselves have elected the base's log, so the recovery is one
-//! election by raft's rules, and leader completeness holds over the whole history of membership
-//! changes. Half of the voters isn't enough.
+//! The inputs must include a majority of the voters in the source server's latest configuration,
+//! whether or not that configuration is committed. None of these voters may have been wiped,
+//! restored or generated again, and none may run after its state was read.
+//!
+//! These voters could then have elected the source server by themselves. The recovery is thus
+//! equivalent to one Raft election, and leader completeness holds across all membership changes.
+//! Half of the voters is not enough.
 
 use serde::{Deserialize, Serialize};
 
 use super::facts::History;
 use super::input::{Input, Origin};
-use super::source_server::Base;
+use super::source_server::SourceServer;
 use crate::raft::{Index, Term};
 use crate::verify::{Proof, Votes};
 
-/// Voters that the inputs cover, and whether they are enough.
+/// The voters that have usable state among the inputs, and whether they are a quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coverage {
-    /// Whether no committed entry can be lost.
+    /// Whether the counted voters are a quorum, so that no committed entry can be lost.
     pub covered: bool,
-    /// Index of the base's latest configuration; 0 when it has none.
+    /// The index of the source server's latest configuration, or 0 if it has none.
     pub configuration: Index,
-    /// Number of voters in it.
+    /// The number of voters in that configuration.
     pub voter_count: usize,
-    /// Number of them that elect a leader.
+    /// The number of votes that elect a leader.
     pub quorum: usize,
-    /// Ids of its voters that are here and count.
+    /// The ids of the voters that count toward the quorum.
     pub counted: Vec<String>,
-    /// Its other voters, and why they don't count.
+    /// The other voters, each with the reason why it does not count.
     pub uncounted: Vec<Uncounted>,
-    /// The same in words.
+    /// A human-readable summary.
     pub sentence: String,
 }
 
-/// A voter that doesn't count.
+/// A voter that does not count toward the quorum.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uncounted {
-    /// Its id.
+    /// The voter's id.
     pub id: String,
-    /// Why.
+    /// A human-readable reason.
     pub reason: String,
 }
 
 impl Coverage {
-    pub(super) fn new(base: &Base<'_>, inputs: &[Input]) -> Coverage {
-        let members = base.input.facts.members().unwrap_or_default();
+    /// Counts the voters of the source server's latest configuration that have usable state.
+    pub(super) fn new(source: &SourceServer<'_>, inputs: &[Input]) -> Coverage {
+        let members = source.facts().members().unwrap_or_default();
         let mut counted = Vec::new();
         let mut uncounted = Vec::new();
         for voter in members.voters() {
-            match voter_exclusion(&voter.id, base, inputs) {
+            match voter_exclusion(&voter.id, source, inputs) {
                 None => counted.push(voter.id.clone()),
                 Some(exclusion) => uncounted.push(Uncounted {
                     id: voter.id.clone(),
@@ -60,26 +63,32 @@ impl Coverage {
         let quorum = if voter_count > 0 { members.quorum() } else { 0 };
         let mut coverage = Coverage {
             covered: voter_count > 0 && counted.len() >= quorum,
-            configuration: base.configuration().map_or(Index(0), |at| at.index),
+            configuration: source
+                .configuration()
+                .map_or(Index(0), |latest| latest.index),
             voter_count,
             quorum,
             counted,
             uncounted,
             sentence: String::new(),
         };
-        coverage.sentence = coverage.describe(base, inputs);
+        coverage.sentence = coverage.describe(source, inputs);
         coverage
     }
 
     /// Returns the counted voters that the quorum depends on although their facts may come from a
     /// backup.
-    pub(super) fn unconfirmed_voters(&self, base: &Base<'_>, inputs: &[Input]) -> Vec<&str> {
+    pub(super) fn unconfirmed_voters(
+        &self,
+        source: &SourceServer<'_>,
+        inputs: &[Input],
+    ) -> Vec<&str> {
         let mut unconfirmed = Vec::new();
         for id in &self.counted {
             let is_confirmed = inputs.iter().any(|input| {
                 input.facts.id == *id
                     && !input.is_origin_unknown
-                    && exclusion(input, base, inputs).is_none()
+                    && exclusion_reason(input, source, inputs).is_none()
             });
             if !is_confirmed {
                 unconfirmed.push(id.as_str());
@@ -91,34 +100,35 @@ impl Coverage {
         unconfirmed
     }
 
-    fn describe(&self, base: &Base<'_>, inputs: &[Input]) -> String {
+    /// Returns the text of [`Coverage::sentence`].
+    fn describe(&self, source: &SourceServer<'_>, inputs: &[Input]) -> String {
         let Coverage {
             voter_count,
             quorum,
             counted,
             ..
         } = self;
-        let found = format!(
+        let tally = format!(
             "Usable state: {} of {voter_count} voters, {quorum} required.",
             counted.len()
         );
         if self.covered {
-            let unconfirmed = self.unconfirmed_voters(base, inputs).join(", ");
+            let unconfirmed = self.unconfirmed_voters(source, inputs).join(", ");
             if unconfirmed.is_empty() {
-                return format!("No committed entry can be lost. {found}");
+                return format!("No committed entry can be lost. {tally}");
             }
             return format!(
-                "Committed entries are kept unless the `recover collect` output for {unconfirmed} comes from a backup. {found}"
+                "Committed entries are kept unless the `recover collect` output for {unconfirmed} comes from a backup. {tally}"
             );
         }
-        let loss = format!("Entries after index {} may be lost.", base.index);
+        let loss = format!("Entries after index {} may be lost.", source.index);
         if *voter_count == 0 {
             return format!(
                 "{loss} The voters are unknown, because server {} has no configuration.",
-                base.input.facts.id
+                source.id()
             );
         }
-        format!("{loss} {found}")
+        format!("{loss} {tally}")
     }
 }
 
@@ -177,16 +187,21 @@ impl Exclusion {
 }
 
 /// Returns why a voter does not count, or `None` if any of its inputs counts.
-fn voter_exclusion(id: &str, base: &Base<'_>, inputs: &[Input]) -> Option<Exclusion> {
+fn voter_exclusion(id: &str, source: &SourceServer<'_>, inputs: &[Input]) -> Option<Exclusion> {
     let mut reason = Exclusion::Missing;
     for input in inputs.iter().filter(|input| input.facts.id == id) {
-        reason = exclusion(input, base, inputs)?;
+        // An input without an exclusion returns `None` here.
+        reason = exclusion_reason(input, source, inputs)?;
     }
     Some(reason)
 }
 
 /// Returns why an input does not count, or `None` if it does.
-pub(super) fn exclusion(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Option<Exclusion> {
+pub(super) fn exclusion_reason(
+    input: &Input,
+    source: &SourceServer<'_>,
+    inputs: &[Input],
+) -> Option<Exclusion> {
     let facts = &input.facts;
     if input.origin == Origin::Backup {
         return Some(Exclusion::Copy);
@@ -194,21 +209,20 @@ pub(super) fn exclusion(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Opt
     if facts.running {
         return Some(Exclusion::Running);
     }
-    if !facts.damage.is_empty() {
+    if !facts.is_intact() {
         if facts.history == History::Generated {
             return Some(Exclusion::CorruptAndGenerated);
         }
         return Some(Exclusion::Corrupt);
     }
-    let source = &base.input.facts;
-    match (facts.history, source.history) {
+    match (facts.history, source.facts().history) {
         (History::Empty, _) => Some(Exclusion::Empty),
         (History::Generated, _) => Some(Exclusion::Generated),
         (History::Recovered, History::Ran) => Some(Exclusion::RecoveredButUnused {
-            source_id: source.id.clone(),
+            source_id: source.id().to_owned(),
         }),
         (History::Ran, History::Recovered) => Some(Exclusion::NotRecovered {
-            source_id: source.id.clone(),
+            source_id: source.id().to_owned(),
         }),
         _ => match &facts.set_back {
             Some(evidence) => Some(Exclusion::RolledBack {
@@ -219,11 +233,16 @@ pub(super) fn exclusion(input: &Input, base: &Base<'_>, inputs: &[Input]) -> Opt
     }
 }
 
-/// Detects that another server voted for this one in a term that it no longer knows.
+/// Detects that another server voted for this one in a term that this one no longer knows.
+///
+/// A candidate stores its term before it requests votes, so its state must have been rolled back.
 fn lost_candidacy(input: &Input, inputs: &[Input]) -> Option<Exclusion> {
-    let proofs: Vec<Proof<'_>> = inputs.iter().map(|input| input.facts.proof()).collect();
-    let own = input.facts.proof();
-    let (term, voters) = Votes::of(&proofs).forgotten(own.id, own.term)?;
+    let records: Vec<Proof<'_>> = inputs
+        .iter()
+        .map(|other| other.facts.vote_record())
+        .collect();
+    let candidate = input.facts.vote_record();
+    let (term, voters) = Votes::of(&records).forgotten(candidate.id, candidate.term)?;
     Some(Exclusion::LostCandidacy {
         voter: (*voters.first()?).to_owned(),
         term,

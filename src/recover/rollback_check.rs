@@ -1,118 +1,167 @@
-//! Servers that have forgotten something, or are of another cluster, by what the others have: they
-//! prove nothing.
+//! Compares the inputs with each other to find servers whose state was rolled back.
+//!
+//! Such a server may have lost entries that it acknowledged, so it cannot count toward the quorum.
 
 use std::collections::BTreeMap;
 
 use super::Error;
-use super::facts::{Facts, History};
+use super::facts::{History, ServerFacts};
 use super::input::{Input, Origin};
 use crate::state::StateDir;
-use crate::verify::{self, Doubts};
+use crate::verify;
 
-/// Marks servers that can't have all that they had.
+/// A server that must once have had newer state than it has now.
+struct Rollback {
+    server_id: String,
+    evidence: String,
+}
+
+/// Sets [`ServerFacts::set_back`] for each server that the other inputs show to be rolled back.
 ///
 /// # Errors
-/// Fails if they are of two clusters.
-pub(super) fn compare(inputs: &mut [Input]) -> Result<(), Error> {
-    // Of several disks of one server the newest counts.
-    let mut newest: BTreeMap<&str, &Input> = BTreeMap::new();
-    for input in inputs
-        .iter()
-        .filter(|input| is_own(input) && input.origin == Origin::Directory)
+/// Fails if the directories belong to two clusters.
+pub(super) fn mark_rolled_back(inputs: &mut [Input]) -> Result<(), Error> {
+    let mut rollbacks = compare_directories(inputs)?;
+    // Collected facts have no log, so only their terms and the ends of their logs and snapshots can
+    // be compared.
+    rollbacks.extend(voters_lacking_leader_term(inputs));
+    rollbacks.extend(voters_lacking_snapshot_entry(inputs));
+
+    for Rollback {
+        server_id,
+        evidence,
+    } in rollbacks
     {
-        let known = newest.entry(&input.facts.id).or_insert(input);
-        if input.facts.rank() > known.facts.rank() {
-            *known = input;
-        }
-    }
-    let dirs: Vec<StateDir> = newest
-        .into_values()
-        .map(|input| StateDir::new(&input.path))
-        .collect();
-    let Doubts { stranger, set_back } = verify::doubtful(&dirs)?;
-    if let Some((id, reason)) = stranger {
-        return Err(Error::TwoClusters { id, reason });
-    }
-    for (id, reason) in [
-        set_back,
-        without_term(inputs).unwrap_or_default(),
-        without_snapshot(inputs).unwrap_or_default(),
-    ]
-    .concat()
-    {
-        for input in inputs
-            .iter_mut()
-            .filter(|input| is_own(input) && input.facts.id == id)
-        {
-            input.facts.set_back.get_or_insert_with(|| reason.clone());
+        for input in inputs.iter_mut() {
+            if is_final_state(input)
+                && input.facts.id == server_id
+                && input.facts.set_back.is_none()
+            {
+                input.facts.set_back = Some(evidence.clone());
+            }
         }
     }
     Ok(())
 }
 
-/// Voters that lack a term which a majority had: a leader appended an entry of it. Of collected
-/// facts no more can be compared than this, and the ends of logs and snapshots.
-fn without_term(inputs: &[Input]) -> Option<Vec<(String, String)>> {
-    let newest = whole(inputs)
-        .filter(|it| it.history == History::Ran)
-        .max_by_key(|it| it.rank())?;
-    let term = newest.last?.term;
-    // That of generated state was planned: the server has seen none.
-    let has = |it: &Facts| it.history != History::Generated && it.current_term >= term;
-    too_many(inputs, newest, has, &format!("term {term}"))
+/// Runs the cross-server checks of `verify` on the inputs that are directories.
+fn compare_directories(inputs: &[Input]) -> Result<Vec<Rollback>, Error> {
+    // If several disks of one server are given, only the newest is compared.
+    let mut newest_by_id: BTreeMap<&str, &Input> = BTreeMap::new();
+    for input in inputs {
+        if !is_final_state(input) || input.origin != Origin::Directory {
+            continue;
+        }
+        let newest = newest_by_id.entry(&input.facts.id).or_insert(input);
+        if input.facts.last_log_id() > newest.facts.last_log_id() {
+            *newest = input;
+        }
+    }
+
+    let dirs: Vec<StateDir> = newest_by_id
+        .into_values()
+        .map(|input| StateDir::new(&input.path))
+        .collect();
+    let suspects = verify::doubtful(&dirs)?;
+    if let Some((id, reason)) = suspects.stranger {
+        return Err(Error::TwoClusters { id, reason });
+    }
+    Ok(suspects
+        .set_back
+        .into_iter()
+        .map(|(server_id, evidence)| Rollback {
+            server_id,
+            evidence,
+        })
+        .collect())
 }
 
-/// Voters that lack the last entry of a snapshot, which a majority had: raft takes one of committed
-/// entries only.
-fn without_snapshot(inputs: &[Input]) -> Option<Vec<(String, String)>> {
-    let end = |it: &&Facts| it.snapshot.map(|end| (end.term, end.index));
-    let newest = whole(inputs)
-        .filter(|it| it.history == History::Ran)
-        .max_by_key(end)?;
-    let (term, index) = end(&newest)?;
-    too_many(
-        inputs,
-        newest,
-        |it| it.rank() >= Some((term, index)),
-        &format!("entry {index} of term {term}"),
-    )
+/// Finds voters that lack the term of the newest entry. A leader appended that entry, so a majority
+/// had its term.
+fn voters_lacking_leader_term(inputs: &[Input]) -> Vec<Rollback> {
+    let newest = comparable_facts(inputs)
+        .filter(|facts| facts.history == History::Ran)
+        .max_by_key(|facts| facts.last_log_id());
+    let Some(newest) = newest else {
+        return Vec::new();
+    };
+    let Some(last) = newest.last else {
+        return Vec::new();
+    };
+
+    // The term of freshly generated state does not count, because the server has seen no term.
+    voters_contradicting_majority(inputs, newest, &format!("term {}", last.term), |facts| {
+        facts.history != History::Generated && facts.current_term >= last.term
+    })
 }
 
-/// Facts of own inputs that can be read: what is damaged isn't missing.
-fn whole(inputs: &[Input]) -> impl Iterator<Item = &Facts> {
+/// Finds voters that lack the last entry of the newest snapshot. Raft takes snapshots only of
+/// committed entries, so a majority had that entry.
+fn voters_lacking_snapshot_entry(inputs: &[Input]) -> Vec<Rollback> {
+    let newest = comparable_facts(inputs)
+        .filter(|facts| facts.history == History::Ran)
+        .max_by_key(|facts| facts.snapshot.map(|end| (end.term, end.index)));
+    let Some(newest) = newest else {
+        return Vec::new();
+    };
+    let Some(end) = newest.snapshot else {
+        return Vec::new();
+    };
+
+    let description = format!("entry {} of term {}", end.index, end.term);
+    voters_contradicting_majority(inputs, newest, &description, |facts| {
+        facts.last_log_id() >= Some((end.term, end.index))
+    })
+}
+
+/// Returns the voters that lack a term or an entry which a majority once had, if the remaining
+/// voters are fewer than a majority.
+///
+/// A minority may simply have been down. The voters are those of `reference`. `has_item` tests for
+/// the term or entry, and `item_name` describes it.
+fn voters_contradicting_majority(
+    inputs: &[Input],
+    reference: &ServerFacts,
+    item_name: &str,
+    has_item: impl Fn(&ServerFacts) -> bool,
+) -> Vec<Rollback> {
+    let Some(members) = reference.members() else {
+        return Vec::new();
+    };
+
+    let mut lacking = Vec::new();
+    for voter in members.voters() {
+        let states: Vec<&ServerFacts> = comparable_facts(inputs)
+            .filter(|facts| facts.id == voter.id)
+            .collect();
+        if !states.is_empty() && !states.into_iter().any(&has_item) {
+            lacking.push(Rollback {
+                server_id: voter.id.clone(),
+                evidence: format!(
+                    "this server lacks {item_name}, which a majority had (CLUSTER-014)"
+                ),
+            });
+        }
+    }
+
+    let largest_minority = members.voters().count().saturating_sub(members.quorum());
+    if lacking.len() <= largest_minority {
+        return Vec::new();
+    }
+    lacking
+}
+
+/// Returns the facts of the inputs that are final and intact. An entry that is corrupt is not
+/// missing.
+fn comparable_facts(inputs: &[Input]) -> impl Iterator<Item = &ServerFacts> {
     inputs
         .iter()
-        .filter(|input| is_own(input) && input.facts.damage.is_empty())
+        .filter(|input| is_final_state(input) && input.facts.is_intact())
         .map(|input| &input.facts)
 }
 
-/// The voters of `newest` that are here and lack `what`, if they are so many that the others are no
-/// majority.
-fn too_many(
-    inputs: &[Input],
-    newest: &Facts,
-    has: impl Fn(&Facts) -> bool,
-    what: &str,
-) -> Option<Vec<(String, String)>> {
-    let members = newest.members()?;
-    let lacks =
-        |id: &&String| whole(inputs).filter(|it| it.id == **id).map(&has).max() == Some(false);
-    let reason = |id: &String| {
-        (
-            id.clone(),
-            format!("this server lacks {what}, which a majority had (CLUSTER-014)"),
-        )
-    };
-    let behind: Vec<_> = members
-        .voters()
-        .map(|voter| &voter.id)
-        .filter(lacks)
-        .map(reason)
-        .collect();
-    (behind.len() > members.voters().count().saturating_sub(members.quorum())).then_some(behind)
-}
-
-/// Whether the server would start on it, and doesn't run.
-fn is_own(input: &Input) -> bool {
+/// Returns whether the input is the state that a stopped server would restart from. A copy or a
+/// running server can be behind without being rolled back.
+fn is_final_state(input: &Input) -> bool {
     input.origin != Origin::Backup && !input.facts.running
 }

@@ -2,16 +2,16 @@
 //! by its id.
 
 use super::facts::History;
+use super::head_choice::ExecutionClient;
 use super::input::{Input, Origin};
-use super::quorum_coverage::{Coverage, Exclusion, exclusion};
-use super::source_server::Base;
-use super::stored_heads::Client;
+use super::quorum_coverage::{Coverage, Exclusion, exclusion_reason};
+use super::source_server::SourceServer;
 use crate::cluster::{ClusterSpec, unreachable};
 use crate::payload::{EnvelopeError, Head, Release};
 use crate::raft::Index;
 use crate::report::{Finding, FindingId, flag_with_value};
 
-/// Ids of the findings that refuse a plan, and can be allowed.
+/// The ids of the safety checks that refuse a plan unless they are overridden.
 pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryMayLoseEntries.code(),
     FindingId::RecoveryRisksSplitBrain.code(),
@@ -24,9 +24,11 @@ pub const GUARDS: [&str; 9] = [
     FindingId::RecoveryForeignInput.code(),
 ];
 
+const ROLLBACK_HINT: &str = "first roll back every execution client to the planned block or its parent. To keep the source server's head, do not pass another head";
+
 /// Returns the ids that output may suggest overriding. The check for a running server is never
 /// among them.
-pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
+pub(crate) fn suggested_overrides(refused_by: &[&'static str]) -> Vec<&'static str> {
     refused_by
         .iter()
         .copied()
@@ -34,8 +36,11 @@ pub(crate) fn proposed(refused_by: &[&'static str]) -> Vec<&'static str> {
         .collect()
 }
 
-/// Refuses a plan whose inputs are not a quorum, because committed entries may be lost.
-pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> {
+/// Refuses a plan whose usable inputs are not a quorum (RECOVER-001).
+///
+/// Every committed entry is on a majority of the voters, so only a majority is certain to include a
+/// server that has all of them.
+pub(super) fn check_quorum(coverage: &Coverage, source: &SourceServer<'_>) -> Option<Finding> {
     if coverage.covered {
         return None;
     }
@@ -49,17 +54,17 @@ pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> 
     } else {
         uncounted.join(", ")
     };
-    let message = match &base.input.facts.head {
+    let message = match &source.facts().head {
         Some(head) => format!(
             "blocks after {} may have been committed by {voters}",
             head.number
         ),
         None => format!(
             "entries after index {} may have been committed by {voters}",
-            base.index
+            source.index
         ),
     };
-    let hint = if base.input.facts.history == History::Generated {
+    let hint = if source.facts().history == History::Generated {
         "none of this state has been used. To create a new cluster, run `generate` instead"
     } else {
         "add the current state of these servers to this command, as directories or with `recover collect`. If that state is lost, pass --execution-rpc URL to continue from an execution client's latest block"
@@ -67,11 +72,13 @@ pub(super) fn coverage(coverage: &Coverage, base: &Base<'_>) -> Option<Finding> 
     Some(Finding::error(FindingId::RecoveryMayLoseEntries, message).hint(hint))
 }
 
-/// Refuses a plan that keeps addresses which lost servers know. Raft does not authenticate the
-/// sender of entries.
-pub(super) fn reachable(
+/// Refuses a plan without a quorum that keeps an address which lost servers know (RECOVER-002).
+///
+/// The lost servers may return and elect their own leader. Raft does not authenticate the sender of
+/// entries, so that leader could overwrite the recovered log.
+pub(super) fn check_split_brain(
     coverage: &Coverage,
-    base: &Base<'_>,
+    source: &SourceServer<'_>,
     inputs: &[Input],
     spec: &ClusterSpec,
 ) -> Option<Finding> {
@@ -80,20 +87,20 @@ pub(super) fn reachable(
     }
     let mut lost = Vec::new();
     let mut kept_addresses = Vec::new();
-    let before = base.input.facts.members().unwrap_or_default();
-    for server in &before.servers {
-        if !inputs
+    let old_members = source.facts().members().unwrap_or_default();
+    for server in &old_members.servers {
+        let has_survived = inputs
             .iter()
-            .any(|input| input.facts.id == server.id && input.origin != Origin::Backup)
-        {
+            .any(|input| input.facts.id == server.id && input.origin != Origin::Backup);
+        if !has_survived {
             lost.push(server.id.as_str());
         }
-        if spec
+        let is_address_kept = spec
             .configuration()
             .servers
             .iter()
-            .any(|member| member.address == server.address)
-        {
+            .any(|member| member.address == server.address);
+        if is_address_kept {
             kept_addresses.push(server.address.as_str());
         }
     }
@@ -109,9 +116,10 @@ pub(super) fn reachable(
     Some(Finding::error(FindingId::RecoveryRisksSplitBrain, message).hint(hint))
 }
 
-/// Warns if the initial leader has no state while another voter has, because its host may be lost
-/// too.
-pub(super) fn absent_leader(inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
+/// Warns if the initial leader has no input while another voter has one.
+///
+/// The initial leader's host may be lost, and no other server can win the first election.
+pub(super) fn check_leader_has_state(inputs: &[Input], spec: &ClusterSpec) -> Option<Finding> {
     let leader = &spec.leader().id;
     if has_input(inputs, leader) {
         return None;
@@ -135,7 +143,7 @@ fn has_input(inputs: &[Input], id: &str) -> bool {
 }
 
 /// Warns about members that keep an address at which the other members cannot reach them.
-pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
+pub(super) fn check_members_reachable(spec: &ClusterSpec) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (server, reason) in unreachable(spec.configuration()) {
         let message = format!("the address {:?} is unreachable: {reason}", server.address);
@@ -155,39 +163,46 @@ pub(super) fn unreached(spec: &ClusterSpec) -> Vec<Finding> {
 /// Returns the index of the first block after `head`, if the source's log continues beyond it.
 ///
 /// The execution clients can then replay those blocks, and the head need not be lowered.
-pub(super) fn replay_start(base: &Base<'_>, head: &Head) -> Option<Index> {
-    if base.input.facts.head.as_ref()?.number <= head.number {
+pub(super) fn first_replayable_index(source: &SourceServer<'_>, head: &Head) -> Option<Index> {
+    if source.facts().head_number()? <= head.number {
         return None;
     }
-    let (index, _) = base.input.block(|block| block.parent_hash == head.hash)?;
+    let (index, _) = source
+        .input
+        .find_block(|block| block.parent_hash == head.hash)?;
     Some(index)
 }
 
-/// Warns if the quorum depends on facts that may have been collected from a backup.
-pub(super) fn unknown_origin(
+/// Warns if the quorum depends on facts that may have been collected from a backup (RECOVER-015).
+///
+/// A backup does not count toward the quorum, because the server may have acknowledged entries
+/// since.
+pub(super) fn check_origins_known(
     coverage: &Coverage,
-    base: &Base<'_>,
+    source: &SourceServer<'_>,
     inputs: &[Input],
 ) -> Vec<Finding> {
     let message = "this server's `recover collect` file was written by a release that did not record whether the state came from a backup";
     let hint = "run `recover collect` again with this release, on the server's own directory";
     let finding = Finding::warning(FindingId::RecoveryFactsOriginUnknown, message).hint(hint);
     coverage
-        .unconfirmed_voters(base, inputs)
+        .unconfirmed_voters(source, inputs)
         .into_iter()
         .map(|id| finding.clone().in_node(id))
         .collect()
 }
 
-/// Refuses a head below the source's head, and warns about a different block at the same height.
-pub(super) fn lower_head(
-    base: &Base<'_>,
+/// Refuses a head below the source's head, and warns about a different block at the same height
+/// (RECOVER-003).
+///
+/// The plan would discard blocks that may be committed, and that execution clients may already
+/// have.
+pub(super) fn check_head_not_lowered(
+    source: &SourceServer<'_>,
     head: &Head,
     replay_from: Option<Index>,
 ) -> Option<Finding> {
-    const ID: FindingId = FindingId::RecoveryChangesHead;
-    const ROLL_BACK: &str = "first roll back every execution client to the planned block or its parent. To keep the source server's head, do not pass another head";
-    let stored = base.input.facts.head.as_ref()?;
+    let stored = source.facts().head.as_ref()?;
     let number = head.number;
     if number > stored.number || (number == stored.number && head.hash.to_string() == stored.hash) {
         return None;
@@ -197,42 +212,56 @@ pub(super) fn lower_head(
             "the planned block {number} is {}, but the source server has {}",
             head.hash, stored.hash
         );
-        return Some(Finding::warning(ID, message).hint(ROLL_BACK));
+        return Some(Finding::warning(FindingId::RecoveryChangesHead, message).hint(ROLLBACK_HINT));
     }
+    Some(lower_head_finding(source, head, stored.number, replay_from))
+}
 
-    let rollback = format!(
-        "the unsafe head would be rolled back from block {} to {number}",
-        stored.number
-    );
+/// Describes the rollback from block `stored_number` to `head`. The hint depends on whether the
+/// source's log continues from `head`, is on another fork, or shows neither.
+fn lower_head_finding(
+    source: &SourceServer<'_>,
+    head: &Head,
+    stored_number: u64,
+    replay_from: Option<Index>,
+) -> Finding {
+    let number = head.number;
+    let rollback =
+        format!("the unsafe head would be rolled back from block {stored_number} to {number}");
     if let Some(index) = replay_from {
         let message =
             format!("{rollback}, although the log has the missing blocks from index {index}");
         let hint = format!(
             "replay the blocks: read each with `log {index} --payload` and so on, and send it to every op-node with admin_postUnsafePayload. op-conductor sends the last block itself"
         );
-        return Some(Finding::error(ID, message).hint(hint));
+        return Finding::error(FindingId::RecoveryChangesHead, message).hint(hint);
     }
-    if let Some((index, other)) = base
+    if let Some((index, other)) = source
         .input
-        .block(|block| block.number == number && block.hash != head.hash)
+        .find_block(|block| block.number == number && block.hash != head.hash)
     {
         let message = format!(
             "{rollback} on another fork: block {number} at index {index} is {}, not {}",
             other.hash, head.hash
         );
         let hint = "execution clients on that fork cannot reach the stored head. If that fork is canonical, such as after a reorg, allow this check to discard the stored blocks";
-        return Some(Finding::error(ID, message).hint(hint));
+        return Finding::error(FindingId::RecoveryChangesHead, message).hint(hint);
     }
-    Some(Finding::error(ID, rollback).hint(ROLL_BACK))
+    Finding::error(FindingId::RecoveryChangesHead, rollback).hint(ROLLBACK_HINT)
 }
 
-/// Refuses a head below another input's block, for plans that cannot tell whether that block was
-/// committed.
-pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -> Option<Finding> {
+/// Refuses a head below the highest block of another input (RECOVER-003).
+///
+/// This applies to plans without a quorum, which cannot rule out that the block was committed.
+pub(super) fn check_no_higher_block(
+    source: &SourceServer<'_>,
+    head: &Head,
+    inputs: &[Input],
+) -> Option<Finding> {
     let (id, highest) = inputs
         .iter()
-        .filter(|input| !std::ptr::eq(*input, base.input))
-        .filter_map(|input| Some((&input.facts.id, input.facts.head.as_ref()?.number)))
+        .filter(|input| !source.is_same_input(input))
+        .filter_map(|input| Some((&input.facts.id, input.facts.head_number()?)))
         .max_by_key(|(_, number)| *number)?;
     if highest <= head.number {
         return None;
@@ -245,11 +274,12 @@ pub(super) fn higher_elsewhere(base: &Base<'_>, head: &Head, inputs: &[Input]) -
     Some(Finding::error(FindingId::RecoveryChangesHead, message).hint(hint))
 }
 
-/// Refuses an input that has no member in common with the source server.
-pub(super) fn foreign_input(base: &Base<'_>, input: &Input) -> Finding {
+/// Refuses an input that has no member in common with the source server, because it may belong to
+/// another cluster (RECOVER-012).
+pub(super) fn foreign_input_finding(source: &SourceServer<'_>, input: &Input) -> Finding {
     let message = format!(
         "this server may belong to another cluster, because it has no member (id and address) in common with {}",
-        base.input.facts.id
+        source.id()
     );
     let hint = "remove inputs of other clusters. Allow this check only if all addresses have changed and the source server has the new ones";
     Finding::error(FindingId::RecoveryForeignInput, message)
@@ -257,17 +287,22 @@ pub(super) fn foreign_input(base: &Base<'_>, input: &Input) -> Finding {
         .in_node(&input.facts.id)
 }
 
-/// Refuses inputs that may have lost entries or votes which their servers had acknowledged.
-pub(super) fn rolled_back(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
+/// Refuses inputs that may have lost entries or votes which their servers had acknowledged
+/// (RECOVER-004).
+///
+/// The check is skipped for a cluster that has never been used, because nothing was acknowledged.
+pub(super) fn check_not_rolled_back(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
     let mut findings = Vec::new();
     if !inputs
         .iter()
-        .any(|input| matches!(input.facts.history, History::Ran | History::Recovered))
+        .any(|input| input.facts.is_from_used_cluster())
     {
         return findings;
     }
     for input in inputs {
-        if let Some(exclusion) = exclusion(input, base, inputs).filter(Exclusion::is_rollback) {
+        if let Some(exclusion) =
+            exclusion_reason(input, source, inputs).filter(Exclusion::is_rollback)
+        {
             let message = format!(
                 "this server may have lost entries that it acknowledged, because {exclusion}"
             );
@@ -279,8 +314,10 @@ pub(super) fn rolled_back(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
     findings
 }
 
-/// Refuses a corrupt source server, and warns about other corrupt inputs.
-pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
+/// Refuses a corrupt source server, and warns about other corrupt inputs (RECOVER-005).
+///
+/// The unreadable part of the state may hold newer blocks.
+pub(super) fn check_inputs_intact(source: &SourceServer<'_>, inputs: &[Input]) -> Vec<Finding> {
     const ID: FindingId = FindingId::RecoverySourceCorrupt;
     let mut findings = Vec::new();
     for input in inputs {
@@ -288,10 +325,11 @@ pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
             continue;
         };
         let cause = format!("{} ({})", first.message, first.id);
-        let finding = if std::ptr::eq(input, base.input) {
-            Finding::error(ID, format!("the source server is corrupt, and may have had newer blocks: {cause}")).hint(
-                "if the other inputs are a quorum, or another backup exists, plan without this input. Otherwise pass --execution-rpc URL",
-            )
+        let finding = if source.is_same_input(input) {
+            let message =
+                format!("the source server is corrupt, and may have had newer blocks: {cause}");
+            let hint = "if the other inputs are a quorum, or another backup exists, plan without this input. Otherwise pass --execution-rpc URL";
+            Finding::error(ID, message).hint(hint)
         } else {
             Finding::warning(
                 ID,
@@ -304,18 +342,18 @@ pub(super) fn damage(base: &Base<'_>, inputs: &[Input]) -> Vec<Finding> {
     findings
 }
 
-/// Refuses a stored head whose content does not match its block hash.
-pub(super) fn wrong_hash(base: &Base<'_>, error: &EnvelopeError) -> Finding {
+/// Refuses a stored head whose content does not match its block hash (RECOVER-005).
+pub(super) fn corrupt_head_finding(source: &SourceServer<'_>, error: &EnvelopeError) -> Finding {
     Finding::error(
         FindingId::RecoverySourceCorrupt,
         format!("the stored unsafe head is corrupt: {error}"),
     )
     .hint("pass --execution-rpc URL to continue from an execution client's latest block")
-    .in_node(&base.input.facts.id)
+    .in_node(source.id())
 }
 
-/// Refuses a head that op-conductor cannot decode, because it would exit at startup.
-pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Finding> {
+/// Refuses a head that op-conductor cannot decode, because it would exit at startup (RECOVER-006).
+pub(super) fn check_release_decodes_head(head: &Head, release: Option<Release>) -> Option<Finding> {
     let version = head.version;
     let message = match release {
         Some(release) if !release.can_read(version) => {
@@ -336,9 +374,10 @@ pub(super) fn unreadable(head: &Head, release: Option<Release>) -> Option<Findin
     Some(Finding::error(FindingId::RecoveryHeadUnreadableByRelease, message).hint(hint))
 }
 
-/// Refuses a head on which op-conductor could not start sequencing with this execution client.
-pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
-    let message = never_sequences(head, &client.head, "the planned head")?;
+/// Refuses a head unless the execution client is at that block or at its parent, because
+/// op-conductor could not start sequencing otherwise (RECOVER-007).
+pub(super) fn check_execution_client(head: &Head, client: ExecutionClient) -> Option<Finding> {
+    let message = explain_head_mismatch(head, &client.head, "the planned head")?;
     let hint = "stop sequencing, and use the execution client's latest block as the head";
     Some(Finding::error(FindingId::RecoveryExecutionClientMismatch, message).hint(hint))
 }
@@ -347,7 +386,7 @@ pub(super) fn client(head: &Head, client: Client) -> Option<Finding> {
 /// returns `None` if it can.
 ///
 /// `head_name` is how the message refers to the head.
-pub(crate) fn never_sequences(head: &Head, latest: &Head, head_name: &str) -> Option<String> {
+pub(crate) fn explain_head_mismatch(head: &Head, latest: &Head, head_name: &str) -> Option<String> {
     if head.sequences_on(latest) {
         return None;
     }
@@ -363,8 +402,10 @@ pub(crate) fn never_sequences(head: &Head, latest: &Head, head_name: &str) -> Op
     ))
 }
 
-/// Refuses inputs whose servers are running.
-pub(super) fn running(inputs: &[Input]) -> Vec<Finding> {
+/// Refuses inputs whose servers are running (RECOVER-008).
+///
+/// A running server can acknowledge entries after its state was read, and the plan would lack them.
+pub(super) fn check_servers_stopped(inputs: &[Input]) -> Vec<Finding> {
     let finding = Finding::error(
         FindingId::RecoveryServerRunning,
         "the server is running, so its state can still change",

@@ -1,4 +1,4 @@
-//! The unsafe head that a recovered cluster starts from.
+//! Finds and reads the highest and the last block that a server has stored.
 
 use std::path::Path;
 
@@ -9,66 +9,70 @@ use crate::raft::{Index, STATE_FILE, Term};
 use crate::state::entries::Entries;
 use crate::state::{StateDir, snapshots};
 
-/// Bytes of the longest state.bin that is read: the largest blocks have a few MiB.
+/// Size limit for a snapshot's `state.bin`. The largest blocks have a few MiB.
 const MAX_HEAD_LEN: u64 = 256 << 20;
 
-/// One of the blocks that the base has stored.
+/// Selects which of a server's stored blocks is its unsafe head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WhichHead {
-    /// The one with the highest number: what op-conductor takes.
+    /// The block with the highest number, which op-conductor uses by default.
     Highest,
-    /// The one that was written last: what releases with reorg recovery take.
+    /// The block that was stored last, which releases with reorg recovery use.
     Last,
 }
 
-/// Source of the head.
-#[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the fields say what they are")]
-pub enum HeadChoice {
-    /// The base's own. Without a choice, an error when the highest block isn't the last one.
-    Base(Option<WhichHead>),
-    /// A block that the caller has: an execution payload envelope, and where it is from.
-    Given { bytes: Vec<u8>, source: String },
-    /// The latest block of an execution client, or the base's own when that is its child:
-    /// op-conductor commits a block before clients get it, and posts it to them at its start.
-    Client { bytes: Vec<u8>, source: String },
+impl WhichHead {
+    /// Returns the selected block. `last` is `None` if the last block is also the highest.
+    pub(super) fn select<T>(self, highest: Option<T>, last: Option<T>) -> Option<T> {
+        match self {
+            WhichHead::Highest => highest,
+            WhichHead::Last => last.or(highest),
+        }
+    }
 }
 
-/// The latest block of an execution client.
+/// The two blocks that can be a server's unsafe head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Client {
-    /// The block.
-    pub head: Head,
+pub(super) struct StoredHeads {
+    pub(super) highest: Option<StoredHead>,
+    pub(super) last: Option<StoredHead>,
 }
 
-/// Blocks that op-conductor's state machine would have applied. (op-conductor consensus/raft_fsm.go
-/// Apply)
+impl StoredHeads {
+    /// Returns the last block, unless it is also the highest.
+    pub(super) fn last_if_different(&self) -> Option<StoredHead> {
+        self.last
+            .filter(|last| self.highest.is_none_or(|highest| highest.head != last.head))
+    }
+}
+
+/// Tracks the blocks that op-conductor's state machine would apply from a log. (op-conductor
+/// consensus/raft_fsm.go Apply)
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Replay {
-    snapshot: Index,
+pub(super) struct HeadTracker {
+    /// Commands up to this index are already part of the snapshot.
+    snapshot_index: Index,
     highest: Option<StoredHead>,
     last: Option<StoredHead>,
 }
 
-impl Replay {
-    /// Commands up to `snapshot` are in its state.
-    pub(super) fn new(snapshot: Index) -> Replay {
-        Replay {
-            snapshot,
+impl HeadTracker {
+    pub(super) fn new(snapshot_index: Index) -> HeadTracker {
+        HeadTracker {
+            snapshot_index,
             highest: None,
             last: None,
         }
     }
 
-    pub(super) fn add(&mut self, index: Index, term: Term, data: &[u8]) {
-        // op-conductor skips what it can't decode.
-        let (true, Ok(head), Ok(_)) = (
-            index > self.snapshot,
-            Head::peek(data),
-            Envelope::decode(data),
-        ) else {
+    /// Records the block in a command entry. Like op-conductor, this skips data that cannot be
+    /// decoded.
+    pub(super) fn apply_command(&mut self, index: Index, term: Term, data: &[u8]) {
+        if index <= self.snapshot_index || Envelope::decode(data).is_err() {
             return;
-        };
+        }
+        let Ok(head) = Head::peek(data) else { return };
+
         let stored = StoredHead {
             head,
             index: index.0,
@@ -84,72 +88,91 @@ impl Replay {
         self.last = Some(stored);
     }
 
-    /// The highest block and the last one, after the snapshot's was applied first.
-    pub(super) fn finish(
-        self,
-        snapshot: Option<StoredHead>,
-    ) -> (Option<StoredHead>, Option<StoredHead>) {
-        let above = |log: &StoredHead| {
-            snapshot.is_none_or(|snapshot| log.head.number > snapshot.head.number)
+    /// Returns the heads that result from restoring `snapshot_head` and then applying the commands.
+    pub(super) fn finish(self, snapshot_head: Option<StoredHead>) -> StoredHeads {
+        let highest = match (self.highest, snapshot_head) {
+            (Some(in_log), Some(in_snapshot)) if in_log.head.number <= in_snapshot.head.number => {
+                Some(in_snapshot)
+            }
+            _ => self.highest.or(snapshot_head),
         };
-        (
-            self.highest.filter(above).or(snapshot),
-            self.last.or(snapshot),
-        )
+        StoredHeads {
+            highest,
+            last: self.last.or(snapshot_head),
+        }
     }
 }
 
-/// The bytes of the head that the stores of `directory` have at `index`: in the newest snapshot, or
-/// in an entry after it.
+/// Reads the encoded block at `index` from a server's directory: from the newest snapshot if that
+/// reaches `index`, and otherwise from the log.
 pub(super) fn read_head(directory: &Path, index: Index) -> Result<Option<Vec<u8>>, Error> {
-    let store = StateDir::new(directory).snapshots_path();
-    if let Some(meta) = snapshots::list(&store)?
-        .listed
-        .first()
-        .filter(|meta| meta.index >= index)
+    let snapshots_path = StateDir::new(directory).snapshots_path();
+    if let Some(newest) = snapshots::list(&snapshots_path)?.listed.first()
+        && newest.index >= index
     {
-        return Ok(Some(read_file(
-            &store.join(&meta.directory).join(STATE_FILE),
-            MAX_HEAD_LEN,
-        )?));
+        let state_file = snapshots_path.join(&newest.directory).join(STATE_FILE);
+        return Ok(Some(read_file(&state_file, MAX_HEAD_LEN)?));
     }
-    Ok(Entries::open(directory, index)?
-        .one()
-        .next_log()?
-        .and_then(|log| log.data)
-        .map(Into::into))
+
+    let mut log = Entries::open(directory, index)?.one();
+    let data = log.next_log()?.and_then(|entry| entry.data);
+    Ok(data.map(Into::into))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// op-conductor takes a block from the log only when its number is higher than that of the
-    /// state that it has.
-    #[test]
-    fn a_block_of_the_log_must_be_above_that_of_the_snapshot() {
-        let block = include_bytes!("../../tests/vectors/payload/v3.ssz");
-        let head = Head::peek(block).unwrap();
-        let mut replay = Replay::new(Index(5));
-        replay.add(Index(5), Term(1), block);
-        let snapshot = |number| {
-            Some(StoredHead {
-                head: Head { number, ..head },
-                index: 5,
-                term: 1,
-                in_snapshot: true,
-            })
+    const BLOCK: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
+
+    /// Returns a block with this number in a snapshot at index 5.
+    fn snapshot_head(number: u64) -> Option<StoredHead> {
+        let head = Head {
+            number,
+            ..Head::peek(BLOCK).unwrap()
         };
+        Some(StoredHead {
+            head,
+            index: 5,
+            term: 1,
+            in_snapshot: true,
+        })
+    }
+
+    #[test]
+    fn command_covered_by_snapshot_is_not_applied_again() {
+        let mut tracker = HeadTracker::new(Index(5));
+        tracker.apply_command(Index(5), Term(1), BLOCK);
+
+        let head = snapshot_head(1);
         assert_eq!(
-            replay.finish(snapshot(1)),
-            (snapshot(1), snapshot(1)),
-            "what the snapshot has is not applied again"
+            tracker.finish(head),
+            StoredHeads {
+                highest: head,
+                last: head
+            }
         );
-        replay.add(Index(6), Term(1), block);
-        let is_of_snapshot = |number| replay.finish(snapshot(number)).0.unwrap().in_snapshot;
-        assert_eq!(
-            [head.number - 1, head.number].map(is_of_snapshot),
-            [false, true]
+    }
+
+    #[test]
+    fn block_in_log_must_be_higher_than_block_in_snapshot() {
+        let number = Head::peek(BLOCK).unwrap().number;
+        let mut tracker = HeadTracker::new(Index(5));
+        tracker.apply_command(Index(6), Term(1), BLOCK);
+
+        assert!(
+            !tracker
+                .finish(snapshot_head(number - 1))
+                .highest
+                .unwrap()
+                .in_snapshot
+        );
+        assert!(
+            tracker
+                .finish(snapshot_head(number))
+                .highest
+                .unwrap()
+                .in_snapshot
         );
     }
 }

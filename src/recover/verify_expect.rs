@@ -1,76 +1,90 @@
-//! The findings of `verify --expect PLAN`.
+//! Compares servers with a recovery plan, and produces the findings of `verify --expect PLAN`.
 
 use super::applied_state::{AppliedState, applied_state};
 use super::error::{Difference, Error};
-use super::plan_file::{PlanFile, PlannedBase};
+use super::plan_file::PlanFile;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 
-/// Compares each server's state with a plan: RECOVER-009 for other state, RECOVER-010 for state
-/// that has run since, RECOVER-011 for a server that the plan doesn't have, and RECOVER-014 for one
-/// that went on without it.
-pub fn compare(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
-    let mut found = Vec::new();
+/// Compares each server's state with a plan. A server that has exactly the planned state gets no
+/// finding.
+///
+/// - RECOVER-009: the server has other state.
+/// - RECOVER-010: the server has been used since the plan was applied.
+/// - RECOVER-011: the server is not in the plan.
+/// - RECOVER-014: the server has advanced without the plan.
+pub fn compare_with_plan(plan: &PlanFile, nodes: &[Node]) -> Result<Vec<Finding>, Error> {
+    let mut findings = Vec::new();
     for node in nodes {
         let finding = match applied_state(plan, node)? {
             AppliedState::Planned => continue,
-            AppliedState::GoneOn => {
-                Finding::note(FindingId::StateUsedSincePlan, "the server started from the planned state and has been used since")
-            }
-            // The directory's name alone is wrong, which NODE-002 reports.
-            AppliedState::Other(Difference::Server { .. }) if is_of_another_name(plan, node)? => continue,
-            AppliedState::Other(_) if is_newer(plan, node) => {
-                let ((index, term), PlannedBase { index: end, term: end_term, .. }) = (node.last(), &plan.base);
-                let message = format!(
-                    "the log has advanced to index {index} in term {term}, but the plan was created from a log that ends at index {end} in term {end_term}"
-                );
-                Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
-                    .hint("do not apply the plan, because that would discard newer blocks")
-            }
-            AppliedState::Other(difference @ Difference::Unproven) => {
-                Finding::error(FindingId::ClusterAdvancedAfterPlan, difference.to_string()).hint(
-                    "do not apply the plan, because that would discard newer blocks; run `verify` without --expect",
-                )
-            }
-            AppliedState::Other(difference @ Difference::Server { .. }) => {
-                Finding::error(FindingId::ServerNotInPlan, difference.to_string())
-                    .hint("do not start this server, because it is not a member of the recovered cluster")
-            }
-            AppliedState::Other(difference) => Finding::error(FindingId::PlanNotApplied, difference.to_string()).hint(
-                "stop the server and apply the plan to it. If its state has changed since the plan was created, create a new plan",
+            AppliedState::GoneOn => Finding::note(
+                FindingId::StateUsedSincePlan,
+                "the server started from the planned state and has been used since",
             ),
+            // Only the directory's name is wrong, which NODE-002 reports.
+            AppliedState::Other(Difference::Server { .. })
+                if matches_any_planned_server(plan, node)? =>
+            {
+                continue;
+            }
+            AppliedState::Other(_) if has_advanced_without_plan(plan, node) => {
+                advanced_finding(plan, node)
+            }
+            AppliedState::Other(difference) => difference_finding(&difference),
         };
-        found.push(finding.in_node(&node.id));
+        findings.push(finding.in_node(&node.id));
     }
-    Ok(found)
+    Ok(findings)
 }
 
-/// Whether a server has entries that the plan wasn't made from, though it may have seen the server.
-fn is_newer(plan: &PlanFile, node: &Node) -> bool {
-    let of_it = plan
+/// Returns whether the server's log is newer than the source's log, and than its own log when the
+/// plan was created.
+fn has_advanced_without_plan(plan: &PlanFile, node: &Node) -> bool {
+    let newest_known = plan
         .inputs
         .iter()
         .filter(|input| input.facts.id == node.id)
-        .filter_map(|input| input.facts.last);
-    let seen = of_it
-        .map(|last| (last.term, last.index))
-        .chain([(plan.base.term, plan.base.index)])
-        .max();
+        .filter_map(|input| input.facts.last_log_id())
+        .fold((plan.base.term, plan.base.index), Ord::max);
     let (index, term) = node.last();
-    // Of what went on from the plan, a part can be missing.
-    Some((term, index)) > seen && term < plan.term
+    // State that has reached the plan's term may descend from the plan, with a part of it missing.
+    (term, index) > newest_known && term < plan.term
 }
 
-/// Whether it is the state of a server of the plan, in a directory with another name.
-fn is_of_another_name(plan: &PlanFile, node: &Node) -> Result<bool, Error> {
+/// Returns whether the state would match the plan if its directory had the name of one of the
+/// planned servers.
+fn matches_any_planned_server(plan: &PlanFile, node: &Node) -> Result<bool, Error> {
     for server in &plan.servers {
-        let node = Node {
+        let renamed = Node {
             id: server.id.clone(),
             ..node.clone()
         };
-        if !matches!(applied_state(plan, &node)?, AppliedState::Other(_)) {
+        if !matches!(applied_state(plan, &renamed)?, AppliedState::Other(_)) {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+fn advanced_finding(plan: &PlanFile, node: &Node) -> Finding {
+    let (index, term) = node.last();
+    let message = format!(
+        "the log has advanced to index {index} in term {term}, but the plan was created from a log that ends at index {} in term {}",
+        plan.base.index, plan.base.term
+    );
+    Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
+        .hint("do not apply the plan, because that would discard newer blocks")
+}
+
+fn difference_finding(difference: &Difference) -> Finding {
+    let message = difference.to_string();
+    match difference {
+        Difference::Unproven => Finding::error(FindingId::ClusterAdvancedAfterPlan, message)
+            .hint("do not apply the plan, because that would discard newer blocks; run `verify` without --expect"),
+        Difference::Server { .. } => Finding::error(FindingId::ServerNotInPlan, message)
+            .hint("do not start this server, because it is not a member of the recovered cluster"),
+        _ => Finding::error(FindingId::PlanNotApplied, message)
+            .hint("stop the server and apply the plan to it. If its state has changed since the plan was created, create a new plan"),
+    }
 }

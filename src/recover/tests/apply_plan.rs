@@ -1,139 +1,120 @@
-//! Plans that are applied: to all servers or none, and never over what a plan didn't see.
+//! Tests of applying a plan: to all servers or to none, and never over state that was not an input.
+
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
+use std::time::Duration;
 
 use super::*;
+use crate::cluster::CLUSTER_FILE;
+use crate::recover::ServerOutcome::{GoneOn, Unchanged, Written};
+use crate::recover::apply::apply_with_mount_points;
+use crate::state::dir::{self, SNAPSHOTS_DIR};
+use crate::state::lock;
+use crate::verify::Advice;
+
+fn outcomes(applied: &ApplyOutcome) -> Vec<ServerOutcome> {
+    applied
+        .servers
+        .iter()
+        .map(|(_, outcome)| *outcome)
+        .collect()
+}
+
+fn log_owner(cluster: &TestCluster, id: &str) -> u32 {
+    cluster.dir(id).join(LOG_FILE).metadata().unwrap().uid()
+}
 
 #[test]
-fn a_plan_is_applied_once_and_again_and_after_the_cluster_went_on() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let apply = || {
-        apply(
-            &file,
-            Destination::InPlace(left.path()),
-            &ApplyOptions::default(),
-        )
-        .unwrap()
-    };
-    let applied = apply();
-    assert_eq!(changes(&applied), [Change::Written; 3]);
-    let replaced = applied.replaced.unwrap();
+fn applying_again_keeps_planned_and_used_state() {
+    let (cluster, file) = TestCluster::with_plan();
+    let applied = cluster.apply(&file).unwrap();
+    assert_eq!(outcomes(&applied), [Written; 3]);
     assert!(
-        replaced.join("a").join(LOG_FILE).exists(),
+        applied.replaced.unwrap().join("a").join(LOG_FILE).exists(),
         "the old state is kept"
     );
-    for id in ["a", "b", "c"] {
-        let node = left.node(id);
+    for id in ABC {
+        let node = cluster.node(id);
         assert!(node.is_recovered() && !node.has_run(), "{id}");
         assert_eq!(applied_state(&file, &node).unwrap(), AppliedState::Planned);
-        let bad: Vec<_> = node
-            .findings
-            .iter()
-            .filter(|finding| finding.severity > Severity::Note)
-            .collect();
-        assert!(bad.is_empty(), "{bad:?}");
+        assert!(
+            node.findings
+                .iter()
+                .all(|finding| finding.severity <= Severity::Note),
+            "{:?}",
+            node.findings
+        );
     }
-    assert_eq!(changes(&apply()), [Change::Unchanged; 3]);
-    go_on(&left, "a", &file);
+
+    assert_eq!(outcomes(&cluster.apply(&file).unwrap()), [Unchanged; 3]);
+
+    cluster.simulate_first_election("a", &file);
     assert_eq!(
-        changes(&apply()),
-        [Change::GoneOn, Change::Unchanged, Change::Unchanged]
+        outcomes(&cluster.apply(&file).unwrap()),
+        [GoneOn, Unchanged, Unchanged]
     );
 }
 
-/// op-conductor must be able to write to what comes in the place of its own.
+/// op-conductor must be able to write to the new files.
 #[test]
 #[ignore = "extended: needs root"]
-fn recovered_servers_belong_to_who_had_them() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    for id in ["a", "b", "c"] {
-        chown(left.path().join(id), Some(1000), None).unwrap();
+fn new_files_get_the_owner_of_the_replaced_directory() {
+    let (cluster, file) = TestCluster::with_plan();
+    for id in ABC {
+        chown(cluster.dir(id), Some(1000), None).unwrap();
     }
-    apply(
-        &file,
-        Destination::InPlace(left.path()),
-        &ApplyOptions::default(),
-    )
-    .unwrap();
-    let owner = fs::metadata(left.path().join("b").join(LOG_FILE))
-        .unwrap()
-        .uid();
-    assert_eq!(owner, 1000);
+    cluster.apply(&file).unwrap();
+    assert_eq!(log_owner(&cluster, "b"), 1000);
 }
 
 #[test]
-fn recovered_servers_of_the_current_user_keep_their_owner() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    apply(
-        &file,
-        Destination::InPlace(left.path()),
-        &ApplyOptions::default(),
-    )
-    .unwrap();
-    let owner = fs::metadata(left.path().join("b").join(LOG_FILE))
-        .unwrap()
-        .uid();
-    assert_eq!(owner, rustix::process::geteuid().as_raw());
-}
-
-#[test]
-fn a_server_that_ran_after_the_plan_is_refused_and_one_that_was_only_opened_is_not() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let only = |id| ApplyOptions {
-        only: Some(id),
-        ..ApplyOptions::default()
-    };
-    let stable = left.path().join("a").join(STABLE_FILE);
-    put(
-        &stable,
-        CONF_BUCKET,
-        CURRENT_TERM.as_bytes(),
-        &5_u64.to_be_bytes(),
-    );
+fn servers_of_the_current_user_keep_their_owner() {
+    let (cluster, _) = TestCluster::recovered();
     assert_eq!(
-        changes(&apply(&file, Destination::InPlace(left.path()), &only("a")).unwrap()),
-        [Change::Written]
-    );
-    put(
-        &left.path().join("b").join(STABLE_FILE),
-        CONF_BUCKET,
-        CURRENT_TERM.as_bytes(),
-        &6_u64.to_be_bytes(),
-    );
-    let error = apply(&file, Destination::InPlace(left.path()), &only("b")).unwrap_err();
-    assert!(
-        matches!(&error, Error::RanAgain { id, .. } if id == "b") && error.is_refusal(),
-        "{error}"
+        log_owner(&cluster, "b"),
+        rustix::process::geteuid().as_raw()
     );
 }
 
 #[test]
-fn a_server_that_runs_is_not_recovered() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let _held = crate::state::lock(&[StateDir::new(left.path().join("b"))], LOCK).unwrap();
+fn changed_state_is_refused_but_state_that_was_only_opened_is_not() {
+    let (cluster, file) = TestCluster::with_plan();
+    // Raft writes the unchanged term back when it starts.
+    cluster.set_current_term("a", 5);
+    assert_eq!(
+        outcomes(&cluster.apply_only(&file, "a").unwrap()),
+        [Written]
+    );
+
+    cluster.set_current_term("b", 6);
+    let error = cluster.apply_only(&file, "b").unwrap_err();
+    assert!(
+        matches!(&error, Error::RanAgain { id, .. } if id == "b"),
+        "{error}"
+    );
+    assert!(error.is_refusal());
+}
+
+#[test]
+fn running_server_is_refused() {
+    let (cluster, file) = TestCluster::with_plan();
+    let _lock = lock(&[StateDir::new(cluster.dir("b"))], Duration::ZERO).unwrap();
+
     let options = ApplyOptions {
-        lock_timeout: std::time::Duration::ZERO,
+        lock_timeout: Duration::ZERO,
         ..ApplyOptions::default()
     };
-    let error = apply(&file, Destination::InPlace(left.path()), &options).unwrap_err();
+    let error = apply(&file, Destination::InPlace(cluster.path()), &options).unwrap_err();
     assert!(
-        matches!(error, Error::State(dir::Error::Locked { .. })) && error.is_refusal(),
+        matches!(error, Error::State(dir::Error::Locked { .. })),
         "{error}"
     );
+    assert!(error.is_refusal());
 }
 
 #[test]
-fn a_server_that_is_not_in_the_plan_is_refused_by_its_name() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let only = ApplyOptions {
-        only: Some("x"),
-        ..ApplyOptions::default()
-    };
-    let error = apply(&file, Destination::InPlace(left.path()), &only).unwrap_err();
+fn selecting_a_server_outside_the_plan_is_an_error() {
+    let (cluster, file) = TestCluster::with_plan();
+    let error = cluster.apply_only(&file, "x").unwrap_err();
     assert!(
         matches!(&error, Error::UnknownServer { id, .. } if id == "x"),
         "{error}"
@@ -141,12 +122,11 @@ fn a_server_that_is_not_in_the_plan_is_refused_by_its_name() {
 }
 
 #[test]
-fn the_directory_of_one_server_is_no_place_for_all() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
+fn several_servers_cannot_be_written_to_one_server_directory() {
+    let (cluster, file) = TestCluster::with_plan();
     let error = apply(
         &file,
-        Destination::InPlace(&left.path().join("a")),
+        Destination::InPlace(&cluster.dir("a")),
         &ApplyOptions::default(),
     )
     .unwrap_err();
@@ -156,78 +136,64 @@ fn the_directory_of_one_server_is_no_place_for_all() {
     );
 }
 
-/// op-conductor finds it by the server's id only.
+/// op-conductor finds a server's directory only by its id.
 #[test]
-fn a_directory_of_another_name_has_no_storage_directory() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let disk = left.path().join("disk");
-    fs::rename(left.path().join("a"), &disk).unwrap();
-    let only = ApplyOptions {
-        only: Some("a"),
-        ..ApplyOptions::default()
-    };
-    assert_eq!(
-        apply(&file, Destination::InPlace(&disk), &only)
-            .unwrap()
-            .storage_dir,
-        None
-    );
+fn directory_with_another_name_has_no_storage_dir() {
+    let (cluster, file) = TestCluster::with_plan();
+    let disk = cluster.path().join("disk");
+    fs::rename(cluster.dir("a"), &disk).unwrap();
+
+    let applied = apply(&file, Destination::InPlace(&disk), &only_server("a")).unwrap();
+    assert_eq!(applied.storage_dir, None);
 }
 
 #[test]
-fn state_that_the_plan_never_saw_is_refused() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b"])).file;
-    let error = apply(
-        &file,
-        Destination::InPlace(left.path()),
-        &ApplyOptions::default(),
-    )
-    .unwrap_err();
+fn state_that_was_not_an_input_is_refused() {
+    let cluster = TestCluster::with_three_voters();
+    let file = cluster.plan(&["a", "b"]).file;
+
+    let error = cluster.apply(&file).unwrap_err();
     assert!(
         matches!(&error, Error::Unseen { id, .. } if id == "c"),
         "{error}"
     );
-    assert!(left.node("a").has_run(), "all servers or none");
+    assert!(
+        cluster.node("a").has_run(),
+        "no other server is replaced either"
+    );
 }
 
 #[test]
-fn the_same_plan_gives_the_same_bytes_in_a_new_directory_and_in_a_servers_own() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let new = tempfile::tempdir().unwrap();
-    apply(
-        &file,
-        Destination::New(&new.path().join("state")),
-        &ApplyOptions::default(),
-    )
-    .unwrap();
-    let own = left.path().join("b");
-    let options = ApplyOptions {
-        only: Some("b"),
-        ..ApplyOptions::default()
-    };
-    apply(&file, Destination::InPlace(&own), &options).unwrap();
-    assert!(
-        new.path().join("state").join(CLUSTER_FILE).exists() && !own.join(CLUSTER_FILE).exists()
-    );
-    // As op-conductor makes them.
-    let mode = |path: &str| fs::metadata(own.join(path)).unwrap().permissions().mode() & 0o7777;
-    assert_eq!(
-        [LOG_FILE, STABLE_FILE, dir::SNAPSHOTS_DIR].map(mode),
-        [0o600, 0o600, 0o755]
-    );
+fn plan_writes_identical_files_to_every_destination() {
+    let (cluster, file) = TestCluster::with_plan();
+    let temp = tempfile::tempdir().unwrap();
+    let new_root = temp.path().join("state");
+    let server_dir = cluster.dir("b");
+    apply(&file, Destination::New(&new_root), &ApplyOptions::default()).unwrap();
+    apply(&file, Destination::InPlace(&server_dir), &only_server("b")).unwrap();
+
+    assert!(new_root.join(CLUSTER_FILE).exists());
+    assert!(!server_dir.join(CLUSTER_FILE).exists());
+    // These are the modes that op-conductor uses.
+    for (name, mode) in [
+        (LOG_FILE, 0o600),
+        (STABLE_FILE, 0o600),
+        (SNAPSHOTS_DIR, 0o755),
+    ] {
+        let permissions = server_dir.join(name).metadata().unwrap().permissions();
+        assert_eq!(permissions.mode() & 0o7777, mode, "{name}");
+    }
     for path in file.servers[1].files.keys() {
         assert_eq!(
-            fs::read(own.join(path)).unwrap(),
-            fs::read(new.path().join("state/b").join(path)).unwrap(),
+            fs::read(server_dir.join(path)).unwrap(),
+            fs::read(new_root.join("b").join(path)).unwrap(),
             "{path}"
         );
     }
+
     let error = apply(
         &file,
-        Destination::New(left.path()),
+        Destination::New(cluster.path()),
         &ApplyOptions::default(),
     )
     .unwrap_err();
@@ -235,171 +201,166 @@ fn the_same_plan_gives_the_same_bytes_in_a_new_directory_and_in_a_servers_own() 
 }
 
 #[test]
-fn a_server_without_state_gets_none_while_others_have_run_on_the_plan() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let apply = |only| {
-        apply(
-            &file,
-            Destination::InPlace(left.path()),
-            &ApplyOptions {
-                only,
-                ..ApplyOptions::default()
-            },
-        )
-    };
-    apply(None).unwrap();
-    go_on(&left, "a", &file);
-    fs::remove_dir_all(left.path().join("c")).unwrap();
-    let error = apply(None).unwrap_err();
+fn server_without_state_is_refused_once_another_server_is_used() {
+    let (cluster, file) = TestCluster::recovered();
+    cluster.simulate_first_election("a", &file);
+
+    fs::remove_dir_all(cluster.dir("c")).unwrap();
+    let error = cluster.apply(&file).unwrap_err();
     assert!(
-        matches!(&error, Error::Forgotten { id, .. } if id == "c") && error.is_refusal(),
+        matches!(&error, Error::Forgotten { id, .. } if id == "c"),
         "{error}"
     );
-    fs::create_dir(left.path().join("c")).unwrap();
+    assert!(error.is_refusal());
+
+    fs::create_dir(cluster.dir("c")).unwrap();
     assert!(
-        matches!(apply(None).unwrap_err(), Error::Forgotten { .. }),
-        "nor does an empty directory have any"
+        matches!(cluster.apply(&file), Err(Error::Forgotten { .. })),
+        "an empty directory has no state either"
     );
+
     assert_eq!(
-        changes(&apply(Some("c")).unwrap()),
-        [Change::Written],
-        "whoever knows better says so"
+        outcomes(&cluster.apply_only(&file, "c").unwrap()),
+        [Written],
+        "selecting the server overrides the check"
     );
 }
 
-/// A volume that is mounted there is empty.
 #[test]
-fn a_servers_own_directory_is_known_by_its_name() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b"])).file;
-    let place = tempfile::tempdir().unwrap();
-    let only = ApplyOptions {
-        only: Some("c"),
-        ..ApplyOptions::default()
-    };
-    for name in ["new", "mounted"] {
-        let storage_dir = place.path().join(name);
-        let own = storage_dir.join("c");
-        fs::create_dir_all(if name == "new" { &storage_dir } else { &own }).unwrap();
-        let applied = apply(&file, Destination::InPlace(&own), &only).unwrap();
+fn empty_or_missing_server_directory_is_recognized_by_its_name() {
+    let file = TestCluster::with_three_voters().plan(&["a", "b"]).file;
+    let temp = tempfile::tempdir().unwrap();
+    fs::create_dir_all(temp.path().join("missing")).unwrap();
+    // A newly mounted volume is an empty directory.
+    fs::create_dir_all(temp.path().join("empty/c")).unwrap();
+
+    for name in ["missing", "empty"] {
+        let storage_dir = temp.path().join(name);
+        let server_dir = storage_dir.join("c");
+        let applied = apply(&file, Destination::InPlace(&server_dir), &only_server("c")).unwrap();
         assert_eq!(applied.storage_dir.as_ref(), Some(&storage_dir));
-        assert!(own.join(LOG_FILE).exists(), "{name}");
-        let again = apply(&file, Destination::InPlace(&storage_dir), &only).unwrap();
-        assert_eq!(
-            (changes(&again), again.storage_dir),
-            (vec![Change::Unchanged], Some(storage_dir))
-        );
+        assert!(server_dir.join(LOG_FILE).exists(), "{name}");
+
+        let reapplied =
+            apply(&file, Destination::InPlace(&storage_dir), &only_server("c")).unwrap();
+        assert_eq!(outcomes(&reapplied), [Unchanged]);
+        assert_eq!(reapplied.storage_dir, Some(storage_dir));
     }
 }
 
 #[test]
-fn a_servers_own_directory_is_judged_and_replaced_like_that_of_all() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let own = left.path().join("b");
+fn server_directory_gets_the_same_checks_as_a_cluster_directory() {
+    let (cluster, file) = TestCluster::with_plan();
+    let server_dir = cluster.dir("b");
+    let in_place = Destination::InPlace(&server_dir);
     let options = ApplyOptions {
-        only: Some("b"),
-        lock_timeout: LOCK,
-        ..ApplyOptions::default()
+        lock_timeout: Duration::ZERO,
+        ..only_server("b")
     };
-    let apply_to = |target| apply(&file, target, &options);
-    let error = apply_to(Destination::New(&own)).unwrap_err();
+
+    let error = apply(&file, Destination::New(&server_dir), &options).unwrap_err();
     assert!(matches!(error, Error::Existing { .. }), "{error}");
-    let held = crate::state::lock(&[StateDir::new(&own)], LOCK).unwrap();
-    let error = apply_to(Destination::InPlace(&own)).unwrap_err();
+
+    let held_lock = lock(&[StateDir::new(&server_dir)], Duration::ZERO).unwrap();
+    let error = apply(&file, in_place, &options).unwrap_err();
     assert!(
         matches!(error, Error::State(dir::Error::Locked { .. })),
         "{error}"
     );
-    drop(held);
-    let again = || changes(&apply_to(Destination::InPlace(&own)).unwrap());
-    assert_eq!(again(), [Change::Written]);
-    let mut names = StateDir::new(&own).contents().unwrap().unwrap();
+    drop(held_lock);
+
+    assert_eq!(
+        outcomes(&apply(&file, in_place, &options).unwrap()),
+        [Written]
+    );
+    let mut names = StateDir::new(&server_dir).contents().unwrap().unwrap();
     names.retain(|name| !name.starts_with('.'));
     names.sort();
-    assert_eq!(names, [LOG_FILE, STABLE_FILE, dir::SNAPSHOTS_DIR]);
-    assert_eq!(again(), [Change::Unchanged]);
-    go_on(&left, "b", &file);
-    assert_eq!(again(), [Change::GoneOn]);
+    assert_eq!(names, [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR]);
+    assert_eq!(
+        outcomes(&apply(&file, in_place, &options).unwrap()),
+        [Unchanged]
+    );
+
+    cluster.simulate_first_election("b", &file);
+    assert_eq!(
+        outcomes(&apply(&file, in_place, &options).unwrap()),
+        [GoneOn]
+    );
 }
 
-/// Servers that were not replaced are a quorum without a, as long as nobody knows about c.
-#[test]
-fn a_recovery_is_finished_when_no_old_quorum_can_be_left() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let apply = |id| {
-        let only = ApplyOptions {
-            only: Some(id),
-            ..ApplyOptions::default()
-        };
-        apply(&file, Destination::InPlace(left.path()), &only).unwrap();
-    };
-    let others = || match crate::verify::verify(left.path(), None, &())
-        .unwrap()
-        .advice()
-    {
+/// Returns the servers to which `verify` advises applying the plan.
+fn servers_left_to_recover(cluster: &TestCluster) -> Vec<String> {
+    match cluster.verify().advice() {
         Advice::FinishRecovery { others, .. } => others,
         _ => Vec::new(),
-    };
-    apply("a");
-    assert_eq!(others(), ["b", "c"]);
-    let found = crate::verify::verify(left.path(), None, &())
-        .unwrap()
-        .findings;
-    let finding = found
-        .iter()
-        .find(|finding| finding.id == "CLUSTER-003")
-        .unwrap();
-    assert_eq!(
-        (finding.severity, finding.place.node.as_deref()),
-        (Severity::Error, Some("a"))
-    );
-    let away = left.path().join("away");
-    fs::create_dir(&away).unwrap();
-    fs::rename(left.path().join("c"), away.join("c")).unwrap();
-    assert_eq!(others(), ["b"]);
-    fs::rename(away.join("c"), left.path().join("c")).unwrap();
-    apply("c");
-    assert_eq!(others(), [""; 0], "b is sent what the others have");
+    }
 }
 
 #[test]
-fn what_is_in_a_servers_own_volume_is_replaced_within_it() {
-    let left = three();
-    let file = plan_of(left.inputs(&["a", "b", "c"])).file;
-    let inode = |id: &str| left.path().join(id).metadata().unwrap().ino();
-    let before = ["b", "c"].map(inode);
-    let target = Destination::InPlace(left.path());
-    let mounted = |path: &Path| Ok(!path.ends_with("a"));
-    let apply =
-        |options: &ApplyOptions<'_>| apply::apply_where(&file, target, options, &mounted).unwrap();
-    let only_b = ApplyOptions {
-        only: Some("b"),
-        ..ApplyOptions::default()
-    };
+fn recovery_is_unfinished_while_old_servers_could_form_a_quorum() {
+    let (cluster, file) = TestCluster::with_plan();
+    cluster.apply_only(&file, "a").unwrap();
+    assert_eq!(servers_left_to_recover(&cluster), ["b", "c"]);
+    let report = cluster.verify();
+    let finding = first_finding(&report.findings, "CLUSTER-003").unwrap();
+    assert_eq!(finding.severity, Severity::Error);
+    assert_eq!(finding.place.node.as_deref(), Some("a"));
+
+    // If c cannot be inspected, it may still form a quorum with b.
+    let hidden = cluster.path().join("away");
+    fs::create_dir(&hidden).unwrap();
+    fs::rename(cluster.dir("c"), hidden.join("c")).unwrap();
+    assert_eq!(servers_left_to_recover(&cluster), ["b"]);
+
+    fs::rename(hidden.join("c"), cluster.dir("c")).unwrap();
+    cluster.apply_only(&file, "c").unwrap();
     assert_eq!(
-        apply(&only_b).0.servers,
-        [("b".to_owned(), Change::Written)]
+        servers_left_to_recover(&cluster),
+        NO_IDS,
+        "the leader brings b up to date"
     );
-    let (applied, in_volumes) = apply(&ApplyOptions::default());
-    let changes: Vec<Change> = applied.servers.iter().map(|(_, change)| *change).collect();
-    assert_eq!(
-        changes,
-        [Change::Written, Change::Unchanged, Change::Written]
-    );
-    assert_eq!(["b", "c"].map(inode), before, "a mount point stays");
+}
+
+/// Applies a plan as if the directories of b and c were mount points.
+fn apply_with_volumes(
+    cluster: &TestCluster,
+    file: &PlanFile,
+    options: &ApplyOptions<'_>,
+) -> (ApplyOutcome, Vec<PathBuf>) {
+    apply_with_mount_points(
+        file,
+        Destination::InPlace(cluster.path()),
+        options,
+        &|path| Ok(!path.ends_with("a")),
+    )
+    .unwrap()
+}
+
+fn volume_inodes(cluster: &TestCluster) -> [u64; 2] {
+    ["b", "c"].map(|id| cluster.dir(id).metadata().unwrap().ino())
+}
+
+#[test]
+fn mount_point_stays_and_its_contents_are_replaced() {
+    let (cluster, file) = TestCluster::with_plan();
+    let inodes_before = volume_inodes(&cluster);
+
+    let (applied, _) = apply_with_volumes(&cluster, &file, &only_server("b"));
+    assert_eq!(applied.servers, [("b".to_owned(), Written)]);
+
+    let (applied, replaced_in_volumes) =
+        apply_with_volumes(&cluster, &file, &ApplyOptions::default());
+    assert_eq!(outcomes(&applied), [Written, Unchanged, Written]);
+    assert_eq!(volume_inodes(&cluster), inodes_before);
     assert!(applied.replaced.unwrap().join("a").join(LOG_FILE).exists());
-    let [in_volume] = in_volumes.as_slice() else {
-        panic!("c has a volume")
+    let [replaced_in_c] = replaced_in_volumes.as_slice() else {
+        panic!("only the volume of c was written")
     };
-    assert!(in_volume.starts_with(left.path().join("c")) && in_volume.join(LOG_FILE).exists());
-    let report = crate::verify::verify(left.path(), None, &()).unwrap();
-    assert_eq!(
-        (report.nodes.len(), report.counts().errors),
-        (3, 0),
-        "{:?}",
-        report.findings
-    );
+    assert!(replaced_in_c.starts_with(cluster.dir("c")));
+    assert!(replaced_in_c.join(LOG_FILE).exists());
+
+    let report = cluster.verify();
+    assert_eq!(report.nodes.len(), 3);
+    assert_eq!(report.counts().errors, 0, "{:?}", report.findings);
 }

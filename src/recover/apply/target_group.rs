@@ -1,0 +1,254 @@
+//! Resolves the directories to which a plan is applied, and checks that their state may be
+//! replaced.
+
+use std::path::{Path, PathBuf};
+
+use rustix::fs::{Access, access};
+
+use super::{Destination, ServerOutcome};
+use crate::cluster::member_meant;
+use crate::durable::{self, IoError, Owner};
+use crate::recover::Error;
+use crate::recover::applied_state::{AppliedState, applied_state};
+use crate::recover::input::Input;
+use crate::recover::plan_file::PlanFile;
+use crate::state::{Depth, Node, Places, StateDir, has_state, is_server};
+
+/// Servers that share a root directory, so that one atomic replacement can write them all.
+pub(super) struct TargetGroup {
+    pub(super) targets: Places,
+    /// Whether the destination is [`Destination::New`], where no other state may be replaced.
+    is_new_destination: bool,
+}
+
+/// A selected server, and what applying the plan will do to it.
+pub(super) struct TargetServer {
+    pub(super) id: String,
+    /// Whether the server's directory holds any state now.
+    pub(super) has_state: bool,
+    pub(super) outcome: ServerOutcome,
+}
+
+impl TargetServer {
+    pub(super) fn needs_write(&self) -> bool {
+        self.outcome == ServerOutcome::Written
+    }
+}
+
+impl TargetGroup {
+    /// Selects the servers to write, and decides whether `destination` is one server's directory or
+    /// the parent of all.
+    pub(super) fn resolve(
+        destination: Destination<'_>,
+        file: &PlanFile,
+        only: Option<&str>,
+    ) -> Result<TargetGroup, Error> {
+        let ids = select_ids(file, only)?;
+        let (Destination::New(path) | Destination::InPlace(path)) = destination;
+        let is_new_destination = matches!(destination, Destination::New(_));
+
+        // An empty or missing directory can be recognized as a server's only by its name.
+        let is_named_after_server = match ids.as_slice() {
+            [id] => !is_new_destination && has_file_name(path, id) && !path.join(id).exists(),
+            _ => false,
+        };
+        let is_server_dir = is_named_after_server || (path.exists() && is_server(path)?);
+        if is_server_dir && is_new_destination {
+            return Err(Error::Existing {
+                path: path.to_owned(),
+            });
+        }
+        if is_server_dir && ids.len() > 1 {
+            return Err(Error::OneDirectory {
+                path: path.to_owned(),
+                servers: ids.len(),
+            });
+        }
+
+        let targets = Places {
+            root: path.to_owned(),
+            is_within: is_server_dir,
+            names: ids,
+        };
+        Ok(TargetGroup {
+            targets,
+            is_new_destination,
+        })
+    }
+
+    /// Moves each server whose directory is a mount point to a group of its own, because a mount
+    /// point cannot be renamed and only its contents can be replaced.
+    ///
+    /// The group of the remaining servers comes first, and also holds `cluster.json`.
+    pub(super) fn split_by_volume(
+        &self,
+        is_mount_point: &dyn Fn(&Path) -> Result<bool, Error>,
+    ) -> Result<Vec<TargetGroup>, Error> {
+        if self.is_server_dir() {
+            return Ok(vec![self.with_targets(self.targets.clone())]);
+        }
+
+        let mut groups = Vec::new();
+        let mut remaining_ids = Vec::new();
+        for id in self.ids() {
+            let server_dir = self.targets.root.join(id);
+            if is_mount_point(&server_dir)? {
+                groups.push(self.with_targets(Places {
+                    root: server_dir,
+                    is_within: true,
+                    names: vec![id.clone()],
+                }));
+            } else {
+                remaining_ids.push(id.clone());
+            }
+        }
+
+        // A read-only directory that holds only mount points, as in a container, gets no
+        // cluster.json.
+        if !remaining_ids.is_empty() || access(&self.targets.root, Access::WRITE_OK).is_ok() {
+            let remaining = Places {
+                names: remaining_ids,
+                ..self.targets.clone()
+            };
+            groups.insert(0, self.with_targets(remaining));
+        }
+        Ok(groups)
+    }
+
+    fn with_targets(&self, targets: Places) -> TargetGroup {
+        TargetGroup {
+            targets,
+            is_new_destination: self.is_new_destination,
+        }
+    }
+
+    pub(super) fn ids(&self) -> &[String] {
+        &self.targets.names
+    }
+
+    /// Returns whether the root is the directory of the group's only server.
+    pub(super) fn is_server_dir(&self) -> bool {
+        self.targets.is_within
+    }
+
+    /// Returns the value of `--raft.storage.dir` with which op-conductor finds these servers, if
+    /// there is one.
+    pub(super) fn storage_dir(&self) -> Option<PathBuf> {
+        let root = &self.targets.root;
+        if !self.is_server_dir() {
+            return Some(root.clone());
+        }
+        match self.ids() {
+            [id] if has_file_name(root, id) => Some(durable::parent(root).to_owned()),
+            _ => None,
+        }
+    }
+
+    /// Returns the owner of the first existing server directory, or else the owner of the root.
+    pub(super) fn default_owner(&self) -> Option<Owner> {
+        let root_itself = Places {
+            is_within: true,
+            ..self.targets.clone()
+        };
+        self.targets.owner().or_else(|| root_itself.owner())
+    }
+
+    /// Decides what to do with the server `id`, whose current state is in `current_dir`.
+    ///
+    /// # Errors
+    /// Fails if the server has state that must not be replaced.
+    pub(super) fn inspect_server(
+        &self,
+        file: &PlanFile,
+        id: &str,
+        current_dir: &StateDir,
+    ) -> Result<TargetServer, Error> {
+        let has_state = current_dir.path().exists() && has_state(current_dir.path())?;
+        let outcome = if has_state {
+            self.check_existing_state(file, id, current_dir)?
+        } else {
+            ServerOutcome::Written
+        };
+        Ok(TargetServer {
+            id: id.to_owned(),
+            has_state,
+            outcome,
+        })
+    }
+
+    /// Keeps state that descends from the plan, and allows replacing state that is identical to an
+    /// input of the plan.
+    ///
+    /// All other state is refused, because it may have committed entries that the plan lacks.
+    fn check_existing_state(
+        &self,
+        file: &PlanFile,
+        id: &str,
+        current_dir: &StateDir,
+    ) -> Result<ServerOutcome, Error> {
+        let current_hash = Input::read(current_dir)?.facts.sha256;
+        let node = Node {
+            id: id.to_owned(),
+            ..Node::look(current_dir, Depth::Content)?
+        };
+        match applied_state(file, &node)? {
+            AppliedState::Planned => return Ok(ServerOutcome::Unchanged),
+            AppliedState::GoneOn => return Ok(ServerOutcome::GoneOn),
+            AppliedState::Other(_) => {}
+        }
+
+        let path = self.targets.dir(id).path().to_owned();
+        if self.is_new_destination {
+            return Err(Error::Existing { path });
+        }
+        let input_hashes: Vec<&String> = file
+            .inputs
+            .iter()
+            .filter(|input| input.facts.id == id)
+            .map(|input| &input.facts.sha256)
+            .collect();
+        if input_hashes.is_empty() {
+            return Err(Error::Unseen {
+                id: id.to_owned(),
+                path,
+            });
+        }
+        if !input_hashes.contains(&&current_hash) {
+            return Err(Error::RanAgain {
+                id: id.to_owned(),
+                path,
+            });
+        }
+        Ok(ServerOutcome::Written)
+    }
+}
+
+/// Returns the id of the server that `only` names, or the ids of all servers of the plan.
+fn select_ids(file: &PlanFile, only: Option<&str>) -> Result<Vec<String>, Error> {
+    let all_ids = file.ids();
+    let Some(only) = only else { return Ok(all_ids) };
+    match member_meant(only, all_ids.iter().map(String::as_str)) {
+        Some(id) => Ok(vec![id.to_owned()]),
+        None => Err(Error::UnknownServer {
+            id: only.to_owned(),
+            known: all_ids,
+        }),
+    }
+}
+
+fn has_file_name(path: &Path, name: &str) -> bool {
+    path.file_name().is_some_and(|actual| actual == name)
+}
+
+/// Returns whether `path` is a directory on which a volume is mounted.
+pub(super) fn is_mount_point(path: &Path) -> Result<bool, Error> {
+    if !path.is_dir() {
+        return Ok(false);
+    }
+    let Some(name) = path.file_name() else {
+        return Ok(false);
+    };
+    let inspect_error = IoError::when("looking at", path);
+    let parent = durable::Directory::open_to_pass(durable::parent(path)).map_err(&inspect_error)?;
+    Ok(parent.is_mount_point(name).map_err(&inspect_error)?)
+}

@@ -1,0 +1,66 @@
+//! Detects inputs that belong to another cluster than the source server.
+//!
+//! Only configurations are compared, because backups and collected facts show less than directories
+//! do.
+
+use super::Error;
+use super::facts::History;
+use super::input::Input;
+use super::source_server::SourceServer;
+use crate::cluster::have_common_member;
+use crate::raft::{ConfigurationAt, Index};
+
+/// Returns the inputs that have no member in common with the source server. They may still belong
+/// to its cluster, because a recovery can change all addresses.
+///
+/// # Errors
+/// Fails if an input certainly belongs to another cluster, because its log began with other
+/// members.
+pub(super) fn find_foreign_inputs<'a>(
+    inputs: &'a [Input],
+    source: &SourceServer<'_>,
+) -> Result<Vec<&'a Input>, Error> {
+    let Some(expected) = comparable_configuration(source.input) else {
+        return Ok(Vec::new());
+    };
+
+    let mut foreign = Vec::new();
+    for input in inputs {
+        let Some(actual) = comparable_configuration(input) else {
+            continue;
+        };
+        let are_both_initial = actual.index == Index(1) && expected.index == Index(1);
+        if are_both_initial
+            && !actual
+                .configuration
+                .has_same_members(&expected.configuration)
+        {
+            let reason = format!(
+                "{} belongs to a different cluster than {} in {}, because the members in their first log entries differ",
+                input.path.display(),
+                source.id(),
+                source.input.path.display()
+            );
+            return Err(Error::TwoClusters {
+                id: input.facts.id.clone(),
+                reason,
+            });
+        }
+        if !have_common_member(&actual.configuration, &expected.configuration) {
+            foreign.push(input);
+        }
+    }
+    Ok(foreign)
+}
+
+/// Returns the input's latest configuration, unless it is empty or a recovery wrote it.
+fn comparable_configuration(input: &Input) -> Option<&ConfigurationAt> {
+    if input.facts.history == History::Recovered {
+        return None;
+    }
+    input
+        .facts
+        .configuration
+        .as_ref()
+        .filter(|latest| !latest.configuration.servers.is_empty())
+}

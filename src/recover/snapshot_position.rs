@@ -1,0 +1,55 @@
+//! Chooses the index and the term of the snapshot that a recovered cluster starts from.
+
+use super::Error;
+use super::facts::Position;
+use super::input::Input;
+use super::source_server::SourceServer;
+use crate::raft::{Index, LAST_NUMBER, Term};
+use crate::state::TERM_DISTANCE;
+
+/// Distance between the highest known index and the snapshot's index, if a member has no input.
+///
+/// That member may have entries which no other server received, such as the last entries of a
+/// failed leader. If it had an entry at the snapshot's index, it would compare that entry with the
+/// snapshot, and reject all later entries forever. (hashicorp/raft raft.go appendEntries, state.go
+/// getLastEntry)
+const MISSING_MEMBER_INDEX_DISTANCE: u64 = 16;
+
+/// The lowest stored index or term that is too close to Raft's limit for a recovery.
+const OVERFLOW_THRESHOLD: u64 = LAST_NUMBER - 2 * TERM_DISTANCE;
+
+/// Returns an index and a term above everything that any input has stored.
+pub(super) fn choose_snapshot_position(
+    inputs: &[Input],
+    source: &SourceServer<'_>,
+) -> Result<Position, Error> {
+    let mut highest_index = 0;
+    let mut highest_term = 0;
+    for Input { facts, .. } in inputs {
+        if facts.highest_index.0 >= OVERFLOW_THRESHOLD || facts.highest_term.0 >= OVERFLOW_THRESHOLD
+        {
+            return Err(Error::NoRoom {
+                id: facts.id.clone(),
+                index: facts.highest_index,
+                term: facts.highest_term,
+            });
+        }
+        highest_index = highest_index.max(facts.highest_index.0);
+        highest_term = highest_term.max(facts.highest_term.0);
+    }
+
+    let members = source.facts().members().unwrap_or_default();
+    let has_all_members = members
+        .servers
+        .iter()
+        .all(|member| inputs.iter().any(|input| input.facts.id == member.id));
+    let index_distance = if has_all_members {
+        1
+    } else {
+        MISSING_MEMBER_INDEX_DISTANCE
+    };
+    Ok(Position {
+        term: Term(highest_term + TERM_DISTANCE),
+        index: Index(highest_index + index_distance),
+    })
+}

@@ -1,0 +1,100 @@
+//! Tests of backups as inputs of a plan.
+
+use std::time::Duration;
+
+use tempfile::NamedTempFile;
+
+use super::*;
+use crate::backup::{Form, backup};
+
+/// Packs a backup directory into an archive, as tar and zstd would.
+fn pack_archive(directory: &Path) -> NamedTempFile {
+    let archive = NamedTempFile::new().unwrap();
+    let mut tar = tar::Builder::new(zstd::Encoder::new(archive.reopen().unwrap(), 1).unwrap());
+    let name = Path::new(directory.file_name().unwrap());
+    for file in ["manifest.json", "SHA256SUMS"] {
+        tar.append_path_with_name(directory.join(file), name.join(file))
+            .unwrap();
+    }
+    for id in ABC {
+        tar.append_dir_all(name.join(id), directory.join(id))
+            .unwrap();
+    }
+    tar.into_inner().unwrap().finish().unwrap();
+    archive
+}
+
+/// Reads a backup as inputs, and returns each damage in the form `SERVER: FINDING`.
+fn list_damage(backup: &Path) -> Vec<String> {
+    let mut list = Vec::new();
+    for input in read_inputs(&[backup]).unwrap().list {
+        for damage in &input.facts.damage {
+            list.push(format!("{}: {}", input.facts.id, damage.id));
+        }
+    }
+    list
+}
+
+fn count_manifest_damage(backup: &Path) -> usize {
+    list_damage(backup)
+        .iter()
+        .filter(|damage| damage.ends_with("BACKUP-004"))
+        .count()
+}
+
+#[test]
+fn backup_can_be_the_source_but_does_not_count_toward_the_quorum() {
+    let cluster = TestCluster::with_three_voters();
+    let backups = tempfile::tempdir().unwrap();
+    for form in [Form::Directory, Form::Archive] {
+        let created = backup(cluster.path(), backups.path(), form, Duration::ZERO, &()).unwrap();
+        let inputs = read_inputs(&[&created.path]).unwrap();
+
+        let outcome = default_plan(inputs.list);
+        assert_eq!(outcome.file.base.id, "a");
+        assert_eq!(outcome.file.head.number, 100);
+        assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-002"]);
+        assert_eq!(outcome.file.coverage.counted, NO_IDS);
+    }
+}
+
+#[test]
+fn modified_backup_counts_as_damage() {
+    let cluster = TestCluster::with_three_voters();
+    let backups = tempfile::tempdir().unwrap();
+    let path = backup(
+        cluster.path(),
+        backups.path(),
+        Form::Directory,
+        Duration::ZERO,
+        &(),
+    )
+    .unwrap()
+    .path;
+
+    // Flip a bit in the block's parent hash, which neither bolt nor Raft would notice.
+    let log_path = path.join("a").join(LOG_FILE);
+    let mut bytes = fs::read(&log_path).unwrap();
+    let block_offset = bytes
+        .windows(BLOCK_100.len())
+        .position(|window| window == BLOCK_100)
+        .unwrap();
+    bytes[block_offset + 40] ^= 1;
+    fs::write(&log_path, &bytes).unwrap();
+    assert_eq!(list_damage(&path), ["a: BACKUP-002"]);
+    assert_eq!(list_damage(pack_archive(&path).path()), ["a: BACKUP-002"]);
+
+    fs::remove_file(&log_path).unwrap();
+    assert_eq!(list_damage(&path)[0], "a: BACKUP-001");
+
+    let sums_path = path.join("SHA256SUMS");
+    fs::write(&sums_path, "").unwrap();
+    assert_eq!(
+        count_manifest_damage(&path),
+        3,
+        "either the manifest or the checksum list may have changed"
+    );
+
+    fs::remove_file(&sums_path).unwrap();
+    assert_eq!(count_manifest_damage(&path), 0);
+}

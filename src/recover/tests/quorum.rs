@@ -1,0 +1,161 @@
+//! Tests of which inputs count toward the quorum.
+
+use super::*;
+use crate::cluster::ClusterSpec;
+use crate::plan::Plan;
+
+#[track_caller]
+fn assert_counts(coverage: &Coverage, counted: &[&str], uncounted: &[&str], quorum: usize) {
+    assert_eq!(coverage.counted, counted);
+    assert_eq!(uncounted_ids(coverage), uncounted);
+    assert_eq!(coverage.quorum, quorum);
+}
+
+#[test]
+fn majority_of_the_source_configuration_is_a_quorum() {
+    let outcome = TestCluster::with_three_voters().plan(&["a", "c"]);
+    assert!(outcome.file.coverage.covered);
+    assert_eq!(outcome.refused_by, NO_IDS);
+    assert_counts(&outcome.file.coverage, &["a", "c"], &["b"], 2);
+}
+
+#[test]
+fn one_of_three_voters_is_refused_and_the_missing_voters_are_listed() {
+    let outcome = TestCluster::with_three_voters().plan(&["a"]);
+    assert_eq!(outcome.refused_by, ["RECOVER-001", "RECOVER-002"]);
+    assert_counts(&outcome.file.coverage, &["a"], &["b", "c"], 2);
+}
+
+#[test]
+fn two_of_four_voters_are_not_a_quorum() {
+    let cluster = TestCluster::empty();
+    let log = [bootstrap(&["a", "b", "c", "d"]), block(2, 1, BLOCK_100)];
+    cluster.write_server("a", &log, 1, None);
+    cluster.write_server("b", &log, 1, None);
+
+    let coverage = cluster.plan(&["a", "b"]).file.coverage;
+    assert!(!coverage.covered);
+    assert_counts(&coverage, &["a", "b"], &["c", "d"], 3);
+}
+
+#[test]
+fn sole_voter_is_a_quorum() {
+    let cluster = TestCluster::empty();
+    cluster.write_server("a", &[bootstrap(&["a"]), block(2, 2, BLOCK_100)], 2, None);
+
+    let coverage = cluster.plan(&["a"]).file.coverage;
+    assert!(coverage.covered);
+    assert_counts(&coverage, &["a"], &[], 1);
+}
+
+#[test]
+fn running_sole_voter_is_not_a_quorum() {
+    let cluster = TestCluster::empty();
+    cluster.write_server("a", &[bootstrap(&["a"]), block(2, 1, BLOCK_100)], 1, None);
+    let mut input = cluster.input("a");
+    input.facts.running = true;
+
+    let coverage = default_plan(vec![input]).file.coverage;
+    assert!(!coverage.covered);
+    assert_eq!(uncounted_ids(&coverage), ["a"]);
+}
+
+#[test]
+fn one_of_two_voters_is_not_a_quorum() {
+    let cluster = TestCluster::empty();
+    cluster.write_server(
+        "a",
+        &[bootstrap(&["a", "b"]), block(2, 1, BLOCK_100)],
+        1,
+        None,
+    );
+
+    let coverage = cluster.plan(&["a"]).file.coverage;
+    assert!(!coverage.covered);
+    assert_eq!(uncounted_ids(&coverage), ["b"]);
+}
+
+/// In Raft, a configuration takes effect as soon as it is in the log.
+#[test]
+fn latest_configuration_of_the_source_counts_even_if_uncommitted() {
+    let cluster = TestCluster::empty();
+    let log = [
+        bootstrap(ABC),
+        block(2, 1, BLOCK_100),
+        configuration_entry(3, 1, &voters(&["a", "d", "e"])),
+    ];
+    cluster.write_server("a", &log, 1, None);
+    cluster.write_server("b", &log[..2], 1, None);
+
+    let coverage = cluster.plan(&["a", "b"]).file.coverage;
+    assert!(
+        !coverage.covered,
+        "a and b are a majority only of the old configuration"
+    );
+    assert_eq!(coverage.configuration, Index(3));
+    assert_eq!(coverage.counted, ["a"]);
+}
+
+#[test]
+fn generated_state_is_not_counted_and_is_not_the_source() {
+    let cluster = TestCluster::with_three_voters();
+    let spec = ClusterSpec::from_members(&voters(ABC), "c", Term(40)).unwrap();
+    cluster.write_databases("c", &Plan::new(&spec).nodes().last().unwrap());
+
+    let PlanOutcome {
+        file,
+        findings,
+        refused_by,
+    } = cluster.plan(&["a", "c"]);
+    assert_eq!(file.base.id, "a");
+    assert_eq!(file.coverage.counted, ["a"]);
+    assert_eq!(
+        refused_by,
+        ["RECOVER-001", "RECOVER-002", "RECOVER-004"],
+        "{findings:?}"
+    );
+    assert_eq!(
+        file.term,
+        Term(2043),
+        "the generated terms still raise the snapshot's term"
+    );
+}
+
+#[test]
+fn empty_state_is_not_counted_and_is_not_a_rollback() {
+    let mut inputs = TestCluster::with_three_voters().inputs(&["a", "b"]);
+    inputs[1].facts.history = History::Empty;
+    assert_eq!(exclusion_at(&inputs, 1), Some(Exclusion::Empty));
+    assert!(!Exclusion::Empty.is_rollback());
+}
+
+/// This happens if c loses its disk, and the plan is applied to it again.
+#[test]
+fn unused_recovered_state_is_not_counted_once_another_server_is_used() {
+    let (cluster, file) = TestCluster::recovered();
+    assert!(
+        cluster.plan(&["a", "c"]).file.coverage.covered,
+        "no server has been used"
+    );
+
+    cluster.simulate_first_election("a", &file);
+    let outcome = cluster.plan(&["a", "c"]);
+    assert!(!outcome.file.coverage.covered);
+    assert_eq!(
+        outcome.refused_by,
+        ["RECOVER-001", "RECOVER-002", "RECOVER-004"]
+    );
+    assert_eq!(outcome.file.coverage.counted, ["a"]);
+
+    let expected = Exclusion::RecoveredButUnused {
+        source_id: "a".to_owned(),
+    };
+    assert_eq!(
+        exclusion_at(&cluster.inputs(&["a", "c"]), 1),
+        Some(expected)
+    );
+    assert_eq!(
+        servers_with_finding(&cluster.verify(), "CLUSTER-003"),
+        ["b", "c"]
+    );
+}

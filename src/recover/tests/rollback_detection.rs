@@ -1,0 +1,265 @@
+//! Tests of detecting servers whose state was rolled back.
+
+use super::*;
+use crate::recover::rollback_check::mark_rolled_back;
+
+/// Copies the databases of server a to a `.replaced-*` directory, and returns their new location.
+fn keep_as_replaced(cluster: &TestCluster, replaced_name: &str) -> PathBuf {
+    let old_dir = cluster.path().join(replaced_name).join("a");
+    fs::create_dir_all(&old_dir).unwrap();
+    for name in [LOG_FILE, STABLE_FILE] {
+        fs::copy(cluster.dir("a").join(name), old_dir.join(name)).unwrap();
+    }
+    old_dir
+}
+
+fn is_rolled_back(cluster: &TestCluster, id: &str) -> bool {
+    cluster.input(id).facts.set_back.is_some()
+}
+
+/// Asserts that exactly the servers `ids` are rolled back, and that the evidence cites
+/// `finding_id`.
+#[track_caller]
+fn assert_rolled_back(cluster: &TestCluster, ids: &[&str], finding_id: &str) {
+    let inputs = cluster.compared_inputs();
+    assert_eq!(rolled_back_ids(&inputs), ids);
+    for evidence in inputs
+        .iter()
+        .filter_map(|input| input.facts.set_back.as_ref())
+    {
+        assert!(evidence.contains(finding_id), "{evidence}");
+    }
+}
+
+#[test]
+fn server_that_lost_its_own_candidacy_is_rolled_back() {
+    let cluster = TestCluster::with_three_voters();
+    cluster.write_server("b", &[bootstrap(ABC), block(2, 1, BLOCK_100)], 2, None);
+
+    let inputs = cluster.inputs(ABC);
+    let expected = Exclusion::LostCandidacy {
+        voter: "c".to_owned(),
+        term: Term(6),
+        own_term: Term(2),
+    };
+    assert_eq!(exclusion_at(&inputs, 1), Some(expected));
+    assert!(default_plan(inputs).refused_by.contains(&"RECOVER-004"));
+}
+
+/// A vote in generated or recovered state was never cast.
+#[test]
+fn only_votes_of_used_servers_prove_a_lost_candidacy() {
+    let mut inputs = TestCluster::with_three_voters().inputs(ABC);
+    inputs[2].facts.vote = Some(crate::raft::Vote {
+        term: Term(99),
+        candidate: voter("a").address,
+    });
+    for (history, is_excluded) in [
+        (History::Ran, true),
+        (History::Generated, false),
+        (History::Recovered, false),
+    ] {
+        inputs[2].facts.history = history;
+        assert_eq!(
+            exclusion_at(&inputs, 0).is_some(),
+            is_excluded,
+            "{history:?}"
+        );
+    }
+}
+
+/// A concurrent heartbeat can lower a candidate's current term while it votes for itself.
+#[test]
+fn candidate_that_kept_its_own_vote_is_not_rolled_back() {
+    let cluster = TestCluster::with_three_voters();
+    let log = [bootstrap(ABC), noop(2, 5), block(3, 5, BLOCK_100)];
+    cluster.write_server("c", &log[..2], 6, Some("c"));
+    cluster.write_server("b", &log, 6, Some("c"));
+    cluster.set_current_term("c", 5);
+    assert_eq!(exclusion_at(&cluster.inputs(ABC), 2), None);
+
+    let report = cluster.verify();
+    let problems: Vec<&str> = report
+        .findings
+        .iter()
+        .filter(|finding| finding.severity > Severity::Note && !finding.id.starts_with("PAY-"))
+        .map(|finding| finding.id)
+        .collect();
+    assert_eq!(problems, ["RAFT-012"]);
+}
+
+#[test]
+fn only_the_newest_disk_of_a_server_is_compared_with_its_peers() {
+    let cluster = TestCluster::with_three_voters();
+    let old_disk = TestCluster::empty();
+    old_disk.write_server("a", &[bootstrap(ABC), block(2, 5, BLOCK_101)], 5, None);
+
+    let inputs = read_inputs(&[old_disk.dir("a"), cluster.path().to_owned()])
+        .unwrap()
+        .list;
+    assert_eq!(rolled_back_ids(&inputs), NO_IDS);
+
+    let inputs = read_inputs(&[old_disk.dir("a"), cluster.dir("b"), cluster.dir("c")])
+        .unwrap()
+        .list;
+    assert!(
+        inputs[0].facts.set_back.is_some(),
+        "without the newer disk, the old one contradicts b and c"
+    );
+}
+
+#[test]
+fn server_that_is_a_copy_of_another_is_rolled_back() {
+    let cluster = TestCluster::with_three_voters();
+    let copy = cluster.dir("c").join(LOG_FILE);
+    fs::remove_file(&copy).unwrap();
+    fs::hard_link(cluster.dir("a").join(LOG_FILE), copy).unwrap();
+    assert_rolled_back(&cluster, &["c"], "CLUSTER-019");
+}
+
+/// By Raft's log matching property, logs with the same entry at index 3 must agree at index 2.
+#[test]
+fn servers_that_violate_log_matching_are_rolled_back() {
+    let cluster = TestCluster::with_three_voters();
+    cluster.write_server("a", &[bootstrap(ABC), noop(2, 4), noop(3, 6)], 6, None);
+    cluster.write_server("b", &[bootstrap(ABC), noop(2, 5), noop(3, 6)], 6, None);
+    assert_rolled_back(&cluster, ABC, "CLUSTER-001");
+}
+
+/// Creates three voters with equal logs, except that one has a wrong hash in its block.
+fn cluster_with_corrupt_block(corrupt_id: &str) -> TestCluster {
+    let cluster = TestCluster::empty();
+    for &id in ABC {
+        let ssz = if id == corrupt_id {
+            with_wrong_hash(BLOCK_100)
+        } else {
+            BLOCK_100.to_vec()
+        };
+        cluster.write_server(
+            id,
+            &[bootstrap(ABC), noop(2, 5), block(3, 5, &ssz)],
+            5,
+            None,
+        );
+    }
+    cluster
+}
+
+#[test]
+fn corrupt_block_excludes_only_its_own_server() {
+    let cluster = cluster_with_corrupt_block("b");
+    assert_eq!(rolled_back_ids(&cluster.compared_inputs()), ["b"]);
+
+    // Server a would otherwise be the source, because it has the lowest id.
+    let cluster = cluster_with_corrupt_block("a");
+    let file = default_plan(cluster.compared_inputs()).file;
+    assert_eq!(file.base.id, "b");
+    assert_eq!(file.head.hash, block_hash(BLOCK_100));
+}
+
+/// Applies `change` to the input of server b, compares all inputs, and returns them.
+fn compare_after_changing_b(cluster: &TestCluster, change: fn(&mut Input)) -> Vec<Input> {
+    let mut inputs = cluster.inputs(ABC);
+    change(&mut inputs[1]);
+    mark_rolled_back(&mut inputs).unwrap();
+    inputs
+}
+
+#[test]
+fn backup_or_running_server_may_lack_the_term_of_a_majority() {
+    let cluster = TestCluster::with_three_voters();
+    cluster.write_server(
+        "a",
+        &[bootstrap(ABC), noop(2, 5), block(3, 9, BLOCK_100)],
+        9,
+        None,
+    );
+
+    let unchanged = compare_after_changing_b(&cluster, |_| ());
+    assert_eq!(rolled_back_ids(&unchanged), ["b", "c"]);
+    let with_backup = compare_after_changing_b(&cluster, |input| input.origin = Origin::Backup);
+    assert_eq!(rolled_back_ids(&with_backup), NO_IDS);
+    let with_running = compare_after_changing_b(&cluster, |input| input.facts.running = true);
+    assert_eq!(rolled_back_ids(&with_running), NO_IDS);
+}
+
+#[test]
+fn server_behind_its_replaced_state_is_rolled_back() {
+    let cluster = TestCluster::with_three_voters();
+    keep_as_replaced(&cluster, ".replaced-20260131-235959");
+    assert!(
+        !is_rolled_back(&cluster, "a"),
+        "the replaced state is identical"
+    );
+
+    cluster.write_server("a", &[bootstrap(ABC), noop(2, 5)], 5, Some("a"));
+    assert!(is_rolled_back(&cluster, "a"));
+}
+
+#[test]
+fn snapshot_does_not_cover_a_replaced_entry_of_a_later_term() {
+    // The recovery's snapshot has term 1006.
+    let (cluster, _) = TestCluster::recovered();
+    for (term, expected) in [(1006, false), (1007, true)] {
+        cluster.write_server(
+            ".replaced-20260131-235959/a",
+            &[bootstrap(ABC), noop(2, term)],
+            5,
+            None,
+        );
+        assert_eq!(is_rolled_back(&cluster, "a"), expected, "term {term}");
+    }
+}
+
+/// Overwrites server a with a shorter log whose last entry was appended at `unix_seconds`, and
+/// returns whether that counts as a rollback.
+fn is_rolled_back_if_last_used_at(cluster: &TestCluster, unix_seconds: i64) -> bool {
+    let first = Log {
+        appended_at: AppendedAt::ZERO,
+        ..bootstrap(ABC)
+    };
+    let last = Log {
+        appended_at: AppendedAt::from_unix(unix_seconds, 0),
+        ..noop(2, 2)
+    };
+    cluster.write_server("a", &[first, last], 2, None);
+    is_rolled_back(cluster, "a")
+}
+
+#[test]
+fn replaced_state_is_ignored_once_all_voters_were_replaced_and_used() {
+    const BEFORE_REPLACEMENT: i64 = 1_500_000_000;
+    const AFTER_REPLACEMENT: i64 = 1_700_000_000;
+    let cluster = TestCluster::with_three_voters();
+    let old_dir = keep_as_replaced(&cluster, ".replaced-20200131-235959");
+
+    assert!(is_rolled_back_if_last_used_at(&cluster, BEFORE_REPLACEMENT));
+    assert_eq!(origin_of(&old_dir), Origin::Backup);
+    assert!(
+        is_rolled_back_if_last_used_at(&cluster, AFTER_REPLACEMENT),
+        "the server may have helped to elect a leader that lacks its lost entries"
+    );
+    assert_eq!(origin_of(&old_dir), Origin::Backup);
+
+    for id in ["b", "c"] {
+        fs::create_dir(old_dir.with_file_name(id)).unwrap();
+    }
+    assert!(
+        !is_rolled_back_if_last_used_at(&cluster, AFTER_REPLACEMENT),
+        "the cluster was restarted on purpose"
+    );
+    assert_eq!(origin_of(&old_dir), Origin::Backup);
+    assert!(is_rolled_back_if_last_used_at(&cluster, BEFORE_REPLACEMENT));
+    assert_eq!(origin_of(&old_dir), Origin::Backup);
+
+    fs::remove_dir_all(cluster.dir("a")).unwrap();
+    assert_eq!(
+        origin_of(&old_dir),
+        Origin::Backup,
+        "replaced state remains a copy without its successor"
+    );
+}
+
+fn origin_of(directory: &Path) -> Origin {
+    Input::read(&StateDir::new(directory)).unwrap().origin
+}

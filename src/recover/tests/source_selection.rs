@@ -1,0 +1,209 @@
+//! Tests of choosing the source server, and the index and the term of the new snapshot.
+
+use super::*;
+use crate::raft::LAST_NUMBER;
+
+#[test]
+fn source_has_the_highest_last_term_rather_than_the_highest_index() {
+    let cluster = TestCluster::with_three_voters();
+    cluster.write_server(
+        "c",
+        &[
+            bootstrap(ABC),
+            noop(2, 2),
+            noop(3, 2),
+            noop(4, 2),
+            noop(9, 2),
+        ],
+        5,
+        None,
+    );
+
+    let file = cluster.plan(&["c", "b", "a"]).file;
+    assert_eq!(file.base.id, "a");
+    assert_eq!((file.base.term, file.base.index), (Term(5), Index(3)));
+    assert_eq!(
+        (file.index, file.term),
+        (Index(10), Term(1005)),
+        "the snapshot is also above the log of c"
+    );
+    assert_eq!(file.leader, "a");
+}
+
+#[test]
+fn snapshot_term_exceeds_terms_that_have_only_votes() {
+    let (_cluster, file) = TestCluster::with_plan();
+    assert_eq!((file.index, file.term), (Index(4), Term(1006)));
+}
+
+/// Server b may have failed as the leader, with entries that no other server has.
+#[test]
+fn snapshot_index_leaves_a_gap_if_a_member_has_no_input() {
+    let file = TestCluster::with_three_voters().plan(&["a", "c"]).file;
+    assert_eq!((file.index, file.term), (Index(19), Term(1006)));
+}
+
+/// Returns whether planning fails with [`Error::NoRoom`] after `change` is applied to one input.
+fn overflows(change: fn(&mut ServerFacts)) -> bool {
+    let mut inputs = TestCluster::with_three_voters().inputs(ABC);
+    change(&mut inputs[1].facts);
+    matches!(plan(inputs, &default_options()), Err(Error::NoRoom { .. }))
+}
+
+#[test]
+fn index_or_term_near_the_limit_is_refused() {
+    assert!(overflows(|facts| facts.highest_term = Term(u64::MAX)));
+    assert!(overflows(|facts| facts.highest_index = Index(u64::MAX)));
+    assert!(!overflows(|facts| facts.highest_term = Term(99)));
+    // Enough terms for two recoveries must remain.
+    assert!(overflows(
+        |facts| facts.highest_term = Term(LAST_NUMBER - 2_000)
+    ));
+    assert!(!overflows(
+        |facts| facts.highest_term = Term(LAST_NUMBER - 2_001)
+    ));
+}
+
+#[test]
+fn directory_is_preferred_to_its_backup() {
+    let cluster = TestCluster::with_three_voters();
+    let mut inputs = cluster.inputs(&["a", "a", "b", "c"]);
+    inputs[0].origin = Origin::Backup;
+    inputs[0].path = "backup".into();
+    // Server b must be behind, so that only the two inputs of a compete.
+    inputs[2].facts.last = inputs[3].facts.last;
+
+    assert_eq!(default_plan(inputs).file.base.path, cluster.dir("a"));
+}
+
+#[test]
+fn voter_is_preferred_to_nonvoter_with_an_equal_log() {
+    let cluster = TestCluster::empty();
+    let log = [
+        bootstrap_with_nonvoter(&["b", "c"], "a"),
+        noop(2, 2),
+        block(3, 2, BLOCK_100),
+    ];
+    cluster.write_server("a", &log, 2, None);
+    cluster.write_server("b", &log, 2, Some("b"));
+    cluster.write_server("c", &log, 2, Some("b"));
+
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.leader, "b");
+    assert_eq!(outcome.refused_by, NO_IDS);
+}
+
+/// The plan's initial leader never started, so a second plan is created from the other servers.
+#[test]
+fn unused_recovered_state_is_a_source_with_all_members() {
+    let (cluster, first) = TestCluster::recovered();
+    let options = PlanOptions {
+        leader: Some("b"),
+        ..default_options()
+    };
+
+    let second = plan(cluster.inputs(&["b", "c"]), &options).unwrap();
+    assert!(second.refused_by.is_empty(), "{:?}", second.findings);
+    assert_eq!(
+        second.file.members, first.members,
+        "the followers' temporary demotions are ignored"
+    );
+    assert!(second.file.index > first.index);
+    assert!(second.file.term > Term(first.term.0 + 3));
+    assert_eq!(second.file.head.hash, first.head.hash);
+}
+
+/// The new entry is still below the snapshot's index, but has a term that the plan did not see.
+#[test]
+fn one_new_entry_shows_that_a_server_overtook_a_recovery() {
+    let cluster = TestCluster::with_three_voters();
+    let file = cluster.plan(&["a", "c"]).file;
+    cluster.apply_only(&file, "a").unwrap();
+    assert_eq!(cluster.plan(&["a", "b"]).file.base.id, "a");
+
+    cluster.write_server(
+        "b",
+        &[
+            bootstrap(ABC),
+            noop(2, 5),
+            block(3, 5, BLOCK_100),
+            noop(4, 7),
+        ],
+        7,
+        Some("b"),
+    );
+    assert_eq!(cluster.plan(&["a", "b"]).file.base.id, "b");
+}
+
+/// The plan was applied only to a, and the other servers were restarted on their old state.
+#[test]
+fn servers_that_advanced_without_a_recovery_are_preferred_to_it() {
+    let (cluster, file) = TestCluster::with_plan();
+    cluster.apply_only(&file, "a").unwrap();
+    let log = [
+        bootstrap(ABC),
+        noop(2, 5),
+        block(3, 5, BLOCK_100),
+        noop(4, 7),
+        block(5, 7, BLOCK_101),
+    ];
+    cluster.write_server("b", &log, 7, Some("b"));
+    cluster.write_server("c", &log, 7, Some("b"));
+
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.head.number, 101);
+    assert_eq!(outcome.refused_by, ["RECOVER-004"]);
+    assert_eq!(outcome.file.coverage.counted, ["b", "c"]);
+    assert_eq!(
+        servers_with_finding(&cluster.verify(), "CLUSTER-003"),
+        ["a"]
+    );
+
+    // One advanced server is still the source, although it is not a quorum.
+    let outcome = cluster.plan(&["a", "b"]);
+    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.head.number, 101);
+    assert!(
+        outcome.refused_by.contains(&"RECOVER-001"),
+        "{:?}",
+        outcome.refused_by
+    );
+    assert_eq!(outcome.file.coverage.counted, ["b"]);
+}
+
+/// The longest log has a corrupt entry, and an entry that no other server has.
+#[test]
+fn healthy_quorum_is_preferred_to_a_corrupt_longer_log() {
+    let cluster = TestCluster::empty();
+    let log = [
+        bootstrap(ABC),
+        noop(2, 5),
+        block(3, 5, BLOCK_100),
+        block(4, 5, BLOCK_101),
+        noop(5, 5),
+    ];
+    cluster.write_server("a", &log, 5, None);
+    cluster.write_server("b", &log[..4], 5, None);
+    cluster.write_server("c", &log[..4], 5, None);
+    cluster.corrupt_entry("a", 4);
+
+    let outcome = cluster.plan(ABC);
+    assert_eq!(outcome.file.base.id, "b");
+    assert_eq!(outcome.file.head.number, 101);
+    assert_eq!(outcome.refused_by, NO_IDS);
+
+    let PlanOutcome {
+        file, refused_by, ..
+    } = cluster.plan(&["a", "c"]);
+    assert_eq!(file.base.id, "a");
+    assert_eq!(
+        file.head.number, 101,
+        "c has the block that is corrupt in a"
+    );
+    assert!(
+        refused_by.contains(&"RECOVER-001") && refused_by.contains(&"RECOVER-005"),
+        "{refused_by:?}"
+    );
+}
