@@ -1,6 +1,6 @@
 //! `explain`: looks up an error code, a `gate` check, a log message or a symptom.
 
-mod render;
+mod text;
 
 use anyhow::anyhow;
 
@@ -37,7 +37,8 @@ Exit status:
   0  an entry was found
   2  no entry matches")]
 pub(crate) struct Options {
-    /// Error code (BOLT-017), name of a gate check (first-leader), log message, or keywords (disk full). Use - to read a log from standard input [default: list all error codes]
+    /// Error code (BOLT-017), name of a gate check (first-leader), log message, or keywords (disk
+    /// full). Use - to read a log from standard input [default: list all error codes]
     #[arg(value_name = "ID|WORDS")]
     words: Vec<String>,
 
@@ -45,7 +46,8 @@ pub(crate) struct Options {
     format: FormatOption,
 }
 
-/// Returns the catalog entry for an error code. Punctuation that was copied with the code is ignored.
+/// Returns the catalog entry for an error code. Punctuation that was copied with the code is
+/// ignored.
 pub(crate) fn known(id: &str) -> Result<&'static Explanation, String> {
     let id = id.trim_matches(|character: char| !character.is_ascii_alphanumeric());
     find(id).ok_or_else(|| {
@@ -111,7 +113,7 @@ impl Options {
         } else {
             look_up(query.trim()).ok_or_else(|| not_found(&query))?
         };
-        self.format.print(|| render::lookup(&lookup), || &lookup)?;
+        self.format.print(|| text::lookup(&lookup), || &lookup)?;
         Ok(Verdict::Fine)
     }
 }

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::outcome::Outcome;
 use super::text::{describe_warning, symbol};
-use super::timeline::timeline;
+use super::timeline_svg::timeline;
 use crate::cli::commands::verify::outlook_lines;
 use crate::cli::render::html::{
     escape, table, {self},

@@ -1,15 +1,15 @@
 //! `gate`: tests real releases on a copy of the state, in containers.
 
 mod clean;
-mod cluster;
+mod cluster_options;
 mod github;
 mod html;
 mod outcome;
 mod progress;
 mod signals;
-mod source;
+mod state_source;
 mod text;
-mod timeline;
+mod timeline_svg;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -21,10 +21,10 @@ use clap::builder::NonEmptyStringValueParser;
 use futures_util::{StreamExt, stream};
 use tokio::runtime::Runtime;
 
-use self::cluster::ClusterOptions;
+use self::cluster_options::ClusterOptions;
 use self::outcome::Outcome;
 use self::progress::Progress;
-use self::source::Source;
+use self::state_source::Source;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{CiFormat, CiFormatOption, add_output, add_summary};
@@ -85,14 +85,14 @@ fn help() -> String {
 
 /// Test op-conductor releases on a copy of a cluster's state, in containers
 ///
-/// Checks that a release loads the Raft state, elects the initial leader, produces blocks, and survives a restart. The
-/// original state is never modified. Without --state-dir or --nodes, gate uses ./raft-state if it exists, and otherwise
-/// a sample cluster. Requires Docker.
+/// Checks that a release loads the Raft state, elects the initial leader, produces blocks, and
+/// survives a restart. The original state is never modified. Without --state-dir or --nodes, gate
+/// uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
 #[command(after_help = help())]
 pub(crate) struct Gate {
-    /// Directory with one subdirectory per server, a backup, or a directory of backups (the latest is used)
-    /// [default: ./raft-state]
+    /// Directory with one subdirectory per server, a backup, or a directory of backups (the latest
+    /// is used) [default: ./raft-state]
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 
@@ -100,8 +100,8 @@ pub(crate) struct Gate {
     #[arg(long, conflicts_with_all = ["state_dir", "nodes"])]
     sample: bool,
 
-    /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>. Repeatable
-    /// [default: v0.9.4, the newest that can be built]
+    /// Release to test: a version such as v0.9.4, latest, an image name, or raft:<version>.
+    /// Repeatable [default: v0.9.4, the newest that can be built]
     #[arg(long, value_name = "TARGET", value_delimiter = ',')]
     target: Vec<Target>,
 
@@ -125,8 +125,8 @@ pub(crate) struct Gate {
     #[arg(long, value_name = "FILE")]
     rollup_config: Option<PathBuf>,
 
-    /// File with your op-conductor's flags or environment: a command line, an env file, a systemd unit or YAML.
-    /// Raft tuning settings are applied, and the release must support every flag
+    /// File with your op-conductor's flags or environment: a command line, an env file, a systemd
+    /// unit or YAML. Raft tuning settings are applied, and the release must support every flag
     #[arg(long, value_name = "FILE")]
     conductor_settings: Option<PathBuf>,
 
@@ -183,7 +183,8 @@ pub(crate) fn adapt(arg: clap::Arg) -> clap::Arg {
 /// Maximum size of a settings file or a rollup configuration.
 const MAX_LEN: u64 = 16 << 20;
 
-/// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a thread, so that is checked first.
+/// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a
+/// thread, so that is checked first.
 fn start_runtime() -> Result<Runtime, Failure> {
     let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
     // The spinner and tokio's pool for blocking work need one thread each.
@@ -203,7 +204,8 @@ impl Gate {
             return runtime.block_on(clean::clean()).map(|()| Verdict::Fine);
         }
         refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
-        // Signals are handled from here on, so that an interrupt leaves no container or temporary file behind.
+        // Signals are handled from here on, so that an interrupt leaves no container or temporary
+        // file behind.
         let signals = signals::listen()?;
         let progress = Progress::new(self.format.get() == CiFormat::Text);
         let result = self.test_state(&runtime, signals, &progress);
@@ -245,7 +247,8 @@ impl Gate {
         }
     }
 
-    /// Writes the files that are asked for. One that can't be written costs a warning, not the verdict.
+    /// Writes the files that are asked for. One that can't be written costs a warning, not the
+    /// verdict.
     fn write_reports(&self, outcome: &Outcome<'_>) {
         let xml = || {
             junit::xml(
@@ -312,13 +315,13 @@ impl Gate {
     ) -> Result<(Source, StateCopy, Vec<TargetReport>), Failure> {
         let settings = self.read_settings()?;
         let (source, staged) = match self.state_dir() {
-            Some(path) => source::open(path)?,
+            Some(path) => state_source::open(path)?,
             None => self.cluster.stage(&self.head)?,
         };
         for job in self.jobs() {
             staged
                 .check_for(&job)
-                .map_err(|error| source::failure(&error, str::to_owned))?;
+                .map_err(|error| state_source::failure(&error, str::to_owned))?;
         }
         self.check_stack(&staged)?;
         progress.print_interactive(&format!(
@@ -334,7 +337,8 @@ impl Gate {
         Ok((source, staged, reports))
     }
 
-    /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another state.
+    /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another
+    /// state.
     fn state_dir(&self) -> Option<&Path> {
         if self.state_dir.is_some()
             || self.sample

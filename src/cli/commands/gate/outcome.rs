@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
-use super::source::Source;
+use super::state_source::Source;
 use crate::cli::failure::Verdict;
 use crate::cli::render::json::object;
 use crate::gate::{CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade};

@@ -1,7 +1,7 @@
 //! `log`: entries as a table, or one JSON object a line.
 
 use super::completeness::ensure_complete;
-use super::entry::{Columns, whole};
+use super::entry_text::{Columns, whole};
 use super::{FilterOptions, StateDirOption, failure, open};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
@@ -18,7 +18,8 @@ pub(crate) struct ListOptions {
     #[command(flatten)]
     directory: StateDirOption,
 
-    /// Log indexes to show: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries [default: all]
+    /// Log indexes to show: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries
+    /// [default: all]
     #[arg(value_name = "RANGE")]
     indexes: Option<Indexes>,
 

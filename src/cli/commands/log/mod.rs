@@ -3,7 +3,7 @@
 mod completeness;
 mod cut;
 mod diff;
-pub(crate) mod entry;
+pub(crate) mod entry_text;
 mod export;
 mod import;
 mod list;
@@ -97,11 +97,13 @@ struct FilterOptions {
     #[arg(long, value_name = "TERM")]
     term: Option<Span>,
 
-    /// Select entries by block number, by a range of numbers such as 10..20, or by block hash or hash prefix
+    /// Select entries by block number, by a range of numbers such as 10..20, or by block hash or
+    /// hash prefix
     #[arg(long, value_name = "BLOCK")]
     block: Option<WantedBlock>,
 
-    /// Select entries appended since this time, such as 2026-11-23T03:00:00Z, or 10m for 10 minutes ago
+    /// Select entries appended since this time, such as 2026-11-23T03:00:00Z, or 10m for 10
+    /// minutes ago
     #[arg(long, value_name = "TIME", value_parser = since)]
     since: Option<Timestamp>,
 }
@@ -218,7 +220,8 @@ fn open(flag: &str, directory: &Path, from: Index) -> Result<Entries, Failure> {
     Entries::open(directory, from).map_err(failure)
 }
 
-/// Whether one of the two metas can't be read, so that the other one may lead to an older state. A running server may be writing it.
+/// Whether one of the two metas can't be read, so that the other one may lead to an older state. A
+/// running server may be writing it.
 fn has_damaged_meta(path: &Path) -> bool {
     let is_damaged = || {
         read_committed(path, |file| {

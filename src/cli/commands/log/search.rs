@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use clap::ArgGroup;
 
 use super::completeness::ensure_complete;
-use super::entry::Columns;
+use super::entry_text::Columns;
 use super::{FilterOptions, StateDirOption, failure, open};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
@@ -50,7 +50,8 @@ pub(crate) struct Options {
     #[command(flatten)]
     filter: FilterOptions,
 
-    /// Maximum number of entries to show. With --most 1, a search by block number is fast even in a long log
+    /// Maximum number of entries to show. With --most 1, a search by block number is fast even in
+    /// a long log
     #[arg(long, value_name = "NUMBER", default_value_t = 100)]
     most: u64,
 

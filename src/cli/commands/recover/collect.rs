@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use super::output;
+use super::output_file;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::notice;
@@ -26,8 +26,9 @@ Exit status:
 
 /// Summarize a server's state in a small file that `recover plan` accepts
 ///
-/// The file holds each server's term, vote, last entry, members and unsafe head, and a hash of its state. The file
-/// contains no log entries. The state is only read. Keep the server stopped until the plan has been applied to it.
+/// The file holds each server's term, vote, last entry, members and unsafe head, and a hash of its
+/// state. The file contains no log entries. The state is only read. Keep the server stopped until
+/// the plan has been applied to it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
@@ -57,7 +58,7 @@ impl Options {
                 server.facts.id
             ));
         }
-        output::write_new(&self.output, &collected.encode())?;
+        output_file::write_new(&self.output, &collected.encode())?;
         let servers = count(collected.servers.len() as u64, "server", "servers");
         let text = || {
             format!(

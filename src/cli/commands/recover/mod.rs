@@ -2,9 +2,8 @@
 
 mod apply;
 mod collect;
-mod output;
+mod output_file;
 mod plan;
-mod text;
 
 use clap::Subcommand;
 
@@ -39,8 +38,9 @@ Exit status: 0 success; 1 refused, nothing was changed; 2 failed.";
 
 /// Recover a cluster that lost its quorum, its addresses or its head
 ///
-/// Create one plan from the surviving state, then apply it on every host. The plan reports whether committed entries can be
-/// lost before any state is changed, and produces identical files wherever it is applied.
+/// Create one plan from the surviving state, then apply it on every host. The plan reports whether
+/// committed entries can be lost before any state is changed, and produces identical files wherever
+/// it is applied.
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {

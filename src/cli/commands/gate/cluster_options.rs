@@ -3,7 +3,7 @@
 use clap::builder::Resettable;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
-use super::source::Source;
+use super::state_source::Source;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::generate;
 use crate::cli::failure::Failure;

@@ -11,7 +11,8 @@ use crate::raft::{Server, Suffrage};
 use crate::recover::{Origin, PlanFile, Planned, PlannedHead, PlannedInput};
 use crate::report::{Finding, Severity, flag_with_value};
 
-/// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster and the next steps.
+/// Renders the result, the inputs and the findings, and for an accepted plan also the new cluster
+/// and the next steps.
 pub(crate) fn plan(planned: &Planned, output: Option<&Path>) -> String {
     let file = &planned.file;
     let mut text = paragraph(&result_line(planned, output));
@@ -64,7 +65,8 @@ fn is_warning(finding: &Finding) -> bool {
     finding.severity >= Severity::Warning
 }
 
-/// Names the source server and the missing members, and explains if a more recent log was passed over.
+/// Names the source server and the missing members, and explains if a more recent log was passed
+/// over.
 fn source_line(file: &PlanFile) -> String {
     let source = &file.base;
     let mut line = format!(

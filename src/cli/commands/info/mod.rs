@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::path::Path;
 
-use super::log::entry::content;
+use super::log::entry_text::content;
 use crate::cli::args::shared::{FormatOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::json::{
@@ -169,7 +169,8 @@ fn row(log: &Log<'_>) -> Row {
     }
 }
 
-/// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its start.
+/// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its
+/// start.
 fn field(label: &str, value: &str) -> String {
     filled(
         &format!("{:<LABEL_WIDTH$}", format!("{label}:")),
@@ -464,7 +465,8 @@ fn election_row(node: &Node) -> Vec<String> {
     ]
 }
 
-/// Puts a star after terms, logs and blocks that differ from those of most servers; returns whether there are any.
+/// Puts a star after terms, logs and blocks that differ from those of most servers; returns whether
+/// there are any.
 fn mark_differences(rows: &mut [Vec<String>]) -> bool {
     let mut marked = false;
     for column in 2..=5 {

@@ -54,8 +54,8 @@ Exit status:
 
 /// Write the Raft state that a recovery plan prescribes
 ///
-/// The plan is self-contained, and produces identical files on every host. State is replaced atomically: for all selected
-/// servers or for none.
+/// The plan is self-contained, and produces identical files on every host. State is replaced
+/// atomically: for all selected servers or for none.
 #[derive(Debug, clap::Args)]
 #[command(override_usage = USAGE, after_help = HELP, group = ArgGroup::new("target").required(true).args(["output_dir", "state_dir"]))]
 pub(crate) struct Options {
@@ -67,7 +67,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     output_dir: Option<PathBuf>,
 
-    /// Replace the state in op-conductor's --raft.storage.dir or, with --only, in one server's directory
+    /// Replace the state in op-conductor's --raft.storage.dir or, with --only, in one server's
+    /// directory
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
 
@@ -139,7 +140,8 @@ impl Options {
         Ok(Verdict::Fine)
     }
 
-    /// Refuses to replace a server's state while its cluster has a leader. Servers that already have the plan are exempt.
+    /// Refuses to replace a server's state while its cluster has a leader. Servers that already
+    /// have the plan are exempt.
     fn refuse_while_others_lead(&self, plan: &PlanFile, directory: &Path) -> Result<(), Failure> {
         let is_applied = |dir: &Path| {
             let node = Node::look(&StateDir::new(dir), Depth::Content);
@@ -270,7 +272,8 @@ fn describe(change: Change) -> &'static str {
     }
 }
 
-/// Converts an error to a failure. If a server's state differs from the plan's input, the hint holds the command to run next.
+/// Converts an error to a failure. If a server's state differs from the plan's input, the hint
+/// holds the command to run next.
 fn refusal(error: recover::Error, directory: &Path) -> Failure {
     let recover::Error::RanAgain { id, path } = &error else {
         return error.into();
@@ -291,7 +294,8 @@ fn refusal(error: recover::Error, directory: &Path) -> Failure {
     Failure::from(error).hint(hint)
 }
 
-/// Warns about other servers in `directory` that still have their old state, in case --only named the wrong one.
+/// Warns about other servers in `directory` that still have their old state, in case --only named
+/// the wrong one.
 fn report_not_recovered(plan: &PlanFile, applied: &Applied, directory: &Path) {
     let Ok(servers) = Servers::find(directory) else {
         return;

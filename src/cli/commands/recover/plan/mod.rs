@@ -7,7 +7,9 @@ use anyhow::anyhow;
 use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
 
-use super::{output, text};
+mod text;
+
+use super::output_file;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::{members_file, values};
@@ -66,8 +68,8 @@ Exit status:
 
 /// Create a recovery plan from the surviving state, and report possible data loss
 ///
-/// The inputs are only read. With --output, the plan is written to a file that holds everything `recover apply` needs. The same
-/// inputs and flags always produce the same plan.
+/// The inputs are only read. With --output, the plan is written to a file that holds everything
+/// `recover apply` needs. The same inputs and flags always produce the same plan.
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
@@ -93,8 +95,8 @@ pub(crate) struct Options {
     #[command(flatten)]
     members: MemberOptions,
 
-    /// Stored block to use as the unsafe head if the highest block is not the one stored last. With this flag,
-    /// --execution-rpc only checks the execution client against that block
+    /// Stored block to use as the unsafe head if the highest block is not the one stored last.
+    /// With this flag, --execution-rpc only checks the execution client against that block
     #[arg(
         long,
         value_name = "WHICH",
@@ -119,7 +121,8 @@ enum Which {
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Members")]
 struct MemberOptions {
-    /// Server that wins the first election [default: the source server, or another surviving voter]
+    /// Server that wins the first election [default: the source server, or another surviving
+    /// voter]
     #[arg(long, value_name = "ID")]
     initial_leader: Option<String>,
 
@@ -152,12 +155,13 @@ struct MemberOptions {
     )]
     nodes: Option<Vec<String>>,
 
-    /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's peers.json, or the response of
-    /// conductor_clusterMembership
+    /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's
+    /// peers.json, or the response of conductor_clusterMembership
     #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "add", "remove"])]
     members: Option<PathBuf>,
 
-    /// Network to use if --members lists several [default: the network that contains the input servers]
+    /// Network to use if --members lists several [default: the network that contains the input
+    /// servers]
     #[arg(long, value_name = "NAME", requires = "members")]
     network: Option<String>,
 }
@@ -212,7 +216,7 @@ impl Options {
         if planned.refused_by.is_empty()
             && let Some(path) = output
         {
-            output::write_new(path, &planned.file.encode())?;
+            output_file::write_new(path, &planned.file.encode())?;
         }
         if let Some(finding) = &active_leader {
             planned.findings.insert(

@@ -77,15 +77,17 @@ Exit status:
 
 /// Restore the Raft state of one or all servers from a backup
 ///
-/// The command copies the backup to a staging area in the state directory and verifies the copy before it asks for confirmation.
-/// State is replaced atomically: for all servers or for none. The old state is kept in .replaced-<time>.
+/// The command copies the backup to a staging area in the state directory and verifies the copy
+/// before it asks for confirmation. State is replaced atomically: for all servers or for none. The
+/// old state is kept in .replaced-<time>.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
     /// Backup to restore, a directory of backups, `latest`, or a .replaced-<time> directory
     ///
-    /// From a directory of backups, the command selects the latest intact backup. `latest` does the same for the directory in
-    /// OP_CONDUCTOR_INIT_BACKUP_DIR. By default, a .replaced-<time> directory is restored to its original location.
+    /// From a directory of backups, the command selects the latest intact backup. `latest` does
+    /// the same for the directory in OP_CONDUCTOR_INIT_BACKUP_DIR. By default, a
+    /// .replaced-<time> directory is restored to its original location.
     #[allow(clippy::doc_markdown, reason = "this comment is help text")]
     #[arg(long, value_name = "BACKUP")]
     backup_dir: PathBuf,
@@ -109,15 +111,18 @@ pub(crate) struct Options {
     #[arg(long, value_name = "ID", value_parser = PossibleValuesParser::new(GUARDS), ignore_case = true, value_delimiter = ',')]
     allow: Vec<String>,
 
-    /// State directory of other servers in the cluster, used to check that the backup is not older than their state. Can be repeated
+    /// State directory of other servers in the cluster, used to check that the backup is not older
+    /// than their state. Can be repeated
     #[arg(long, value_name = "DIR")]
     peer_state: Vec<PathBuf>,
 
-    /// Change a server id in the restored state of every server. Can be repeated, or given as a comma-separated list
+    /// Change a server id in the restored state of every server. Can be repeated, or given as a
+    /// comma-separated list
     #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = pair)]
     rename_server: Vec<(String, String)>,
 
-    /// Change a Raft address in the restored state of every server. Can be repeated, or given as a comma-separated list
+    /// Change a Raft address in the restored state of every server. Can be repeated, or given as a
+    /// comma-separated list
     #[arg(long, value_name = "OLD=NEW", value_delimiter = ',', value_parser = pair)]
     rename_address: Vec<(String, String)>,
 
@@ -142,7 +147,8 @@ fn pair(text: &str) -> Result<(String, String), String> {
     values::pair(text, "OLD=NEW")
 }
 
-/// Gives their meaning to the words that can only be what is restored. `is_set` says whether a variable has a flag's value.
+/// Gives their meaning to the words that can only be what is restored. `is_set` says whether a
+/// variable has a flag's value.
 pub(crate) fn place_backup(
     line: &mut Line<'_>,
     is_set: impl Fn(&Arg) -> bool,
@@ -216,7 +222,8 @@ impl Options {
             .nodes
             .iter()
             .find_map(|node| node.after.as_ref()?.configuration.as_ref());
-        // A lossless undo makes no server forget anything, so it does not matter whether another server is the leader.
+        // A lossless undo makes no server forget anything, so it does not matter whether another
+        // server is the leader.
         if !prepared.is_lossless_undo {
             plan.findings.extend(leads::others_lead(
                 &dirs,
@@ -415,7 +422,8 @@ impl Options {
         format!("{text}:\n  op-conductor-init {command}")
     }
 
-    /// How the servers start again. It begins with what is there, and with backups only where nothing else can be read.
+    /// How the servers start again. It begins with what is there, and with backups only where
+    /// nothing else can be read.
     fn start_again(&self, plan: &RestorePlan) -> String {
         let (dir, is_alone) = (
             self.state_dir.path(),
@@ -447,7 +455,8 @@ impl Options {
     }
 }
 
-/// Returns `WARNING` if the plan has a warning, such as an overridden safety check, and otherwise `OK`.
+/// Returns `WARNING` if the plan has a warning, such as an overridden safety check, and otherwise
+/// `OK`.
 fn success_word(plan: &RestorePlan) -> ResultWord {
     let has_problems = plan
         .findings

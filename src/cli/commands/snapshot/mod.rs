@@ -181,7 +181,8 @@ impl Options {
     }
 }
 
-/// The snapshots and the result of `read` for them; read once more when a running server has removed one of them meanwhile.
+/// The snapshots and the result of `read` for them; read once more when a running server has
+/// removed one of them meanwhile.
 fn steady<T>(directory: &Path, read: impl Fn(&Snapshots) -> T) -> Result<(Snapshots, T), Failure> {
     let mut attempt = 1;
     loop {

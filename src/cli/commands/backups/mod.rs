@@ -51,8 +51,8 @@ enum Verb {
 
 /// List the backups in a directory
 ///
-/// The command reads only the manifests and does not verify the backups. The SERVERS column shows how many of the cluster's
-/// members a backup contains.
+/// The command reads only the manifests and does not verify the backups. The SERVERS column shows
+/// how many of the cluster's members a backup contains.
 #[derive(Debug, Args)]
 struct ListOptions {
     /// Directory that contains the backups
@@ -78,15 +78,16 @@ struct VerifyOptions {
 
 /// Remove old backups, but always keep the latest valid backup
 ///
-/// The command ignores symbolic links and directories that have no backup manifest. If a backup cannot be read because of an
-/// I/O error, nothing is removed.
+/// The command ignores symbolic links and directories that have no backup manifest. If a backup
+/// cannot be read because of an I/O error, nothing is removed.
 #[derive(Debug, Args)]
 struct PruneOptions {
     /// Directory that contains the backups
     #[arg(value_name = "DIR")]
     backup_dir: PathBuf,
 
-    /// Number of recent backups to keep. Backups of different sets of servers are counted separately
+    /// Number of recent backups to keep. Backups of different sets of servers are counted
+    /// separately
     #[arg(long, value_name = "N", value_parser = at_least_one)]
     keep: usize,
 

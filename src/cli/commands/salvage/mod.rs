@@ -60,7 +60,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "DIR")]
     output_dir: Option<PathBuf>,
 
-    /// Replace the databases, but only if no data was lost. The old files are kept in .replaced-<time>
+    /// Replace the databases, but only if no data was lost. The old files are kept in
+    /// .replaced-<time>
     #[arg(long)]
     in_place: bool,
 

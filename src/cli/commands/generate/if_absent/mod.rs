@@ -1,4 +1,5 @@
-//! `generate --if-absent`: the form for init containers, which run again at each start of their pod.
+//! `generate --if-absent`: the form for init containers, which run again at each start of their
+//! pod.
 
 use std::path::PathBuf;
 
@@ -33,13 +34,15 @@ const TAKE_BACK: &str = r#"kubectl patch configmap op-conductor-first-start --pa
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Init containers")]
 pub(crate) struct IfAbsentOptions {
-    /// Generate the state of the server named by --only, unless that server already has state. The server's own valid state is kept. Corrupt
-    /// state and the state of another server are refused
+    /// Generate the state of the server named by --only, unless that server already has state. The
+    /// server's own valid state is kept. Corrupt state and the state of another server are
+    /// refused
     #[arg(long, requires = "only", conflicts_with = "force")]
     pub(crate) if_absent: bool,
 
-    /// RPC URL of another op-conductor in the cluster, or @FILE with one URL per line. If this server has no state and
-    /// the cluster has a leader, nothing is generated, and the leader replicates its log to this server. Repeatable
+    /// RPC URL of another op-conductor in the cluster, or @FILE with one URL per line. If this
+    /// server has no state and the cluster has a leader, nothing is generated, and the leader
+    /// replicates its log to this server. Repeatable
     #[arg(
         long,
         value_name = "URL",
@@ -48,8 +51,8 @@ pub(crate) struct IfAbsentOptions {
     )]
     peer_rpc: Vec<Secret>,
 
-    /// State directory of another server, or a parent of such directories. If that state has been used, this server's state is
-    /// not generated. Repeatable
+    /// State directory of another server, or a parent of such directories. If that state has been
+    /// used, this server's state is not generated. Repeatable
     #[arg(
         long,
         value_name = "DIR",
@@ -58,8 +61,9 @@ pub(crate) struct IfAbsentOptions {
     )]
     peer_state: Vec<PathBuf>,
 
-    /// Confirm that the cluster has never run, so that --if-absent generates the server's state even if no other server
-    /// responds. If the cluster has already run, this flag can cause the loss of blocks
+    /// Confirm that the cluster has never run, so that --if-absent generates the server's state
+    /// even if no other server responds. If the cluster has already run, this flag can cause
+    /// the loss of blocks
     #[arg(long)]
     first_start: bool,
 }
@@ -189,7 +193,8 @@ impl Options {
                 Err(error) => return Err(Failure::unable(error).at("--peer-state")),
             }
         }
-        // With --peer-rpc or --peer-state there are other servers, even if the flags list only this one.
+        // With --peer-rpc or --peer-state there are other servers, even if the flags list only this
+        // one.
         let is_alone = flags.servers.len() < 2 && peer_rpc.is_empty() && peer_state.is_empty();
         let join = peers.decide(id, flags, is_alone || *first_start)?;
         // A directory that was misspelt is no first start.
@@ -198,7 +203,8 @@ impl Options {
         Ok(join)
     }
 
-    /// Reports that nothing was generated. The first sentence is the result, and the others are advice.
+    /// Reports that nothing was generated. The first sentence is the result, and the others are
+    /// advice.
     fn leave(
         &self,
         id: &str,

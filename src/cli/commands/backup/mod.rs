@@ -45,12 +45,14 @@ Exit status:
 
 /// Back up the Raft state of one or more servers, and verify the backup
 ///
-/// A backup contains both databases, the snapshots, cluster.json, and a manifest with the size, owner and checksum of each file.
-/// The backup gets its final name only after it has been verified and synced to disk. The state directory is not modified.
+/// A backup contains both databases, the snapshots, cluster.json, and a manifest with the size,
+/// owner and checksum of each file. The backup gets its final name only after it has been verified
+/// and synced to disk. The state directory is not modified.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    /// State directory of one server, or a directory that contains several servers. If you pass several directories, they go into one backup
+    /// State directory of one server, or a directory that contains several servers. If you pass
+    /// several directories, they go into one backup
     #[arg(long, value_name = "DIR", required = true)]
     state_dir: Vec<PathBuf>,
 
@@ -58,7 +60,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "TO")]
     backup_dir: PathBuf,
 
-    /// Create a single archive, raft-backup-<UTC time>.tar.zst. This temporarily needs disk space for an uncompressed copy as well
+    /// Create a single archive, raft-backup-<UTC time>.tar.zst. This temporarily needs disk space
+    /// for an uncompressed copy as well
     #[arg(long)]
     archive: bool,
 

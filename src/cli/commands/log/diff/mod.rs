@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::path::{Path, PathBuf};
 
 use super::completeness::ensure_complete;
-use super::entry::{content, type_name};
+use super::entry_text::{content, type_name};
 use super::{failure, open};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
@@ -52,7 +52,8 @@ struct Common {
     equal: Option<(Index, Index)>,
     /// The first index at which they have different ones, with both.
     differs: Option<(Index, Vec<u8>, Vec<u8>)>,
-    /// Entries in between that only one of them has: a leader's snapshot took the place of the other's.
+    /// Entries in between that only one of them has: a leader's snapshot took the place of the
+    /// other's.
     alone: u64,
 }
 

@@ -71,7 +71,8 @@ fn symptom_list(symptoms: &[&Symptom]) -> String {
     text
 }
 
-/// Renders the symptoms, the procedures that their fixes link to, and the shell function that their commands use.
+/// Renders the symptoms, the procedures that their fixes link to, and the shell function that their
+/// commands use.
 fn symptoms_with_procedures(symptoms: &[&Symptom]) -> String {
     let procedures = distinct(symptoms.iter().flat_map(|entry| entry.procedures()));
     let uses_rpc = symptoms
@@ -178,7 +179,8 @@ fn replace_links(markdown: &str, document: &str) -> String {
     text
 }
 
-/// Returns the path, relative to the repository root, of the file that a link in `document` points to.
+/// Returns the path, relative to the repository root, of the file that a link in `document` points
+/// to.
 fn resolve_link(target: &str, document: &str) -> String {
     if target.contains("://") {
         return target.to_owned();

@@ -55,10 +55,11 @@ Exit status:
 
 /// Move sequencing from one op-node to another without halting the chain
 ///
-/// The command first checks both op-nodes and the op-conductors. It then stops the old sequencer, starts the new sequencer on the
-/// same block, and waits until both op-nodes have the first new block. If one of these steps fails or you press Ctrl-C, the old
-/// sequencer is restarted. The two sequencers are never active at the same time. If the command is killed, run it again to
-/// complete the handover.
+/// The command first checks both op-nodes and the op-conductors. It then stops the old sequencer,
+/// starts the new sequencer on the same block, and waits until both op-nodes have the first new
+/// block. If one of these steps fails or you press Ctrl-C, the old sequencer is restarted. The two
+/// sequencers are never active at the same time. If the command is killed, run it again to complete
+/// the handover.
 #[derive(Debug, Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
@@ -66,11 +67,13 @@ pub(crate) struct Options {
     #[arg(long, value_name = "URL")]
     from: Secret,
 
-    /// RPC URL of the op-node that becomes the active sequencer. This op-node must run with --sequencer.enabled and --sequencer.stopped
+    /// RPC URL of the op-node that becomes the active sequencer. This op-node must run with
+    /// --sequencer.enabled and --sequencer.stopped
     #[arg(long, value_name = "URL")]
     to: Secret,
 
-    /// RPC URL of the leader's op-conductor, which must manage the op-node in --from or --to. If both op-nodes use an op-conductor, pass the op-conductor of --to
+    /// RPC URL of the leader's op-conductor, which must manage the op-node in --from or --to. If
+    /// both op-nodes use an op-conductor, pass the op-conductor of --to
     #[arg(long, value_name = "URL")]
     conductor: Option<Secret>,
 
