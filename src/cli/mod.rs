@@ -14,27 +14,26 @@ mod reference;
 mod render;
 mod report_files;
 
+use std::ffi::OsString;
+use std::process::ExitCode;
+
 use args::{
     argv as line, default_directory as guess, env as variables, help, normalize as words, op_cdtr,
     redact,
 };
+use clap::error::{ContextKind, ErrorKind};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 #[cfg(feature = "gate")]
 use commands::gate;
 use commands::{
-    backup, backups, compact, explain, extras, generate, handover, info, log, pages, recover,
-    restore, salvage, snapshot, verify,
+    backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
+    recover, restore, salvage, snapshot, verify,
 };
-use render::output;
-
-use std::ffi::OsString;
-use std::process::ExitCode;
-
-use clap::error::{ContextKind, ErrorKind};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use failure::{Failure, Verdict};
 use line::Line;
 use output::notice;
 use redact::{redact_arguments, refuse_unquoted_header};
+use render::output;
 use variables::Environment;
 
 use crate::host::Processes;
@@ -58,9 +57,9 @@ You can also use the image that docker/build.sh builds. gate requires Docker.";
 
 /// Bootstrap, inspect, back up and recover the Raft state of op-conductor clusters
 ///
-/// `generate` writes the initial state of every server, so that a high-availability cluster starts without a bootstrap
-/// server and elects the leader that you choose. `info`, `verify` and `status` change nothing, and are safe to use on
-/// running servers.
+/// `generate` writes the initial state of every server, so that a high-availability cluster starts
+/// without a bootstrap server and elects the leader that you choose. `info`, `verify` and `status`
+/// change nothing, and are safe to use on running servers.
 #[derive(Debug, Parser)]
 #[command(name = "op-conductor-init", version, max_term_width = 80, after_help = EXIT_STATUS)]
 struct Cli {
@@ -98,8 +97,8 @@ enum Verb {
         #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
         _ignored: Vec<OsString>,
     },
-    Completions(extras::CompletionsOptions),
-    Man(extras::ManOptions),
+    Completions(completions::Options),
+    Man(man::Options),
 }
 
 /// Runs the command with the arguments of the process.
@@ -110,7 +109,8 @@ pub fn main() -> ExitCode {
     run(&std::env::args_os().collect::<Vec<_>>())
 }
 
-/// Asks for as many open files as are allowed, as Go does for its programs: the locks of a large cluster are two a server.
+/// Asks for as many open files as are allowed, as Go does for its programs: the locks of a large
+/// cluster are two a server.
 fn raise_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
     let limit = getrlimit(Resource::Nofile);
@@ -124,8 +124,8 @@ fn raise_file_limit() {
     );
 }
 
-/// Makes a file that may not grow any more an error like a full disk. By default the signal ends the process, and nothing is
-/// cleaned up.
+/// Makes a file that may not grow any more an error like a full disk. By default the signal ends
+/// the process, and nothing is cleaned up.
 fn outlive_size_limit() {
     use signal_hook::consts::SIGXFSZ;
     use signal_hook::flag;
@@ -201,7 +201,8 @@ fn run(args: &[OsString]) -> ExitCode {
     }
 }
 
-/// Makes a line what is meant: with the flags of its directories, the values of variables and files, and a directory that is guessed.
+/// Makes a line what is meant: with the flags of its directories, the values of variables and
+/// files, and a directory that is guessed.
 fn complete(
     line: &mut Line<'_>,
     warnings: &mut Vec<String>,

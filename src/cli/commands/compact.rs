@@ -1,20 +1,17 @@
-//! `compact`: databases written afresh.
+//! The `compact` subcommand, which rewrites databases without their free pages.
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context;
 use clap::{ArgGroup, Args};
 
+use super::replaced_state::discard_replaced;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::json as answer;
-use crate::cli::render::output::notice;
+use crate::cli::render::json::compact::CompactOutput;
 use crate::cli::render::progress::Bar;
 use crate::cli::render::replacement_notices::{kept_text, report_recovery};
 use crate::cli::render::text::{ResultWord, bytes, count, paragraph, result_line, table};
-use crate::state::compact::{
-    Compacted, Destination, {self},
-};
+use crate::state::compact::{self, Compacted, Destination};
 
 const HELP: &str = "\
 Examples:
@@ -66,48 +63,39 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let target = self
+        let destination = self
             .output_dir
             .as_deref()
             .map_or(Destination::InPlace, Destination::Directory);
         let outcome = compact::compact(
             self.state_dir.path(),
-            target,
+            destination,
             self.lock_timeout.get(),
             &Bar::bytes("compact"),
         )?;
-        outcome.recovered.iter().for_each(report_recovery);
+
+        for recovery in &outcome.recovered {
+            report_recovery(recovery);
+        }
         let kept = match outcome.replaced {
             Some(replaced) if self.discard_replaced => {
-                discard(replaced, "the state was compacted")?
+                discard_replaced(replaced, "the state was compacted")?
             }
             replaced => replaced,
         };
-        let (files, kept) = (&outcome.files, kept.as_deref());
-        let printed = self
-            .format
-            .print(|| text(files, kept), || answer::compaction(files, kept));
-        printed.map_err(|failure| failure.after("the state was compacted"))?;
+
+        self.format
+            .print(
+                || render_result(&outcome.files, kept.as_deref()),
+                || CompactOutput::new(&outcome.files, kept.as_deref()),
+            )
+            .map_err(|failure| failure.after("the state was compacted"))?;
         Ok(Verdict::Fine)
     }
 }
 
-/// Removes raft's files of what was replaced; where the rest is. The new state is in its place already, whatever happens
-/// here, as `done` says.
-pub(crate) fn discard(replaced: PathBuf, done: &str) -> Result<Option<PathBuf>, Failure> {
-    let kept = crate::state::discard(&replaced)
-        .with_context(|| format!("{done}, but {} could not be removed", replaced.display()))
-        .map_err(Failure::unable)?;
-    for path in &kept {
-        notice(format_args!(
-            "note: {} was not deleted, because it is not a Raft file",
-            path.display()
-        ));
-    }
-    Ok(replaced.exists().then_some(replaced))
-}
-
-fn text(files: &[Compacted], kept: Option<&Path>) -> String {
+/// Renders the old and new size of each file. `kept` is the directory that holds the old files.
+fn render_result(files: &[Compacted], kept: Option<&Path>) -> String {
     let before: u64 = files.iter().map(|file| file.before).sum();
     let after: u64 = files.iter().map(|file| file.after).sum();
     let summary = format!(
@@ -121,7 +109,7 @@ fn text(files: &[Compacted], kept: Option<&Path>) -> String {
     text.push('\n');
     text += &table(
         &["SERVER", "FILE", "OLD SIZE", "NEW SIZE", "RATIO"],
-        files.iter().map(row),
+        files.iter().map(file_row),
     );
     if let Some(kept) = kept {
         text.push('\n');
@@ -131,7 +119,7 @@ fn text(files: &[Compacted], kept: Option<&Path>) -> String {
     text
 }
 
-fn row(file: &Compacted) -> Vec<String> {
+fn file_row(file: &Compacted) -> Vec<String> {
     vec![
         file.id.clone(),
         file.file.to_owned(),
@@ -141,6 +129,6 @@ fn row(file: &Compacted) -> Vec<String> {
     ]
 }
 
-fn percent(part: u64, whole: u64) -> String {
-    format!("{}%", part.saturating_mul(100) / whole.max(1))
+fn percent(part: u64, total: u64) -> String {
+    format!("{}%", part.saturating_mul(100) / total.max(1))
 }

@@ -3,16 +3,18 @@
 pub(crate) mod backup;
 pub(crate) mod backups;
 pub(crate) mod compact;
+pub(crate) mod completions;
 pub(crate) mod explain;
-pub(crate) mod extras;
 #[cfg(feature = "gate")]
 pub(crate) mod gate;
 pub(crate) mod generate;
 pub(crate) mod handover;
 pub(crate) mod info;
 pub(crate) mod log;
+pub(crate) mod man;
 pub(crate) mod pages;
 pub(crate) mod recover;
+mod replaced_state;
 pub(crate) mod restore;
 pub(crate) mod salvage;
 pub(crate) mod snapshot;

@@ -1,26 +1,25 @@
-//! `backup`: a copy of servers' directories that can be trusted.
+//! The `backup` subcommand, which creates a verified copy of one or more servers' state.
+
+pub(super) mod text;
 
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
 use clap::Args;
 
-use crate::backup::{
-    Error, Form, NodeEntry, {self},
-};
+use crate::backup::{self, Error, Form};
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::findings_text;
-use crate::cli::render::json as answer;
+use crate::cli::render::json::backup::BackupOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::progress::Bar;
-use crate::cli::render::text::{
-    ResultWord, bytes, count, lines, narrow_table, or_dash, result_line,
-};
-use crate::report::Severity;
+use crate::cli::render::text::lines;
+use crate::report::one_line;
 use crate::state::Validity;
 
 /// The note for freshly generated state, which may mean that the wrong directory was backed up.
-pub(crate) const NEVER_RAN: &str = "note: op-conductor has not used this state yet. If op-conductor is already running, check that its --raft.storage.dir is the directory that was backed up";
+pub(super) const UNUSED_STATE_NOTE: &str = "note: op-conductor has not used this state yet. If op-conductor is already running, check that its --raft.storage.dir is the directory that was backed up";
 
 const HELP: &str = "\
 Examples:
@@ -74,108 +73,52 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let form = if self.archive {
+        let backup_format = if self.archive {
             Form::Archive
         } else {
             Form::Directory
         };
-        let dirs: Vec<&Path> = self.state_dir.iter().map(PathBuf::as_path).collect();
-        let made = backup::backup_all(
-            &dirs,
+        let state_dirs: Vec<&Path> = self.state_dir.iter().map(PathBuf::as_path).collect();
+        let (created, is_state_used) = backup::backup_all(
+            &state_dirs,
             &self.backup_dir,
-            form,
+            backup_format,
             self.lock_timeout.get(),
             &Bar::bytes("backup"),
-        );
-        let (made, has_run) = made.map_err(|error| match &error {
-            Error::NotSound { findings } => {
-                let text = format!("{error}\n\n{}", findings_text(findings).trim_end());
-                Failure::refused(anyhow::Error::msg(text)).with_hint(error.hint())
-            }
-            _ => error.into(),
-        })?;
-        for path in lines(&made.left_out, |path| path.display().to_string()) {
+        )
+        .map_err(backup_failure)?;
+
+        for path in lines(&created.left_out, |path| one_line(&path.to_string_lossy())) {
             notice(format_args!(
                 "note: {path} is not Raft state and was not backed up"
             ));
         }
-        if !has_run {
-            notice(NEVER_RAN);
+        if !is_state_used {
+            notice(UNUSED_STATE_NOTE);
         }
-        if !Validity::new(&made.findings).passes() {
+        if !Validity::new(&created.findings).passes() {
             notice(
                 "warning: the state has errors, so this backup does not pass `backups verify`. Keep the older backups",
             );
         }
-        let done = format!("the backup {} was created", made.path.display());
+
+        let completed_action = format!(
+            "the backup {} was created",
+            one_line(&created.path.to_string_lossy())
+        );
         self.format
-            .print(|| text(&made), || answer::backup(&made))
-            .map_err(|it| it.after(&done))?;
+            .print(|| text::render(&created), || BackupOutput::new(&created))
+            .map_err(|failure| failure.after(&completed_action))?;
         Ok(Verdict::Fine)
     }
 }
 
-fn text(made: &backup::NewBackup) -> String {
-    let manifest = &made.manifest;
-    let has_problems = made
-        .findings
-        .iter()
-        .any(|finding| finding.severity > Severity::Note);
-    let word = if has_problems {
-        ResultWord::Warning
-    } else {
-        ResultWord::Ok
+/// Converts an error into a failure. If the copy failed verification, the message includes the
+/// findings.
+fn backup_failure(error: Error) -> Failure {
+    let Error::NotSound { findings } = &error else {
+        return error.into();
     };
-    let server_count = count(manifest.nodes.len() as u64, "server", "servers");
-    let mut text = result_line(
-        word,
-        &format!("backed up {server_count} to {}", made.path.display()),
-    );
-    text += &format!("\n{}\n", servers(&manifest.nodes));
-
-    let file_count = count(manifest.files.len() as u64, "file", "files");
-    let size = bytes(manifest.total_size());
-    let action = if Validity::new(&made.findings).passes() {
-        "Copied and verified"
-    } else {
-        "Copied"
-    };
-    text += &format!("{action} {file_count} ({size}).\n");
-    if !made.findings.is_empty() {
-        text += "\nThese findings apply to both the original state and the backup:\n\n";
-        text += findings_text(&made.findings).trim_end();
-        text += "\n";
-    }
-    text
-}
-
-/// Renders the table of the servers in a backup.
-pub(crate) fn servers(nodes: &[NodeEntry]) -> String {
-    let header = [
-        "SERVER",
-        "TERM",
-        "LAST INDEX",
-        "UNSAFE HEAD",
-        "SNAPSHOTS",
-        "COPIED WHILE",
-    ];
-    narrow_table(&header, nodes.iter().map(server_row))
-}
-
-fn server_row(node: &NodeEntry) -> Vec<String> {
-    let copied_while = if !node.running {
-        "stopped"
-    } else if node.rewritten.is_empty() {
-        "running"
-    } else {
-        "running (rebuilt)"
-    };
-    vec![
-        node.id.clone(),
-        node.info.current_term.to_string(),
-        or_dash(node.info.last()),
-        or_dash(node.info.unsafe_head.as_ref().map(|head| head.number)),
-        node.info.snapshots.len().to_string(),
-        copied_while.to_owned(),
-    ]
+    let message = anyhow!("{error}\n\n{}", findings_text(findings).trim_end());
+    Failure::refused(message).with_hint(error.hint())
 }

@@ -1,28 +1,31 @@
-//! `gate --clean`: removes what runs left on the daemon.
+//! `gate --clean`, which removes the images and containers that earlier runs left in Docker.
 
 use crate::cli::failure::Failure;
 use crate::cli::render::output::print;
-use crate::cli::render::text::{bytes, count};
+use crate::cli::render::text::{ResultWord, bytes, count, result_line};
 use crate::gate;
+use crate::report::one_line;
 
 /// Removes the images, containers and networks of earlier runs, and prints a summary.
-pub(crate) async fn clean() -> Result<(), Failure> {
+pub(super) async fn remove_leftovers() -> Result<(), Failure> {
     gate::docker_answers().await.map_err(Failure::unable)?;
     let removed = gate::remove_all().await.map_err(Failure::unable)?;
-    let left: String = removed
-        .left
-        .iter()
-        .map(|left| format!("Still in use: {left}\n"))
-        .collect();
-    let result = if removed.left.is_empty() {
-        "OK"
+
+    let result_word = if removed.left.is_empty() {
+        ResultWord::Ok
     } else {
-        "WARNING"
+        ResultWord::Warning
     };
-    print(&format!(
-        "{result}: removed {} ({}) and the containers of {}\n{left}\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache -modcache\n",
+    let summary = format!(
+        "removed {} ({}) and the containers of {}",
         count(removed.images as u64, "image", "images"),
         bytes(removed.bytes),
         count(removed.runs as u64, "run", "runs")
-    ))
+    );
+    let mut text = result_line(result_word, &summary);
+    for name in &removed.left {
+        text += &format!("Still in use: {}\n", one_line(name));
+    }
+    text += "\nTo also remove Go's caches, which all projects share, run:\n  go clean -cache -modcache\n";
+    print(&text)
 }

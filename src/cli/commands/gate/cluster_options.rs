@@ -1,9 +1,9 @@
-//! generate's flags, to try a cluster that isn't written yet.
+//! The flags that `gate` borrows from `generate`, to test a cluster that has not been written yet.
 
 use clap::builder::Resettable;
 use clap::{Arg, ArgMatches, Args, Command, FromArgMatches};
 
-use super::state_source::Source;
+use super::state_source::StateOrigin;
 use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::commands::generate;
 use crate::cli::failure::Failure;
@@ -11,8 +11,8 @@ use crate::cluster::{ClusterSpec, Election, SpecText};
 use crate::gate::{SAMPLE_HEAD, StateCopy};
 use crate::plan::Plan;
 
-/// Those of generate's flags that describe a cluster.
-const FLAGS: [&str; 6] = [
+/// The ids of the flags of `generate` that describe a cluster.
+const CLUSTER_FLAGS: [&str; 6] = [
     "nodes",
     "server_ids",
     "initial_leader",
@@ -20,37 +20,31 @@ const FLAGS: [&str; 6] = [
     "election",
     "initial_term",
 ];
+
 const HEADING: &str = "Cluster to generate, instead of --state-dir";
 
-/// What is tried when nothing is named.
-const SAMPLE: SpecText<'_> = SpecText::new(
+/// The cluster that is tested if the flags describe none.
+const SAMPLE_CLUSTER: SpecText<'_> = SpecText::new(
     "sequencer-1:50050,sequencer-2:50050,sequencer-3:50050",
     "sequencer-1,sequencer-2,sequencer-3",
     "sequencer-2",
 );
 
-/// The values of [`FLAGS`].
+/// The parsed values of [`CLUSTER_FLAGS`].
 #[derive(Debug)]
-pub(crate) struct ClusterOptions(ArgMatches);
+pub(super) struct ClusterOptions {
+    matches: ArgMatches,
+}
 
 impl Args for ClusterOptions {
     fn augment_args(command: Command) -> Command {
-        // Here they are given together, or not at all.
-        let here = |flag: &Arg| match flag
-            .clone()
-            .required_unless_present(Resettable::Reset)
-            .help_heading(HEADING)
-        {
-            flag if flag.get_id() == "nodes" => {
-                flag.requires("initial_leader").conflicts_with("state_dir")
-            }
-            flag => flag.requires("nodes"),
-        };
-        let all = generate::Options::augment_args(Command::new("generate"));
-        let flags = all
+        let generate_command = generate::Options::augment_args(Command::new("generate"));
+        let flags = generate_command
             .get_arguments()
-            .filter(|flag| FLAGS.contains(&flag.get_id().as_str()));
-        command.next_help_heading(HEADING).args(flags.map(here))
+            .filter(|flag| CLUSTER_FLAGS.contains(&flag.get_id().as_str()));
+        command
+            .next_help_heading(HEADING)
+            .args(flags.cloned().map(make_optional))
     }
 
     fn augment_args_for_update(command: Command) -> Command {
@@ -58,47 +52,83 @@ impl Args for ClusterOptions {
     }
 }
 
+/// Adapts a flag of `generate`, so that a cluster is described either completely or not at all.
+fn make_optional(flag: Arg) -> Arg {
+    let flag = flag
+        .required_unless_present(Resettable::Reset)
+        .help_heading(HEADING);
+    if flag.get_id() == "nodes" {
+        flag.requires("initial_leader").conflicts_with("state_dir")
+    } else {
+        flag.requires("nodes")
+    }
+}
+
 impl FromArgMatches for ClusterOptions {
     fn from_arg_matches(matches: &ArgMatches) -> Result<ClusterOptions, clap::Error> {
-        Ok(ClusterOptions(matches.clone()))
+        Ok(ClusterOptions {
+            matches: matches.clone(),
+        })
     }
 
     fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        ClusterOptions::from_arg_matches(matches).map(|given| *self = given)
+        self.matches = matches.clone();
+        Ok(())
     }
 }
 
 impl ClusterOptions {
-    pub(crate) fn is_given(&self) -> bool {
-        self.0.contains_id("nodes")
+    /// Returns whether the flags describe a cluster.
+    pub(super) fn is_given(&self) -> bool {
+        self.matches.contains_id("nodes")
     }
 
-    /// The state that generate would write, or the sample.
-    pub(crate) fn stage(&self, head: &HeadOptions) -> Result<(Source, StateCopy), Failure> {
-        let word = |flag| self.0.get_one::<String>(flag).map_or("", String::as_str);
-        let mut text = SpecText::new(word("nodes"), word("server_ids"), word("initial_leader"));
-        text.nonvoters = word("nonvoters");
-        text.initial_term = self.0.get_one("initial_term").copied().unwrap_or(1);
+    /// Generates the described cluster, or else the sample cluster, in a temporary directory.
+    pub(super) fn generate_state(
+        &self,
+        head_options: &HeadOptions,
+    ) -> Result<(StateOrigin, StateCopy), Failure> {
+        let (origin, text) = if self.is_given() {
+            (StateOrigin::Generated, self.spec_text())
+        } else {
+            (StateOrigin::Sample, SAMPLE_CLUSTER)
+        };
+        let spec =
+            ClusterSpec::parse(&text).map_err(|errors| generate::spec_failure(&errors, None))?;
+
+        let head = head_options.load()?;
+        let mut plan = Plan::new(&spec);
+        if let Some(head) = &head {
+            plan = plan.with_payload(&head.bytes);
+        } else if origin == StateOrigin::Sample {
+            plan = plan.with_payload(SAMPLE_HEAD);
+        }
+
+        let staged = StateCopy::generated(&plan).map_err(Failure::unable)?;
+        Ok((origin, staged))
+    }
+
+    /// Returns the unparsed description of the cluster, with the defaults of `generate`.
+    fn spec_text(&self) -> SpecText<'_> {
+        let mut text = SpecText::new(
+            self.value("nodes"),
+            self.value("server_ids"),
+            self.value("initial_leader"),
+        );
+        text.nonvoters = self.value("nonvoters");
+        text.initial_term = self.matches.get_one("initial_term").copied().unwrap_or(1);
         text.election = self
-            .0
+            .matches
             .get_one("election")
             .copied()
             .unwrap_or(Election::Named);
-        let (source, text, sample) = if self.is_given() {
-            (Source::Generated, text, None)
-        } else {
-            (Source::Sample, SAMPLE, Some(SAMPLE_HEAD))
-        };
-        let spec = ClusterSpec::parse(&text).map_err(|errors| generate::spec_failure(&errors))?;
-        let head = head.load()?.map(|head| head.bytes);
-        let plan = head
-            .as_deref()
-            .or(sample)
-            .into_iter()
-            .fold(Plan::new(&spec), Plan::with_payload);
-        Ok((
-            source,
-            StateCopy::generated(&plan).map_err(Failure::unable)?,
-        ))
+        text
+    }
+
+    /// Returns the value of a flag, or an empty string if it was not given.
+    fn value(&self, flag_id: &str) -> &str {
+        self.matches
+            .get_one::<String>(flag_id)
+            .map_or("", String::as_str)
     }
 }

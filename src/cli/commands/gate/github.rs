@@ -2,14 +2,14 @@
 
 use std::fmt::Write;
 
-use super::outcome::Outcome;
+use super::outcome::GateOutcome;
 use super::text::describe_warning;
 use crate::cli::render::github::{annotations_of, cell_text, table};
 use crate::gate::{Status, TargetReport};
-use crate::report::Severity;
+use crate::report::{Severity, one_line};
 
 /// Returns the annotations, most important first, because GitHub shows only a few.
-pub(crate) fn annotations(outcome: &Outcome<'_>) -> String {
+pub(super) fn annotations(outcome: &GateOutcome<'_>) -> String {
     let mut annotations = Vec::new();
     for report in outcome.reports {
         if let Some(check) = report.decisive_check() {
@@ -48,15 +48,19 @@ pub(crate) fn annotations(outcome: &Outcome<'_>) -> String {
         Severity::Error
     };
     annotations.insert(0, (severity, "gate".to_owned(), outcome.verdict()));
-    let mut text = format!("{}{}\n", annotations_of(annotations), outcome.headline());
-    for command in outcome.next {
+    let mut text = format!(
+        "{}{}\n",
+        annotations_of(annotations),
+        one_line(&outcome.headline())
+    );
+    for command in outcome.suggested_commands {
         _ = writeln!(text, "Next: {command}");
     }
     text
 }
 
 /// Returns the outputs for later steps of the job.
-pub(crate) fn outputs(outcome: &Outcome<'_>) -> [(&'static str, String); 2] {
+pub(super) fn outputs(outcome: &GateOutcome<'_>) -> [(&'static str, String); 2] {
     let failed = outcome
         .reports
         .iter()
@@ -66,21 +70,22 @@ pub(crate) fn outputs(outcome: &Outcome<'_>) -> [(&'static str, String); 2] {
 }
 
 /// Returns the job summary, in Markdown.
-pub(crate) fn summary(outcome: &Outcome<'_>) -> String {
+pub(super) fn summary(outcome: &GateOutcome<'_>) -> String {
     let mut text = format!("## gate: {}\n", cell_text(&outcome.verdict()));
     for warning in &outcome.staged.warnings {
         _ = writeln!(text, "\n{}", cell_text(&describe_warning(warning)));
     }
     text.extend(outcome.reports.iter().map(target_summary));
-    if !outcome.next.is_empty() {
+    if !outcome.suggested_commands.is_empty() {
         text += "\nTo test a release that cannot be built from source, use its image:\n\n";
-        for command in outcome.next {
+        for command in outcome.suggested_commands {
             _ = writeln!(text, "    {command}");
         }
     }
     text
 }
 
+/// Renders the notes and the table of checks of one target, in Markdown.
 fn target_summary(report: &TargetReport) -> String {
     let target = cell_text(&report.target);
     let mut text = format!(

@@ -2,16 +2,29 @@
 
 use std::fmt::Write;
 
-use super::outcome::Outcome;
-use super::text::{describe_warning, symbol};
-use super::timeline_svg::timeline;
+use super::outcome::GateOutcome;
+use super::text::{describe_warning, status_symbol};
+use super::timeline_svg::write_timeline;
 use crate::cli::commands::verify::outlook_lines;
-use crate::cli::render::html::{
-    escape, table, {self},
-};
+use crate::cli::render::html::{self, escape, table};
 use crate::gate::{Status, TargetReport};
+use crate::report::one_line;
 
-pub(crate) fn page(outcome: &Outcome<'_>) -> String {
+/// Renders the complete HTML page.
+pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
+    let mut body = summary_list(outcome);
+    if outcome.reports.len() > 1 {
+        body += &target_index(outcome.reports);
+    }
+    body += "</header>\n<main>\n";
+    for (number, report) in outcome.reports.iter().enumerate() {
+        write_target(&mut body, number, report);
+    }
+    html::page("gate", &outcome.headline(), &body)
+}
+
+/// Renders the verdict and the tested state as a definition list.
+fn summary_list(outcome: &GateOutcome<'_>) -> String {
     let staged = outcome.staged;
     let servers: Vec<String> = staged
         .members
@@ -21,43 +34,38 @@ pub(crate) fn page(outcome: &Outcome<'_>) -> String {
         .collect();
     let mut fields = vec![
         ("Verdict", outcome.verdict()),
-        ("State", outcome.source.to_string()),
-        ("Servers", servers.join(", ")),
+        ("State", one_line(&outcome.source.to_string())),
+        ("Servers", one_line(&servers.join(", "))),
     ];
     fields.extend(outlook_lines(&staged.outlook));
-    fields.extend(
-        staged
-            .warnings
-            .iter()
-            .map(|warning| ("Warning", describe_warning(warning))),
-    );
+    for warning in &staged.warnings {
+        fields.push(("Warning", describe_warning(warning)));
+    }
 
-    let mut body = "<dl>\n".to_owned();
+    let mut list = "<dl>\n".to_owned();
     for (name, text) in fields {
-        _ = writeln!(body, "<dt>{name}</dt><dd>{}</dd>", escape(&text));
+        _ = writeln!(list, "<dt>{name}</dt><dd>{}</dd>", escape(&text));
     }
-    body += "</dl>\n";
-    if outcome.reports.len() > 1 {
-        let rows = outcome.reports.iter().enumerate().map(|(number, report)| {
-            let link = format!(
-                "<a href=\"#target-{number}\">{}</a>",
-                escape(&report.target)
-            );
-            [
-                link,
-                badge(report.outcome),
-                format!("{:.1}", report.seconds),
-            ]
-        });
-        body += &table(["Target", "Outcome", "Seconds"], rows);
-    }
-    body += "</header>\n<main>\n";
-    for (number, report) in outcome.reports.iter().enumerate() {
-        write_target(&mut body, number, report);
-    }
-    html::page("gate", &outcome.headline(), &body)
+    list + "</dl>\n"
 }
 
+/// Renders a table that links to the section of each target.
+fn target_index(reports: &[TargetReport]) -> String {
+    let rows = reports.iter().enumerate().map(|(number, report)| {
+        let link = format!(
+            "<a href=\"#target-{number}\">{}</a>",
+            escape(&report.target)
+        );
+        [
+            link,
+            badge(report.outcome),
+            format!("{:.1}", report.seconds),
+        ]
+    });
+    table(["Target", "Outcome", "Seconds"], rows)
+}
+
+/// Appends the section of one target, with its timeline, checks and container logs.
 fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     let title = format!(
         "{} {} <small>{:.1} s</small>",
@@ -72,7 +80,7 @@ fn write_target(body: &mut String, number: usize, report: &TargetReport) {
     for note in report.notes() {
         _ = writeln!(body, "<p>Note: {}</p>", escape(&note));
     }
-    timeline(body, &report.timeline, report.timeline_end);
+    write_timeline(body, &report.timeline, report.timeline_end);
     let rows = report.checks.iter().map(|check| {
         [
             escape(&check.name),
@@ -97,6 +105,6 @@ fn badge(status: Status) -> String {
     format!(
         "<span class=\"badge {0}\">{1} {0}</span>",
         status.word(),
-        symbol(status)
+        status_symbol(status)
     )
 }

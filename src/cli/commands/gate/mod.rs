@@ -1,4 +1,4 @@
-//! `gate`: tests real releases on a copy of the state, in containers.
+//! The `gate` subcommand, which tests op-conductor releases on a copy of the state, in containers.
 
 mod clean;
 mod cluster_options;
@@ -22,22 +22,26 @@ use futures_util::{StreamExt, stream};
 use tokio::runtime::Runtime;
 
 use self::cluster_options::ClusterOptions;
-use self::outcome::Outcome;
-use self::progress::Progress;
-use self::state_source::Source;
+use self::outcome::GateOutcome;
+use self::progress::ProgressPrinter;
+use self::state_source::StateOrigin;
+use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::github::{CiFormat, CiFormatOption, add_output, add_summary};
 use crate::cli::render::output::{error_if_quiet, print, print_commands, print_json};
 use crate::cli::render::output_file::{refuse_one_file, try_report, warn};
-use crate::cli::render::text::path_word;
+use crate::cli::render::text::{count, path_word};
 use crate::durable::read_given;
 use crate::gate::{
-    GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport,
-    Upgrade, VerbatimFlag, {self},
+    self, GateOptions, Job, MAX_SERVERS, Settings, Stack, StateCopy, Status, Target, TargetReport,
+    Upgrade, VerbatimFlag,
 };
 use crate::payload::{RELEASES, Release};
-use crate::report::junit;
+use crate::report::{junit, one_line};
+
+/// The maximum size of a settings file or a rollup configuration.
+const MAX_SETTINGS_LEN: u64 = 16 << 20;
 
 const HELP: &str = "\
 Examples:
@@ -90,7 +94,7 @@ fn help() -> String {
 /// uses ./raft-state if it exists, and otherwise a sample cluster. Requires Docker.
 #[derive(Debug, Args)]
 #[command(after_help = help())]
-pub(crate) struct Gate {
+pub(crate) struct Options {
     /// Directory with one subdirectory per server, a backup, or a directory of backups (the latest
     /// is used) [default: ./raft-state]
     #[arg(long, value_name = "DIR")]
@@ -169,172 +173,115 @@ pub(crate) struct Gate {
     cluster: ClusterOptions,
 
     #[command(flatten)]
-    head: crate::cli::args::unsafe_head::HeadOptions,
+    head: HeadOptions,
 }
 
-/// Restricts `generate`'s flags for the unsafe head to state that `gate` generates.
-pub(crate) fn adapt(arg: clap::Arg) -> clap::Arg {
+/// The former name of [`Options`].
+#[deprecated(since = "TEMP", note = "renamed to `Options`")]
+pub(crate) type Gate = Options;
+
+/// Makes an unsafe head flag conflict with `--state-dir`, because it applies only to state that
+/// `gate` generates. Other flags are returned unchanged.
+pub(crate) fn restrict_head_flag(arg: clap::Arg) -> clap::Arg {
     match arg.get_id().as_str() {
         "unsafe_head" | "execution_rpc" | "block" | "rpc_header" => arg.conflicts_with("state_dir"),
         _ => arg,
     }
 }
 
-/// Maximum size of a settings file or a rollup configuration.
-const MAX_LEN: u64 = 16 << 20;
-
-/// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a
-/// thread, so that is checked first.
-fn start_runtime() -> Result<Runtime, Failure> {
-    let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
-    // The spinner and tokio's pool for blocking work need one thread each.
-    crate::host::threads::check_available(worker_count + 2).map_err(|error| {
-        Failure::unable(error)
-            .at("cannot start a thread")
-            .hint("raise the process limit (ulimit -u, or the container's pids limit)")
-    })?;
-    Runtime::new().map_err(Failure::unable)
+/// The former name of [`restrict_head_flag`].
+#[deprecated(since = "TEMP", note = "renamed to `restrict_head_flag`")]
+pub(crate) fn adapt(arg: clap::Arg) -> clap::Arg {
+    restrict_head_flag(arg)
 }
 
-impl Gate {
+/// The state that was tested, and the report of each job.
+struct TestRun {
+    source: StateOrigin,
+    staged: StateCopy,
+    reports: Vec<TargetReport>,
+}
+
+impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let runtime = start_runtime()?;
-        let _in_runtime = runtime.enter();
+        let _runtime_guard = runtime.enter();
         if self.clean {
-            return runtime.block_on(clean::clean()).map(|()| Verdict::Fine);
+            runtime.block_on(clean::remove_leftovers())?;
+            return Ok(Verdict::Fine);
         }
         refuse_one_file(self.junit.as_deref(), self.html.as_deref())?;
+
         // Signals are handled from here on, so that an interrupt leaves no container or temporary
         // file behind.
-        let signals = signals::listen()?;
-        let progress = Progress::new(self.format.get() == CiFormat::Text);
-        let result = self.test_state(&runtime, signals, &progress);
+        let interrupt = signals::listen()?;
+        let progress = ProgressPrinter::new(self.format.get());
+        let result = self.test_state(&runtime, interrupt, &progress);
         progress.finish();
-        let (source, staged, reports) = result?;
+        let TestRun {
+            source,
+            staged,
+            reports,
+        } = result?;
 
-        let next = self.suggest_commands(&source, &reports);
-        let outcome = Outcome {
+        let suggested_commands = self.suggest_commands(&source, &reports);
+        let outcome = GateOutcome {
             source: &source,
             staged: &staged,
             reports: &reports,
-            next: &next,
+            suggested_commands: &suggested_commands,
         };
         let printed = self.print_outcome(&outcome, &progress);
         // The reports are written even if standard output is closed.
         self.write_reports(&outcome);
         for report in &reports {
             if let Some(reason) = &report.reason {
-                error_if_quiet(format_args!("error: {}: {reason}", report.target));
+                error_if_quiet(format_args!(
+                    "error: {}: {reason}",
+                    one_line(&report.target)
+                ));
             }
         }
-        printed
-            .map(|()| outcome.exit_verdict())
-            .map_err(Failure::after_answer)
+        printed.map_err(Failure::after_answer)?;
+        Ok(outcome.exit_verdict())
     }
 
-    fn print_outcome(&self, outcome: &Outcome<'_>, progress: &Progress) -> Result<(), Failure> {
-        match self.format.get() {
-            CiFormat::Text if progress.is_interactive() => {
-                print(&text::render_after_progress(outcome))
-            }
-            CiFormat::Text => print(&text::render(outcome)),
-            CiFormat::Json => print_json(&outcome.json(self.state_dir())),
-            CiFormat::Github => {
-                print_commands(&github::annotations(outcome))?;
-                add_output(&github::outputs(outcome))?;
-                add_summary(&github::summary(outcome))
-            }
-        }
-    }
-
-    /// Writes the files that are asked for. One that can't be written costs a warning, not the
-    /// verdict.
-    fn write_reports(&self, outcome: &Outcome<'_>) {
-        let xml = || {
-            junit::xml(
-                "op-conductor-init gate",
-                outcome.reports.iter().map(TargetReport::to_junit),
-            )
-        };
-        let junit = self
-            .junit
-            .as_ref()
-            .map(|file| try_report("--junit", file, &xml()?));
-        let html = self
-            .html
-            .as_ref()
-            .map(|file| try_report("--html", file, &html::page(outcome)));
-        [junit, html]
-            .into_iter()
-            .flatten()
-            .filter_map(Result::err)
-            .for_each(|error| warn(&error));
-    }
-
-    /// Returns commands that test the images of releases which cannot be built from source.
-    ///
-    /// These are the requested releases, and after a successful default run also the newer ones.
-    fn suggest_commands(&self, source: &Source, reports: &[TargetReport]) -> Vec<String> {
-        let state = match source {
-            Source::Directory(path) | Source::Backup(path) => {
-                format!(" --state-dir {}", path_word(path))
-            }
-            Source::Sample => String::new(),
-            // The flags that describe the state may contain secrets.
-            Source::Generated => return Vec::new(),
-        };
-        let stack = if self.stack == Stack::Real {
-            " --stack real"
-        } else {
-            ""
-        };
-        let mut jobs = self.jobs();
-        if self.uses_default_target()
-            && reports
-                .iter()
-                .all(|report| report.outcome == Status::Passed)
-        {
-            let newer = RELEASES
-                .into_iter()
-                .rev()
-                .take_while(|release| *release != Release::newest());
-            jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
-        }
-        jobs.iter()
-            .filter_map(Job::instead)
-            .map(|flag| format!("op-conductor-init gate{state}{stack} {flag}"))
-            .collect()
-    }
-
-    /// Runs every job on a copy of the state, unless no release could run on that state.
+    /// Runs every job on a copy of the state, unless no release could run on that state. The jobs
+    /// are cancelled when `interrupt` completes.
     fn test_state(
         &self,
         runtime: &Runtime,
-        signals: impl Future<Output = Failure>,
-        progress: &Progress,
-    ) -> Result<(Source, StateCopy, Vec<TargetReport>), Failure> {
+        interrupt: impl Future<Output = Failure>,
+        progress: &ProgressPrinter,
+    ) -> Result<TestRun, Failure> {
         let settings = self.read_settings()?;
         let (source, staged) = match self.state_dir() {
-            Some(path) => state_source::open(path)?,
-            None => self.cluster.stage(&self.head)?,
+            Some(path) => state_source::copy_state(path)?,
+            None => self.cluster.generate_state(&self.head)?,
         };
         for job in self.jobs() {
             staged
                 .check_for(&job)
-                .map_err(|error| state_source::failure(&error, str::to_owned))?;
+                .map_err(|error| state_source::state_failure(&error, str::to_owned))?;
         }
         self.check_stack(&staged)?;
+
         progress.print_interactive(&format!(
-            "Testing {source}\n{}\n",
+            "Testing {}\n{}\n",
+            one_line(&source.to_string()),
             text::describe_state(&staged)
         ));
         let reports = runtime.block_on(async {
             tokio::select! {
                 reports = self.run_jobs(&staged, &settings, progress) => Ok(reports),
-                signal = signals => Err(signal),
+                failure = interrupt => Err(failure),
             }
         })?;
-        Ok((source, staged, reports))
+        Ok(TestRun {
+            source,
+            staged,
+            reports,
+        })
     }
 
     /// Returns `--state-dir`, or `generate`'s default output directory if no flag selects another
@@ -347,9 +294,11 @@ impl Gate {
         {
             return self.state_dir.as_deref();
         }
-        Some(Path::new("raft-state")).filter(|path| path.is_dir())
+        let default_dir = Path::new("raft-state");
+        default_dir.is_dir().then_some(default_dir)
     }
 
+    /// Reads the op-conductor settings and the rollup configuration that the flags name.
     fn read_settings(&self) -> Result<Settings, Failure> {
         let text = read_flag_file("--conductor-settings", self.conductor_settings.as_deref())?
             .unwrap_or_default();
@@ -403,16 +352,16 @@ impl Gate {
         targets.chain(upgrades).collect()
     }
 
+    /// Runs the jobs, at most `--parallel` at a time, and returns their reports in order.
     async fn run_jobs(
         &self,
         staged: &StateCopy,
         settings: &Settings,
-        progress: &Progress,
+        progress: &ProgressPrinter,
     ) -> Vec<TargetReport> {
         // Containers of a killed run only cost memory, so a failure to remove them is ignored.
         if let Ok(run_count @ 1..) = gate::sweep_dead().await {
-            let runs =
-                crate::cli::render::text::count(run_count as u64, "killed run", "killed runs");
+            let runs = count(run_count as u64, "killed run", "killed runs");
             progress.report_step(&format!("removed the containers of {runs}"));
         }
         let options = GateOptions {
@@ -440,11 +389,97 @@ impl Gate {
             .collect()
             .await
     }
+
+    /// Returns commands that test the images of releases which cannot be built from source.
+    ///
+    /// These are the requested releases, and after a successful default run also the newer ones.
+    fn suggest_commands(&self, source: &StateOrigin, reports: &[TargetReport]) -> Vec<String> {
+        let state_flag = match source {
+            StateOrigin::Directory(path) | StateOrigin::Backup(path) => {
+                format!(" --state-dir {}", path_word(path))
+            }
+            StateOrigin::Sample => String::new(),
+            // The flags that describe the state may contain secrets.
+            StateOrigin::Generated => return Vec::new(),
+        };
+        let stack_flag = if self.stack == Stack::Real {
+            " --stack real"
+        } else {
+            ""
+        };
+        let mut jobs = self.jobs();
+        let all_passed = reports
+            .iter()
+            .all(|report| report.outcome == Status::Passed);
+        if self.uses_default_target() && all_passed {
+            let newer = RELEASES
+                .into_iter()
+                .rev()
+                .take_while(|release| *release != Release::newest());
+            jobs.extend(newer.map(|release| Job::Boot(Target::Conductor(release))));
+        }
+        jobs.iter()
+            .filter_map(Job::instead)
+            .map(|flag| format!("op-conductor-init gate{state_flag}{stack_flag} {flag}"))
+            .collect()
+    }
+
+    /// Prints the outcome in the format that `--format` selects.
+    fn print_outcome(
+        &self,
+        outcome: &GateOutcome<'_>,
+        progress: &ProgressPrinter,
+    ) -> Result<(), Failure> {
+        match self.format.get() {
+            CiFormat::Text if progress.is_interactive() => {
+                print(&text::render_after_progress(outcome))
+            }
+            CiFormat::Text => print(&text::render(outcome)),
+            CiFormat::Json => print_json(&outcome.json_output(self.state_dir())),
+            CiFormat::Github => {
+                print_commands(&github::annotations(outcome))?;
+                add_output(&github::outputs(outcome))?;
+                add_summary(&github::summary(outcome))
+            }
+        }
+    }
+
+    /// Writes the JUnit and HTML reports, if requested. A write error is only a warning, and does
+    /// not change the verdict.
+    fn write_reports(&self, outcome: &GateOutcome<'_>) {
+        let mut errors = Vec::new();
+        if let Some(path) = &self.junit {
+            let suites = outcome.reports.iter().map(TargetReport::to_junit);
+            let result = junit::xml("op-conductor-init gate", suites)
+                .map_err(Into::into)
+                .and_then(|xml| try_report("--junit", path, &xml));
+            errors.extend(result.err());
+        }
+        if let Some(path) = &self.html {
+            errors.extend(try_report("--html", path, &html::render(outcome)).err());
+        }
+        for error in &errors {
+            warn(error);
+        }
+    }
+}
+
+/// Starts the asynchronous runtime. tokio and the progress spinner panic if they cannot start a
+/// thread, so that is checked first.
+fn start_runtime() -> Result<Runtime, Failure> {
+    let worker_count = std::thread::available_parallelism().map_or(1, usize::from);
+    // The spinner and tokio's pool for blocking work need one thread each.
+    crate::host::threads::check_available(worker_count + 2).map_err(|error| {
+        Failure::unable(error)
+            .at("cannot start a thread")
+            .hint("raise the process limit (ulimit -u, or the container's pids limit)")
+    })?;
+    Runtime::new().map_err(Failure::unable)
 }
 
 /// Reads the file that `flag` names, if the flag was given.
 fn read_flag_file(flag: &'static str, path: Option<&Path>) -> Result<Option<Vec<u8>>, Failure> {
-    path.map(|path| read_given(path, MAX_LEN))
+    path.map(|path| read_given(path, MAX_SETTINGS_LEN))
         .transpose()
         .map_err(|error| Failure::unable(error).at(flag))
 }
@@ -454,7 +489,7 @@ mod tests {
     use clap::CommandFactory;
 
     #[test]
-    fn help_names_the_release_that_is_the_default() {
+    fn help_names_the_default_release() {
         let gate = crate::cli::Cli::command()
             .find_subcommand("gate")
             .unwrap()

@@ -2,21 +2,20 @@
 
 use std::path::Path;
 
-use serde::Serialize;
-
-use super::state_source::Source;
+use super::state_source::StateOrigin;
 use crate::cli::failure::Verdict;
-use crate::cli::render::json::object;
-use crate::gate::{CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade};
+use crate::cli::render::json::gate::GateOutput;
+use crate::cli::render::text::ResultWord;
+use crate::gate::{Check, CheckKind, Fault, StateCopy, Status, TargetReport, Upgrade};
 
 /// The state that was tested, and the report of each target.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Outcome<'a> {
-    pub source: &'a Source,
-    pub staged: &'a StateCopy,
-    pub reports: &'a [TargetReport],
+pub(super) struct GateOutcome<'a> {
+    pub(super) source: &'a StateOrigin,
+    pub(super) staged: &'a StateCopy,
+    pub(super) reports: &'a [TargetReport],
     /// Commands that test releases which this run did not test.
-    pub next: &'a [String],
+    pub(super) suggested_commands: &'a [String],
 }
 
 /// How much of a failure's cause a verdict contains.
@@ -26,37 +25,43 @@ enum Detail {
     Reason,
 }
 
-impl Outcome<'_> {
-    /// Returns the first line of the output for people: the result word and a short verdict.
-    pub(crate) fn headline(&self) -> String {
-        let has_caveat = !self.staged.warnings.is_empty()
-            || self
-                .reports
-                .iter()
-                .any(|report| report.untested_checks().next().is_some());
-        let word = match self.status() {
-            Status::Passed if has_caveat => "WARNING",
-            Status::Passed => "OK",
-            Status::Failed => "FAILED",
-            Status::Skipped | Status::Unknown => "INCOMPLETE",
+impl GateOutcome<'_> {
+    /// Returns the result word and a short verdict. The line is not wrapped, because it is also the
+    /// title of the HTML report.
+    pub(super) fn headline(&self) -> String {
+        let has_untested_checks = self
+            .reports
+            .iter()
+            .any(|report| report.untested_checks().next().is_some());
+        let has_warnings = !self.staged.warnings.is_empty();
+        let result_word = match self.status() {
+            Status::Passed if has_warnings || has_untested_checks => ResultWord::Warning,
+            Status::Passed => ResultWord::Ok,
+            Status::Failed => ResultWord::Failed,
+            Status::Skipped | Status::Unknown => ResultWord::Incomplete,
         };
-        format!("{word}: {}", self.summarize(Detail::CheckName))
+        format!(
+            "{}: {}",
+            result_word.as_str(),
+            self.summarize(Detail::CheckName)
+        )
     }
 
     /// Returns the verdict in one sentence, with the reason for each failure.
-    pub(crate) fn verdict(&self) -> String {
+    pub(super) fn verdict(&self) -> String {
         self.summarize(Detail::Reason)
     }
 
     /// Returns the overall status. A failure outweighs an inconclusive target.
-    pub(crate) fn status(&self) -> Status {
+    pub(super) fn status(&self) -> Status {
         [Status::Failed, Status::Unknown]
             .into_iter()
             .find(|status| self.reports.iter().any(|report| report.outcome == *status))
             .unwrap_or(Status::Passed)
     }
 
-    pub(crate) fn exit_verdict(&self) -> Verdict {
+    /// Returns the verdict that determines the exit status.
+    pub(super) fn exit_verdict(&self) -> Verdict {
         match self.status() {
             Status::Passed => Verdict::Fine,
             Status::Failed => Verdict::Bad,
@@ -64,6 +69,7 @@ impl Outcome<'_> {
         }
     }
 
+    /// Describes the results of all targets in one sentence.
     fn summarize(&self, detail: Detail) -> String {
         // Targets with the same result share one clause.
         let mut groups: Vec<(&TargetReport, Vec<&str>)> = Vec::new();
@@ -79,68 +85,85 @@ impl Outcome<'_> {
         }
         let clauses: Vec<String> = groups
             .iter()
-            .map(|(report, names)| self.clause(report, names, detail))
+            .map(|(report, names)| self.describe_result(report, names, detail))
             .collect();
         clauses.join("; ")
     }
 
     /// Describes the result that the targets `names` have in common.
-    fn clause(&self, report: &TargetReport, names: &[&str], detail: Detail) -> String {
-        let state = self.describe_state();
-        let subject = join_names(names);
-        let is_plural = names.len() > 1;
-        let Some(check) = report.decisive_check() else {
-            let success = match &report.upgrade {
-                Some(upgrade) if upgrade.rollback => {
-                    format!("{} passed, including the rollback", self.name(upgrade))
-                }
-                Some(upgrade) => format!("{} passed", self.name(upgrade)),
-                None => format!(
-                    "{subject} {} {state}",
-                    if is_plural { "accept" } else { "accepts" }
-                ),
-            };
-            return success + &describe_coverage(report);
-        };
-
-        let cause = match detail {
-            Detail::CheckName => format!(" (check {})", check.name),
-            Detail::Reason => format!(": {}", check.detail),
-        };
-        if report.fault == Some(Fault::State) {
-            return match (check.kind, detail) {
-                (CheckKind::State, Detail::CheckName) => {
-                    format!("{state} has errors, so no release was tested")
-                }
-                (CheckKind::State, Detail::Reason) => {
-                    format!("{state} has errors, so no release was tested{cause}")
-                }
-                _ => format!(
-                    "{state} is inconsistent, so the test of {subject} was not completed{cause}"
-                ),
-            };
+    fn describe_result(&self, report: &TargetReport, names: &[&str], detail: Detail) -> String {
+        match report.decisive_check() {
+            None => self.describe_success(report, names) + &describe_coverage(report),
+            Some(check) if report.fault == Some(Fault::State) => {
+                self.describe_state_fault(check, names, detail)
+            }
+            Some(check) => {
+                self.describe_failure(report, check, names) + &describe_cause(check, detail)
+            }
         }
-        match (&report.upgrade, check.outcome) {
-            (Some(upgrade), Status::Failed) if report.went_forward() => {
-                format!(
-                    "{} passed, but the rollback failed{cause}",
-                    self.name(upgrade)
-                )
+    }
+
+    /// Describes targets that passed.
+    fn describe_success(&self, report: &TargetReport, names: &[&str]) -> String {
+        match &report.upgrade {
+            Some(upgrade) if upgrade.rollback => format!(
+                "{} passed, including the rollback",
+                self.describe_upgrade(upgrade)
+            ),
+            Some(upgrade) => format!("{} passed", self.describe_upgrade(upgrade)),
+            None => {
+                let accept = if names.len() > 1 { "accept" } else { "accepts" };
+                format!("{} {accept} {}", join_names(names), self.describe_state())
             }
-            (Some(upgrade), Status::Failed) => format!("{} failed{cause}", self.name(upgrade)),
-            (Some(upgrade), _) => format!("{} could not be tested{cause}", self.name(upgrade)),
-            (None, Status::Failed) => {
-                format!(
-                    "{subject} {} not accept {state}{cause}",
-                    if is_plural { "do" } else { "does" }
-                )
+        }
+    }
+
+    /// Describes targets whose `check` did not pass because of the state, not because of the
+    /// release.
+    fn describe_state_fault(&self, check: &Check, names: &[&str], detail: Detail) -> String {
+        let state = self.describe_state();
+        let cause = describe_cause(check, detail);
+        match (check.kind, detail) {
+            (CheckKind::State, Detail::CheckName) => {
+                format!("{state} has errors, so no release was tested")
             }
-            (None, _) => format!("{subject} could not be tested on {state}{cause}"),
+            (CheckKind::State, Detail::Reason) => {
+                format!("{state} has errors, so no release was tested{cause}")
+            }
+            _ => format!(
+                "{state} is inconsistent, so the test of {} was not completed{cause}",
+                join_names(names)
+            ),
+        }
+    }
+
+    /// Describes targets whose `check` failed or was inconclusive.
+    fn describe_failure(&self, report: &TargetReport, check: &Check, names: &[&str]) -> String {
+        let has_failed = check.outcome == Status::Failed;
+        if let Some(upgrade) = &report.upgrade {
+            let result = if !has_failed {
+                "could not be tested"
+            } else if report.went_forward() {
+                "passed, but the rollback failed"
+            } else {
+                "failed"
+            };
+            return format!("{} {result}", self.describe_upgrade(upgrade));
+        }
+
+        let targets = join_names(names);
+        let state = self.describe_state();
+        if !has_failed {
+            format!("{targets} could not be tested on {state}")
+        } else if names.len() > 1 {
+            format!("{targets} do not accept {state}")
+        } else {
+            format!("{targets} does not accept {state}")
         }
     }
 
     /// Returns the name of an upgrade of this state.
-    fn name(&self, upgrade: &Upgrade) -> String {
+    fn describe_upgrade(&self, upgrade: &Upgrade) -> String {
         let from = upgrade.from.to_string();
         let to = upgrade.to.to_string();
         format!(
@@ -166,12 +189,8 @@ impl Outcome<'_> {
     }
 
     /// Returns the JSON output. `state_dir` is `None` if the state was generated for this run.
-    #[allow(
-        non_camel_case_types,
-        reason = "each value of an `object!` has a type with the name of its key"
-    )]
-    pub(crate) fn json(&self, state_dir: Option<&Path>) -> impl Serialize {
-        object! {
+    pub(super) fn json_output<'a>(&'a self, state_dir: Option<&'a Path>) -> GateOutput<'a> {
+        GateOutput {
             outcome: self.status(),
             state_dir: state_dir.map(Path::to_string_lossy),
             state: self.source.to_string(),
@@ -182,10 +201,17 @@ impl Outcome<'_> {
             warnings: &self.staged.warnings,
             moved: &self.staged.moved,
             verdict: self.verdict(),
-            #[serde(flatten)]
-            if_any: (!self.next.is_empty()).then_some(object! { next: self.next }),
+            next: self.suggested_commands,
             targets: self.reports,
         }
+    }
+}
+
+/// Returns the suffix of a clause that names the decisive check or gives its reason.
+fn describe_cause(check: &Check, detail: Detail) -> String {
+    match detail {
+        Detail::CheckName => format!(" (check {})", check.name),
+        Detail::Reason => format!(": {}", check.detail),
     }
 }
 
@@ -204,6 +230,7 @@ fn have_same_result(first: &TargetReport, second: &TargetReport) -> bool {
             .eq(second.untested_checks().map(|check| check.kind))
 }
 
+/// Returns whether the target was not tested, because the state failed verification.
 fn has_invalid_state(report: &TargetReport) -> bool {
     report.fault == Some(Fault::State)
         && report
@@ -236,6 +263,6 @@ fn join_names(names: &[&str]) -> String {
 }
 
 /// Returns a target's name without the `op-conductor:` prefix.
-pub(crate) fn short_name(target: &str) -> &str {
+pub(super) fn short_name(target: &str) -> &str {
     target.strip_prefix("op-conductor:").unwrap_or(target)
 }

@@ -6,23 +6,25 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::text::check_row;
+use crate::cli::render::github::CiFormat;
 use crate::cli::render::output::{notice, print};
 use crate::gate::Check;
 
 /// Prints the progress of a run.
-pub(crate) struct Progress {
+pub(super) struct ProgressPrinter {
     start: Instant,
     /// Shows the current step and the elapsed time. It is `None` unless text goes to a terminal.
     spinner: Option<ProgressBar>,
 }
 
-impl Progress {
-    pub(crate) fn new(is_text_format: bool) -> Progress {
-        let mut progress = Progress {
+impl ProgressPrinter {
+    /// Starts the clock, and a spinner if text output goes to a terminal.
+    pub(super) fn new(format: CiFormat) -> ProgressPrinter {
+        let mut progress = ProgressPrinter {
             start: Instant::now(),
             spinner: None,
         };
-        if is_text_format && stdout().is_terminal() && stderr().is_terminal() {
+        if format == CiFormat::Text && stdout().is_terminal() && stderr().is_terminal() {
             let style = ProgressStyle::with_template("  {spinner} {wide_msg} {elapsed_precise}")
                 .unwrap_or_else(|_| ProgressStyle::default_spinner());
             let spinner = ProgressBar::new_spinner().with_style(style);
@@ -33,12 +35,12 @@ impl Progress {
     }
 
     /// Returns whether each check is printed as it finishes.
-    pub(crate) fn is_interactive(&self) -> bool {
+    pub(super) fn is_interactive(&self) -> bool {
         self.spinner.is_some()
     }
 
     /// Reports the current step.
-    pub(crate) fn report_step(&self, step: &str) {
+    pub(super) fn report_step(&self, step: &str) {
         match &self.spinner {
             Some(spinner) => spinner.set_message(step.to_owned()),
             None => notice(format_args!(
@@ -49,7 +51,7 @@ impl Progress {
     }
 
     /// Prints `text` if the output is interactive.
-    pub(crate) fn print_interactive(&self, text: &str) {
+    pub(super) fn print_interactive(&self, text: &str) {
         if let Some(spinner) = &self.spinner {
             // A write error recurs, and is reported, when the result is printed.
             _ = spinner.suspend(|| print(text));
@@ -57,7 +59,7 @@ impl Progress {
     }
 
     /// Reports a finished check.
-    pub(crate) fn report_check(&self, target: &str, check: &Check) {
+    pub(super) fn report_check(&self, target: &str, check: &Check) {
         self.print_interactive(&check_row(Some(target), check));
         self.report_step(&format!(
             "{target}: {}: {} ({:.1} s)",
@@ -67,7 +69,8 @@ impl Progress {
         ));
     }
 
-    pub(crate) fn finish(&self) {
+    /// Removes the spinner from the terminal.
+    pub(super) fn finish(&self) {
         if let Some(spinner) = &self.spinner {
             spinner.finish_and_clear();
         }

@@ -1,51 +1,55 @@
-//! Sources of the state that is booted: a directory, a backup, flags of `generate`, or a sample.
+//! The origin of the state that `gate` tests, and the copying of existing state.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use anyhow::anyhow;
+
+use crate::cli::args::state_source;
 use crate::cli::failure::Failure;
 use crate::gate::{Error, StateCopy};
 use crate::report::with_sources;
 
-/// Kind of the state that was booted.
+/// Where the tested state comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Source {
-    /// The directory that was named.
+pub(super) enum StateOrigin {
+    /// A state directory.
     Directory(PathBuf),
-    /// A backup: the one that was named, or the newest in the directory that was.
+    /// A backup, which was either named or is the latest one in a directory of backups.
     Backup(PathBuf),
-    /// What `generate` would write with these flags.
+    /// The state that `generate` would write with the given flags.
     Generated,
-    /// None was named.
+    /// The built-in sample cluster.
     Sample,
 }
 
-impl fmt::Display for Source {
+impl fmt::Display for StateOrigin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Source::Directory(path) => path.display().fmt(f),
-            Source::Backup(path) => write!(f, "the backup {}", path.display()),
-            Source::Generated => f.write_str("the generated state"),
-            Source::Sample => f.write_str("the sample cluster"),
+            StateOrigin::Directory(path) => path.display().fmt(f),
+            StateOrigin::Backup(path) => write!(f, "the backup {}", path.display()),
+            StateOrigin::Generated => f.write_str("the generated state"),
+            StateOrigin::Sample => f.write_str("the sample cluster"),
         }
     }
 }
 
-/// A copy of the state at `path`: of servers' directories, or of what is in a backup.
-pub(crate) fn open(path: &Path) -> Result<(Source, StateCopy), Failure> {
-    let opened = crate::cli::args::state_source::Source::open(path)?;
-    let copy = StateCopy::copy(opened.path())
-        .map_err(|error| failure(&error, |text| opened.named(text)))?;
-    let source = if opened.is_unpacked() {
-        Source::Backup(opened.name)
+/// Copies the state directory or the backup at `path` to a temporary directory.
+pub(super) fn copy_state(path: &Path) -> Result<(StateOrigin, StateCopy), Failure> {
+    let source = state_source::Source::open(path)?;
+    let copy = StateCopy::copy(source.path())
+        .map_err(|error| state_failure(&error, |message| source.named(message)))?;
+    let origin = if source.is_unpacked() {
+        StateOrigin::Backup(source.name)
     } else {
-        Source::Directory(opened.name)
+        StateOrigin::Directory(source.name)
     };
-    Ok((source, copy))
+    Ok((origin, copy))
 }
 
-/// The state can't be booted; `named` puts the user's name for it into the words.
-pub(crate) fn failure(error: &Error, named: impl Fn(&str) -> String) -> Failure {
-    let text = named(&format!("--state-dir: {}", with_sources(error)));
-    Failure::refused_if(error.is_refusal(), anyhow::Error::msg(text)).with_hint(error.hint())
+/// Returns the failure for state that cannot be tested. `rewrite_paths` replaces temporary paths in
+/// the message with those that the user gave.
+pub(super) fn state_failure(error: &Error, rewrite_paths: impl Fn(&str) -> String) -> Failure {
+    let message = rewrite_paths(&format!("--state-dir: {}", with_sources(error)));
+    Failure::refused_if(error.is_refusal(), anyhow!(message)).with_hint(error.hint())
 }

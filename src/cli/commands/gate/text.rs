@@ -2,19 +2,19 @@
 
 use std::fmt::Write;
 
-use super::outcome::{Outcome, short_name};
+use super::outcome::{GateOutcome, short_name};
 use crate::cli::render::text::{count, filled, table};
 use crate::gate::{Check, StateCopy, Status, TargetReport};
-use crate::report::Finding;
+use crate::report::{Finding, one_line};
 
 /// The column at which the detail of a check starts.
 const DETAIL_COLUMN: usize = 18;
 
-/// Renders the whole output.
-pub(crate) fn render(outcome: &Outcome<'_>) -> String {
+/// Renders the complete output.
+pub(super) fn render(outcome: &GateOutcome<'_>) -> String {
     let mut text = format!(
         "{}\n\n{}",
-        outcome.headline(),
+        one_line(&outcome.headline()),
         describe_state(outcome.staged)
     );
     for report in outcome.reports {
@@ -27,22 +27,23 @@ pub(crate) fn render(outcome: &Outcome<'_>) -> String {
         );
         text += &target_details(report);
     }
-    text + &next_steps(outcome)
+    text + &follow_up_text(outcome)
 }
 
-/// Renders the end of the output on a terminal, where the state and the checks were shown during the run.
-pub(crate) fn render_after_progress(outcome: &Outcome<'_>) -> String {
-    let mut text = format!("\n{}\n", outcome.headline());
+/// Renders the end of the output on a terminal, where the state and the checks were shown during
+/// the run.
+pub(super) fn render_after_progress(outcome: &GateOutcome<'_>) -> String {
+    let mut text = format!("\n{}\n", one_line(&outcome.headline()));
     for report in outcome.reports {
         text += &target_heading(report);
         text.extend(report.decisive_check().map(|check| check_row(None, check)));
         text += &target_details(report);
     }
-    text + &next_steps(outcome)
+    text + &follow_up_text(outcome)
 }
 
 /// Describes the state under test, with `verify`'s warnings.
-pub(crate) fn describe_state(staged: &StateCopy) -> String {
+pub(super) fn describe_state(staged: &StateCopy) -> String {
     let members = &staged.members;
     let head = match (&staged.head, &staged.head_error) {
         (Some((head, _)), _) => format!("unsafe head {}", head.number),
@@ -70,17 +71,18 @@ pub(crate) fn describe_state(staged: &StateCopy) -> String {
             staged
                 .warnings
                 .iter()
-                .map(|warning| filled("", 2, &describe_warning(warning))),
+                .map(|warning| filled("", 2, &one_line(&describe_warning(warning)))),
         );
     }
     text
 }
 
-pub(crate) fn describe_warning(warning: &Finding) -> String {
-    let place = warning.place.to_string();
-    let separator = if place.is_empty() { "" } else { ": " };
+/// Describes a warning about the state in one line.
+pub(super) fn describe_warning(warning: &Finding) -> String {
+    let location = warning.place.to_string();
+    let separator = if location.is_empty() { "" } else { ": " };
     format!(
-        "warning[{}]: {place}{separator}{}",
+        "warning[{}]: {location}{separator}{}",
         warning.id, warning.message
     )
 }
@@ -88,7 +90,7 @@ pub(crate) fn describe_warning(warning: &Finding) -> String {
 fn target_heading(report: &TargetReport) -> String {
     format!(
         "\n{}: {} ({:.1} s)\n",
-        report.target,
+        one_line(&report.target),
         report.outcome.word(),
         report.seconds
     )
@@ -102,7 +104,11 @@ fn target_details(report: &TargetReport) -> String {
         .map(|check| check.name.as_ref())
         .collect();
     if !unreached.is_empty() {
-        text += &row(symbol(Status::Skipped), "skipped", &unreached.join(", "));
+        text += &row(
+            status_symbol(Status::Skipped),
+            "skipped",
+            &unreached.join(", "),
+        );
     }
     for image in &report.images {
         text += &filled("  image: ", 4, &image.to_string());
@@ -119,7 +125,8 @@ fn target_details(report: &TargetReport) -> String {
     text
 }
 
-fn next_steps(outcome: &Outcome<'_>) -> String {
+/// Renders where to find help for the first failed check, and the suggested commands.
+fn follow_up_text(outcome: &GateOutcome<'_>) -> String {
     let mut text = String::new();
     let failed = outcome
         .reports
@@ -136,9 +143,9 @@ fn next_steps(outcome: &Outcome<'_>) -> String {
             text += "The report of --html FILE contains the full logs.\n";
         }
     }
-    if !outcome.next.is_empty() {
+    if !outcome.suggested_commands.is_empty() {
         text += "\nTo test a release that cannot be built from source, use its image:\n";
-        for command in outcome.next {
+        for command in outcome.suggested_commands {
             _ = writeln!(text, "  {command}");
         }
     }
@@ -146,7 +153,7 @@ fn next_steps(outcome: &Outcome<'_>) -> String {
 }
 
 /// Renders one check. `target` is given if the checks of several targets may be interleaved.
-pub(crate) fn check_row(target: Option<&str>, check: &Check) -> String {
+pub(super) fn check_row(target: Option<&str>, check: &Check) -> String {
     let mut detail = target
         .map(|target| format!("{}: ", short_name(target)))
         .unwrap_or_default();
@@ -154,18 +161,19 @@ pub(crate) fn check_row(target: Option<&str>, check: &Check) -> String {
         _ = write!(detail, "{}: ", check.outcome.word());
     }
     row(
-        symbol(check.outcome),
+        status_symbol(check.outcome),
         &check.name,
         &(detail + &check.detail),
     )
 }
 
+/// Renders a symbol, a name and a wrapped detail in aligned columns.
 fn row(symbol: &str, name: &str, detail: &str) -> String {
     filled(&format!("  {symbol} {name:<14}"), DETAIL_COLUMN, detail)
 }
 
 /// Returns a symbol that shows the status without colour.
-pub(crate) const fn symbol(status: Status) -> &'static str {
+pub(super) const fn status_symbol(status: Status) -> &'static str {
     match status {
         Status::Passed => "\u{2713}",
         Status::Failed => "\u{2717}",

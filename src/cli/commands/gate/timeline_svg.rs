@@ -1,250 +1,295 @@
-//! The timeline of a target, as a drawing (SVG) with one row a server, and as a list.
+//! Renders the timeline of a target as an SVG drawing with one row per server, and as a list.
+//!
+//! All lengths are in SVG user units.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
+use jiff::Timestamp;
+
 use crate::cli::render::html::escape;
 use crate::gate::{Happened, Moment};
+use crate::report::one_line;
 
-/// Width of a timeline's drawing, in user units.
-const WIDTH: f64 = 900.0;
-/// Height of one server's row, and of the band in it.
-const ROW: f64 = 52.0;
-const BAND: f64 = 14.0;
-/// Where the time ends.
-const RIGHT: f64 = WIDTH - 20.0;
-/// Width of a letter of a name, which is about as wide as the others.
-const LETTER: f64 = 7.0;
-
-/// Writes a drawing with one row per server, which extends to `end`, and the same events as a list.
-pub(crate) fn timeline(html: &mut String, moments: &[Moment], end: Option<jiff::Timestamp>) {
-    let (Some(first), Some(last)) = (moments.first(), moments.last()) else {
-        return;
-    };
-    let longest = moments
-        .iter()
-        .map(|moment| moment.server.chars().count())
-        .max()
-        .unwrap_or_default();
-    let scale = Scale::new(
-        first.time,
-        end.map_or(last.time, |end| end.max(last.time)),
-        longest,
-    );
-    let mut servers: BTreeMap<&str, Vec<&Moment>> = BTreeMap::new();
-    for moment in moments {
-        servers.entry(&moment.server).or_default().push(moment);
-    }
-    let height = ROW * f64::from(u32::try_from(servers.len()).unwrap_or(u32::MAX)) + 30.0;
-    _ = writeln!(
-        html,
-        "<figure>\n<svg viewBox=\"0 0 {WIDTH} {height}\" role=\"img\" aria-label=\"timeline of {} servers over {:.1} seconds\">",
-        servers.len(),
-        scale.seconds
-    );
-    axis(html, &scale, height);
-    let mut top = 4.0;
-    for (server, moments) in &servers {
-        row(html, &scale, top, server, moments);
-        top += ROW;
-    }
-    *html += "</svg>\n<figcaption>";
-    *html += LEGEND;
-    *html += "</figcaption>\n</figure>\n";
-    moment_list(html, first, moments);
-}
+const DRAWING_WIDTH: f64 = 900.0;
+const ROW_HEIGHT: f64 = 52.0;
+/// The height of the thickest band, which marks the leader.
+const BAND_HEIGHT: f64 = 14.0;
+/// The x coordinate at which the time axis ends.
+const AXIS_END: f64 = DRAWING_WIDTH - 20.0;
+/// The approximate width of a character in a server id.
+const CHARACTER_WIDTH: f64 = 7.0;
+/// The possible distances between grid lines, in seconds.
+const GRID_INTERVALS: [f64; 10] = [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0];
 
 const LEGEND: &str = "Bands: <b class=\"k follower\">thin</b> follower, <b class=\"k candidate\">dotted</b> candidate, \
      <b class=\"k leader\">thick</b> leader; <b class=\"k sequencing\">line below</b> sequencing. \
      Marks: \u{25b6} started, \u{25a0} stopped, \u{25c6} block committed.";
 
-/// From time to the drawing.
-struct Scale {
-    start: jiff::Timestamp,
-    seconds: f64,
-    /// Where the time begins, after the names.
-    left: f64,
+/// Appends the drawing, which extends to `end`, and the same events as a list.
+pub(super) fn write_timeline(html: &mut String, events: &[Moment], end: Option<Timestamp>) {
+    let (Some(first), Some(last)) = (events.first(), events.last()) else {
+        return;
+    };
+    let mut events_by_server: BTreeMap<&str, Vec<&Moment>> = BTreeMap::new();
+    for event in events {
+        events_by_server
+            .entry(&event.server)
+            .or_default()
+            .push(event);
+    }
+
+    let longest_id_len = events_by_server.keys().map(|id| id.chars().count()).max();
+    let end = end.map_or(last.time, |end| end.max(last.time));
+    let axis = TimeAxis::new(first.time, end, longest_id_len.unwrap_or_default());
+    let height = ROW_HEIGHT * count_to_f64(events_by_server.len()) + 30.0;
+
+    _ = writeln!(
+        html,
+        "<figure>\n<svg viewBox=\"0 0 {DRAWING_WIDTH} {height}\" role=\"img\" aria-label=\"timeline of {} servers over {:.1} seconds\">",
+        events_by_server.len(),
+        axis.total_seconds
+    );
+    write_grid(html, &axis, height);
+    let mut top = 4.0;
+    for (server, server_events) in &events_by_server {
+        let row = ServerRow {
+            axis: &axis,
+            center_y: top + ROW_HEIGHT / 2.0 - 6.0,
+        };
+        row.write(html, server, server_events);
+        top += ROW_HEIGHT;
+    }
+    _ = writeln!(html, "</svg>\n<figcaption>{LEGEND}</figcaption>\n</figure>");
+
+    write_event_list(html, first.time, events);
 }
 
-impl Scale {
-    fn new(start: jiff::Timestamp, end: jiff::Timestamp, longest_name: usize) -> Scale {
-        let names = f64::from(u32::try_from(longest_name).unwrap_or(u32::MAX)) * LETTER;
-        let left = (names + 20.0).clamp(60.0, WIDTH / 2.0);
-        Scale {
+fn count_to_f64(count: usize) -> f64 {
+    f64::from(u32::try_from(count).unwrap_or(u32::MAX))
+}
+
+/// The mapping from times to x coordinates.
+struct TimeAxis {
+    start: Timestamp,
+    total_seconds: f64,
+    /// The x coordinate of `start`. The server ids are to its left.
+    start_x: f64,
+}
+
+impl TimeAxis {
+    fn new(start: Timestamp, end: Timestamp, longest_id_len: usize) -> TimeAxis {
+        let label_width = count_to_f64(longest_id_len) * CHARACTER_WIDTH;
+        TimeAxis {
             start,
-            seconds: end.duration_since(start).as_secs_f64().max(0.1),
-            left,
+            total_seconds: end.duration_since(start).as_secs_f64().max(0.1),
+            start_x: (label_width + 20.0).clamp(60.0, DRAWING_WIDTH / 2.0),
         }
     }
 
-    fn after(&self, time: jiff::Timestamp) -> f64 {
+    fn seconds_since_start(&self, time: Timestamp) -> f64 {
         time.duration_since(self.start).as_secs_f64()
     }
 
+    /// Returns the x coordinate of the time `seconds` after the start.
     fn x(&self, seconds: f64) -> f64 {
-        self.left + (RIGHT - self.left) * seconds / self.seconds
+        self.start_x + (AXIS_END - self.start_x) * seconds / self.total_seconds
     }
 }
 
-/// Lines at whole seconds: at most about ten of them.
-fn axis(html: &mut String, scale: &Scale, height: f64) {
-    let step = [1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0];
-    let step = step
+/// Appends labeled vertical lines at a round interval that gives at most about ten lines.
+fn write_grid(html: &mut String, axis: &TimeAxis, height: f64) {
+    let interval = GRID_INTERVALS
         .into_iter()
-        .find(|step| scale.seconds / step <= 10.0)
+        .find(|interval| axis.total_seconds / interval <= 10.0)
         .unwrap_or(3600.0);
-    let mut at = 0.0;
-    while at <= scale.seconds {
-        let x = scale.x(at);
+    let mut seconds = 0.0;
+    while seconds <= axis.total_seconds {
+        let x = axis.x(seconds);
         _ = writeln!(
             html,
-            "<line class=\"axis\" x1=\"{x:.1}\" y1=\"0\" x2=\"{x:.1}\" y2=\"{:.1}\"/><text class=\"time\" x=\"{x:.1}\" y=\"{:.1}\">{at:.0} s</text>",
+            "<line class=\"axis\" x1=\"{x:.1}\" y1=\"0\" x2=\"{x:.1}\" y2=\"{:.1}\"/><text class=\"time\" x=\"{x:.1}\" y=\"{:.1}\">{seconds:.0} s</text>",
             height - 22.0,
             height - 6.0
         );
-        at += step;
+        seconds += interval;
     }
 }
 
-/// One server: its bands, then its marks over them.
-fn row(html: &mut String, scale: &Scale, top: f64, server: &str, moments: &[&Moment]) {
-    let middle = top + ROW / 2.0 - 6.0;
-    _ = writeln!(
-        html,
-        "<text class=\"server\" x=\"4\" y=\"{:.1}\">{}</text>",
-        middle + 4.0,
-        escape(server)
-    );
-    let mut state: Option<(Band, f64)> = None;
-    let mut sequencing: Option<(Band, f64)> = None;
-    for moment in moments {
-        let at = scale.after(moment.time);
-        let next = state_after(&moment.what);
-        if next.is_some() || moment.what == Happened::Stopped {
-            bar(html, scale, middle, state, at);
-            state = next.map(|next| (next, at));
-        }
-        match moment.what {
-            Happened::Sequencing => sequencing = sequencing.or(Some((Band::Sequencing, at))),
-            Happened::SequencingStopped => bar(html, scale, middle, sequencing.take(), at),
-            _ => {}
-        }
-    }
-    bar(html, scale, middle, state, scale.seconds);
-    bar(html, scale, middle, sequencing, scale.seconds);
-    moments
-        .iter()
-        .for_each(|moment| mark(html, scale, middle, moment));
-    versions(html, scale, middle, moments);
-}
-
-/// What it runs, where that changes.
-fn versions(html: &mut String, scale: &Scale, middle: f64, moments: &[&Moment]) {
-    let mut last = None;
-    for moment in moments {
-        let Happened::Started { image } = &moment.what else {
-            continue;
-        };
-        if last.replace(image) != Some(image) {
-            let (x, y) = (
-                scale.x(scale.after(moment.time)),
-                middle + BAND / 2.0 + 16.0,
-            );
-            _ = writeln!(
-                html,
-                "<text class=\"version\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>",
-                escape(tag(image))
-            );
-        }
-    }
-}
-
-/// The tag of an image, without the hash of its sources in ours.
-fn tag(image: &str) -> &str {
-    let tag = image.rsplit_once(':').map_or(image, |(_, tag)| tag);
-    let is_ours = image.starts_with("op-conductor-init/");
-    tag.rsplit_once('-')
-        .filter(|_| is_ours)
-        .map_or(tag, |(tag, _)| tag)
-}
-
-/// A period that is drawn as a bar.
+/// The Raft state of a server during a period, or the fact that its sequencer is active.
 #[derive(Debug, Clone, Copy)]
-enum Band {
+enum Activity {
     Follower,
     Candidate,
     Leader,
     Sequencing,
 }
 
+/// A period that is drawn as a horizontal band.
+#[derive(Debug, Clone, Copy)]
+struct Band {
+    activity: Activity,
+    start_seconds: f64,
+}
+
+/// The position of one server's row in the drawing.
+struct ServerRow<'a> {
+    axis: &'a TimeAxis,
+    center_y: f64,
+}
+
+impl ServerRow<'_> {
+    /// Appends the row. The marks come after the bands, so that they are drawn on top.
+    fn write(&self, html: &mut String, server: &str, events: &[&Moment]) {
+        _ = writeln!(
+            html,
+            "<text class=\"server\" x=\"4\" y=\"{:.1}\">{}</text>",
+            self.center_y + 4.0,
+            escape(&one_line(server))
+        );
+        self.write_bands(html, events);
+        for event in events {
+            self.write_mark(html, event);
+        }
+        self.write_versions(html, events);
+    }
+
+    /// Appends one band for each Raft state, and one for each period of sequencing.
+    fn write_bands(&self, html: &mut String, events: &[&Moment]) {
+        let mut raft_band = None;
+        let mut sequencing_band = None;
+        for event in events {
+            let seconds = self.axis.seconds_since_start(event.time);
+            let new_state = raft_state_after(&event.what);
+            if new_state.is_some() || event.what == Happened::Stopped {
+                self.close_band(html, raft_band, seconds);
+                raft_band = new_state.map(|activity| Band {
+                    activity,
+                    start_seconds: seconds,
+                });
+            }
+
+            if event.what == Happened::Sequencing && sequencing_band.is_none() {
+                sequencing_band = Some(Band {
+                    activity: Activity::Sequencing,
+                    start_seconds: seconds,
+                });
+            } else if event.what == Happened::SequencingStopped {
+                self.close_band(html, sequencing_band.take(), seconds);
+            }
+        }
+        self.close_band(html, raft_band, self.axis.total_seconds);
+        self.close_band(html, sequencing_band, self.axis.total_seconds);
+    }
+
+    /// Appends the rectangle of a band that ends at `end_seconds`, if a band is open.
+    fn close_band(&self, html: &mut String, open_band: Option<Band>, end_seconds: f64) {
+        let Some(Band {
+            activity,
+            start_seconds,
+        }) = open_band
+        else {
+            return;
+        };
+        let (name, y_offset, height) = match activity {
+            Activity::Follower => ("follower", -BAND_HEIGHT / 6.0, BAND_HEIGHT / 3.0),
+            Activity::Candidate => ("candidate", -BAND_HEIGHT / 6.0, BAND_HEIGHT / 3.0),
+            Activity::Leader => ("leader", -BAND_HEIGHT / 2.0, BAND_HEIGHT),
+            Activity::Sequencing => ("sequencing", BAND_HEIGHT / 2.0 + 3.0, 3.0),
+        };
+        let x = self.axis.x(start_seconds);
+        let y = self.center_y + y_offset;
+        let width = (self.axis.x(end_seconds) - x).max(1.0);
+        _ = writeln!(
+            html,
+            "<rect class=\"{name}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\"><title>{name} from {start_seconds:.1} s to {end_seconds:.1} s</title></rect>"
+        );
+    }
+
+    /// Appends a symbol if the event is a start, a stop or a committed block.
+    fn write_mark(&self, html: &mut String, event: &Moment) {
+        let symbol = match event.what {
+            Happened::Started { .. } => "\u{25b6}",
+            Happened::Stopped => "\u{25a0}",
+            Happened::Committed { .. } => "\u{25c6}",
+            _ => return,
+        };
+        let seconds = self.axis.seconds_since_start(event.time);
+        _ = writeln!(
+            html,
+            "<text class=\"mark\" x=\"{:.1}\" y=\"{:.1}\">{symbol}<title>{} at {seconds:.1} s</title></text>",
+            self.axis.x(seconds),
+            self.center_y - BAND_HEIGHT / 2.0 - 3.0,
+            escape(&describe_event(&event.what))
+        );
+    }
+
+    /// Appends a version label wherever the server starts with a different image than before.
+    fn write_versions(&self, html: &mut String, events: &[&Moment]) {
+        let mut previous_image = None;
+        for event in events {
+            let Happened::Started { image } = &event.what else {
+                continue;
+            };
+            if previous_image == Some(image) {
+                continue;
+            }
+            previous_image = Some(image);
+
+            let x = self.axis.x(self.axis.seconds_since_start(event.time));
+            let y = self.center_y + BAND_HEIGHT / 2.0 + 16.0;
+            _ = writeln!(
+                html,
+                "<text class=\"version\" x=\"{x:.1}\" y=\"{y:.1}\">{}</text>",
+                escape(image_version(image))
+            );
+        }
+    }
+}
+
 /// Returns the Raft state that begins with this event.
-fn state_after(what: &Happened) -> Option<Band> {
-    match what {
-        Happened::Follower => Some(Band::Follower),
-        Happened::Candidate => Some(Band::Candidate),
-        Happened::Leader => Some(Band::Leader),
+fn raft_state_after(event: &Happened) -> Option<Activity> {
+    match event {
+        Happened::Follower => Some(Activity::Follower),
+        Happened::Candidate => Some(Activity::Candidate),
+        Happened::Leader => Some(Activity::Leader),
         _ => None,
     }
 }
 
-/// A bar from one time to another: the state of raft, or below it that the sequencer runs.
-fn bar(html: &mut String, scale: &Scale, middle: f64, bar: Option<(Band, f64)>, until: f64) {
-    let Some((band, since)) = bar else { return };
-    let (what, top, height) = match band {
-        Band::Follower => ("follower", -BAND / 6.0, BAND / 3.0),
-        Band::Candidate => ("candidate", -BAND / 6.0, BAND / 3.0),
-        Band::Leader => ("leader", -BAND / 2.0, BAND),
-        Band::Sequencing => ("sequencing", BAND / 2.0 + 3.0, 3.0),
-    };
-    let (x, y, width) = (
-        scale.x(since),
-        middle + top,
-        (scale.x(until) - scale.x(since)).max(1.0),
-    );
-    _ = writeln!(
-        html,
-        "<rect class=\"{what}\" x=\"{x:.1}\" y=\"{y:.1}\" width=\"{width:.1}\" height=\"{height:.1}\"><title>{what} from {since:.1} s to {until:.1} s</title></rect>"
-    );
+/// Returns the tag of an image. The tags of images that `gate` builds end with a hash of their
+/// sources, which is removed.
+fn image_version(image: &str) -> &str {
+    let tag = image.rsplit_once(':').map_or(image, |(_, tag)| tag);
+    if image.starts_with("op-conductor-init/")
+        && let Some((version, _hash)) = tag.rsplit_once('-')
+    {
+        return version;
+    }
+    tag
 }
 
-fn mark(html: &mut String, scale: &Scale, middle: f64, moment: &Moment) {
-    let sign = match moment.what {
-        Happened::Started { .. } => "\u{25b6}",
-        Happened::Stopped => "\u{25a0}",
-        Happened::Committed { .. } => "\u{25c6}",
-        _ => return,
-    };
-    let at = scale.after(moment.time);
+/// Appends a collapsed list of all events, with their times relative to `start`.
+fn write_event_list(html: &mut String, start: Timestamp, events: &[Moment]) {
     _ = writeln!(
         html,
-        "<text class=\"mark\" x=\"{:.1}\" y=\"{:.1}\">{sign}<title>{} at {at:.1} s</title></text>",
-        scale.x(at),
-        middle - BAND / 2.0 - 3.0,
-        escape(&words(&moment.what))
+        "<details><summary>List of {} events, starting at {start}</summary>\n<ol>",
+        events.len()
     );
-}
-
-fn moment_list(html: &mut String, first: &Moment, moments: &[Moment]) {
-    _ = writeln!(
-        html,
-        "<details><summary>List of {} events, starting at {}</summary>\n<ol>",
-        moments.len(),
-        first.time
-    );
-    for moment in moments {
-        let after = moment.time.duration_since(first.time).as_secs_f64();
+    for event in events {
+        let seconds = event.time.duration_since(start).as_secs_f64();
         _ = writeln!(
             html,
-            "<li>{after:.3} s: {} {}</li>",
-            escape(&moment.server),
-            escape(&words(&moment.what))
+            "<li>{seconds:.3} s: {} {}</li>",
+            escape(&one_line(&event.server)),
+            escape(&describe_event(&event.what))
         );
     }
     *html += "</ol>\n</details>\n";
 }
 
-fn words(what: &Happened) -> String {
-    match what {
+fn describe_event(event: &Happened) -> String {
+    match event {
         Happened::Started { image } => format!("started, image {image}"),
         Happened::Stopped => "stopped".to_owned(),
         Happened::Follower => "follower".to_owned(),
@@ -261,13 +306,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_version_is_the_tag_of_its_image() {
+    fn image_version_is_the_tag_without_the_source_hash() {
         assert_eq!(
-            tag("op-conductor-init/op-conductor:v0.1.0-rc.1-0149da7cfe8a"),
+            image_version("op-conductor-init/op-conductor:v0.1.0-rc.1-0149da7cfe8a"),
             "v0.1.0-rc.1"
         );
         assert_eq!(
-            tag("example.org:5000/op-conductor:v1.20.0-rc.1"),
+            image_version("example.org:5000/op-conductor:v1.20.0-rc.1"),
             "v1.20.0-rc.1"
         );
     }

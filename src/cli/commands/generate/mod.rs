@@ -1,30 +1,31 @@
-//! `generate`: writes the state of a cluster that has never run.
+//! The `generate` subcommand, which writes the initial state of a new cluster.
 
 mod if_absent;
 mod spec;
 mod text;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::anyhow;
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 
+pub(super) use self::spec::spec_failure;
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
+use crate::cli::args::unsafe_head::HeadOptions;
 use crate::cli::args::values;
 use crate::cli::failure::Failure;
-use crate::cli::render::json as answer;
+use crate::cli::render::json::generate::GenerateOutput;
 use crate::cli::render::output::notice;
 use crate::cli::render::replacement_notices::{report_moved, report_recovery, report_unchanged};
-use crate::cluster::{Election, SpecErrors, SpecField};
+use crate::cluster::Election;
 use crate::durable::Root;
-use crate::generate::{
-    Error, Generated, WriteOptions, {self},
-};
+use crate::generate::{self, Error, Generated, WriteOptions};
 use crate::plan::Plan;
+use crate::report::one_line;
 use crate::state::Places;
 
-/// clap can't say that one of two groups is required.
+/// The usage lines. clap cannot express that one of two groups of flags is required.
 const USAGE: &str = "\
 op-conductor-init generate [OPTIONS] --nodes <LIST> --server-ids <LIST>
                                   --initial-leader <ID>
@@ -59,15 +60,16 @@ Exit status:
 
 /// Generate the initial Raft state for every server of a new cluster
 ///
-/// The command writes raft-log.db and raft-stable.db to <output-dir>/<server id>/ for each server, and a description of
-/// the cluster to <output-dir>/cluster.json. Start each op-conductor with --raft.storage.dir=<output-dir>,
-/// --raft.server.id=<server id> and --raft.bootstrap=false. The initial leader then wins the first election. The same
-/// flags always produce the same files, and either all files are written or none.
+/// The command writes raft-log.db and raft-stable.db to <output-dir>/<server id>/ for each server,
+/// and a description of the cluster to <output-dir>/cluster.json. Start each op-conductor with
+/// --raft.storage.dir=<output-dir>, --raft.server.id=<server id> and --raft.bootstrap=false. The
+/// initial leader then wins the first election. The same flags always produce the same files, and
+/// either all files are written or none.
 #[derive(Debug, Args)]
 #[command(after_help = HELP, override_usage = USAGE)]
 pub(crate) struct Options {
-    /// Raft addresses of all servers, as comma-separated host:port pairs. Each address must be reachable from the other
-    /// servers
+    /// Raft addresses of all servers, as comma-separated host:port pairs. Each address must be
+    /// reachable from the other servers
     #[arg(
         long,
         value_name = "LIST",
@@ -76,7 +78,8 @@ pub(crate) struct Options {
     )]
     nodes: Option<String>,
 
-    /// Comma-separated server ids, in the order of --nodes. Each id must match that server's --raft.server.id
+    /// Comma-separated server ids, in the order of --nodes. Each id must match that server's
+    /// --raft.server.id
     #[arg(
         long,
         value_name = "LIST",
@@ -85,9 +88,10 @@ pub(crate) struct Options {
     )]
     server_ids: Option<String>,
 
-    /// File to read the servers from. It replaces --nodes and --server-ids, and can be a cluster.json, the config.toml
-    /// of op-conductor-ops, a Raft peers.json, or a response of conductor_clusterMembership. A cluster.json also sets
-    /// the initial leader. Flags override the values in the file
+    /// File to read the servers from. It replaces --nodes and --server-ids, and can be a
+    /// cluster.json, the config.toml of op-conductor-ops, a Raft peers.json, or a response of
+    /// conductor_clusterMembership. A cluster.json also sets the initial leader. Flags override
+    /// the values in the file
     #[arg(long, value_name = "FILE")]
     members: Option<PathBuf>,
 
@@ -99,22 +103,23 @@ pub(crate) struct Options {
     #[arg(long, value_name = "LIST")]
     nonvoters: Option<String>,
 
-    /// Which servers can win the first election: only the initial leader (named), or any voter (open). With `open`,
-    /// blocks can be lost if a server is bootstrapped on an empty disk before the first membership change [default:
-    /// named]
-    #[arg(long, value_name = "MODE", value_parser = PossibleValuesParser::new(["named", "open"]).map(|text| election(&text)))]
+    /// Which servers can win the first election: only the initial leader (named), or any voter
+    /// (open). With `open`, blocks can be lost if a server is bootstrapped on an empty disk before
+    /// the first membership change [default: named]
+    #[arg(long, value_name = "MODE", value_parser = PossibleValuesParser::new(["named", "open"]).map(|text| parse_election(&text)))]
     election: Option<Election>,
 
     /// Raft term of the first log entry [default: 1]
     #[arg(long, value_name = "TERM")]
     initial_term: Option<u64>,
 
-    /// Network name to record in cluster.json, such as the name of the chain. If the --members file describes several
-    /// networks, this flag selects one
+    /// Network name to record in cluster.json, such as the name of the chain. If the --members
+    /// file describes several networks, this flag selects one
     #[arg(long, value_name = "NAME")]
     network: Option<String>,
 
-    /// Directory to create the server directories in. It corresponds to op-conductor's --raft.storage.dir
+    /// Directory to create the server directories in. It corresponds to op-conductor's
+    /// --raft.storage.dir
     #[arg(long, value_name = "DIR", default_value = "./raft-state")]
     output_dir: PathBuf,
 
@@ -147,123 +152,125 @@ pub(crate) struct Options {
     absent: if_absent::IfAbsentOptions,
 
     #[command(flatten)]
-    head: crate::cli::args::unsafe_head::HeadOptions,
+    head: HeadOptions,
 }
 
 impl Options {
     pub(crate) fn run(&self) -> Result<(), Failure> {
-        let spec = self.spec()?;
+        let spec = self.cluster_spec()?;
         for warning in spec.warnings() {
-            notice(format_args!("warning: {warning}"));
+            notice(format_args!("warning: {}", one_line(&warning.to_string())));
         }
-        if let Some(id) = self.only.as_deref().filter(|_| self.absent.if_absent)
-            && !self.is_absent(id, &spec)?
+        if self.absent.if_absent
+            && let Some(id) = &self.only
+            && let Some(skipped) = self.check_if_absent(id, &spec)?
         {
-            return Ok(());
+            return self.print_skipped(id, &skipped);
         }
+
         let head = self.head.load()?;
-        head.iter()
-            .try_for_each(|head| self.head.check_still(head))?;
-        let plan = head.iter().fold(Plan::new(&spec), |plan, head| {
-            plan.with_payload(&head.bytes)
-        });
-        let outcome = self.write(&plan).map_err(|error| match error {
-            Error::UnknownServer { id } => not_listed(&id),
-            Error::Unreached(errors) => failure_of(&errors, self.members.as_deref().filter(|_| self.nodes.is_none())),
-            // Nothing of the server, which was looked at before: a description, or what came in the meantime.
-            Error::Existing { .. } if self.absent.if_absent => Failure::from(error)
-                .hint("pass the flags that generated the existing files. If the files are no longer needed, move them elsewhere"),
-            error => error.into(),
-        })?;
-        let json = || answer::generate(&plan, &self.output_dir, self.page_size, outcome.as_ref());
-        let printed = self
-            .format
-            .print(|| text::answer(&plan, self, outcome.as_ref()), json);
-        printed.map_err(|failure| {
-            if self.dry_run {
-                failure
-            } else {
-                failure.after("the state was written")
-            }
-        })
+        let mut plan = Plan::new(&spec);
+        if let Some(head) = &head {
+            self.head.check_still(head)?;
+            plan = plan.with_payload(&head.bytes);
+        }
+
+        generate::check_only(&plan, self.only.as_deref())
+            .map_err(|error| self.generate_failure(error))?;
+        if self.dry_run {
+            self.check_without_writing(&plan)
+                .map_err(|error| self.generate_failure(error))?;
+            return self.print_result(&plan, None);
+        }
+        let outcome = self
+            .write(&plan)
+            .map_err(|error| self.generate_failure(error))?;
+        report_replacements(&outcome);
+        self.print_result(&plan, Some(&outcome))
+            .map_err(|failure| failure.after("the state was written"))
     }
 
-    /// A dry run only refuses what the call itself would refuse. A directory that isn't there is not made for that.
-    fn write(&self, plan: &Plan<'_>) -> Result<Option<Generated>, Error> {
-        let (only, lock_timeout) = (self.only.as_deref(), self.lock_timeout.get());
-        let options = WriteOptions {
-            only,
-            force: self.force,
-            page_size: self.page_size,
-            lock_timeout,
-        };
-        generate::check_only(plan, only)?;
-        if self.dry_run {
-            return match self.output_dir.exists() {
-                true => generate::look(
-                    plan,
-                    &Root::open(&self.output_dir, None, lock_timeout)?,
-                    &options,
-                ),
-                false => generate::check_new(plan),
-            }
-            .map(|()| None);
+    /// Fails if a real run would be refused. A missing output directory is not created.
+    fn check_without_writing(&self, plan: &Plan<'_>) -> Result<(), Error> {
+        if !self.output_dir.exists() {
+            return generate::check_new(plan);
         }
-        let names = plan.nodes().map(|node| node.server.id.clone()).collect();
-        let replaced = Places {
+        let root = Root::open(&self.output_dir, None, self.lock_timeout.get())?;
+        generate::look(plan, &root, &self.write_options())
+    }
+
+    /// Writes the planned state. Without `--owner`, the files get the owner of the state that they
+    /// replace.
+    fn write(&self, plan: &Plan<'_>) -> Result<Generated, Error> {
+        let destination = Places {
             root: self.output_dir.clone(),
             is_within: false,
-            names,
+            names: plan.nodes().map(|node| node.server.id.clone()).collect(),
         };
-        let root = Root::open(
-            &self.output_dir,
-            self.owner.get().or_else(|| replaced.owner()),
-            lock_timeout,
-        )?;
-        let outcome = generate::write(plan, root, &options)?;
-        outcome.recovered.iter().for_each(report_recovery);
-        outcome
-            .run
-            .iter()
-            .for_each(|server| notice(format_args!("note: replaced {server}")));
-        report_unchanged(&outcome.foreign);
-        outcome
-            .replaced
-            .iter()
-            .for_each(|replaced| report_moved(replaced));
-        Ok(Some(outcome))
+        let owner = self.owner.get().or_else(|| destination.owner());
+        let root = Root::open(&self.output_dir, owner, self.lock_timeout.get())?;
+        generate::write(plan, root, &self.write_options())
+    }
+
+    fn write_options(&self) -> WriteOptions<'_> {
+        WriteOptions {
+            only: self.only.as_deref(),
+            force: self.force,
+            page_size: self.page_size,
+            lock_timeout: self.lock_timeout.get(),
+        }
+    }
+
+    /// Prints the result. A dry run has no `outcome`.
+    fn print_result(&self, plan: &Plan<'_>, outcome: Option<&Generated>) -> Result<(), Failure> {
+        self.format.print(
+            || text::render(plan, self, outcome),
+            || GenerateOutput::new(plan, &self.output_dir, self.page_size, outcome),
+        )
+    }
+
+    /// Converts an error into a failure that names the responsible flag.
+    fn generate_failure(&self, error: Error) -> Failure {
+        match error {
+            Error::UnknownServer { id } => unknown_server_failure(&id),
+            Error::Unreached(errors) if self.nodes.is_some() => spec_failure(&errors, None),
+            Error::Unreached(errors) => spec_failure(&errors, self.members.as_deref()),
+            // The server had no state when it was inspected, so the conflict is with cluster.json
+            // or with files that appeared since.
+            Error::Existing { .. } if self.absent.if_absent => Failure::from(error).hint(
+                "pass the flags that generated the existing files. If the files are no longer needed, move them elsewhere",
+            ),
+            error => error.into(),
+        }
     }
 }
 
-fn not_listed(id: &str) -> Failure {
+/// Prints notes about the files that were already in the output directory.
+fn report_replacements(outcome: &Generated) {
+    for recovery in &outcome.recovered {
+        report_recovery(recovery);
+    }
+    for used_server in &outcome.run {
+        notice(format_args!(
+            "note: replaced {}",
+            one_line(&used_server.to_string())
+        ));
+    }
+    report_unchanged(&outcome.foreign);
+    if let Some(replaced) = &outcome.replaced {
+        report_moved(replaced);
+    }
+}
+
+fn unknown_server_failure(id: &str) -> Failure {
     Failure::unable(anyhow!("--only: {id:?} is not in --server-ids"))
 }
 
-pub(crate) fn election(text: &str) -> Election {
+/// Converts a value of `--election` that clap has already validated.
+fn parse_election(text: &str) -> Election {
     if text == "open" {
         Election::Open
     } else {
         Election::Named
     }
-}
-
-/// One line an error, each with the flag that it is about.
-pub(crate) fn spec_failure(errors: &SpecErrors) -> Failure {
-    failure_of(errors, None)
-}
-
-/// The same where a `file` has the members: what is wrong with them is wrong there.
-fn failure_of(errors: &SpecErrors, file: Option<&Path>) -> Failure {
-    let place = |field| match (field, file) {
-        (SpecField::Nodes | SpecField::ServerIds, Some(path)) => {
-            format!("--members: {}", path.display())
-        }
-        _ => field.to_string(),
-    };
-    let lines: Vec<String> = errors
-        .0
-        .iter()
-        .map(|error| format!("{}: {error}", place(error.field())))
-        .collect();
-    Failure::unable(anyhow!(lines.join("\nerror: ")))
 }

@@ -1,81 +1,130 @@
-//! The cluster that the flags name, or a file of members, or both.
+//! Builds the specification of the cluster from the flags of `generate` and the `--members` file.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::anyhow;
 
-use super::{Options, failure_of, spec_failure};
+use super::Options;
 use crate::cli::args::members_file;
 use crate::cli::failure::Failure;
-use crate::cluster::{ClusterSpec, Described, Election, SpecText};
+use crate::cluster::{
+    ClusterSpec, Described, Election, MembersFile, SpecErrors, SpecField, SpecText,
+};
 use crate::raft::{Configuration, Suffrage, Term};
-use crate::report::items;
+use crate::report::{items, one_line};
 
-const MEMBERS: &str = "--members";
+const MEMBERS_FLAG: &str = "--members";
+
+/// Everything that specifies a cluster, apart from its members.
+struct ClusterSettings<'a> {
+    initial_leader: &'a str,
+    initial_term: Term,
+    election: Election,
+    network: Option<&'a str>,
+}
 
 impl Options {
-    /// The cluster to generate. Flags override the file.
-    pub(crate) fn spec(&self) -> Result<ClusterSpec, Failure> {
-        let path = self.members.as_deref().unwrap_or("".as_ref());
-        let of_file = |error| members_file::failure(MEMBERS, path, error);
-        let file = self
-            .members
-            .as_ref()
-            .map(|path| members_file::read(MEMBERS, path))
-            .transpose()?;
-        let described = file.as_ref().map_or(Ok(Described::default()), |file| {
-            file.described().map_err(of_file)
-        })?;
-        let Some(leader) = self
-            .initial_leader
-            .as_deref()
-            .or(described.leader.as_deref())
-        else {
+    /// Returns the cluster to generate. Flags override the values in the `--members` file.
+    pub(super) fn cluster_spec(&self) -> Result<ClusterSpec, Failure> {
+        let Some(path) = &self.members else {
+            return self.spec_from_flags(&self.merge_settings(&Described::default())?);
+        };
+
+        let file = members_file::read(MEMBERS_FLAG, path)?;
+        let file_settings = file
+            .described()
+            .map_err(|error| members_file::failure(MEMBERS_FLAG, path, error))?;
+        let settings = self.merge_settings(&file_settings)?;
+        if self.server_ids.is_some() {
+            self.spec_from_flags(&settings)
+        } else {
+            self.spec_from_file(&file, path, &settings)
+        }
+    }
+
+    /// Takes each setting from its flag, or else from the file, or else from its default.
+    fn merge_settings<'a>(&'a self, file: &'a Described) -> Result<ClusterSettings<'a>, Failure> {
+        let Some(initial_leader) = self.initial_leader.as_deref().or(file.leader.as_deref()) else {
+            let path = self.members.clone().unwrap_or_default();
             let error = anyhow!(
-                "{MEMBERS}: {}: the file does not specify an initial leader",
-                path.display()
+                "{MEMBERS_FLAG}: {}: the file does not specify an initial leader",
+                one_line(&path.to_string_lossy())
             );
             return Err(Failure::unable(error).hint("add --initial-leader ID"));
         };
-        let term = self
-            .initial_term
-            .map(Term)
-            .or(described.initial_term)
-            .unwrap_or(Term(1));
-        let election = self
-            .election
-            .or(described.election)
-            .unwrap_or(Election::Named);
-        let network = self.network.as_deref().or(described.network.as_deref());
-        let Some(file) = file.filter(|_| self.server_ids.is_none()) else {
-            let lists = [&self.nodes, &self.server_ids, &self.nonvoters];
-            let [nodes, ids, nonvoters] = lists.map(|list| list.as_deref().unwrap_or_default());
-            let text = SpecText {
-                nonvoters,
-                initial_term: term.0,
-                network,
-                election,
-                ..SpecText::new(nodes, ids, leader)
-            };
-            return ClusterSpec::parse(&text).map_err(|errors| spec_failure(&errors));
+        Ok(ClusterSettings {
+            initial_leader,
+            initial_term: self
+                .initial_term
+                .map(Term)
+                .or(file.initial_term)
+                .unwrap_or(Term(1)),
+            election: self.election.or(file.election).unwrap_or(Election::Named),
+            network: self.network.as_deref().or(file.network.as_deref()),
+        })
+    }
+
+    /// Returns the cluster whose members are given by `--nodes` and `--server-ids`.
+    fn spec_from_flags(&self, settings: &ClusterSettings<'_>) -> Result<ClusterSpec, Failure> {
+        let addresses = self.nodes.as_deref().unwrap_or_default();
+        let ids = self.server_ids.as_deref().unwrap_or_default();
+        let text = SpecText {
+            nonvoters: self.nonvoters.as_deref().unwrap_or_default(),
+            initial_term: settings.initial_term.0,
+            network: settings.network,
+            election: settings.election,
+            ..SpecText::new(addresses, ids, settings.initial_leader)
         };
+        ClusterSpec::parse(&text).map_err(|errors| spec_failure(&errors, None))
+    }
+
+    /// Returns the cluster whose members are listed in `file`, which was read from `path`.
+    fn spec_from_file(
+        &self,
+        file: &MembersFile,
+        path: &Path,
+        settings: &ClusterSettings<'_>,
+    ) -> Result<ClusterSpec, Failure> {
         let list = file
             .list_of_network(self.network.as_deref().map(str::trim))
-            .map_err(of_file)?;
+            .map_err(|error| members_file::failure(MEMBERS_FLAG, path, error))?;
         let mut servers = list.servers.clone();
+
+        // --nonvoters replaces the suffrage of every server in the file.
         if let Some(nonvoters) = &self.nonvoters {
-            servers
-                .iter_mut()
-                .for_each(|server| Arc::make_mut(server).suffrage = Suffrage::Voter);
-            members_file::make_nonvoters(
-                &mut servers,
-                items(nonvoters).into_iter().filter(|id| !id.is_empty()),
-            )?;
+            for server in &mut servers {
+                Arc::make_mut(server).suffrage = Suffrage::Voter;
+            }
+            let ids = items(nonvoters).into_iter().filter(|id| !id.is_empty());
+            members_file::make_nonvoters(&mut servers, ids)?;
         }
-        let spec = ClusterSpec::from_typed_members(&Configuration { servers }, leader, term);
-        let spec = spec.map_err(|errors| failure_of(&errors, Some(path)))?;
+
+        let spec = ClusterSpec::from_typed_members(
+            &Configuration { servers },
+            settings.initial_leader,
+            settings.initial_term,
+        )
+        .map_err(|errors| spec_failure(&errors, Some(path)))?;
         Ok(spec
-            .with_election(election)
-            .with_network(network.or(list.network.as_deref())))
+            .with_election(settings.election)
+            .with_network(settings.network.or(list.network.as_deref())))
     }
+}
+
+/// Returns a failure with one line per error, which names the responsible flag.
+///
+/// If the members come from `members_path`, errors in their ids and addresses name that file.
+pub(crate) fn spec_failure(errors: &SpecErrors, members_path: Option<&Path>) -> Failure {
+    let mut lines = Vec::new();
+    for error in &errors.0 {
+        let origin = match (error.field(), members_path) {
+            (SpecField::Nodes | SpecField::ServerIds, Some(path)) => {
+                format!("{MEMBERS_FLAG}: {}", one_line(&path.to_string_lossy()))
+            }
+            (field, _) => field.to_string(),
+        };
+        lines.push(format!("{origin}: {error}"));
+    }
+    Failure::unable(anyhow!(lines.join("\nerror: ")))
 }

@@ -11,18 +11,15 @@ use crate::generate::{Change, Generated};
 use crate::payload::Head;
 use crate::plan::{Plan, Role};
 use crate::raft::{Log, LogType};
+use crate::report::one_line;
 
 /// Renders the output of a run. A dry run has no `outcome`.
-pub(crate) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
+pub(super) fn render(plan: &Plan<'_>, options: &Options, outcome: Option<&Generated>) -> String {
     let Some(outcome) = outcome else {
-        return dry_run(plan, options);
+        return render_dry_run(plan, options);
     };
     let destination = destination(plan, options);
-    let written_count = outcome
-        .nodes
-        .iter()
-        .filter(|change| **change == Change::Written)
-        .count();
+    let written_count = count_written(&outcome.nodes);
     if written_count == 0 && outcome.cluster_file != Change::Written {
         return result_line(
             ResultWord::Ok,
@@ -42,11 +39,47 @@ pub(crate) fn answer(plan: &Plan<'_>, options: &Options, outcome: Option<&Genera
         result_line(ResultWord::Ok, &summary),
         server_table(plan, &outcome.nodes),
     ];
-    sections.extend(head_of(plan).as_ref().map(head_fields));
-    sections.push(next_steps(&steps(plan)));
+    sections.extend(unsafe_head(plan).as_ref().map(head_fields));
+    sections.push(next_steps(&startup_steps(plan)));
     sections.extend(diagnostics(plan, options));
     sections.extend(outcome.replaced.as_deref().map(kept_text));
     sections.join("\n")
+}
+
+/// Renders the state that each server would start with.
+fn render_dry_run(plan: &Plan<'_>, options: &Options) -> String {
+    let mut changes = Vec::new();
+    for (server, _) in plan.roles() {
+        let is_selected = options.only.as_ref().is_none_or(|only| *only == server.id);
+        changes.push(if is_selected {
+            Change::Written
+        } else {
+            Change::Skipped
+        });
+    }
+    let summary = format!(
+        "dry run, nothing written. Plan for {} in {}",
+        servers_of_total(count_written(&changes), changes.len()),
+        destination(plan, options)
+    );
+
+    let mut sections = vec![
+        result_line(ResultWord::Ok, &summary),
+        server_table(plan, &changes),
+    ];
+    sections.extend(unsafe_head(plan).as_ref().map(head_fields));
+    sections.push(entry_table(plan));
+    sections.push(vote_table(plan));
+    sections.push(election_explanation(plan));
+    sections.extend(diagnostics(plan, options));
+    sections.join("\n")
+}
+
+fn count_written(changes: &[Change]) -> usize {
+    changes
+        .iter()
+        .filter(|change| **change == Change::Written)
+        .count()
 }
 
 /// Returns the output directory, followed by the network if the cluster names one.
@@ -69,7 +102,7 @@ fn servers_of_total(selected: usize, total: usize) -> String {
 }
 
 /// Returns the unsafe head that the generated state contains.
-fn head_of(plan: &Plan<'_>) -> Option<Head> {
+fn unsafe_head(plan: &Plan<'_>) -> Option<Head> {
     Head::peek(plan.payload()?).ok()
 }
 
@@ -116,11 +149,12 @@ fn change_name(change: Change) -> &'static str {
     }
 }
 
-fn steps(plan: &Plan<'_>) -> Vec<Step> {
+/// Returns the steps that start the cluster on the generated state.
+fn startup_steps(plan: &Plan<'_>) -> Vec<Step> {
     let mut steps = vec![Step::new(
         "Copy each server's directory into its --raft.storage.dir.",
     )];
-    if let Some(head) = head_of(plan) {
+    if let Some(head) = unsafe_head(plan) {
         steps.push(Step::new(format!(
             "Keep sequencing stopped. Every execution client must be at block {} or at its parent block.",
             head.number
@@ -129,7 +163,7 @@ fn steps(plan: &Plan<'_>) -> Vec<Step> {
     let election = match plan.spec().election() {
         Election::Named => format!(
             "Server {} must be running for the first election.",
-            plan.spec().leader().id
+            one_line(&plan.spec().leader().id)
         ),
         Election::Open => "Any voter can win the first election.".to_owned(),
     };
@@ -159,6 +193,8 @@ fn diagnostics(plan: &Plan<'_>, options: &Options) -> Vec<String> {
     diagnostics
 }
 
+/// Renders the warning that the state has no unsafe head, with advice for a stopped and for a live
+/// chain.
 fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     // An init container runs again at every start, so it must never be given --force.
     let stopped_chain = if options.absent.if_absent {
@@ -182,65 +218,24 @@ fn missing_head_warning(plan: &Plan<'_>, options: &Options) -> String {
     .concat()
 }
 
-/// Renders the state that each server would start with.
-fn dry_run(plan: &Plan<'_>, options: &Options) -> String {
-    let mut changes = Vec::new();
-    let mut entry_rows = Vec::new();
-    let mut vote_rows = Vec::new();
+/// Renders the log entries of every server.
+fn entry_table(plan: &Plan<'_>) -> String {
+    let mut rows = Vec::new();
     for node in plan.nodes() {
-        let id = &node.server.id;
-        let is_skipped = options.only.as_ref().is_some_and(|only| only != id);
-        changes.push(if is_skipped {
-            Change::Skipped
-        } else {
-            Change::Written
-        });
         for entry in &node.entries {
-            let content = entry_content(entry, node.role).to_owned();
-            let kind = entry.kind.to_string().to_lowercase();
-            entry_rows.push(vec![
-                id.clone(),
+            rows.push(vec![
+                node.server.id.clone(),
                 entry.index.to_string(),
                 entry.term.to_string(),
-                kind,
-                content,
+                entry.kind.to_string().to_lowercase(),
+                entry_content(entry, node.role).to_owned(),
             ]);
         }
-        let stable = node.stable_state();
-        let vote = match stable.vote() {
-            Some((term, _)) => format!("{}, in term {term}", plan.spec().leader().id),
-            None => "none".to_owned(),
-        };
-        vote_rows.push(vec![id.clone(), stable.term().to_string(), vote]);
     }
-
-    let selected_count = changes
-        .iter()
-        .filter(|change| **change == Change::Written)
-        .count();
-    let summary = format!(
-        "dry run, nothing written. Plan for {} in {}",
-        servers_of_total(selected_count, changes.len()),
-        destination(plan, options)
-    );
-    let mut sections = vec![
-        result_line(ResultWord::Ok, &summary),
-        server_table(plan, &changes),
-    ];
-    sections.extend(head_of(plan).as_ref().map(head_fields));
-    sections.push(narrow_table(
-        &["SERVER", "INDEX", "TERM", "TYPE", "CONTENT"],
-        entry_rows,
-    ));
-    sections.push(narrow_table(
-        &["SERVER", "CURRENT TERM", "LAST VOTE"],
-        vote_rows,
-    ));
-    sections.push(election_explanation(plan));
-    sections.extend(diagnostics(plan, options));
-    sections.join("\n")
+    narrow_table(&["SERVER", "INDEX", "TERM", "TYPE", "CONTENT"], rows)
 }
 
+/// Describes a generated entry in the log of a server with this `role`.
 fn entry_content(entry: &Log<'_>, role: Role) -> &'static str {
     match entry.kind {
         LogType::Configuration if entry.index.0 == 1 || role == Role::Leader => "all members",
@@ -248,6 +243,24 @@ fn entry_content(entry: &Log<'_>, role: Role) -> &'static str {
         LogType::Command => "unsafe head",
         _ => "",
     }
+}
+
+/// Renders the current term and the last vote of every server.
+fn vote_table(plan: &Plan<'_>) -> String {
+    let mut rows = Vec::new();
+    for node in plan.nodes() {
+        let stable = node.stable_state();
+        let vote = match stable.vote() {
+            Some((term, _)) => format!("{}, in term {term}", plan.spec().leader().id),
+            None => "none".to_owned(),
+        };
+        rows.push(vec![
+            node.server.id.clone(),
+            stable.term().to_string(),
+            vote,
+        ]);
+    }
+    narrow_table(&["SERVER", "CURRENT TERM", "LAST VOTE"], rows)
 }
 
 /// Explains which server can win the first election, and why the current term has its value.

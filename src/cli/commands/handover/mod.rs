@@ -1,36 +1,26 @@
-//! `handover`: moves sequencing from one op-node to another.
+//! The `handover` subcommand, which moves sequencing from one op-node to another.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+mod step_recorder;
+mod text;
+
 use std::time::Duration;
 
 use clap::Args;
-use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 
+use self::step_recorder::StepRecorder;
 use crate::cli::args::secret::Secret;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::unsafe_head::endpoint_of;
-use crate::cli::args::values::{
-    Format, {self},
-};
+use crate::cli::args::values::{self, Format};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::json as answer;
-use crate::cli::render::next_steps::{
-    next_steps, {self},
-};
-use crate::cli::render::output::{notice, print, print_json};
-use crate::cli::render::text::{ResultWord, paragraph, result_line, table};
+use crate::cli::render::json::handover::HandoverOutput;
+use crate::cli::render::output::print_json;
 use crate::handover::nodes::{Conductor, OpNode};
-use crate::handover::{
-    Calls, Done, Error, Limits, Nodes, Now, Step, Survey, Watcher, {self},
-};
-use crate::head::Endpoint;
+use crate::handover::{self, Error, Limits, Nodes, Now, Survey};
 
-/// op-conductor looks at its sequencer every few seconds, and after a halt it needs some blocks.
-const HEALTH: Duration = Duration::from_secs(60);
-
-/// The op-nodes cannot tell whether an earlier run completed the handover or the flags are swapped.
-const ALREADY_ACTIVE: &str = "The op-node in --to is already the active sequencer. If it is the old sequencer, swap --from and --to, and run the command again.";
+/// The time that op-conductor gets to report a healthy sequencer. It checks every few seconds, and
+/// needs several blocks after a halt.
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(60);
 
 const HELP: &str = "\
 Examples:
@@ -102,233 +92,105 @@ pub(crate) struct Options {
     format: FormatOption,
 }
 
-/// Prints steps for people as they come, keeps them for programs, and hears signals.
-struct Listener {
-    format: Format,
-    steps: Mutex<Vec<Step>>,
-    /// Number of the signal that came; 0 when none did.
-    signal: Arc<AtomicUsize>,
-}
-
-impl Listener {
-    /// Signals end a dry run as they do any program.
-    fn new(format: Format, is_dry: bool) -> std::io::Result<Listener> {
-        let signal = Arc::default();
-        for number in [SIGHUP, SIGINT, SIGTERM].into_iter().filter(|_| !is_dry) {
-            let value = usize::try_from(number).unwrap_or_default();
-            signal_hook::flag::register_usize(number, Arc::clone(&signal), value)?;
-        }
-        Ok(Listener {
-            format,
-            steps: Mutex::default(),
-            signal,
-        })
-    }
-
-    fn signal(&self) -> Option<i32> {
-        i32::try_from(self.signal.load(Ordering::Relaxed))
-            .ok()
-            .filter(|signal| *signal != 0)
-    }
-}
-
-impl Watcher for Listener {
-    fn step(&self, step: &Step) {
-        let mut steps = self.steps.lock().unwrap_or_else(PoisonError::into_inner);
-        // A call that is repeated gets the same answer many times.
-        if steps.last().is_some_and(|last| {
-            (&last.url, last.what, &last.result) == (&step.url, step.what, &step.result)
-        }) {
-            return;
-        }
-        if self.format == Format::Text {
-            notice(format_args!(
-                "{:7.2} s  {}  {}: {}",
-                step.elapsed.as_secs_f32(),
-                step.url,
-                step.what,
-                step.result
-            ));
-        }
-        steps.push(step.clone());
-    }
-
-    fn is_interrupted(&self) -> bool {
-        self.signal().is_some()
-    }
-}
-
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let nodes = self.nodes()?;
-        let listener = Listener::new(self.format.get(), self.dry_run).map_err(Failure::unable)?;
-        let survey = match Survey::of(&nodes) {
-            Err(error) if self.dry_run => return Err(failure(&error, &nodes, None)),
-            Err(error) => return self.answer(Err(failure(&error, &nodes, None)), &listener, false),
-            Ok(survey) => survey,
-        };
-        let failure = |error: &Error| failure(error, &nodes, Some(&survey));
+        let nodes = self.create_clients()?;
         if self.dry_run {
-            let calls = handover::calls(&nodes, &survey).map_err(|error| failure(&error))?;
-            match self.format.get() {
-                Format::Json => print_json(&answer::handover(&calls, &[], None))?,
-                Format::Text => print(&dry_run_text(&calls, &Now::of(&nodes)))?,
-            }
+            self.print_dry_run(&nodes)?;
             return Ok(Verdict::Fine);
         }
-        let limits = Limits {
-            takeover: self.timeout,
-            health: HEALTH,
+
+        let recorder = StepRecorder::new(self.format.get()).map_err(Failure::unable)?;
+        let survey = match Survey::of(&nodes) {
+            Ok(survey) => survey,
+            Err(error) => return self.fail(handover_failure(&error, &nodes, None), &recorder),
         };
-        let outcome = handover::run(&nodes, &survey, limits, &listener).map_err(|error| {
-            match listener.signal() {
-                Some(signal) if error.is_interrupted() => failure(&error).by_signal(signal),
-                _ => failure(&error),
+
+        let timeouts = Limits {
+            takeover: self.timeout,
+            health: HEALTH_TIMEOUT,
+        };
+        let done = match handover::run(&nodes, &survey, timeouts, &recorder) {
+            Ok(done) => done,
+            Err(error) => {
+                let signal = recorder.received_signal();
+                let mut failure = handover_failure(&error, &nodes, Some(&survey));
+                if let Some(signal) = signal
+                    && error.is_interrupted()
+                {
+                    failure = failure.by_signal(signal);
+                }
+                return self.fail(failure, &recorder);
             }
-        });
-        self.answer(outcome, &listener, survey.leaves_cluster())
+        };
+
+        let steps = recorder.steps();
+        self.format.print(
+            || text::render_success(&done, &survey),
+            || HandoverOutput::from_success(&steps, &done),
+        )?;
+        Ok(Verdict::Fine)
     }
 
-    fn nodes(&self) -> Result<Nodes, Failure> {
-        let node = |flag, url| {
-            self.endpoint(flag, url)
-                .map(|endpoint| OpNode::new(endpoint, self.timeout))
-        };
-        let conductors = self.conductor.iter().map(|url| ("--conductor", url));
-        let conductors = conductors.chain(self.follower.iter().map(|url| ("--follower", url)));
-        let conductors = conductors
-            .map(|(flag, url)| Ok(Conductor::new(self.endpoint(flag, url)?, self.timeout)));
+    /// Runs all checks, and prints the RPC calls that a handover would make.
+    fn print_dry_run(&self, nodes: &Nodes) -> Result<(), Failure> {
+        let survey = Survey::of(nodes).map_err(|error| handover_failure(&error, nodes, None))?;
+        let calls = handover::calls(nodes, &survey)
+            .map_err(|error| handover_failure(&error, nodes, Some(&survey)))?;
+        self.format.print(
+            || text::render_dry_run(&calls, &Now::of(nodes)),
+            || HandoverOutput::from_dry_run(&calls),
+        )
+    }
+
+    /// Creates the RPC clients of both op-nodes and all op-conductors.
+    fn create_clients(&self) -> Result<Nodes, Failure> {
+        let from = OpNode::new(
+            endpoint_of("--from", &self.from, &self.rpc_header)?,
+            self.timeout,
+        );
+        let to = OpNode::new(
+            endpoint_of("--to", &self.to, &self.rpc_header)?,
+            self.timeout,
+        );
+
+        let mut conductors = Vec::new();
+        if let Some(url) = &self.conductor {
+            let endpoint = endpoint_of("--conductor", url, &self.rpc_header)?;
+            conductors.push(Conductor::new(endpoint, self.timeout));
+        }
+        for url in &self.follower {
+            let endpoint = endpoint_of("--follower", url, &self.rpc_header)?;
+            conductors.push(Conductor::new(endpoint, self.timeout));
+        }
         Ok(Nodes {
-            from: node("--from", &self.from)?,
-            to: node("--to", &self.to)?,
-            conductors: conductors.collect::<Result<_, Failure>>()?,
+            from,
+            to,
+            conductors,
         })
     }
 
-    fn endpoint(&self, flag: &'static str, url: &Secret) -> Result<Endpoint, Failure> {
-        endpoint_of(flag, url, &self.rpc_header)
-    }
-
-    fn answer(
-        &self,
-        outcome: Result<Done, Failure>,
-        listener: &Listener,
-        leaves: bool,
-    ) -> Result<Verdict, Failure> {
+    /// Ends the command with `failure`. The JSON output also lists the steps that were executed.
+    fn fail(&self, failure: Failure, recorder: &StepRecorder) -> Result<Verdict, Failure> {
         if self.format.get() == Format::Text {
-            return outcome
-                .and_then(|done| print(&done_text(&done, leaves)))
-                .map(|()| Verdict::Fine);
+            return Err(failure);
         }
-        let steps = listener
-            .steps
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        match outcome {
-            Ok(done) => print_json(&answer::handover(&Vec::new(), &steps, Some(Ok(&done))))
-                .map(|()| Verdict::Fine),
-            Err(failure) => {
-                if let Some(answer) = failure.answer() {
-                    print_json(&answer::handover(&Vec::new(), &steps, Some(Err(answer))))?;
-                }
-                Err(failure.after_answer())
-            }
+        if let Some(error) = failure.answer() {
+            print_json(&HandoverOutput::from_error(&recorder.steps(), error))?;
         }
+        Err(failure.after_answer())
     }
-}
-
-fn dry_run_text(calls: &Calls, now: &Now) -> String {
-    let mut text = result_line(
-        ResultWord::Ok,
-        "all checks passed (dry run, nothing was changed)",
-    );
-    text += &current_status(now);
-    text += "\nThe handover would make these RPC calls:\n";
-    for (url, method) in calls {
-        text += &format!("  {method:<22}  {url}\n");
-    }
-    if !calls
-        .iter()
-        .any(|(_, method)| *method == "admin_startSequencer")
-    {
-        text += "\n";
-        text += &paragraph(ALREADY_ACTIVE);
-    }
-    text
-}
-
-fn done_text(done: &Done, leaves_cluster: bool) -> String {
-    let mut text;
-    if done.is_moved {
-        text = result_line(ResultWord::Ok, "the new op-node is the active sequencer");
-        text += &paragraph(&format!(
-            "Its first block, {}, arrived {:.2} s after the previous block.",
-            done.block.number,
-            done.gap.as_secs_f32()
-        ));
-    } else {
-        text = result_line(ResultWord::Ok, "the active sequencer was not changed");
-        text += &paragraph(&format!(
-            "{ALREADY_ACTIVE} Otherwise, the handover is complete."
-        ));
-    }
-    if done.is_cluster {
-        text += &paragraph(
-            "The op-conductors of the new sequencer are resumed, and now select the active sequencer.",
-        );
-    }
-    let steps = remaining_steps(done, leaves_cluster);
-    if !steps.is_empty() {
-        text += "\n";
-        text += &next_steps(&steps);
-    }
-    text
-}
-
-/// Returns what the operator must still do to make a successful handover permanent.
-fn remaining_steps(done: &Done, leaves_cluster: bool) -> Vec<next_steps::Step> {
-    let mut instructions = Vec::new();
-    if !done.is_cluster && !done.is_moved {
-        return Vec::new();
-    }
-    if leaves_cluster {
-        instructions.push("Shut down the op-conductors of the old cluster permanently. They are paused now, but after a restart they would start a second sequencer.");
-    } else if done.is_cluster {
-        instructions.push("Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, the chain halts if one server of the cluster fails, and the old op-node forks the chain if it restarts without --sequencer.stopped.");
-    }
-    if !done.is_cluster {
-        instructions.push(
-            "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next restart halts the chain.",
-        );
-    }
-    instructions
-        .into_iter()
-        .map(next_steps::Step::new)
-        .collect()
-}
-
-/// Renders whether the chain is producing blocks, and the status of each server.
-fn current_status(now: &Now) -> String {
-    let rows = now
-        .servers
-        .iter()
-        .map(|(url, status)| vec![url.clone(), status.clone()]);
-    format!(
-        "{}\n\n{}",
-        now.summary(),
-        table(&["SERVER", "STATUS"], rows)
-    )
 }
 
 /// Converts an error into a failure that also shows the current status of the servers.
 ///
 /// The `survey`, if it was completed, makes some hints more specific.
-fn failure(error: &Error, nodes: &Nodes, survey: Option<&Survey>) -> Failure {
+fn handover_failure(error: &Error, nodes: &Nodes, survey: Option<&Survey>) -> Failure {
     let mut message = error.message();
     // A repeated URL is detected before any server is queried.
     if !matches!(error, Error::OneNode { .. } | Error::OneConductor { .. }) {
         message += "\n";
-        message += current_status(&Now::of(nodes)).trim_end();
+        message += text::current_status(&Now::of(nodes)).trim_end();
     }
     let specific_hint = match error {
         Error::BothActive { .. } => survey

@@ -1,4 +1,5 @@
-//! The check that keeps a `log` subcommand from reporting success on a log that it read only in part.
+//! The check that keeps a `log` subcommand from reporting success on a log that it read only in
+//! part.
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -6,16 +7,17 @@ use std::path::Path;
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::raft::Index;
+use crate::report::one_line;
 use crate::state::{Completeness, StateDir, check_completeness};
 
 /// The hint for a log from which entries are missing.
-pub(crate) const HINT: &str = "run `verify` for details. To save the entries that are still in the file, run `salvage` with --output-dir";
+pub(super) const MISSING_ENTRIES_HINT: &str = "run `verify` for details. To save the entries that are still in the file, run `salvage` with --output-dir";
 
 /// Fails if the log in `directory` may have entries within `range` that a reader does not find.
 ///
 /// `read_count` is the number of entries that the caller has read from the range. If that is all of
 /// them, the rest of the file does not matter and is not read.
-pub(crate) fn ensure_complete(
+pub(super) fn ensure_complete(
     directory: &Path,
     range: &RangeInclusive<Index>,
     read_count: u64,
@@ -24,16 +26,15 @@ pub(crate) fn ensure_complete(
         return Ok(());
     }
     let dir = StateDir::new(directory);
-    let path = dir.log_path();
+    let path = one_line(&dir.log_path().to_string_lossy());
     match check_completeness(&dir, range).map_err(Failure::unable)? {
         Completeness::Complete => Ok(()),
-        Completeness::Incomplete(defect) => Err(Failure::unable(defect)
-            .at(path.display().to_string())
-            .hint(HINT)),
+        Completeness::Incomplete(defect) => {
+            Err(Failure::unable(defect).at(path).hint(MISSING_ENTRIES_HINT))
+        }
         Completeness::Unchecked => {
             notice(format_args!(
-                "note: the pages of {} were not checked, because the running server changes the file faster than it can be read",
-                path.display()
+                "note: the pages of {path} were not checked, because the running server changes the file faster than it can be read"
             ));
             Ok(())
         }

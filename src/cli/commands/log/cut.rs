@@ -1,13 +1,13 @@
-//! `log cut`: a log without its end.
+//! `log cut`, which removes the end of a stopped server's log.
 
 use clap::Args;
 use clap::builder::PossibleValuesParser;
 
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
-use crate::cli::commands::salvage::failure;
+use crate::cli::commands::salvage::salvage_failure;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::findings::finding_text;
-use crate::cli::render::json;
+use crate::cli::render::json::log::CutOutput;
 use crate::cli::render::progress::Bar;
 use crate::cli::render::replacement_notices::{kept_text, report_recovery};
 use crate::cli::render::text::{ResultWord, paragraph, result_line};
@@ -54,18 +54,22 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let (after, is_allowed) = (Index(self.after), !self.allow.is_empty());
+        let after = Index(self.after);
+        let is_data_loss_allowed = !self.allow.is_empty();
         let cut = cut_log(
             self.state_dir.path(),
             after,
-            is_allowed,
+            is_data_loss_allowed,
             self.lock_timeout.get(),
             &Bar::bytes("cut"),
         )
-        .map_err(failure)?;
-        cut.recovered.iter().for_each(report_recovery);
+        .map_err(salvage_failure)?;
+
+        for recovery in &cut.recovered {
+            report_recovery(recovery);
+        }
         self.format
-            .print(|| text(&cut, after), || json::cut(&cut))
+            .print(|| render_result(&cut, after), || CutOutput::new(&cut))
             .map_err(|failure| failure.after("the log was cut"))?;
         Ok(if cut.refused.is_some() {
             Verdict::Bad
@@ -75,7 +79,8 @@ impl Options {
     }
 }
 
-fn text(cut: &Cut, after: Index) -> String {
+/// Renders which entries were removed, or why their removal was refused.
+fn render_result(cut: &Cut, after: Index) -> String {
     let Some((first, last)) = cut.removed else {
         return result_line(
             ResultWord::Ok,

@@ -1,4 +1,4 @@
-//! One entry, as a line for people or for programs.
+//! Renders log entries as table rows and short descriptions, and decodes their payloads.
 
 use serde_json::Value;
 
@@ -6,69 +6,76 @@ use crate::cli::render::text::bytes;
 use crate::payload::{Envelope, Head};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, Index, Log, LogType, Suffrage};
+use crate::report::one_line;
 
-/// Columns of a table whose rows come one after the other: their widths are known before.
+/// The layout of a table of entries. Rows are printed as they are read, so the column widths are
+/// fixed in advance.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Columns {
-    index: usize,
+pub(super) struct EntryTable {
+    index_width: usize,
 }
 
-impl Columns {
-    /// For indexes up to `last`.
-    pub(crate) fn up_to(last: Index) -> Columns {
-        Columns {
-            index: last.0.to_string().len().max(5),
+impl EntryTable {
+    /// Returns a layout that fits all indexes up to `last_index`.
+    pub(super) fn new(last_index: Index) -> EntryTable {
+        EntryTable {
+            index_width: last_index.0.to_string().len().max("INDEX".len()),
         }
     }
 
-    pub(crate) fn header(self) -> String {
-        let index = self.index;
+    pub(super) fn header(self) -> String {
+        let index_width = self.index_width;
         format!(
-            "{:>index$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT",
+            "{:>index_width$}  {:>4}  {:<13}  {:>7}  {:<19}  CONTENT",
             "INDEX", "TERM", "TYPE", "SIZE", "APPENDED (UTC)"
         )
     }
 
-    pub(crate) fn row(self, log: &Log<'_>) -> String {
-        let index = self.index;
+    pub(super) fn row(self, log: &Log<'_>) -> String {
+        let index_width = self.index_width;
         let data = log.data.as_deref().unwrap_or_default();
-        let time = log.appended_at.timestamp();
-        let time = time.map_or_else(
-            || "-".to_owned(),
-            |time| time.strftime("%Y-%m-%d %H:%M:%S").to_string(),
-        );
+        let time = match log.appended_at.timestamp() {
+            Some(time) => time.strftime("%Y-%m-%d %H:%M:%S").to_string(),
+            None => "-".to_owned(),
+        };
+        let mut content = describe_data(log.kind, data);
+        // Only a configuration contains server ids, which may need escaping.
+        if log.kind == LogType::Configuration {
+            content = one_line(&content);
+        }
         let row = format!(
-            "{:>index$}  {:>4}  {:<13}  {:>7}  {time:<19}  {}",
+            "{:>index_width$}  {:>4}  {:<13}  {:>7}  {time:<19}  {content}",
             log.index,
             log.term,
             type_name(log.kind),
-            bytes(data.len() as u64),
-            content(log.kind, data)
+            bytes(data.len() as u64)
         );
         row.trim_end().to_owned()
     }
 }
 
 /// Returns the name of an entry type in lower case, as `--type` accepts it.
-pub(crate) fn type_name(kind: LogType) -> String {
+pub(super) fn type_name(kind: LogType) -> String {
     kind.to_string().to_lowercase()
 }
 
-/// What an entry carries, in a few words.
-pub(crate) fn content(kind: LogType, data: &[u8]) -> String {
+/// Describes the members or the block in an entry. Other entry types give an empty string.
+pub(crate) fn describe_data(kind: LogType, data: &[u8]) -> String {
     match kind {
-        LogType::Configuration => {
-            decode_configuration(data).map_or_else(|error| error.to_string(), |it| members(&it))
-        }
-        LogType::Command => Head::peek(data).map_or_else(
-            |error| error.to_string(),
-            |head| format!("block {} {:.10}..", head.number, head.hash.to_string()),
-        ),
+        LogType::Configuration => match decode_configuration(data) {
+            Ok(configuration) => describe_members(&configuration),
+            Err(error) => error.to_string(),
+        },
+        LogType::Command => match Head::peek(data) {
+            Ok(head) => format!("block {} {:.10}..", head.number, head.hash.to_string()),
+            Err(error) => error.to_string(),
+        },
         _ => String::new(),
     }
 }
 
-fn members(configuration: &Configuration) -> String {
+/// Lists the member ids, with the suffrage of each member that is not a voter.
+fn describe_members(configuration: &Configuration) -> String {
     let mut names = Vec::new();
     for server in &configuration.servers {
         names.push(match server.suffrage {
@@ -79,8 +86,9 @@ fn members(configuration: &Configuration) -> String {
     names.join(", ")
 }
 
-/// The block in full, as the engine API writes it.
-pub(crate) fn whole(data: &[u8]) -> Result<Value, String> {
+/// Decodes the block in a command entry into the JSON of the Engine API.
+pub(super) fn payload_json(log: &Log<'_>) -> Result<Value, String> {
+    let data = log.data.as_deref().unwrap_or_default();
     let envelope = Envelope::decode(data).map_err(|error| error.to_string())?;
     envelope.to_json().map_err(|error| error.to_string())
 }

@@ -1,18 +1,17 @@
-//! `log export`: entries as lines that `log import` takes.
+//! `log export`, which writes entries as JSON lines that `log import` can read.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 
-use super::completeness::{
-    ensure_complete, {self},
-};
-use super::{StateDirOption, failure, has_damaged_meta, open};
+use super::StateDirOption;
+use super::completeness::{MISSING_ENTRIES_HINT, ensure_complete};
+use super::open::{has_corrupt_meta_page, open_log, read_bounds, read_failure};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::render::output::{Lines, Reader, notice};
 use crate::cli::render::progress::Bar;
 use crate::raft::Index;
-use crate::report::Progress;
+use crate::report::{Progress, one_line};
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::entries::Indexes;
 use crate::state::snapshots;
@@ -34,11 +33,13 @@ pub(crate) struct Options {
     #[command(flatten)]
     directory: StateDirOption,
 
-    /// Log indexes to export: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries [default: all]
+    /// Log indexes to export: 10..20 (inclusive), 10.., ..20, 15, or ~10 for the last 10 entries
+    /// [default: all]
     #[arg(value_name = "RANGE")]
     indexes: Option<Indexes>,
 
-    /// Write each block payload to its own file in this new directory. Each exported entry then contains the name of its file instead of the payload
+    /// Write each block payload to its own file in this new directory. Each exported entry then
+    /// contains the name of its file instead of the payload
     #[arg(long, value_name = "DIR")]
     payloads: Option<PathBuf>,
 }
@@ -46,30 +47,24 @@ pub(crate) struct Options {
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let directory = self.directory.path()?;
-        if has_damaged_meta(&directory.join(LOG_FILE)) {
-            let error = anyhow!(
-                "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
-                directory.display()
-            );
-            return Err(Failure::unable(error).hint(
-                "run `verify` for details. To save all entries, run `salvage` with --output-dir",
-            ));
-        }
-        let bounds = open("--state-dir", directory, Index(0))?
-            .bounds()
-            .map_err(failure)?;
+        ensure_valid_meta_pages(directory)?;
+        let bounds = read_bounds("--state-dir", directory)?;
         let range = self.indexes.clone().unwrap_or_default().within(bounds);
-        let mut entries = open("--state-dir", directory, *range.start())?;
-        let payloads = self.payloads.as_deref().map(payload_directory).transpose();
-        let payloads = payloads
+        let mut entries = open_log("--state-dir", directory, *range.start())?;
+        let payload_dir = self
+            .payloads
+            .as_deref()
+            .map(payload_directory)
+            .transpose()
             .context("--payloads: cannot create the directory")
             .map_err(Failure::unable)?;
+
         let mut output = Lines::new();
         let bar = Bar::printed_entries("export", range.end().0.saturating_sub(range.start().0));
         let mut read_count = 0;
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
-        while let Some(log) = entries.next_log_up_to(*range.end()).map_err(failure)? {
+        while let Some(log) = entries.next_log_up_to(*range.end()).map_err(read_failure)? {
             if let Some(previous) = previous
                 && log.index.0 > previous.0.saturating_add(1)
             {
@@ -78,7 +73,8 @@ impl Options {
             previous = Some(log.index);
             read_count += 1;
             bar.advance(1);
-            let line = Line::new(&log, payloads.as_deref())
+
+            let line = Line::new(&log, payload_dir.as_deref())
                 .context("--payloads: cannot write a payload file")
                 .map_err(Failure::unable)?;
             if output.raw_json(&line)? == Reader::Gone {
@@ -95,10 +91,24 @@ impl Options {
     }
 }
 
+/// Fails if a meta page of the log is corrupt, because the export could lack the latest entries.
+fn ensure_valid_meta_pages(directory: &Path) -> Result<(), Failure> {
+    if !has_corrupt_meta_page(&directory.join(LOG_FILE)) {
+        return Ok(());
+    }
+    let error = anyhow!(
+        "the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt",
+        one_line(&directory.to_string_lossy())
+    );
+    Err(Failure::unable(error)
+        .hint("run `verify` for details. To save all entries, run `salvage` with --output-dir"))
+}
+
 /// Reports the last gap in the exported lines, which `log import` would reject. Fails unless a
 /// snapshot reaches its end.
 ///
-/// The file itself need not have this gap: a running server can truncate its log ahead of the export.
+/// The file itself need not have this gap: a running server can truncate its log ahead of the
+/// export.
 fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
     let next = last.saturating_add(1);
     let text = format!(
@@ -110,7 +120,7 @@ fn report_gap(directory: &Path, first: u64, last: u64) -> Result<(), Failure> {
         .first()
         .is_none_or(|newest| newest.index.0 < last)
     {
-        return Err(Failure::unable(anyhow!(text)).hint(completeness::HINT));
+        return Err(Failure::unable(anyhow!(text)).hint(MISSING_ENTRIES_HINT));
     }
     notice(format_args!(
         "warning: {text}. A snapshot covers the missing entries"

@@ -1,4 +1,4 @@
-//! `log import`: a new server's directory from lines.
+//! `log import`, which creates a server directory from the output of `log export`.
 
 use std::fs::File;
 use std::io::BufRead;
@@ -10,16 +10,14 @@ use super::StateDirOption;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::json;
+use crate::cli::render::json::log::ImportOutput;
 use crate::cli::render::progress::Bar;
 use crate::cli::render::replacement_notices::report_recovery;
 use crate::cli::render::text::{ResultWord, count, fields, paragraph, result_line};
 use crate::durable::{LOCK_TIMEOUT, interrupted, open_given};
-use crate::report::{Progress, utf8_of};
-use crate::state::dir::{
-    FILE_MODE, LOG_FILE, STABLE_FILE, {self},
-};
-use crate::state::transfer::{Error, Imported, LineError, import, stable};
+use crate::report::{Progress, one_line, utf8_of};
+use crate::state::dir::{self, FILE_MODE, LOG_FILE, STABLE_FILE};
+use crate::state::transfer::{self, Error, Imported, LineError};
 use crate::state::{Places, Replacement, Stage};
 
 /// Create a server directory from the output of `log export`. The lines can be in any order
@@ -63,101 +61,136 @@ impl Options {
         let directory = self.directory.path()?;
         let (root, name) = dir::parent_and_name(directory).map_err(Failure::unable)?;
         let Some(name) = name.to_str().filter(|name| !name.is_empty()) else {
-            return Err(Failure::unable(anyhow!(
+            let error = anyhow!(
                 "--state-dir: {} does not end with a valid directory name",
-                directory.display()
-            )));
-        };
-        let begin = || -> Result<Replacement, dir::Error> {
-            let places = Places {
-                root: root.clone(),
-                is_within: false,
-                names: vec![name.to_owned()],
-            };
-            let mut replacement = Replacement::begin(places, None, LOCK_TIMEOUT)?;
-            replacement.lock(LOCK_TIMEOUT).map(|()| replacement)
+                one_line(&directory.to_string_lossy())
+            );
+            return Err(Failure::unable(error));
         };
         if directory.symlink_metadata().is_ok() {
-            // No other call would finish an import that was killed when the directory had its name already.
-            if interrupted([root.as_path()])?.is_some() {
-                begin()?.leave()?.recovered.iter().for_each(report_recovery);
-            }
-            return Err(exists(directory));
+            finish_interrupted_import(&root, name)?;
+            return Err(already_exists(directory));
         }
+
         let lines = open_given(&self.file)
             .and_then(utf8_of)
-            .with_context(|| self.place())
+            .with_context(|| self.input_name())
             .map_err(Failure::unable)?;
-        let replacement = begin()?;
-        // Another import may have made it while this one waited.
+        let replacement = lock_destination(&root, name)?;
+        // Another import may have created the directory while this one waited for the lock.
         if replacement.root().has(name)? {
-            return Err(exists(directory));
+            return Err(already_exists(directory));
         }
-        let imported = self.make(replacement.stage()?, name, lines)?;
-        let printed = self.format.print(
-            || text(directory, imported),
-            || json::import(directory, imported),
-        );
-        printed.map_err(|failure| failure.after("the log was imported"))?;
+        let imported = self.create_server(replacement.stage()?, name, lines)?;
+
+        self.format
+            .print(
+                || render_result(directory, imported),
+                || ImportOutput::new(directory, imported),
+            )
+            .map_err(|failure| failure.after("the log was imported"))?;
         Ok(Verdict::Fine)
     }
 
-    /// Stages both stores of the server `name`, and puts them in place at once.
-    fn make(&self, mut stage: Stage, name: &str, lines: impl BufRead) -> Result<Imported, Failure> {
+    /// Stages both databases of the server `name`, and moves them into place atomically.
+    fn create_server(
+        &self,
+        mut stage: Stage,
+        name: &str,
+        lines: impl BufRead,
+    ) -> Result<Imported, Failure> {
         stage.create_directory(name)?;
-        let mut create = |file: &str| -> Result<File, Failure> {
-            let path = stage.path(name, file);
-            let file = stage.files.create_file(&path)?;
-            Ok(stage.files.set_mode(path, FILE_MODE).map(|()| file)?)
-        };
+
         let bar = Bar::bytes("import");
-        // A compressed file gives more bytes than its length.
+        // The length is only an estimate, because a compressed file yields more bytes.
         bar.expect(self.file.metadata().map_or(0, |metadata| metadata.len()));
-        let imported = import(
+        let log_file = create_staged_file(&mut stage, name, LOG_FILE)?;
+        let result = transfer::import(
             lines,
             self.payloads.as_deref(),
-            create(LOG_FILE)?,
+            log_file,
             self.page_size,
             &bar,
         );
         drop(bar);
-        let imported = imported.map_err(|error| self.failure(error))?;
-        stable(imported.last_term, create(STABLE_FILE)?, self.page_size)
+        let imported = result.map_err(|error| self.import_failure(error))?;
+
+        let stable_file = create_staged_file(&mut stage, name, STABLE_FILE)?;
+        transfer::stable(imported.last_term, stable_file, self.page_size)
             .map_err(Failure::unable)?;
-        stage.commit()?.recovered.iter().for_each(report_recovery);
+
+        for recovery in &stage.commit()?.recovered {
+            report_recovery(recovery);
+        }
         Ok(imported)
     }
 
-    fn place(&self) -> String {
+    /// Returns the name of the input for error messages.
+    fn input_name(&self) -> String {
         if self.file.as_os_str() == "-" {
             "standard input".to_owned()
         } else {
-            self.file.display().to_string()
+            one_line(&self.file.to_string_lossy())
         }
     }
 
-    fn failure(&self, error: Error) -> Failure {
-        let no_payloads = matches!(
+    /// Converts an import error into a failure that names the input.
+    fn import_failure(&self, error: Error) -> Failure {
+        let needs_payloads = matches!(
             error,
             Error::Line {
                 source: LineError::NoPayloads,
                 ..
             }
         );
-        let hint = no_payloads.then_some("pass the directory of the payload files with --payloads");
-        Failure::unable(error).at(self.place()).with_hint(hint)
+        let hint =
+            needs_payloads.then_some("pass the directory of the payload files with --payloads");
+        Failure::unable(error).at(self.input_name()).with_hint(hint)
     }
 }
 
-fn exists(directory: &Path) -> Failure {
-    Failure::refused(anyhow!(
-        "--state-dir: {} already exists",
-        directory.display()
-    ))
-    .hint("pass a directory that does not exist yet, because `log import` creates it")
+/// Takes the locks for creating the server directory `name` in `root`.
+fn lock_destination(root: &Path, name: &str) -> Result<Replacement, dir::Error> {
+    let destination = Places {
+        root: root.to_owned(),
+        is_within: false,
+        names: vec![name.to_owned()],
+    };
+    let mut replacement = Replacement::begin(destination, None, LOCK_TIMEOUT)?;
+    replacement.lock(LOCK_TIMEOUT)?;
+    Ok(replacement)
 }
 
-fn text(directory: &Path, imported: Imported) -> String {
+/// Finishes an import that was killed after it had renamed the directory into place. No other
+/// command would do so.
+fn finish_interrupted_import(root: &Path, name: &str) -> Result<(), Failure> {
+    if interrupted([root])?.is_some() {
+        for recovery in &lock_destination(root, name)?.leave()?.recovered {
+            report_recovery(recovery);
+        }
+    }
+    Ok(())
+}
+
+/// Creates an empty database file in the staged directory of `server`.
+fn create_staged_file(stage: &mut Stage, server: &str, file_name: &str) -> Result<File, Failure> {
+    let path = stage.path(server, file_name);
+    let file = stage.files.create_file(&path)?;
+    stage.files.set_mode(path, FILE_MODE)?;
+    Ok(file)
+}
+
+fn already_exists(directory: &Path) -> Failure {
+    let error = anyhow!(
+        "--state-dir: {} already exists",
+        one_line(&directory.to_string_lossy())
+    );
+    Failure::refused(error)
+        .hint("pass a directory that does not exist yet, because `log import` creates it")
+}
+
+/// Renders the imported range, and a reminder if the log needs a snapshot before its first entry.
+fn render_result(directory: &Path, imported: Imported) -> String {
     let Imported {
         first_index,
         last_index,

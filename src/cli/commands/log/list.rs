@@ -1,12 +1,14 @@
-//! `log`: entries as a table, or one JSON object a line.
+//! `log` without a subcommand, which lists entries as a table or as one JSON object per line.
 
+use super::StateDirOption;
 use super::completeness::ensure_complete;
-use super::entry_text::{Columns, whole};
-use super::{FilterOptions, StateDirOption, failure, open};
+use super::entry_text::{EntryTable, payload_json};
+use super::filter::FilterOptions;
+use super::open::{read_bounds, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::json::Entry;
+use crate::cli::render::json::log::EntryJson;
 use crate::cli::render::output::{Lines, Reader};
 use crate::cli::render::progress::Bar;
 use crate::raft::{Log, LogType};
@@ -37,56 +39,64 @@ pub(crate) struct ListOptions {
 impl ListOptions {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let directory = self.directory.path()?;
-        let bounds = open("--state-dir", directory, crate::raft::Index(0))?
-            .bounds()
-            .map_err(failure)?;
+        let bounds = read_bounds("--state-dir", directory)?;
         let range = self.indexes.clone().unwrap_or_default().within(bounds);
-        let mut entries = Entries::open(directory, *range.start()).map_err(failure)?;
-        let filter = self.filter.filter(&entries)?;
-        let columns = Columns::up_to(bounds.map_or(*range.start(), |(_, last)| last));
+        let mut entries = Entries::open(directory, *range.start()).map_err(read_failure)?;
+        let filter = self.filter.to_filter(&entries)?;
+
+        let table = EntryTable::new(bounds.map_or(*range.start(), |(_, last)| last));
         let mut output = Lines::new();
         let bar = Bar::printed_entries("log", range.end().0.saturating_sub(range.start().0));
-        if self.format.get() == Format::Text && output.text(&columns.header())? == Reader::Gone {
+        if self.format.get() == Format::Text && output.text(&table.header())? == Reader::Gone {
             return Ok(Verdict::Fine);
         }
+
         let mut read_count = 0;
-        while let Some(log) = entries.next_log_up_to(*range.end()).map_err(failure)? {
+        while let Some(log) = entries.next_log_up_to(*range.end()).map_err(read_failure)? {
             read_count += 1;
             bar.advance(1);
             if !filter.wants(&log) {
                 continue;
             }
             let reader = match self.format.get() {
-                Format::Json => output.json(&self.entry(&log))?,
-                Format::Text => {
-                    let mut lines = columns.row(&log);
-                    if self.payload && log.kind == LogType::Command {
-                        let whole = whole(log.data.as_deref().unwrap_or_default());
-                        lines += &whole.map_or_else(
-                            |error| format!("\n{error}"),
-                            |whole| format!("\n{whole:#}"),
-                        );
-                    }
-                    output.text(&lines)?
-                }
+                Format::Json => output.json(&self.entry_json(&log))?,
+                Format::Text => output.text(&self.entry_text(table, &log))?,
             };
             if reader == Reader::Gone {
                 return Ok(Verdict::Fine);
             }
         }
         output.end()?;
+
         ensure_complete(directory, &range, read_count)?;
         Ok(Verdict::Fine)
     }
 
-    fn entry(&self, log: &Log<'_>) -> Entry {
-        let mut entry = Entry::new(log);
-        if self.payload && log.kind == LogType::Command {
-            match whole(log.data.as_deref().unwrap_or_default()) {
-                Ok(whole) => entry.payload = Some(whole),
+    /// Renders the table row of an entry, followed by its block if `--payload` was given.
+    fn entry_text(&self, table: EntryTable, log: &Log<'_>) -> String {
+        let row = table.row(log);
+        if !self.shows_payload(log) {
+            return row;
+        }
+        match payload_json(log) {
+            Ok(payload) => format!("{row}\n{payload:#}"),
+            Err(error) => format!("{row}\n{error}"),
+        }
+    }
+
+    /// Returns the JSON line of an entry, which includes its block if `--payload` was given.
+    fn entry_json(&self, log: &Log<'_>) -> EntryJson {
+        let mut entry = EntryJson::new(log);
+        if self.shows_payload(log) {
+            match payload_json(log) {
+                Ok(payload) => entry.payload = Some(payload),
                 Err(error) => entry.error = Some(error),
             }
         }
         entry
+    }
+
+    fn shows_payload(&self, log: &Log<'_>) -> bool {
+        self.payload && log.kind == LogType::Command
     }
 }

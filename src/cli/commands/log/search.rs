@@ -1,18 +1,18 @@
-//! `log search`: where something is, in the log or in a snapshot.
+//! `log search`, which finds entries in the log and blocks in the snapshots.
 
 use std::ops::RangeInclusive;
 
 use clap::ArgGroup;
 
+use super::StateDirOption;
 use super::completeness::ensure_complete;
-use super::entry_text::Columns;
-use super::{FilterOptions, StateDirOption, failure, open};
+use super::entry_text::EntryTable;
+use super::filter::FilterOptions;
+use super::open::{open_log, read_failure};
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::values::Format;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::json::{
-    Entry, {self},
-};
+use crate::cli::render::json::log::{EntryJson, SnapshotMatch};
 use crate::cli::render::output::{Lines, Reader, notice};
 use crate::cli::render::progress::Bar;
 use crate::cli::render::text::{count, paragraph};
@@ -20,7 +20,7 @@ use crate::payload::StoredHead;
 use crate::raft::Index;
 use crate::report::Progress;
 use crate::state;
-use crate::state::entries::{Span, WantedBlock};
+use crate::state::entries::Span;
 
 /// Find log entries by index, term, type, block or time
 ///
@@ -61,15 +61,18 @@ pub(crate) struct Options {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let span = self.index.clone().map_or(0..=u64::MAX, |Span(span)| span);
-        let found = self.in_log(&span)?;
-        if found == self.most {
+        let match_count = self.search_log()?;
+        if match_count == self.most {
             notice(format_args!(
                 "note: the search stopped after {}. To see more, increase --most",
-                count(found, "entry", "entries")
+                count(match_count, "entry", "entries")
             ));
         }
-        if found > 0 || self.in_snapshot()? {
+        if match_count > 0 {
+            return Ok(Verdict::Fine);
+        }
+        if let Some(stored) = self.search_snapshots()? {
+            self.print_snapshot_match(stored)?;
             return Ok(Verdict::Fine);
         }
         notice("no matching entries found");
@@ -77,31 +80,30 @@ impl Options {
     }
 
     /// Prints the matching entries of the log, and returns their number.
-    fn in_log(&self, span: &RangeInclusive<u64>) -> Result<u64, Failure> {
+    fn search_log(&self) -> Result<u64, Failure> {
         let directory = self.directory.path()?;
-        let range = Index(*span.start())..=Index(*span.end());
-        let mut entries = open("--state-dir", directory, *range.start())?;
-        let last_index = entries
-            .bounds()
-            .map_err(failure)?
-            .map_or(Index(0), |(_, last)| last);
-        let columns = Columns::up_to(last_index);
-        let filter = self.filter.filter(&entries)?;
-        if let Some(number) = self.only_block()
-            && let Some(index) = entries.find_block(number).map_err(failure)?
+        let range = self.index_range();
+        let mut entries = open_log("--state-dir", directory, *range.start())?;
+        let bounds = entries.bounds().map_err(read_failure)?;
+        let last_index = bounds.map_or(Index(0), |(_, last)| last);
+        let filter = self.filter.to_filter(&entries)?;
+        if let Some(number) = self.single_block_number()
+            && let Some(index) = entries.find_block(number).map_err(read_failure)?
         {
-            entries = open("--state-dir", directory, index)?.few();
+            entries = open_log("--state-dir", directory, index)?.few();
         }
 
+        let table = EntryTable::new(last_index);
         let mut output = Lines::new();
-        let mut bar = Some(Bar::entries(
-            "search",
-            last_index.0.min(*span.end()).saturating_sub(*span.start()),
-        ));
+        let entry_count = last_index
+            .0
+            .min(range.end().0)
+            .saturating_sub(range.start().0);
+        let mut bar = Some(Bar::entries("search", entry_count));
         let mut read_count = 0;
-        let mut found = 0;
-        while found < self.most
-            && let Some(log) = entries.next_log_up_to(*range.end()).map_err(failure)?
+        let mut match_count = 0;
+        while match_count < self.most
+            && let Some(log) = entries.next_log_up_to(*range.end()).map_err(read_failure)?
         {
             read_count += 1;
             if let Some(bar) = &bar {
@@ -110,68 +112,77 @@ impl Options {
             if !filter.wants(&log) {
                 continue;
             }
+
             // The progress bar would be drawn between the rows.
             bar = None;
-            if found == 0 && self.format.get() == Format::Text {
-                output.text(&columns.header())?;
+            if match_count == 0 && self.format.get() == Format::Text {
+                output.text(&table.header())?;
             }
-            found += 1;
+            match_count += 1;
             let reader = match self.format.get() {
-                Format::Text => output.text(&columns.row(&log))?,
-                Format::Json => output.json(&Entry::new(&log))?,
+                Format::Text => output.text(&table.row(&log))?,
+                Format::Json => output.json(&EntryJson::new(&log))?,
             };
             if reader == Reader::Gone {
-                return Ok(found);
+                return Ok(match_count);
             }
         }
         output.end()?;
-        if found < self.most {
+
+        if match_count < self.most {
             ensure_complete(directory, &range, read_count)?;
         }
-        Ok(found)
+        Ok(match_count)
     }
 
-    /// The number of the block, when one entry with it is all that is wanted.
-    fn only_block(&self) -> Option<u64> {
-        let FilterOptions {
-            kinds,
-            term,
-            block,
-            since,
-        } = &self.filter;
-        let is_alone =
-            self.index.is_none() && kinds.is_empty() && term.is_none() && since.is_none();
-        match block {
-            Some(WantedBlock::Numbers(Span(numbers))) if is_alone && self.most == 1 => {
-                (numbers.start() == numbers.end()).then_some(*numbers.start())
-            }
-            _ => None,
+    /// Returns the range of `--index`, or all indexes.
+    fn index_range(&self) -> RangeInclusive<Index> {
+        match &self.index {
+            Some(Span(span)) => Index(*span.start())..=Index(*span.end()),
+            None => Index(0)..=Index(u64::MAX),
         }
     }
 
-    /// Whether the snapshot has the block: raft truncates the log before it.
-    fn in_snapshot(&self) -> Result<bool, Failure> {
-        let Some(block) = &self.filter.block else {
-            return Ok(false);
+    /// Returns the block number if the search is for one entry with that block. Such a search does
+    /// not need to scan the log.
+    fn single_block_number(&self) -> Option<u64> {
+        if self.index.is_some() || self.most != 1 {
+            return None;
+        }
+        self.filter.sole_block_number()
+    }
+
+    /// Looks for the block of `--block` in the snapshots, because Raft removes entries from the log
+    /// after it takes a snapshot.
+    fn search_snapshots(&self) -> Result<Option<StoredHead>, Failure> {
+        let Some(block) = self.filter.block() else {
+            return Ok(None);
         };
         let heads = state::heads_of_snapshots(self.directory.path()?).map_err(Failure::unable)?;
-        let Some(stored) = heads.into_iter().find(|stored| block.is(&stored.head)) else {
-            return Ok(false);
-        };
+        Ok(heads.into_iter().find(|stored| block.is(&stored.head)))
+    }
+
+    fn print_snapshot_match(&self, stored: StoredHead) -> Result<(), Failure> {
         let StoredHead {
             head, index, term, ..
         } = stored;
         let mut output = Lines::new();
         match self.format.get() {
-            Format::Text => output.text(
-                paragraph(&format!(
+            Format::Text => {
+                let text = paragraph(&format!(
                     "The snapshot at index {index} (term {term}) has {head}"
-                ))
-                .trim_end(),
-            )?,
-            Format::Json => output.json(&json::in_snapshot(index, term, head))?,
-        };
+                ));
+                output.text(text.trim_end())?;
+            }
+            Format::Json => {
+                output.json(&SnapshotMatch {
+                    snapshot_index: index,
+                    snapshot_term: term,
+                    block: head,
+                })?;
+            }
+        }
         output.end()?;
-        Ok(true)
+        Ok(())
     }
 }

@@ -1,18 +1,17 @@
-//! `pages FILE map`: a picture of a file.
+//! The text output of `pages map`, which draws a database as a grid of symbols.
 
 use std::fmt::Write;
 
-use super::{damaged, word};
+use super::labels::{corrupt_pages_text, page_use_label};
 use crate::bolt::{PageUse, Survey};
 use crate::cli::render::text::table;
 
-/// Cells of a line.
-const WIDTH: u64 = 64;
-/// Lines at most: a larger file has more pages a cell.
-const MOST_LINES: u64 = 32;
+const CELLS_PER_LINE: usize = 64;
+/// The maximum number of cells in the grid. In a larger file, each cell represents several pages.
+const MAX_CELLS: u64 = 32 * CELLS_PER_LINE as u64;
 
-/// A sign for each use. The later one wins where a cell has several: it is what people look for.
-const SIGNS: [(PageUse, char); 8] = [
+/// The symbol of each page use, in ascending order of priority.
+const SYMBOLS: [(PageUse, char); 8] = [
     (PageUse::Free, '.'),
     (PageUse::Overflow, '-'),
     (PageUse::Leaf, 'L'),
@@ -22,68 +21,98 @@ const SIGNS: [(PageUse, char); 8] = [
     (PageUse::Lost, '?'),
     (PageUse::Damaged, '!'),
 ];
+/// The lowest priority at which a single page determines the symbol of its cell.
+const ALWAYS_SHOWN_PRIORITY: usize = 5;
 
-pub(crate) fn map(survey: &Survey) -> String {
-    let total = survey.page_count();
-    let scale = total.div_ceil(WIDTH * MOST_LINES).max(1);
-    let cells = usize::try_from(total.div_ceil(scale)).unwrap_or_default();
-    // What most pages of a cell are, in runs: a gap of terabytes is one.
-    let mut ranks = vec![[0_u64; SIGNS.len()]; cells];
-    let mut counts = [0_u64; SIGNS.len()];
-    for (kind, first, length) in survey.runs() {
-        let rank = SIGNS
-            .iter()
-            .position(|(known, _)| *known == kind)
-            .unwrap_or_default();
-        counts[rank] += length;
-        let (mut at, end) = (first.0, first.0 + length);
-        while at < end {
-            let cell = at / scale;
-            let next = ((cell + 1) * scale).min(end);
-            if let Some(cell) = usize::try_from(cell)
-                .ok()
-                .and_then(|cell| ranks.get_mut(cell))
-            {
-                cell[rank] += next - at;
-            }
-            at = next;
-        }
-    }
-    let sign = |cell: &[u64; SIGNS.len()]| SIGNS[rank(cell)].1;
-    let picture: Vec<char> = ranks.iter().map(sign).collect();
+/// The number of pages with each use, in the order of [`SYMBOLS`].
+type UseCounts = [u64; SYMBOLS.len()];
+
+/// Renders the grid, its legend, and the errors of corrupt pages.
+pub(super) fn render(survey: &Survey) -> String {
+    let pages_per_cell = survey.page_count().div_ceil(MAX_CELLS).max(1);
+    let symbols: Vec<char> = count_pages_per_cell(survey, pages_per_cell)
+        .iter()
+        .map(cell_symbol)
+        .collect();
+
     let mut text = String::new();
-    for (line, cells) in (0_u64..).zip(picture.chunks(64)) {
-        _ = writeln!(
-            text,
-            "{:>10}  {}",
-            line * WIDTH * scale,
-            String::from_iter(cells)
-        );
+    for (line_number, line) in (0_u64..).zip(symbols.chunks(CELLS_PER_LINE)) {
+        let first_page = line_number * CELLS_PER_LINE as u64 * pages_per_cell;
+        _ = writeln!(text, "{first_page:>10}  {}", String::from_iter(line));
     }
-    let each = if scale == 1 {
+
+    let scale = if pages_per_cell == 1 {
         "one page".to_owned()
     } else {
-        format!("{scale} pages")
+        format!("{pages_per_cell} pages")
     };
     _ = writeln!(
         text,
-        "\nEach symbol represents {each}. Each line starts with the id of its first page.\n"
+        "\nEach symbol represents {scale}. Each line starts with the id of its first page.\n"
     );
-    let mut legend = Vec::new();
-    for ((kind, sign), count) in SIGNS.into_iter().zip(counts).rev() {
-        if count > 0 {
-            let share = format!("{}%", count * 100 / total.max(1));
-            legend.push(vec![sign.to_string(), word(kind), count.to_string(), share]);
-        }
-    }
-    text += &table(&["SYMBOL", "TYPE", "PAGES", "SHARE"], legend);
-    damaged(survey, &mut text);
-    text
+    text + &legend(survey) + &corrupt_pages_text(survey)
 }
 
-/// Damaged, lost and meta pages show wherever they are; of the others what most pages are.
-fn rank(cell: &[u64; SIGNS.len()]) -> usize {
-    let worth_seeing = (5..SIGNS.len()).rev().find(|rank| cell[*rank] > 0);
-    let most = || (0..5).max_by_key(|rank| cell[*rank]).unwrap_or_default();
-    worth_seeing.unwrap_or_else(most)
+/// Counts the pages of each use in each cell.
+///
+/// The loop advances by cells, not by pages, because one run can span terabytes.
+fn count_pages_per_cell(survey: &Survey, pages_per_cell: u64) -> Vec<UseCounts> {
+    let cell_count =
+        usize::try_from(survey.page_count().div_ceil(pages_per_cell)).unwrap_or_default();
+    let mut cells = vec![UseCounts::default(); cell_count];
+    for (page_use, first, page_count) in survey.runs() {
+        let run_end = first.0 + page_count;
+        let mut page = first.0;
+        while page < run_end {
+            let cell_index = page / pages_per_cell;
+            let end_in_cell = ((cell_index + 1) * pages_per_cell).min(run_end);
+            if let Ok(cell_index) = usize::try_from(cell_index)
+                && let Some(cell) = cells.get_mut(cell_index)
+            {
+                cell[priority(page_use)] += end_in_cell - page;
+            }
+            page = end_in_cell;
+        }
+    }
+    cells
+}
+
+/// Returns the position of a page use in [`SYMBOLS`].
+fn priority(page_use: PageUse) -> usize {
+    SYMBOLS
+        .iter()
+        .position(|(listed, _)| *listed == page_use)
+        .unwrap_or_default()
+}
+
+/// Returns the symbol of a cell. Corrupt, unreachable and meta pages are always shown. Otherwise
+/// the most frequent use wins.
+fn cell_symbol(counts: &UseCounts) -> char {
+    let always_shown =
+        (ALWAYS_SHOWN_PRIORITY..SYMBOLS.len()).rfind(|priority| counts[*priority] > 0);
+    let most_frequent = (0..ALWAYS_SHOWN_PRIORITY).max_by_key(|priority| counts[*priority]);
+    let (_, symbol) = SYMBOLS[always_shown.or(most_frequent).unwrap_or_default()];
+    symbol
+}
+
+/// Renders the symbol, page count and share of each use that occurs in the file.
+fn legend(survey: &Survey) -> String {
+    let mut counts = UseCounts::default();
+    for (page_use, _, page_count) in survey.runs() {
+        counts[priority(page_use)] += page_count;
+    }
+
+    let mut rows = Vec::new();
+    for ((page_use, symbol), count) in SYMBOLS.into_iter().zip(counts).rev() {
+        if count > 0 {
+            let share = format!("{}%", count * 100 / survey.page_count().max(1));
+            rows.push(vec![
+                symbol.to_string(),
+                page_use_label(page_use),
+                count.to_string(),
+                share,
+            ]);
+        }
+    }
+    table(&["SYMBOL", "TYPE", "PAGES", "SHARE"], rows)
 }

@@ -1,67 +1,62 @@
-//! `pages FILE show ID`: one page, taken apart.
+//! The text output of `pages show`.
 
-use std::fmt::Write;
 use std::ops::Range;
 
-use super::{Database, metas, word};
-use crate::bolt::{
-    PageId, PageKind, PageUse, PageView, {self},
-};
+use super::labels::{key_text, page_use_label, truncated_hex};
+use super::{hex_dump, meta};
+use crate::bolt::{self, PageId, PageKind, PageUse, PageView};
+use crate::cli::render::json::pages::ShowFlags;
 use crate::cli::render::text::{bytes, count, fields, table};
+use crate::state::Database;
 
-/// How many bytes of a key or value are shown.
-const SHOWN: usize = 24;
-/// Bytes of a line of hexadecimal digits.
-const LINE: usize = 16;
-/// Bytes of a page's header, and of a bucket's.
-const HEADER_LEN: usize = 16;
-/// Bytes of an element in the table.
-const ELEMENT_LEN: usize = 16;
-
-pub(crate) fn page(
-    reader: &Database,
+/// Renders the header and the content of one page.
+pub(super) fn render(
+    database: &Database,
     id: PageId,
-    hex: bool,
-    redact: bool,
+    flags: ShowFlags,
 ) -> Result<String, bolt::Error> {
-    let view = reader.page(id)?;
-    let header = view.header;
-    let kind = header.kind().map_or("unknown type", PageKind::name);
-    let used_for = reader.survey()?.use_of(id);
-    if redact && used_for == PageUse::Overflow {
+    let view = database.page(id)?;
+    let page_use = database.survey()?.use_of(id);
+    if flags.redact && page_use == PageUse::Overflow {
         return Ok(format!(
             "Page {id} is hidden, because it continues a value from an earlier page.\n"
         ));
     }
+
+    let header = view.header;
+    let kind_name = header.kind().map_or("unknown type", PageKind::name);
     let mut text = fields(&[
-        ("Page", format!("{id} ({})", word(used_for))),
+        ("Page", format!("{id} ({})", page_use_label(page_use))),
         ("Size", bytes(view.bytes.len() as u64)),
         ("Header id", header.id.to_string()),
-        ("Flags", format!("{:#06x} ({kind})", header.flags)),
+        ("Flags", format!("{:#06x} ({kind_name})", header.flags)),
         ("Element count", header.count.to_string()),
         ("Overflow pages", header.overflow.to_string()),
     ]);
     text.push('\n');
-    match header.kind() {
-        Some(PageKind::Meta) => text += &metas(reader.metas(), reader.file_len()),
-        Some(PageKind::Freelist) => text += &free(&view.free),
-        Some(PageKind::Branch) => {
-            text += &table(&["ELEMENT", "KEY", "CHILD PAGE"], rows(&view, redact))
-        }
-        Some(PageKind::Leaf) => {
-            text += &table(&["ELEMENT", "KEY", "SIZE", "VALUE"], rows(&view, redact))
-        }
-        None => {}
-    }
-    if hex {
+
+    text += &match header.kind() {
+        Some(PageKind::Meta) => meta::render(database.metas(), database.file_len()),
+        Some(PageKind::Freelist) => freelist_text(&view.free),
+        Some(PageKind::Branch) => table(
+            &["ELEMENT", "KEY", "CHILD PAGE"],
+            element_rows(&view, flags),
+        ),
+        Some(PageKind::Leaf) => table(
+            &["ELEMENT", "KEY", "SIZE", "VALUE"],
+            element_rows(&view, flags),
+        ),
+        None => String::new(),
+    };
+    if flags.hex {
         text.push('\n');
-        text += &dump(&view, redact);
+        text += &hex_dump::render(&view, flags);
     }
     Ok(text)
 }
 
-/// The pages of a freelist, neighbours together.
-fn free(ids: &[PageId]) -> String {
+/// Renders the page ids of a freelist. Consecutive ids are merged into ranges.
+fn freelist_text(ids: &[PageId]) -> String {
     let mut runs: Vec<Range<u64>> = Vec::new();
     for id in ids {
         match runs.last_mut() {
@@ -69,15 +64,12 @@ fn free(ids: &[PageId]) -> String {
             _ => runs.push(id.0..id.0.saturating_add(1)),
         }
     }
-    let run = |run: &Range<u64>| match run.end - run.start {
-        1 => run.start.to_string(),
-        _ => format!("{}..{}", run.start, run.end - 1),
-    };
-    let list: Vec<String> = runs.iter().map(run).collect();
-    let list = if list.is_empty() {
+
+    let ranges: Vec<String> = runs.iter().map(id_range_text).collect();
+    let list = if ranges.is_empty() {
         "none".to_owned()
     } else {
-        list.join(", ")
+        ranges.join(", ")
     };
     format!(
         "{}: {list}\n",
@@ -85,99 +77,41 @@ fn free(ids: &[PageId]) -> String {
     )
 }
 
-fn rows(view: &PageView, redact: bool) -> Vec<Vec<String>> {
-    let row = |(number, element): (usize, &bolt::ElementView)| {
-        let name = key(&view.bytes[element.key.clone()]);
-        match element.child {
-            Some(child) => vec![number.to_string(), name, child.to_string()],
-            None => {
-                let value = &view.bytes[element.value.clone()];
-                let shown = match (element.is_bucket, redact) {
-                    (true, _) => "(bucket)".to_owned(),
-                    (false, true) => "(hidden)".to_owned(),
-                    (false, false) => short(value),
-                };
-                vec![number.to_string(), name, bytes(value.len() as u64), shown]
-            }
-        }
-    };
-    view.elements.iter().enumerate().map(row).collect()
-}
-
-/// A key as people know it: text, an index, or bytes.
-pub(crate) fn key(key: &[u8]) -> String {
-    match std::str::from_utf8(key) {
-        Ok(text) if !text.is_empty() && text.chars().all(|c| c.is_ascii_graphic()) => {
-            text.to_owned()
-        }
-        _ => match <[u8; 8]>::try_from(key) {
-            Ok(index) => u64::from_be_bytes(index).to_string(),
-            Err(_) => short(key),
-        },
+/// Renders a single id as `3`, and several ids as the inclusive range `3..5`.
+fn id_range_text(ids: &Range<u64>) -> String {
+    if ids.end - ids.start == 1 {
+        ids.start.to_string()
+    } else {
+        format!("{}..{}", ids.start, ids.end - 1)
     }
 }
 
-/// The beginning of some bytes.
-fn short(value: &[u8]) -> String {
-    let digits = const_hex::encode(&value[..value.len().min(SHOWN)]);
-    let more = if value.len() > SHOWN { ".." } else { "" };
-    format!("{digits}{more}")
-}
-
-/// Whether a byte may be shown to others: headers, element tables, keys, and where buckets begin. All else may be a
-/// value, or what is left of one.
-fn is_public(view: &PageView, at: usize) -> bool {
-    let table_end = HEADER_LEN + ELEMENT_LEN * view.elements.len();
-    let in_element = |element: &bolt::ElementView| {
-        let bucket = element.value.start..element.value.start + HEADER_LEN;
-        element.key.contains(&at) || (element.is_bucket && bucket.contains(&at))
-    };
-    match view.header.kind() {
-        Some(PageKind::Meta | PageKind::Freelist) => true,
-        Some(PageKind::Branch | PageKind::Leaf) => {
-            at < table_end || view.elements.iter().any(in_element)
-        }
-        None => at < HEADER_LEN,
-    }
-}
-
-/// Offset, digits and characters of each line; where something is hidden, dashes.
-fn dump(view: &PageView, redact: bool) -> String {
-    let mut text = String::new();
-    let hidden = |at: usize| redact && !is_public(view, at);
-    let mut repeated = None;
-    for (number, line) in view.bytes.chunks(LINE).enumerate() {
-        let start = number * LINE;
-        // A run of zeros, or of nothing to be seen, is one line.
-        if number > 0
-            && line
-                .iter()
-                .enumerate()
-                .all(|(at, byte)| *byte == 0 || hidden(start + at))
-        {
-            if repeated.replace(()).is_none() {
-                text += "*\n";
-            }
+/// Returns one table row for each element of a branch or leaf page.
+fn element_rows(view: &PageView, flags: ShowFlags) -> Vec<Vec<String>> {
+    let mut rows = Vec::new();
+    for (position, element) in view.elements.iter().enumerate() {
+        let key = key_text(&view.bytes[element.key.clone()]);
+        if let Some(child) = element.child {
+            rows.push(vec![position.to_string(), key, child.to_string()]);
             continue;
         }
-        repeated = None;
-        let digit = |(at, byte): (usize, &u8)| {
-            if hidden(start + at) {
-                "-- ".to_owned()
-            } else {
-                format!("{byte:02x} ")
-            }
+
+        let value = &view.bytes[element.value.clone()];
+        let value_text = if element.is_bucket {
+            "(bucket)".to_owned()
+        } else if flags.redact {
+            "(hidden)".to_owned()
+        } else {
+            truncated_hex(value)
         };
-        let sign = |(at, byte): (usize, &u8)| match byte {
-            _ if hidden(start + at) => '-',
-            byte if byte.is_ascii_graphic() => char::from(*byte),
-            _ => '.',
-        };
-        let digits: String = line.iter().enumerate().map(digit).collect();
-        let signs: String = line.iter().enumerate().map(sign).collect();
-        _ = writeln!(text, "{start:08x}  {digits:<48} {signs}");
+        rows.push(vec![
+            position.to_string(),
+            key,
+            bytes(value.len() as u64),
+            value_text,
+        ]);
     }
-    text
+    rows
 }
 
 #[cfg(test)]
@@ -185,16 +119,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_text_indexes_or_bytes() {
-        assert_eq!(key(b"CurrentTerm"), "CurrentTerm");
-        assert_eq!(key(&77_u64.to_be_bytes()), "77");
-        assert_eq!(key(&[0, 255]), "00ff");
-        assert_eq!(key(&[7; 30]), format!("{}..", "07".repeat(SHOWN)));
-    }
-
-    #[test]
-    fn free_neighbours_are_put_together() {
-        assert_eq!(free(&[3, 4, 5, 9].map(PageId)), "4 free pages: 3..5, 9\n");
-        assert_eq!(free(&[]), "0 free pages: none\n");
+    fn consecutive_free_pages_are_merged_into_ranges() {
+        assert_eq!(
+            freelist_text(&[3, 4, 5, 9].map(PageId)),
+            "4 free pages: 3..5, 9\n"
+        );
+        assert_eq!(freelist_text(&[]), "0 free pages: none\n");
     }
 }

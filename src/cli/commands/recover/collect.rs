@@ -1,14 +1,16 @@
-//! `recover collect`: summarizes state that cannot be copied to the host where the plan is created.
+//! `recover collect`, which summarizes state that is too large to copy to the planning host.
 
 use std::path::PathBuf;
 
 use super::output_file;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::json::recover::CollectOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::text::count;
-use crate::cli::render::{json, stray_files};
-use crate::recover;
+use crate::cli::render::stray_files;
+use crate::cli::render::text::{ResultWord, count};
+use crate::recover::{self, CollectedFile};
+use crate::report::one_line;
 
 const HELP: &str = "\
 Examples:
@@ -48,26 +50,30 @@ impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let collected = recover::collect(&self.directory)?;
         stray_files::note_in(&self.directory);
-        for server in collected
-            .servers
-            .iter()
-            .filter(|server| server.facts.running)
-        {
-            notice(format_args!(
-                "warning: server {} is running. Stop it, and run `recover collect` again",
-                server.facts.id
-            ));
+        for server in &collected.servers {
+            if server.facts.running {
+                notice(format_args!(
+                    "warning: server {} is running. Stop it, and run `recover collect` again",
+                    one_line(&server.facts.id)
+                ));
+            }
         }
+
         output_file::write_new(&self.output, &collected.encode())?;
-        let servers = count(collected.servers.len() as u64, "server", "servers");
-        let text = || {
-            format!(
-                "OK: wrote a summary of the Raft state of {servers} to {}\n",
-                self.output.display()
-            )
-        };
-        self.format
-            .print(text, || json::recover_collect(&collected, &self.output))?;
+        self.format.print(
+            || self.render_text(&collected),
+            || CollectOutput::new(&collected, &self.output),
+        )?;
         Ok(Verdict::Fine)
+    }
+
+    /// Renders the result on a single line, however long the path is.
+    fn render_text(&self, collected: &CollectedFile) -> String {
+        let servers = count(collected.servers.len() as u64, "server", "servers");
+        format!(
+            "{}: wrote a summary of the Raft state of {servers} to {}\n",
+            ResultWord::Ok.as_str(),
+            one_line(&self.output.to_string_lossy())
+        )
     }
 }

@@ -1,4 +1,5 @@
-//! `recover`: restarts a cluster that lost its quorum, its addresses or its head.
+//! The `recover` subcommand, which restarts a cluster that lost its quorum, its addresses or its
+//! unsafe head.
 
 mod apply;
 mod collect;

@@ -1,9 +1,7 @@
-//! Writes plans and collected facts without overwriting an existing file.
+//! Writes plans and collected state without overwriting an existing file.
 
-use std::fs;
-use std::io::{
-    Write, {self},
-};
+use std::fs::File;
+use std::io::{self, Write};
 use std::path::Path;
 
 use anyhow::{Context, anyhow};
@@ -11,29 +9,42 @@ use anyhow::{Context, anyhow};
 use crate::cli::failure::Failure;
 use crate::cli::render::output_file::free_plan;
 use crate::durable::{parent, read_file};
+use crate::report::one_line;
 
 /// Creates a file atomically. An existing file is accepted only if it has the same content.
-pub(crate) fn write_new(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
-    let fail = || format!("--output: writing {}", path.display());
-    match write(path, bytes) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match read_file(path, bytes.len() as u64) {
-            Ok(there) if there == bytes => Ok(()),
-            _ => Err(Failure::refused(anyhow!("--output: {} already exists with other content", path.display())).hint(
-                format!(
-                    "keep the existing file, because it may be in use, and pass another name, such as --output {}",
-                    free_plan()
-                ),
-            )),
-        },
-        written => written.with_context(fail).map_err(Failure::unable),
+pub(super) fn write_new(path: &Path, content: &[u8]) -> Result<(), Failure> {
+    match create_atomically(path, content) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
+            ensure_same_content(path, content)
+        }
+        result => result
+            .with_context(|| format!("--output: writing {}", one_line(&path.to_string_lossy())))
+            .map_err(Failure::unable),
     }
 }
 
-fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
+/// Writes and syncs a temporary file, and renames it to `path` unless that exists.
+fn create_atomically(path: &Path, content: &[u8]) -> io::Result<()> {
     let directory = parent(path);
     let mut file = tempfile::NamedTempFile::new_in(directory)?;
-    file.write_all(bytes)?;
+    file.write_all(content)?;
     file.as_file().sync_all()?;
     file.persist_noclobber(path).map_err(|error| error.error)?;
-    fs::File::open(directory)?.sync_all()
+    File::open(directory)?.sync_all()
+}
+
+/// Refuses unless the existing file at `path` has exactly this content.
+fn ensure_same_content(path: &Path, content: &[u8]) -> Result<(), Failure> {
+    if read_file(path, content.len() as u64).is_ok_and(|existing| existing == content) {
+        return Ok(());
+    }
+    let error = anyhow!(
+        "--output: {} already exists with other content",
+        one_line(&path.to_string_lossy())
+    );
+    let hint = format!(
+        "keep the existing file, because it may be in use, and pass another name, such as --output {}",
+        free_plan()
+    );
+    Err(Failure::refused(error).hint(hint))
 }

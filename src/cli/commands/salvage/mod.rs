@@ -1,4 +1,6 @@
-//! `salvage`: what can still be read of broken databases.
+//! The `salvage` subcommand, which saves the readable data of corrupt databases.
+
+mod text;
 
 use std::path::PathBuf;
 
@@ -6,15 +8,11 @@ use clap::{ArgGroup, Args, ValueEnum};
 
 use crate::cli::args::shared::{FormatOption, LockTimeoutOption, StateDirOption};
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::findings::{finding_text, summarize_for_quiet};
-use crate::cli::render::json as answer;
-use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::json::salvage::SalvageOutput;
 use crate::cli::render::progress::Bar;
-use crate::cli::render::replacement_notices::{kept_text, report_recovery};
-use crate::cli::render::text::{ResultWord, fields, result_line, table};
-use crate::salvage::{
-    Error, Origin, Salvaged, Span, WhichLog, {self},
-};
+use crate::cli::render::replacement_notices::report_recovery;
+use crate::salvage::{self, Error, WhichLog};
 use crate::state::compact::Destination;
 
 const HELP: &str = "\
@@ -66,8 +64,8 @@ pub(crate) struct Options {
     in_place: bool,
 
     /// Meta page to read the log from. The latest term and vote are always kept
-    #[arg(long, value_name = "META", value_enum, default_value_t = Meta::Newer)]
-    meta: Meta,
+    #[arg(long, value_name = "META", value_enum, default_value_t = MetaPage::Newer)]
+    meta: MetaPage,
 
     #[command(flatten)]
     lock_timeout: LockTimeoutOption,
@@ -78,7 +76,7 @@ pub(crate) struct Options {
 
 /// The meta page that a log is read from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Meta {
+enum MetaPage {
     /// Use the last transaction, and add any newer entries that are found
     Newer,
     /// Use the log as it was before the last transaction
@@ -87,30 +85,31 @@ enum Meta {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let target = self
+        let destination = self
             .output_dir
             .as_deref()
             .map_or(Destination::InPlace, Destination::Directory);
-        let bar = Bar::bytes("salvage");
-        let which = if self.meta == Meta::Older {
-            WhichLog::Older
-        } else {
-            WhichLog::Newest
+        let log_version = match self.meta {
+            MetaPage::Newer => WhichLog::Newest,
+            MetaPage::Older => WhichLog::Older,
         };
+        let bar = Bar::bytes("salvage");
         let salvaged = salvage::salvage(
             self.state_dir.path(),
-            which,
-            target,
+            log_version,
+            destination,
             self.lock_timeout.get(),
             &bar,
-        );
-        let salvaged = salvaged.map_err(failure)?;
-        salvaged.recovered.iter().for_each(report_recovery);
+        )
+        .map_err(salvage_failure)?;
+
+        for recovery in &salvaged.recovered {
+            report_recovery(recovery);
+        }
         summarize_for_quiet(salvaged.damage.iter().chain(&salvaged.doubts), "");
-        let printed = self
-            .format
-            .print(|| text(&salvaged), || answer::salvage(&salvaged));
-        printed.map_err(|failure| failure.after("the state was salvaged"))?;
+        self.format
+            .print(|| text::render(&salvaged), || SalvageOutput::new(&salvaged))
+            .map_err(|failure| failure.after("the state was salvaged"))?;
         Ok(if salvaged.nothing_lost {
             Verdict::Fine
         } else {
@@ -119,99 +118,8 @@ impl Options {
     }
 }
 
-fn text(salvaged: &Salvaged) -> String {
-    let vote = match &salvaged.vote {
-        Some(vote) => format!("{}, in term {}", vote.candidate, vote.term),
-        None => "none".to_owned(),
-    };
-    let mut details = Vec::new();
-    if let Some(directory) = &salvaged.directory {
-        details.push(("Written to", directory.display().to_string()));
-    }
-    details.push(("Term", salvaged.current_term.to_string()));
-    details.push(("Last vote", vote));
-
-    let mut sections = vec![outcome_line(salvaged), fields(&details)];
-    if salvaged.entries.is_empty() {
-        sections.push("No log entries were found.\n".to_owned());
-    } else {
-        let rows = salvaged.entries.iter().map(span_row);
-        sections.push(table(
-            &["FIRST INDEX", "LAST INDEX", "ENTRIES", "SOURCE"],
-            rows,
-        ));
-    }
-    for (title, findings) in [
-        ("Problems in the original files", &salvaged.damage),
-        ("Effects on the salvaged state", &salvaged.doubts),
-    ] {
-        if !findings.is_empty() {
-            let listed: String = findings.iter().map(finding_text).collect();
-            sections.push(format!("{title}:\n{}\n", listed.trim_end()));
-        }
-    }
-    if let Some(replaced) = &salvaged.replaced {
-        sections.push(kept_text(replaced));
-    }
-    if !salvaged.nothing_lost {
-        sections.push(steps_after_data_loss());
-    }
-    sections.join("\n")
-}
-
-fn outcome_line(salvaged: &Salvaged) -> String {
-    let id = &salvaged.id;
-    if salvaged.nothing_lost && salvaged.damage.is_empty() {
-        result_line(
-            ResultWord::Ok,
-            &format!("salvaged all data of server {id}. No corruption was found."),
-        )
-    } else if salvaged.nothing_lost {
-        result_line(
-            ResultWord::Ok,
-            &format!("salvaged all data of server {id}. The corruption caused no data loss."),
-        )
-    } else if salvaged.directory.is_some() {
-        result_line(
-            ResultWord::Incomplete,
-            &format!("salvaged server {id}, but log entries or a vote may be lost"),
-        )
-    } else {
-        result_line(
-            ResultWord::Refused,
-            &format!("server {id} may have lost data, so nothing was replaced"),
-        )
-    }
-}
-
-fn span_row(span: &Span) -> Vec<String> {
-    let source = match span.origin {
-        Origin::LastState => "current database version",
-        Origin::StateBefore => "previous database version",
-        Origin::LostPages => "unreachable pages",
-    };
-    let entry_count = span.last_index.0 - span.first_index.0 + 1;
-    vec![
-        span.first_index.to_string(),
-        span.last_index.to_string(),
-        entry_count.to_string(),
-        source.to_owned(),
-    ]
-}
-
-fn steps_after_data_loss() -> String {
-    next_steps(&[
-        Step::new("Do not start op-conductor on this state."),
-        Step::new(
-            "If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. See docs/runbooks/replace-server.md",
-        ),
-        Step::new(
-            "If there is no quorum, recover the cluster from the remaining state with `recover plan`. See docs/runbooks/disaster-recovery.md",
-        ),
-    ])
-}
-
-pub(crate) fn failure(error: Error) -> Failure {
+/// Converts an error of `salvage` or `log cut` into a failure with the matching exit status.
+pub(super) fn salvage_failure(error: Error) -> Failure {
     match error {
         Error::Durable(error) => error.into(),
         Error::State(error) => error.into(),

@@ -1,4 +1,6 @@
-//! `snapshot`: the snapshots of one server.
+//! The `snapshot` subcommand, which lists, shows and checks the snapshots of one server.
+
+mod text;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -6,24 +8,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
 
-use super::info::members_text;
-use super::log::one_server;
+use super::log::open::ensure_single_server;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::findings::{finding_text, summarize_for_quiet};
-use crate::cli::render::json as answer;
-use crate::cli::render::text::{
-    ResultWord, bytes, count, fields, or_dash, paragraph, result_line, table,
-};
-use crate::raft::SnapshotMeta;
-use crate::report::{Finding, Severity};
+use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::json::snapshot::{SnapshotCheckOutput, SnapshotJson, SnapshotListOutput};
+use crate::report::{Finding, Severity, one_line};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::snapshots::{
-    Ignored, Snapshots, StateFile, numbers_in, {self},
-};
+use crate::state::snapshots::{self, Ignored, Snapshots, StateFile, numbers_in};
 
-/// Times that the snapshots of a running server are listed before what is gone counts as missing.
-const ATTEMPTS: u32 = 10;
+/// The maximum number of times that the snapshots are read if a running server keeps removing them.
+const MAX_ATTEMPTS: u32 = 10;
 
 const HELP: &str = "\
 Examples:
@@ -44,7 +39,7 @@ Exit status:
 #[command(after_help = HELP, mut_arg("format", |arg| arg.global(true)))]
 pub(crate) struct Options {
     #[command(subcommand)]
-    verb: Option<Verb>,
+    command: Option<SnapshotCommand>,
 
     /// Directory of one server (<storage dir>/<server id>)
     #[arg(long, value_name = "DIR", global = true)]
@@ -55,7 +50,7 @@ pub(crate) struct Options {
 }
 
 #[derive(Debug, Subcommand)]
-enum Verb {
+enum SnapshotCommand {
     /// List all snapshots, latest first (default)
     List,
     /// Show the members, unsafe head and checksum of one snapshot
@@ -69,225 +64,159 @@ enum Verb {
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
-        let state_dir = self
-            .state_dir
-            .as_deref()
-            .ok_or_else(|| Failure::unable(anyhow!("--state-dir is required")))?;
-        one_server("--state-dir", state_dir)?;
-        let directory = &state_dir.join(SNAPSHOTS_DIR);
-        let state = |meta: &SnapshotMeta| StateFile::read(&directory.join(&meta.directory)).ok();
-        if let Some(Verb::Check) = self.verb {
-            let (snapshots, findings) =
-                steady(directory, |it| snapshots::check_all(directory, &it.listed))?;
-            return self.check(&snapshots, findings);
-        }
-        let (snapshots, states) = steady(directory, |it| {
-            it.listed.iter().map(state).collect::<Vec<_>>()
-        })?;
-        match &self.verb {
-            Some(Verb::Show { id }) => self.show(directory, &snapshots, &states, id.as_deref()),
-            _ => self.list(&snapshots, &states),
+        let Some(state_dir) = &self.state_dir else {
+            return Err(Failure::unable(anyhow!("--state-dir is required")));
+        };
+        ensure_single_server("--state-dir", state_dir)?;
+
+        let directory = state_dir.join(SNAPSHOTS_DIR);
+        match &self.command {
+            None | Some(SnapshotCommand::List) => self.list(&directory),
+            Some(SnapshotCommand::Show { id }) => self.show(&directory, id.as_deref()),
+            Some(SnapshotCommand::Check) => self.check(&directory),
         }
     }
 
-    fn list(
-        &self,
-        snapshots: &Snapshots,
-        states: &[Option<StateFile>],
-    ) -> Result<Verdict, Failure> {
-        let listed = || snapshots.listed.iter().zip(states);
-        let json = || {
-            let list = listed().map(|(meta, state)| answer::snapshot(meta, *state));
-            let ignored = snapshots
-                .ignored
-                .iter()
-                .map(|(name, why)| (name.clone(), why.to_string()));
-            answer::snapshots(list.collect(), ignored)
-        };
-        self.format.print(|| list_text(snapshots, states), json)?;
+    fn list(&self, directory: &Path) -> Result<Verdict, Failure> {
+        let (snapshots, states) = read_with_retry(directory, read_state_files)?;
+        self.format.print(
+            || text::render_list(&snapshots, &states),
+            || SnapshotListOutput::new(&snapshots, &states),
+        )?;
         Ok(Verdict::Fine)
     }
 
-    fn show(
-        &self,
-        directory: &Path,
-        snapshots: &Snapshots,
-        states: &[Option<StateFile>],
-        id: Option<&str>,
-    ) -> Result<Verdict, Failure> {
-        let is_asked_for =
-            |meta: &SnapshotMeta| id.is_none_or(|id| meta.directory == id || meta.id == id);
-        let Some((meta, state)) = snapshots
+    /// Shows the snapshot with this id or directory name, or by default the latest one.
+    fn show(&self, directory: &Path, id: Option<&str>) -> Result<Verdict, Failure> {
+        let (snapshots, states) = read_with_retry(directory, read_state_files)?;
+        let selected = snapshots
             .listed
             .iter()
             .zip(states)
-            .find(|(meta, _)| is_asked_for(meta))
-        else {
-            let names: Vec<&str> = snapshots
-                .listed
-                .iter()
-                .map(|meta| meta.directory.as_str())
-                .collect();
-            let error = match id {
-                Some(id) => anyhow!("snapshot {id} was not found in {}", directory.display()),
-                None => anyhow!("no snapshots were found in {}", directory.display()),
-            };
-            let hint = (!names.is_empty())
-                .then(|| format!("pass one of these snapshot ids: {}", names.join(", ")));
-            return Err(Failure::unable(error).with_hint(hint));
+            .find(|(meta, _)| id.is_none_or(|id| meta.directory == id || meta.id == id));
+        let Some((meta, state)) = selected else {
+            return Err(not_found(directory, &snapshots, id));
         };
-        self.format
-            .print(|| text(meta, *state), || answer::snapshot(meta, *state))?;
+        self.format.print(
+            || text::render_snapshot(meta, state),
+            || SnapshotJson::new(meta, state),
+        )?;
         Ok(Verdict::Fine)
     }
 
-    fn check(&self, snapshots: &Snapshots, mut findings: Vec<Finding>) -> Result<Verdict, Failure> {
-        let (mut is_newest_ignored, newest) = (
-            false,
-            snapshots
-                .listed
-                .first()
-                .map(|meta| (meta.term.0, meta.index.0)),
-        );
-        for (name, reason) in &snapshots.ignored {
-            match reason {
-                Ignored::Unfinished => continue,
-                Ignored::Unreadable(error) if error.source.kind() != io::ErrorKind::NotFound => {
-                    return Err(Failure::unable(anyhow!("{error}")));
-                }
-                _ => {}
-            }
-            findings.push(reason.finding(name));
-            is_newest_ignored |= numbers_in(name).map(|[term, index, _]| (term, index)) > newest;
-        }
-        let is_bad = is_newest_ignored
-            || findings
-                .iter()
-                .any(|finding| finding.severity == Severity::Error);
-        let verdict = if is_bad { Verdict::Bad } else { Verdict::Fine };
-        let result = check_result_line(verdict, snapshots.listed.len(), &findings);
+    /// Checks the snapshots that Raft lists, and reports those that it ignores.
+    fn check(&self, directory: &Path) -> Result<Verdict, Failure> {
+        let (snapshots, mut findings) = read_with_retry(directory, |directory, snapshots| {
+            snapshots::check_all(directory, &snapshots.listed)
+        })?;
+        findings.extend(ignored_snapshot_findings(&snapshots)?);
+        let verdict = if is_latest_unusable(&snapshots, &findings) {
+            Verdict::Bad
+        } else {
+            Verdict::Fine
+        };
+
+        let snapshot_count = snapshots.listed.len();
+        let result = text::check_result_line(verdict, snapshot_count, &findings);
         summarize_for_quiet(&findings, &result);
-        let mut text = result;
-        for finding in &findings {
-            text.push('\n');
-            text += finding_text(finding).trim_end();
-            text.push('\n');
-        }
         self.format.print(
-            || text.clone(),
-            || answer::snapshot_check(verdict, snapshots.listed.len(), &findings),
+            || text::render_check(&result, &findings),
+            || SnapshotCheckOutput {
+                verdict,
+                snapshot_count,
+                findings: &findings,
+            },
         )?;
         Ok(verdict)
     }
 }
 
-/// The snapshots and the result of `read` for them; read once more when a running server has
-/// removed one of them meanwhile.
-fn steady<T>(directory: &Path, read: impl Fn(&Snapshots) -> T) -> Result<(Snapshots, T), Failure> {
+/// Lists the snapshots in `directory` and calls `read` on them. Starts again if a running server
+/// has removed one of them meanwhile.
+fn read_with_retry<T>(
+    directory: &Path,
+    read: impl Fn(&Path, &Snapshots) -> T,
+) -> Result<(Snapshots, T), Failure> {
     let mut attempt = 1;
     loop {
-        let listed = snapshots::list(directory).with_context(|| directory.display().to_string());
-        let snapshots = listed.map_err(Failure::unable)?;
-        let found = read(&snapshots);
-        if attempt == ATTEMPTS
+        let snapshots = snapshots::list(directory)
+            .with_context(|| one_line(&directory.to_string_lossy()))
+            .map_err(Failure::unable)?;
+        let result = read(directory, &snapshots);
+        if attempt == MAX_ATTEMPTS
             || snapshots
                 .listed
                 .iter()
                 .all(|meta| directory.join(&meta.directory).is_dir())
         {
-            return Ok((snapshots, found));
+            return Ok((snapshots, result));
         }
         attempt += 1;
     }
 }
 
-fn check_result_line(verdict: Verdict, snapshot_count: usize, findings: &[Finding]) -> String {
-    let checked = count(snapshot_count as u64, "snapshot", "snapshots");
-    let problems = count(findings.len() as u64, "problem", "problems");
-    if verdict == Verdict::Bad {
-        result_line(
-            ResultWord::Failed,
-            &format!("the latest snapshot is unusable ({checked} checked, {problems} found)"),
-        )
-    } else if findings.is_empty() {
-        result_line(
-            ResultWord::Ok,
-            &format!("{checked} checked, no problems found"),
-        )
-    } else {
-        result_line(
-            ResultWord::Warning,
-            &format!("{checked} checked, {problems} found"),
-        )
-    }
+/// Reads the state.bin of each listed snapshot. An unreadable file gives `None`.
+fn read_state_files(directory: &Path, snapshots: &Snapshots) -> Vec<Option<StateFile>> {
+    snapshots
+        .listed
+        .iter()
+        .map(|meta| StateFile::read(&directory.join(&meta.directory)).ok())
+        .collect()
 }
 
-fn list_text(snapshots: &Snapshots, states: &[Option<StateFile>]) -> String {
-    let mut text = if snapshots.listed.is_empty() {
-        "No snapshots found.\n".to_owned()
-    } else {
-        let rows = snapshots
-            .listed
-            .iter()
-            .zip(states)
-            .map(|(meta, state)| list_row(meta, *state));
-        table(
-            &[
-                "ID", "INDEX", "TERM", "SIZE", "BLOCK", "MEMBERS", "CHECKSUM",
-            ],
-            rows,
-        )
-    };
+/// Returns a finding for each finished snapshot that Raft ignores.
+///
+/// Fails if a meta.json exists but cannot be read, because its snapshot may be valid.
+fn ignored_snapshot_findings(snapshots: &Snapshots) -> Result<Vec<Finding>, Failure> {
+    let mut findings = Vec::new();
     for (name, reason) in &snapshots.ignored {
-        text.push('\n');
-        text += &paragraph(&format!("Raft ignores {name}: {reason}"));
-    }
-    text
-}
-
-fn list_row(meta: &SnapshotMeta, state: Option<StateFile>) -> Vec<String> {
-    let head = state.and_then(|state| state.head.ok());
-    let checksum = match state {
-        None => "UNREADABLE",
-        Some(state) if meta.crc == state.crc.to_be_bytes() => "ok",
-        Some(_) => "MISMATCH",
-    };
-    vec![
-        meta.id.clone(),
-        meta.index.to_string(),
-        meta.term.to_string(),
-        bytes(meta.size),
-        or_dash(head.map(|head| head.number)),
-        meta.configuration.servers.len().to_string(),
-        checksum.to_owned(),
-    ]
-}
-
-fn text(meta: &SnapshotMeta, state: Option<StateFile>) -> String {
-    let expected = const_hex::encode(&meta.crc);
-    let checksum = match state {
-        None => "not checked, because state.bin cannot be read".to_owned(),
-        Some(state) if meta.crc == state.crc.to_be_bytes() => format!("{expected} (ok)"),
-        Some(state) => format!("MISMATCH (expected {expected}, found {:016x})", state.crc),
-    };
-    let mut details = vec![
-        ("Snapshot", meta.id.clone()),
-        ("Index", meta.index.to_string()),
-        ("Term", meta.term.to_string()),
-        ("Size", bytes(meta.size)),
-        ("Checksum", checksum),
-    ];
-    match state.map(|state| state.head) {
-        None => details.push(("Unsafe head", "unknown".to_owned())),
-        Some(Err(error)) => details.push(("Unsafe head", error.to_string())),
-        Some(Ok(head)) => {
-            details.push((
-                "Unsafe head",
-                format!("{} (payload {})", head.number, head.version),
-            ));
-            details.push(("Block hash", head.hash.to_string()));
-            details.push(("Block time", or_dash(head.time())));
+        match reason {
+            Ignored::Unfinished => {}
+            Ignored::Unreadable(error) if error.source.kind() != io::ErrorKind::NotFound => {
+                return Err(Failure::unable(anyhow!("{error}")));
+            }
+            _ => findings.push(reason.finding(name)),
         }
     }
-    fields(&details) + &members_text(meta.configuration_index, &meta.configuration)
+    Ok(findings)
+}
+
+/// Returns whether a finding is an error, or Raft ignores a finished snapshot that is newer than
+/// all listed ones.
+fn is_latest_unusable(snapshots: &Snapshots, findings: &[Finding]) -> bool {
+    let latest_listed = snapshots
+        .listed
+        .first()
+        .map(|meta| (meta.term.0, meta.index.0));
+    let is_latest_ignored = snapshots
+        .ignored
+        .iter()
+        .filter(|(_, reason)| !matches!(reason, Ignored::Unfinished))
+        .filter_map(|(name, _)| numbers_in(name))
+        .any(|[term, index, _]| Some((term, index)) > latest_listed);
+    is_latest_ignored
+        || findings
+            .iter()
+            .any(|finding| finding.severity == Severity::Error)
+}
+
+/// Returns the failure for a snapshot that does not exist. The hint lists those that do.
+fn not_found(directory: &Path, snapshots: &Snapshots, id: Option<&str>) -> Failure {
+    let directory = one_line(&directory.to_string_lossy());
+    let failure = Failure::unable(match id {
+        Some(id) => anyhow!("snapshot {} was not found in {directory}", one_line(id)),
+        None => anyhow!("no snapshots were found in {directory}"),
+    });
+    if snapshots.listed.is_empty() {
+        return failure;
+    }
+    let names: Vec<String> = snapshots
+        .listed
+        .iter()
+        .map(|meta| one_line(&meta.directory))
+        .collect();
+    failure.hint(format!(
+        "pass one of these snapshot ids: {}",
+        names.join(", ")
+    ))
 }

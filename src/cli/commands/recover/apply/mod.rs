@@ -1,4 +1,6 @@
-//! `recover apply`: writes the state that a plan prescribes.
+//! `recover apply`, which writes the state that a plan prescribes.
+
+mod text;
 
 use std::path::{Path, PathBuf};
 
@@ -9,22 +11,19 @@ use crate::cli::args::shared::{FormatOption, LockTimeoutOption, OwnerOption};
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::leads;
 use crate::cli::render::findings::findings_text;
-use crate::cli::render::json;
-use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::json::recover::ApplyOutput;
 use crate::cli::render::output::notice;
-use crate::cli::render::replacement_notices::{
-    kept_text, report_moved, report_others, report_recovery,
-};
+use crate::cli::render::replacement_notices::{report_moved, report_others, report_recovery};
 use crate::cli::render::shell::{move_away, plan_command};
-use crate::cli::render::text::{count, filled, listed, narrow_table, paragraph, path_word};
+use crate::cli::render::text::{filled, listed};
 use crate::durable::read_given;
 use crate::recover::{
-    Applied, AppliedState, ApplyOptions, Change, Destination, FormatError, PlanFile, {self},
+    self, Applied, AppliedState, ApplyOptions, Destination, FormatError, PlanFile,
 };
-use crate::report::{FindingId, judge};
+use crate::report::{FindingId, judge, one_line};
 use crate::state::{Depth, Node, Servers, StateDir};
 
-/// Largest plan file that is read. The unsafe head takes a few MiB, and twice that in hexadecimal.
+/// The maximum size of a plan file. The unsafe head takes a few MiB, and twice that in hexadecimal.
 const MAX_PLAN_LEN: u64 = 1 << 30;
 
 const USAGE: &str = "\
@@ -90,10 +89,20 @@ pub(crate) struct Options {
     format: FormatOption,
 }
 
+/// A plan that was applied, and its effects.
+struct ApplyOutcome<'a> {
+    plan: &'a PlanFile,
+    applied: &'a Applied,
+    /// The value of `--state-dir` or `--output-dir`.
+    directory: &'a Path,
+    /// The directories that hold the old state. Servers on separate volumes each have their own.
+    replaced: Vec<&'a PathBuf>,
+}
+
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let plan = read_plan(&self.plan)?;
-        let (target, directory) = match (&self.output_dir, &self.state_dir) {
+        let (destination, directory) = match (&self.output_dir, &self.state_dir) {
             (Some(path), _) => (Destination::New(path), path),
             (None, Some(path)) => (Destination::InPlace(path), path),
             (None, None) => {
@@ -102,179 +111,144 @@ impl Options {
                 )));
             }
         };
+        self.refuse_if_cluster_has_leader(&plan, directory)?;
+
+        let creates_state_dir = self.state_dir.is_some() && !directory.exists();
         let options = ApplyOptions {
             only: self.only.as_deref(),
             owner: self.owner.get(),
             lock_timeout: self.lock_timeout.get(),
         };
-        self.refuse_while_others_lead(&plan, directory)?;
-        let is_new = self.state_dir.is_some() && !directory.exists();
-        let (applied, in_volumes) = recover::apply_by_volume(&plan, target, &options)
-            .map_err(|error| refusal(error, directory))?;
-        let replaced: Vec<&PathBuf> = applied.replaced.iter().chain(&in_volumes).collect();
-        applied.recovered.iter().for_each(report_recovery);
-        if self.only.is_none() {
-            report_others(
-                directory,
-                plan.servers.iter().map(|server| server.id.as_str()),
-            );
-        }
-        let had_state = |id: &String| replaced.iter().any(|replaced| replaced.join(id).exists());
-        if self.only.as_ref().is_some_and(|id| !had_state(id))
-            && applied.storage_dir.as_deref() == Some(directory)
-        {
-            report_not_recovered(&plan, &applied, directory);
-        }
-        replaced.iter().for_each(|replaced| report_moved(replaced));
-        let text = || self.text(&plan, &applied, &replaced, directory);
-        self.format
-            .print(text, || json::recover_apply(&plan, &applied, directory))?;
+        let (applied, replaced_on_volumes) = recover::apply_by_volume(&plan, destination, &options)
+            .map_err(|error| apply_failure(error, directory))?;
+
+        let outcome = ApplyOutcome {
+            plan: &plan,
+            applied: &applied,
+            directory,
+            replaced: applied
+                .replaced
+                .iter()
+                .chain(&replaced_on_volumes)
+                .collect(),
+        };
+        self.print_notices(&outcome);
+        self.format.print(
+            || text::render(self, &outcome),
+            || ApplyOutput::new(&plan, &applied, directory),
+        )?;
         // This warning comes last so that it is not overlooked.
-        if is_new {
-            let warning = format!(
-                "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, remove it and apply the plan to the correct directory.",
-                directory.display()
-            );
-            notice(filled("\n", 0, &warning).trim_end());
+        if creates_state_dir {
+            warn_about_new_directory(directory);
         }
         Ok(Verdict::Fine)
     }
 
     /// Refuses to replace a server's state while its cluster has a leader. Servers that already
     /// have the plan are exempt.
-    fn refuse_while_others_lead(&self, plan: &PlanFile, directory: &Path) -> Result<(), Failure> {
-        let is_applied = |dir: &Path| {
-            let node = Node::look(&StateDir::new(dir), Depth::Content);
-            node.is_ok_and(|node| {
-                matches!(
-                    recover::applied_state(plan, &node),
-                    Ok(AppliedState::Planned | AppliedState::GoneOn)
-                )
-            })
-        };
-        let ids = self
-            .only
-            .clone()
-            .map_or_else(|| plan.ids(), |only| vec![only]);
-        let place = |id: &String| {
-            if directory.ends_with(id) && !directory.join(id).exists() {
-                directory.into()
-            } else {
-                directory.join(id)
-            }
-        };
-        let dirs: Vec<PathBuf> = ids
-            .iter()
-            .map(place)
-            .filter(|dir| !is_applied(dir))
-            .collect();
-        let dirs: Vec<&Path> = dirs.iter().map(PathBuf::as_path).collect();
-        let mut findings = Vec::from_iter(leads::others_lead(&dirs, &plan.members));
-        let refused = judge(&mut findings, self.allow.as_slice(), |_| true);
-        let text = findings_text(&findings);
-        let Some(id) = refused.first() else {
-            text.lines().for_each(notice);
-            return Ok(());
-        };
-        let error = anyhow!(
-            "refused by {id}: nothing was changed\n\n{}",
-            text.trim_end()
-        );
-        Err(Failure::refused(error).hint(leads::INSTEAD))
-    }
-
-    fn text(
+    fn refuse_if_cluster_has_leader(
         &self,
         plan: &PlanFile,
-        applied: &Applied,
-        replaced: &[&PathBuf],
         directory: &Path,
-    ) -> String {
-        let written_count = applied
-            .servers
-            .iter()
-            .filter(|(_, change)| *change == Change::Written)
-            .count();
-        let mut text = if written_count == 0 {
-            paragraph("OK: the plan is already applied, and nothing was changed")
-        } else {
-            let servers = count(written_count as u64, "server", "servers");
-            paragraph(&format!(
-                "OK: applied the plan to {servers} in {}",
-                directory.display()
-            ))
+    ) -> Result<(), Failure> {
+        let ids = match &self.only {
+            Some(id) => vec![id.clone()],
+            None => plan.ids(),
         };
-        let rows = applied
-            .servers
+        let pending_dirs: Vec<PathBuf> = ids
             .iter()
-            .map(|(id, change)| vec![id.clone(), describe(*change).to_owned()]);
-        text += "\n";
-        text += &narrow_table(&["SERVER", "STATE"], rows);
-        for replaced in replaced {
-            text += &format!(
-                "\n{}Never start a server on the old state while recovered servers are running.\n",
-                kept_text(replaced)
+            .map(|id| server_directory(directory, id))
+            .filter(|dir| !is_plan_applied(plan, dir))
+            .collect();
+        let pending_dirs: Vec<&Path> = pending_dirs.iter().map(PathBuf::as_path).collect();
+
+        let mut findings = Vec::from_iter(leads::others_lead(&pending_dirs, &plan.members));
+        let refused_by = judge(&mut findings, self.allow.as_slice(), |_| true);
+        let text = findings_text(&findings);
+        if let Some(id) = refused_by.first() {
+            let error = anyhow!(
+                "refused by {id}: nothing was changed\n\n{}",
+                text.trim_end()
             );
+            return Err(Failure::refused(error).hint(leads::INSTEAD));
         }
-        if applied
-            .servers
-            .iter()
-            .all(|(_, change)| *change == Change::GoneOn)
-        {
-            return text;
+
+        // A finding that --allow overrides is still shown.
+        for line in text.lines() {
+            notice(line);
         }
-        if let Some(id) = &self.only
-            && written_count > 0
-            && applied.replaced.is_none()
-        {
-            text += "\n";
-            text += &paragraph(&format!(
-                "If server {id} lost its disk after the recovered cluster had started, do not start it on this state. Remove it and re-add it with an empty directory."
-            ));
-        }
-        text + "\n" + &next_steps(&self.steps(plan, applied, directory))
+        Ok(())
     }
 
-    fn steps(&self, plan: &PlanFile, applied: &Applied, directory: &Path) -> Vec<Step> {
-        let verify = format!(
-            "op-conductor-init verify {} --expect {}",
-            path_word(directory),
-            path_word(&self.plan)
-        );
-        let mut steps = vec![Step::new("Check the state.").with_command(verify)];
-        if self.output_dir.is_some() {
-            steps.push(Step::new(
-                "Copy each server's directory into --raft.storage.dir on its host, in place of the old directory.",
-            ));
-        } else if let Some(storage_dir) = &applied.storage_dir {
-            steps.push(Step::new(format!(
-                "Check that op-conductor uses --raft.storage.dir={}",
-                path_word(storage_dir)
-            )));
-        } else if let Some(id) = &self.only {
-            steps.push(Step::new(format!(
-                "Rename or mount this directory as {id} inside --raft.storage.dir."
-            )));
+    /// Prints the notes and warnings about interrupted commands, other servers and the old state.
+    fn print_notices(&self, outcome: &ApplyOutcome<'_>) {
+        for recovery in &outcome.applied.recovered {
+            report_recovery(recovery);
         }
-        steps.push(Step::new(format!(
-            "When the plan is applied to every member, start every op-conductor with --raft.bootstrap=false. Server {} must be running for the first election.",
-            plan.leader
-        )));
-        steps
+
+        if let Some(id) = &self.only {
+            let had_state = outcome
+                .replaced
+                .iter()
+                .any(|replaced| replaced.join(id).exists());
+            if !had_state && outcome.applied.storage_dir.as_deref() == Some(outcome.directory) {
+                warn_about_unrecovered_servers(outcome);
+            }
+        } else {
+            report_others(
+                outcome.directory,
+                outcome.plan.servers.iter().map(|server| server.id.as_str()),
+            );
+        }
+
+        for replaced in &outcome.replaced {
+            report_moved(replaced);
+        }
     }
 }
 
-fn describe(change: Change) -> &'static str {
-    match change {
-        Change::Written => "written",
-        Change::Unchanged => "unchanged (already has the planned state)",
-        Change::GoneOn => "unchanged (started from this plan, and has been used since)",
+/// Reads a plan from a file.
+fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
+    let bytes =
+        read_given(path, MAX_PLAN_LEN).map_err(|error| Failure::unable(error).at("the plan"))?;
+    PlanFile::decode(&bytes).map_err(|reason| {
+        let problem = if matches!(reason, FormatError::CutOff) {
+            "not a complete recovery plan"
+        } else {
+            "not a recovery plan"
+        };
+        let error = anyhow!(
+            "{} is {problem}: {reason}",
+            one_line(&path.to_string_lossy())
+        );
+        Failure::unable(error).hint("create a plan with `recover plan --output FILE`")
+    })
+}
+
+/// Returns the directory of the server `id`, which is either `directory` itself or a subdirectory.
+fn server_directory(directory: &Path, id: &str) -> PathBuf {
+    let subdirectory = directory.join(id);
+    if directory.ends_with(id) && !subdirectory.exists() {
+        directory.to_owned()
+    } else {
+        subdirectory
     }
+}
+
+/// Returns whether the server in `directory` has the planned state, or was started from it.
+fn is_plan_applied(plan: &PlanFile, directory: &Path) -> bool {
+    let Ok(node) = Node::look(&StateDir::new(directory), Depth::Content) else {
+        return false;
+    };
+    matches!(
+        recover::applied_state(plan, &node),
+        Ok(AppliedState::Planned | AppliedState::GoneOn)
+    )
 }
 
 /// Converts an error to a failure. If a server's state differs from the plan's input, the hint
 /// holds the command to run next.
-fn refusal(error: recover::Error, directory: &Path) -> Failure {
+fn apply_failure(error: recover::Error, directory: &Path) -> Failure {
     let recover::Error::RanAgain { id, path } = &error else {
         return error.into();
     };
@@ -282,7 +256,8 @@ fn refusal(error: recover::Error, directory: &Path) -> Failure {
         .is_ok_and(|node| node.known_log().is_some());
     let hint = if is_readable {
         format!(
-            "server {id} may have newer blocks. Create a new plan from the current state:\n  {}",
+            "server {} may have newer blocks. Create a new plan from the current state:\n  {}",
+            one_line(id),
             plan_command(&[directory])
         )
     } else {
@@ -294,47 +269,44 @@ fn refusal(error: recover::Error, directory: &Path) -> Failure {
     Failure::from(error).hint(hint)
 }
 
-/// Warns about other servers in `directory` that still have their old state, in case --only named
-/// the wrong one.
-fn report_not_recovered(plan: &PlanFile, applied: &Applied, directory: &Path) {
-    let Ok(servers) = Servers::find(directory) else {
+/// Warns about other servers in the directory that still have their old state, in case `--only`
+/// named the wrong one.
+fn warn_about_unrecovered_servers(outcome: &ApplyOutcome<'_>) {
+    let Ok(servers) = Servers::find(outcome.directory) else {
         return;
     };
-    let is_other = |dir: &&StateDir| {
-        plan.servers.iter().any(|server| server.id == dir.id())
-            && !applied.servers.iter().any(|(id, _)| id == dir.id())
-    };
-    let others = servers
-        .dirs()
-        .iter()
-        .filter(is_other)
-        .filter_map(|dir| Node::look(dir, Depth::Content).ok());
-    let old = others.filter(|node| {
-        matches!(
-            recover::applied_state(plan, node),
-            Ok(AppliedState::Other(_))
-        )
-    });
-    let old: Vec<String> = old.map(|node| node.id).collect();
-    if !old.is_empty() {
+
+    let mut unrecovered = Vec::new();
+    for dir in servers.dirs() {
+        let is_in_plan = outcome
+            .plan
+            .servers
+            .iter()
+            .any(|server| server.id == dir.id());
+        let was_selected = outcome.applied.servers.iter().any(|(id, _)| id == dir.id());
+        if !is_in_plan || was_selected {
+            continue;
+        }
+        if let Ok(node) = Node::look(dir, Depth::Content)
+            && let Ok(AppliedState::Other(_)) = recover::applied_state(outcome.plan, &node)
+        {
+            unrecovered.push(node.id);
+        }
+    }
+
+    if !unrecovered.is_empty() {
         notice(format_args!(
             "warning: the plan has not been applied to {}. Apply the plan before starting any server",
-            listed(&old)
+            listed(&unrecovered)
         ));
     }
 }
 
-/// Reads a plan from a file.
-fn read_plan(path: &Path) -> Result<PlanFile, Failure> {
-    let bytes =
-        read_given(path, MAX_PLAN_LEN).map_err(|error| Failure::unable(error).at("the plan"))?;
-    PlanFile::decode(&bytes).map_err(|reason| {
-        let what = if matches!(reason, FormatError::CutOff) {
-            "not a complete recovery plan"
-        } else {
-            "not a recovery plan"
-        };
-        let error = anyhow!("{} is {what}: {reason}", path.display());
-        Failure::unable(error).hint("create a plan with `recover plan --output FILE`")
-    })
+/// Warns that `--state-dir` did not exist, which may mean that it was misspelled.
+fn warn_about_new_directory(directory: &Path) {
+    let warning = format!(
+        "warning: created the directory {}. If that is not op-conductor's --raft.storage.dir, remove it and apply the plan to the correct directory.",
+        one_line(&directory.to_string_lossy())
+    );
+    notice(filled("\n", 0, &warning).trim_end());
 }

@@ -1,4 +1,9 @@
-//! `recover plan`: reads the surviving state, reports possible data loss, and writes the plan.
+//! `recover plan`, which reads the surviving state, reports possible data loss, and writes the
+//! plan.
+
+mod member_options;
+mod next_steps;
+mod text;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,26 +12,24 @@ use anyhow::anyhow;
 use clap::ValueEnum;
 use clap::builder::PossibleValuesParser;
 
-mod text;
-
+use self::member_options::MemberOptions;
 use super::output_file;
 use crate::cli::args::shared::FormatOption;
 use crate::cli::args::unsafe_head::HeadOptions;
-use crate::cli::args::{members_file, values};
+use crate::cli::commands::backups::report_skipped;
 use crate::cli::failure::{Failure, Verdict};
 use crate::cli::leads;
 use crate::cli::render::findings::summarize_for_quiet;
+use crate::cli::render::json::recover::PlanOutput;
 use crate::cli::render::output::notice;
+use crate::cli::render::stray_files;
 use crate::cli::render::text::listed;
-use crate::cli::render::{json, stray_files};
-use crate::cluster::{check_address, check_new_id};
 use crate::payload::Release;
-use crate::raft::{Configuration, Index, Server, Suffrage};
+use crate::raft::{Index, Server};
 use crate::recover::{
-    Assessment, Client, GUARDS, HeadChoice, Input, MemberChanges, Members, PlanOptions, WhichHead,
-    {self},
+    self, Assessment, Client, GUARDS, HeadChoice, Inputs, PlanFile, PlanOptions, WhichHead,
 };
-use crate::report::{Finding, FindingId, Severity};
+use crate::report::{FindingId, Severity};
 
 const HELP: &str = "\
 Examples:
@@ -104,135 +107,59 @@ pub(crate) struct Options {
         conflicts_with = "unsafe_head",
         help_heading = "Unsafe head"
     )]
-    head: Option<Which>,
+    head: Option<StoredBlock>,
 
     #[command(flatten)]
     head_options: HeadOptions,
 }
 
+/// The values of `--head`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Which {
+enum StoredBlock {
     /// The block with the highest number, which op-conductor uses by default
     Highest,
     /// The block stored last, which op-conductor uses with reorg recovery
     Last,
 }
 
-#[derive(Debug, clap::Args)]
-#[command(next_help_heading = "Members")]
-struct MemberOptions {
-    /// Server that wins the first election [default: the source server, or another surviving
-    /// voter]
-    #[arg(long, value_name = "ID")]
-    initial_leader: Option<String>,
-
-    /// Change the address of a member. Repeatable
-    #[arg(long, value_name = "ID=HOST:PORT", value_parser = id_and_address, value_delimiter = ',')]
-    set: Vec<(String, String)>,
-
-    /// Add a voter. Repeatable
-    #[arg(long, value_name = "ID=HOST:PORT", value_parser = new_member, value_delimiter = ',')]
-    add: Vec<(String, String)>,
-
-    /// Remove a member. Repeatable
-    #[arg(long, value_name = "ID", value_delimiter = ',')]
-    remove: Vec<String>,
-
-    /// Ids of the nonvoters; all other members become voters [default: unchanged]
-    #[arg(long, value_name = "LIST", value_delimiter = ',')]
-    nonvoters: Option<Vec<String>>,
-
-    /// Ids of all members, separated by commas, in the order of --nodes
-    #[arg(long, value_name = "LIST", requires = "nodes", conflicts_with_all = ["set", "add", "remove", "members"], value_delimiter = ',')]
-    server_ids: Option<Vec<String>>,
-
-    /// Addresses of all members as host:port, separated by commas
-    #[arg(
-        long,
-        value_name = "LIST",
-        requires = "server_ids",
-        value_delimiter = ','
-    )]
-    nodes: Option<Vec<String>>,
-
-    /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's
-    /// peers.json, or the response of conductor_clusterMembership
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "add", "remove"])]
-    members: Option<PathBuf>,
-
-    /// Network to use if --members lists several [default: the network that contains the input
-    /// servers]
-    #[arg(long, value_name = "NAME", requires = "members")]
-    network: Option<String>,
-}
-
-fn id_and_address(text: &str) -> Result<(String, String), String> {
-    let (id, address) = values::pair(text, "ID=HOST:PORT")?;
-    check_address(&address).map_err(|error| format!("the address {address:?} {error}"))?;
-    Ok((id, address))
-}
-
-/// Parses `ID=HOST:PORT`, and checks that the id is valid for a new member.
-fn new_member(text: &str) -> Result<(String, String), String> {
-    let (id, address) = id_and_address(text)?;
-    check_new_id(&id).map_err(|error| format!("the id {id:?} {error}"))?;
-    Ok((id, address))
+impl From<StoredBlock> for WhichHead {
+    fn from(block: StoredBlock) -> WhichHead {
+        match block {
+            StoredBlock::Highest => WhichHead::Highest,
+            StoredBlock::Last => WhichHead::Last,
+        }
+    }
 }
 
 impl Options {
     pub(crate) fn run(&self) -> Result<Verdict, Failure> {
         let inputs = recover::read_inputs(&self.inputs)?;
-        crate::cli::commands::backups::report_skipped(&inputs.skipped_backups);
+        report_skipped(&inputs.skipped_backups);
         let paths: Vec<&Path> = self.inputs.iter().map(PathBuf::as_path).collect();
         let active_leader = leads::others_lead(&paths, &[]);
-        if !inputs.left_out.is_empty() {
-            let names: Vec<String> = inputs
-                .left_out
-                .iter()
-                .map(|path| path.display().to_string())
-                .collect();
-            notice(format_args!(
-                "note: ignored files that hold no Raft state: {}",
-                listed(&names)
-            ));
-        }
-        for path in paths.iter().filter(|path| path.is_dir()) {
-            stray_files::note_in(path);
-        }
+        self.report_ignored_files(&inputs);
 
-        let members = self.members.choose(&inputs.list)?;
-        let (head, client) = self.head()?;
-        let mut options = PlanOptions::new(&members, &head);
-        options.leader = self.members.initial_leader.as_deref();
-        options.client = client;
-        options.release = self.release;
-        options.allow = &self.allow;
         let Assessment {
             mut planned,
             replay_from,
-        } = recover::assess(inputs.list.clone(), &options)?;
-
+        } = self.create_plan(&inputs)?;
+        let is_accepted = planned.refused_by.is_empty();
         let output = self.output.as_deref();
-        if planned.refused_by.is_empty()
-            && let Some(path) = output
-        {
+        if is_accepted && let Some(path) = output {
             output_file::write_new(path, &planned.file.encode())?;
         }
-        if let Some(finding) = &active_leader {
-            planned.findings.insert(
-                0,
-                Finding {
-                    severity: Severity::Warning,
-                    ..finding.clone()
-                },
-            );
+
+        // Planning changes no state, so an active leader is only a warning here.
+        if let Some(mut finding) = active_leader.clone() {
+            finding.severity = Severity::Warning;
+            planned.findings.insert(0, finding);
         }
         summarize_for_quiet(&planned.findings, "");
         self.format.print(
-            || text::plan(&planned, output),
-            || json::recover_plan(&planned, output),
+            || text::render(&planned, output),
+            || PlanOutput::new(&planned, output),
         )?;
-        if planned.refused_by.is_empty() {
+        if is_accepted {
             return Ok(Verdict::Fine);
         }
 
@@ -247,32 +174,63 @@ impl Options {
         Err(Failure::refused(error).hint(hint).after_answer())
     }
 
+    /// Prints notes about the files among the inputs that are not Raft state.
+    fn report_ignored_files(&self, inputs: &Inputs) {
+        if !inputs.left_out.is_empty() {
+            let names: Vec<String> = inputs
+                .left_out
+                .iter()
+                .map(|path| path.display().to_string())
+                .collect();
+            notice(format_args!(
+                "note: ignored files that hold no Raft state: {}",
+                listed(&names)
+            ));
+        }
+        for path in self.inputs.iter().filter(|path| path.is_dir()) {
+            stray_files::note_in(path);
+        }
+    }
+
+    /// Creates the plan that the flags describe, and runs its safety checks.
+    fn create_plan(&self, inputs: &Inputs) -> Result<Assessment, Failure> {
+        let members = self.members.choose_members(&inputs.list)?;
+        let (head, client) = self.choose_head()?;
+        let mut options = PlanOptions::new(&members, &head);
+        options.leader = self.members.initial_leader();
+        options.client = client;
+        options.release = self.release;
+        options.allow = &self.allow;
+        Ok(recover::assess(inputs.list.clone(), &options)?)
+    }
+
     /// Returns the choice of unsafe head, and the execution client's latest block if one was given.
-    fn head(&self) -> Result<(HeadChoice, Option<Client>), Failure> {
+    fn choose_head(&self) -> Result<(HeadChoice, Option<Client>), Failure> {
         let latest = self.head_options.latest()?;
         let client = latest.as_ref().map(|latest| Client { head: latest.head });
-        if let Some(which) = self.head {
-            let which = if which == Which::Last {
-                WhichHead::Last
-            } else {
-                WhichHead::Highest
-            };
-            return Ok((HeadChoice::Base(Some(which)), client));
+        if let Some(block) = self.head {
+            return Ok((HeadChoice::Base(Some(block.into())), client));
         }
+
         let source = self.head_options.place();
         // The client is queried only once, because its latest block can change.
-        let choice = match latest.filter(|_| self.head_options.takes_latest()) {
-            Some(latest) => HeadChoice::Client {
-                bytes: latest.bytes,
+        if let Some(latest) = latest
+            && self.head_options.takes_latest()
+        {
+            return Ok((
+                HeadChoice::Client {
+                    bytes: latest.bytes,
+                    source,
+                },
+                client,
+            ));
+        }
+        let choice = match self.head_options.load()? {
+            Some(given) => HeadChoice::Given {
+                bytes: given.bytes,
                 source,
             },
-            None => self
-                .head_options
-                .load()?
-                .map_or(HeadChoice::Base(None), |it| HeadChoice::Given {
-                    bytes: it.bytes,
-                    source,
-                }),
+            None => HeadChoice::Base(None),
         };
         Ok((choice, client))
     }
@@ -297,48 +255,16 @@ fn refusal_hint(refused_by: &[&'static str], replay_from: Option<Index>) -> Stri
     )
 }
 
-impl MemberOptions {
-    fn choose(&self, inputs: &[Input]) -> Result<Members, Failure> {
-        let mut servers = if let (Some(ids), Some(nodes)) = (&self.server_ids, &self.nodes) {
-            let (expected, found) = (ids.len(), nodes.len());
-            if expected != found {
-                let error = anyhow!(
-                    "--nodes: expected {expected} addresses (one for each of --server-ids), found {found}"
-                );
-                return Err(Failure::unable(error));
-            }
-            let server = |(id, address): (&String, &String)| {
-                let [id, address] = [id, address].map(|text| text.trim().to_owned());
-                Arc::new(Server {
-                    suffrage: Suffrage::Voter,
-                    id,
-                    address,
-                })
-            };
-            ids.iter().zip(nodes).map(server).collect()
-        } else if let Some(path) = &self.members {
-            let file = members_file::read("--members", path)?;
-            let ids: Vec<&str> = inputs.iter().map(|input| input.facts.id.as_str()).collect();
-            let list = self.network.as_ref().map_or_else(
-                || file.list_of(&ids),
-                |name| file.list_of_network(Some(name)),
-            );
-            list.map_err(|error| members_file::failure("--members", path, error))?
-                .servers
-                .clone()
-        } else {
-            let (set, add, remove) = (self.set.clone(), self.add.clone(), self.remove.clone());
-            return Ok(Members::Changed(MemberChanges {
-                set,
-                add,
-                remove,
-                nonvoters: self.nonvoters.clone(),
-            }));
-        };
-        members_file::make_nonvoters(
-            &mut servers,
-            self.nonvoters.iter().flatten().map(String::as_str),
-        )?;
-        Ok(Members::List(Configuration { servers }))
-    }
+/// Returns the ids of those of `members` that were in the old cluster and have no input.
+fn missing_members<'a>(file: &PlanFile, members: &'a [Arc<Server>]) -> Vec<&'a str> {
+    members
+        .iter()
+        .map(|server| server.id.as_str())
+        .filter(|id| find_server(&file.members_before, id).is_some())
+        .filter(|id| file.inputs.iter().all(|input| input.facts.id != *id))
+        .collect()
+}
+
+fn find_server<'a>(servers: &'a [Arc<Server>], id: &str) -> Option<&'a Arc<Server>> {
+    servers.iter().find(|server| server.id == id)
 }

@@ -1,0 +1,73 @@
+//! The text output of `backup`.
+
+use crate::backup::{NewBackup, NodeEntry};
+use crate::cli::render::findings::findings_text;
+use crate::cli::render::text::{ResultWord, bytes, count, narrow_table, or_dash, result_line};
+use crate::report::Severity;
+use crate::state::Validity;
+
+/// Renders the result, the servers, the size and the findings of a new backup.
+pub(super) fn render(backup: &NewBackup) -> String {
+    let manifest = &backup.manifest;
+    let has_problems = backup
+        .findings
+        .iter()
+        .any(|finding| finding.severity > Severity::Note);
+    let result_word = if has_problems {
+        ResultWord::Warning
+    } else {
+        ResultWord::Ok
+    };
+    let server_count = count(manifest.nodes.len() as u64, "server", "servers");
+    let mut text = result_line(
+        result_word,
+        &format!("backed up {server_count} to {}", backup.path.display()),
+    );
+    text += &format!("\n{}\n", server_table(&manifest.nodes));
+
+    let file_count = count(manifest.files.len() as u64, "file", "files");
+    let size = bytes(manifest.total_size());
+    let action = if Validity::new(&backup.findings).passes() {
+        "Copied and verified"
+    } else {
+        "Copied"
+    };
+    text += &format!("{action} {file_count} ({size}).\n");
+    if !backup.findings.is_empty() {
+        text += "\nThese findings apply to both the original state and the backup:\n\n";
+        text += findings_text(&backup.findings).trim_end();
+        text += "\n";
+    }
+    text
+}
+
+/// Renders the table of the servers in a backup.
+pub(crate) fn server_table(nodes: &[NodeEntry]) -> String {
+    let header = [
+        "SERVER",
+        "TERM",
+        "LAST INDEX",
+        "UNSAFE HEAD",
+        "SNAPSHOTS",
+        "COPIED WHILE",
+    ];
+    narrow_table(&header, nodes.iter().map(server_row))
+}
+
+fn server_row(node: &NodeEntry) -> Vec<String> {
+    let copied_while = if !node.running {
+        "stopped"
+    } else if node.rewritten.is_empty() {
+        "running"
+    } else {
+        "running (rebuilt)"
+    };
+    vec![
+        node.id.clone(),
+        node.info.current_term.to_string(),
+        or_dash(node.info.last()),
+        or_dash(node.info.unsafe_head.as_ref().map(|head| head.number)),
+        node.info.snapshots.len().to_string(),
+        copied_while.to_owned(),
+    ]
+}

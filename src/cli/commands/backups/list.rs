@@ -1,0 +1,151 @@
+//! `backups list`, which shows the backups in a directory.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use clap::Args;
+use jiff::Timestamp;
+
+use crate::backup::{self, Backup, Listed};
+use crate::cli::args::shared::FormatOption;
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::json::backups::BackupListOutput;
+use crate::cli::render::text::{
+    ResultWord, bytes, count, narrow_table, or_dash, paragraph, result_line,
+};
+use crate::report::one_line;
+
+/// List the backups in a directory
+///
+/// The command reads only the manifests and does not verify the backups. The SERVERS column shows
+/// how many of the cluster's members a backup contains.
+#[derive(Debug, Args)]
+pub(super) struct ListOptions {
+    /// Directory that contains the backups
+    #[arg(value_name = "DIR")]
+    backup_dir: PathBuf,
+
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+impl ListOptions {
+    pub(super) fn run(&self) -> Result<Verdict, Failure> {
+        let backups = backup::list(&self.backup_dir)?;
+        if backups.is_empty() && Backup::open(&self.backup_dir).is_ok() {
+            let error = anyhow!(
+                "{} is a single backup, not a directory of backups",
+                one_line(&self.backup_dir.to_string_lossy())
+            );
+            return Err(Failure::unable(error)
+                .hint("pass its parent directory, or check this backup with `backups verify`"));
+        }
+        self.format.print(
+            || render_list(&self.backup_dir, &backups),
+            || BackupListOutput::new(&self.backup_dir, &backups),
+        )?;
+        Ok(Verdict::Fine)
+    }
+}
+
+/// Renders the table of backups, and a warning for each one that is unreadable.
+fn render_list(backup_dir: &Path, backups: &[Listed]) -> String {
+    let mut warnings = Vec::new();
+    for backup in backups {
+        if let Some(problem) = &backup.problem {
+            let name = one_line(&backup.name);
+            warnings.push(paragraph(&format!(
+                "warning: {name} is unreadable: {problem}"
+            )));
+        }
+    }
+
+    let summary = format!(
+        "{} in {}",
+        count(backups.len() as u64, "backup", "backups"),
+        backup_dir.display()
+    );
+    let result = if warnings.is_empty() {
+        result_line(ResultWord::Ok, &summary)
+    } else {
+        result_line(
+            ResultWord::Warning,
+            &format!("{summary}, {} unreadable", warnings.len()),
+        )
+    };
+
+    let mut sections = vec![result];
+    if !backups.is_empty() {
+        let now = Timestamp::now();
+        let rows = backups.iter().map(|backup| backup_row(backup, now));
+        sections.push(narrow_table(
+            &["NAME", "AGE", "SERVERS", "UNSAFE HEAD", "SIZE"],
+            rows,
+        ));
+    }
+    if !warnings.is_empty() {
+        sections.push(warnings.concat());
+    }
+    sections.join("\n")
+}
+
+/// Returns the table row of a backup. The unsafe head is the highest one among its servers.
+fn backup_row(backup: &Listed, now: Timestamp) -> Vec<String> {
+    let unsafe_heads = backup
+        .nodes
+        .iter()
+        .filter_map(|node| node.info.unsafe_head.as_ref());
+    let configurations = backup
+        .nodes
+        .iter()
+        .filter_map(|node| node.info.configuration.as_ref());
+    let latest_configuration = configurations.max_by_key(|configuration| configuration.index);
+    let server_count = match latest_configuration {
+        Some(configuration) => format!("{}/{}", backup.nodes.len(), configuration.servers.len()),
+        None if backup.nodes.is_empty() => "-".to_owned(),
+        None => backup.nodes.len().to_string(),
+    };
+    vec![
+        backup.name.clone(),
+        or_dash(
+            backup
+                .created
+                .map(|created| format_age(now.duration_since(created).as_secs())),
+        ),
+        server_count,
+        or_dash(unsafe_heads.map(|head| head.number).max()),
+        or_dash(backup.size.map(bytes)),
+    ]
+}
+
+/// Formats an age in minutes, hours or days, rounded down.
+fn format_age(seconds: i64) -> String {
+    const MINUTE: i64 = 60;
+    const HOUR: i64 = 60 * MINUTE;
+    const DAY: i64 = 24 * HOUR;
+    if seconds <= -MINUTE {
+        "future".to_owned()
+    } else if seconds < MINUTE {
+        "<1m".to_owned()
+    } else if seconds < HOUR {
+        format!("{}m", seconds / MINUTE)
+    } else if seconds < 2 * DAY {
+        format!("{}h", seconds / HOUR)
+    } else {
+        format!("{}d", seconds / DAY)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn age_is_rounded_down_and_tolerates_clock_skew() {
+        let ages = [-60, -59, 59, 60, 3_599, 3_600, 172_799, 172_800].map(format_age);
+        assert_eq!(
+            ages,
+            ["future", "<1m", "<1m", "1m", "59m", "1h", "47h", "2d"]
+        );
+    }
+}

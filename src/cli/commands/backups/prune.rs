@@ -1,0 +1,131 @@
+//! `backups prune`, which removes old backups.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::backup::{self, Pruned};
+use crate::cli::args::shared::FormatOption;
+use crate::cli::failure::{Failure, Verdict};
+use crate::cli::render::json::backups::PruneOutput;
+use crate::cli::render::output::notice;
+use crate::cli::render::text::{ResultWord, count, result_line};
+use crate::report::one_line;
+
+/// Remove old backups, but always keep the latest valid backup
+///
+/// The command ignores symbolic links and directories that have no backup manifest. If a backup
+/// cannot be read because of an I/O error, nothing is removed.
+#[derive(Debug, Args)]
+pub(super) struct PruneOptions {
+    /// Directory that contains the backups
+    #[arg(value_name = "DIR")]
+    backup_dir: PathBuf,
+
+    /// Number of recent backups to keep. Backups of different sets of servers are counted
+    /// separately
+    #[arg(long, value_name = "N", value_parser = parse_keep_count)]
+    keep: usize,
+
+    /// List the backups that would be removed without removing them
+    #[arg(long)]
+    dry_run: bool,
+
+    #[command(flatten)]
+    format: FormatOption,
+}
+
+/// Parses the value of `--keep`, which must be positive.
+fn parse_keep_count(text: &str) -> Result<usize, &'static str> {
+    text.parse()
+        .ok()
+        .filter(|keep| *keep > 0)
+        .ok_or("the value must be at least 1, because the latest backup is always kept")
+}
+
+impl PruneOptions {
+    pub(super) fn run(&self) -> Result<Verdict, Failure> {
+        let pruned = backup::prune(&self.backup_dir, self.keep, self.dry_run)?;
+        self.report_exceptions(&pruned);
+        self.format
+            .print(
+                || self.render_text(&pruned),
+                || PruneOutput {
+                    dry_run: self.dry_run,
+                    pruned: &pruned,
+                },
+            )
+            .map_err(|failure| failure.after("the backups were pruned"))?;
+        Ok(Verdict::Fine)
+    }
+
+    /// Prints a note or a warning for everything that was not handled according to `--keep`.
+    fn report_exceptions(&self, pruned: &Pruned) {
+        for name in &pruned.last_sound {
+            let name = one_line(name);
+            notice(format_args!(
+                "note: also kept {name}, because no newer backup of the same servers passes verification"
+            ));
+        }
+        report_names(
+            "warning: these backups were kept, but no backup of their servers passes `backups verify`",
+            &pruned.none_valid,
+        );
+        report_names(
+            "note: these backups were kept, because every backup of their servers is corrupt",
+            &pruned.none_sound,
+        );
+        report_names(
+            "note: these backups are dated in the future, so they were kept and do not count towards --keep",
+            &pruned.from_the_future,
+        );
+
+        let cleanup_note = if self.dry_run {
+            "note: would also remove partial files left by interrupted commands"
+        } else {
+            "note: also removed partial files left by interrupted commands"
+        };
+        report_names(cleanup_note, &pruned.cleaned);
+        report_names(
+            "note: these entries were ignored, because they have no readable manifest",
+            &pruned.left,
+        );
+    }
+
+    /// Renders the result line and the names of the removed backups.
+    fn render_text(&self, pruned: &Pruned) -> String {
+        let has_valid_backups = pruned.none_valid.is_empty() && pruned.none_sound.is_empty();
+        let result_word = if has_valid_backups {
+            ResultWord::Ok
+        } else {
+            ResultWord::Warning
+        };
+        let removed = count(pruned.removed.len() as u64, "backup", "backups");
+        let kept_count = pruned.kept.len();
+        let summary = if self.dry_run {
+            format!("would remove {removed} and keep {kept_count} (dry run)")
+        } else {
+            format!("removed {removed} and kept {kept_count}")
+        };
+
+        let mut text = result_line(result_word, &summary);
+        if !pruned.removed.is_empty() {
+            text += if self.dry_run {
+                "\nWould remove:\n"
+            } else {
+                "\nRemoved:\n"
+            };
+        }
+        for name in &pruned.removed {
+            text += &format!("  {}\n", one_line(name));
+        }
+        text
+    }
+}
+
+/// Prints `message` followed by the names, unless there are none.
+fn report_names(message: &str, names: &[String]) {
+    if !names.is_empty() {
+        notice(format_args!("{message}: {}", one_line(&names.join(", "))));
+    }
+}

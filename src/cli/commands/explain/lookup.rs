@@ -1,0 +1,144 @@
+//! Finds the catalog entries that match a query or occur in a log.
+
+use crate::report::explain::{Explanation, all, find, find_check, titled};
+use crate::report::symptoms::{self, Symptom};
+
+/// A search with more results than this prints only their titles.
+const MAX_FULL_RESULTS: usize = 2;
+
+/// The result of a lookup, which is also the JSON output.
+#[derive(serde::Serialize)]
+#[serde(untagged)]
+pub(super) enum Lookup {
+    Finding(&'static Explanation),
+    Check {
+        #[serde(flatten)]
+        check: &'static Explanation,
+        /// Entries whose keyword is also the name of the check, such as "upgrade".
+        #[serde(skip)]
+        related: Vec<&'static Symptom>,
+    },
+    /// Findings that are printed in full.
+    Findings {
+        findings: Vec<&'static Explanation>,
+    },
+    /// Findings that are printed as a table.
+    FindingList {
+        findings: Vec<&'static Explanation>,
+    },
+    /// Symptoms that are printed in full.
+    Symptoms {
+        symptoms: Vec<&'static Symptom>,
+    },
+    /// Symptoms of which only the titles are printed.
+    SymptomList {
+        symptoms: Vec<&'static Symptom>,
+    },
+}
+
+/// Looks up a query, trying the most exact kinds of match first.
+pub(super) fn look_up(query: &str) -> Option<Lookup> {
+    if query.is_empty() {
+        return Some(Lookup::FindingList {
+            findings: all().iter().collect(),
+        });
+    }
+    if let Some(check) = find_check(query) {
+        return Some(Lookup::Check {
+            check,
+            related: symptoms::with_keyword(query),
+        });
+    }
+    if let Some(finding) = find_error_code(query) {
+        return Some(Lookup::Finding(finding));
+    }
+    let findings = mentioned_error_codes(query);
+    match findings[..] {
+        [] => {}
+        [finding] => return Some(Lookup::Finding(finding)),
+        _ => return Some(Lookup::Findings { findings }),
+    }
+    let symptoms = symptoms::with_phrase_in(query);
+    if !symptoms.is_empty() {
+        return Some(Lookup::Symptoms { symptoms });
+    }
+    search_results(symptoms::with_keyword(query))
+        .or_else(|| search_results(symptoms::with_fragment(query)))
+        .or_else(|| look_up_title(query))
+        .or_else(|| search_results(symptoms::with_keyword_in(query)))
+}
+
+/// Returns every symptom that occurs in a log, once each, or `None` if there is none.
+pub(super) fn look_up_log(log: &str) -> Option<Lookup> {
+    let symptoms = distinct(log.lines().flat_map(symptoms::in_line));
+    if symptoms.is_empty() {
+        return None;
+    }
+    Some(Lookup::Symptoms { symptoms })
+}
+
+/// Returns the catalog entry for an error code. Punctuation that was copied with the code is
+/// ignored.
+pub(super) fn find_error_code(code: &str) -> Option<&'static Explanation> {
+    find(code.trim_matches(|character: char| !character.is_ascii_alphanumeric()))
+}
+
+/// Returns the catalog entries for all error codes that `text` mentions.
+fn mentioned_error_codes(text: &str) -> Vec<&'static Explanation> {
+    distinct(
+        text.split(|character: char| !character.is_ascii_alphanumeric() && character != '-')
+            .filter_map(find),
+    )
+}
+
+/// Wraps the symptoms that a search found. A few are shown in full, and more as a list of titles.
+fn search_results(symptoms: Vec<&'static Symptom>) -> Option<Lookup> {
+    match symptoms.len() {
+        0 => None,
+        1..=MAX_FULL_RESULTS => Some(Lookup::Symptoms { symptoms }),
+        _ => Some(Lookup::SymptomList { symptoms }),
+    }
+}
+
+/// Returns the findings whose title contains `query`.
+fn look_up_title(query: &str) -> Option<Lookup> {
+    let findings = titled(query);
+    match findings[..] {
+        [] => None,
+        [finding] => Some(Lookup::Finding(finding)),
+        _ => Some(Lookup::FindingList { findings }),
+    }
+}
+
+/// Removes duplicates and keeps the order.
+pub(super) fn distinct<T: PartialEq>(items: impl Iterator<Item = T>) -> Vec<T> {
+    let mut unique = Vec::new();
+    for item in items {
+        if !unique.contains(&item) {
+            unique.push(item);
+        }
+    }
+    unique
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mentioned_ids(text: &str) -> Vec<&'static str> {
+        mentioned_error_codes(text)
+            .into_iter()
+            .map(|finding| finding.id)
+            .collect()
+    }
+
+    #[test]
+    fn error_codes_are_extracted_from_pasted_output() {
+        assert_eq!(mentioned_ids("See explain PAY-002."), ["PAY-002"]);
+        assert_eq!(
+            mentioned_ids("RECOVER-001, recover-002,RECOVER-001"),
+            ["RECOVER-001", "RECOVER-002"]
+        );
+        assert_eq!(mentioned_ids("unsafe head mismatch"), [""; 0]);
+    }
+}

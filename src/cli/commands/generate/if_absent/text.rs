@@ -1,0 +1,211 @@
+//! The messages of `generate --if-absent` for a server whose state is not generated.
+
+use std::path::Path;
+
+use super::IfAbsentOptions;
+use crate::cli::render::text::{ResultWord, fields, paragraph, result_line};
+use crate::cluster::canonical_address;
+use crate::generate::Join;
+use crate::raft::Configuration;
+use crate::state::Node;
+
+pub(super) const ADD_VOTER_METHOD: &str = "conductor_addServerAsVoter";
+
+const FIRST_START_STILL_SET: &str = "--first-start is still set, although the cluster has already run. Unset it as soon as all servers are running. Otherwise a server that loses its disk could be generated again, and blocks could be lost. On Kubernetes, run:";
+
+/// The command that reverts the setting in deploy/kubernetes/first-start.yaml.
+const UNSET_FIRST_START: &str = r#"kubectl patch configmap op-conductor-first-start --patch '{"data":{"first-start":"false"}}'"#;
+
+const OUTDATED_STATE: &str = "This state was generated with other members or another initial leader than the flags now specify. If no server of the cluster has run yet, you can apply the new flags. Move cluster.json and the directories of all servers elsewhere, then start the servers again with --first-start.";
+
+/// The explanation of why no state was generated, and advice for the operator.
+pub(super) struct SkipMessage {
+    result_word: ResultWord,
+    summary: String,
+    notes: Vec<Note>,
+}
+
+/// One piece of advice.
+enum Note {
+    Paragraph(String),
+    /// A command, which is not wrapped so that it can be pasted.
+    Command(&'static str),
+}
+
+impl SkipMessage {
+    /// Renders the message. `node` is the existing state in `directory`.
+    pub(super) fn render(&self, directory: &Path, node: Option<&Node>) -> String {
+        let mut text = result_line(self.result_word, &self.summary);
+        if let Some(node) = node {
+            text += "\n";
+            text += &fields(&[
+                ("Directory", directory.display().to_string()),
+                ("State", describe_state(node)),
+            ]);
+        }
+        for note in &self.notes {
+            text += &match note {
+                Note::Paragraph(advice) => format!("\n{}", paragraph(advice)),
+                Note::Command(command) => format!("  {command}\n"),
+            };
+        }
+        text
+    }
+
+    /// Returns the advice without any layout, for the JSON output.
+    pub(super) fn notes(&self) -> Vec<String> {
+        self.notes
+            .iter()
+            .map(|note| match note {
+                Note::Paragraph(advice) => advice.clone(),
+                Note::Command(command) => (*command).to_owned(),
+            })
+            .collect()
+    }
+}
+
+/// Returns the message for a server that has empty databases and waits for a leader.
+pub(super) fn waiting_message(id: &str) -> SkipMessage {
+    let summary = format!(
+        "server {id} has an empty log, and waits for a leader to replicate to it. Nothing changed."
+    );
+    let advice = format!(
+        "If server {id} is not a member yet, call {ADD_VOTER_METHOD} on the leader with its id and address."
+    );
+    SkipMessage {
+        result_word: ResultWord::Ok,
+        summary,
+        notes: vec![Note::Paragraph(advice)],
+    }
+}
+
+/// Returns the message for a server that starts empty and joins an existing cluster. `requested`
+/// holds the members that the flags specify.
+pub(super) fn joining_message(join: &Join, id: &str, requested: &Configuration) -> SkipMessage {
+    let source = &join.source;
+    let evidence = match &join.leader {
+        Some(leader) => format!("{source} reports that server {leader} is the leader"),
+        None => format!("the state in {source} shows that the cluster already exists"),
+    };
+
+    let address = requested
+        .server(id)
+        .map_or("<host:port>", |server| server.address.as_str());
+    let add_voter =
+        format!("call {ADD_VOTER_METHOD} on the leader with the parameters {id:?}, {address:?}, 0");
+    let advice = match &join.other_address {
+        Some(stored_address) => format!(
+            "The cluster knows server {id} by another address, {stored_address}. To update the address, {add_voter}."
+        ),
+        None if join.is_member => format!(
+            "Server {id} is a member, so the leader will replicate its log as soon as op-conductor starts."
+        ),
+        None => format!("Server {id} is not a member. To add it, {add_voter}."),
+    };
+
+    let is_ready = join.is_member && join.other_address.is_none();
+    SkipMessage {
+        result_word: if is_ready {
+            ResultWord::Ok
+        } else {
+            ResultWord::Warning
+        },
+        summary: format!("server {id} starts empty, without generated state, because {evidence}."),
+        notes: vec![Note::Paragraph(advice)],
+    }
+}
+
+/// Returns the message for a server that keeps its own state.
+///
+/// `requested` holds the members that the flags specify. `is_outdated` means that the state was
+/// generated with different flags.
+pub(super) fn kept_message(
+    node: &Node,
+    requested: &Configuration,
+    options: &IfAbsentOptions,
+    is_outdated: bool,
+) -> SkipMessage {
+    let id = &node.id;
+    let stored = node
+        .members()
+        .map(|members| members.configuration)
+        .unwrap_or_default();
+    let new_ids: Vec<&str> = requested
+        .servers
+        .iter()
+        .map(|server| server.id.as_str())
+        .filter(|id| stored.server(id).is_none())
+        .collect();
+
+    let mut notes = Vec::new();
+    if options.first_start && node.has_run() {
+        notes.push(Note::Paragraph(FIRST_START_STILL_SET.to_owned()));
+        notes.push(Note::Command(UNSET_FIRST_START));
+    }
+    notes.extend(own_membership_note(id, &stored, requested));
+    if is_outdated && new_ids.is_empty() {
+        notes.push(Note::Paragraph(OUTDATED_STATE.to_owned()));
+    }
+    if !new_ids.is_empty() && stored.server(id).is_some() {
+        notes.push(new_servers_note(&new_ids));
+    }
+
+    SkipMessage {
+        result_word: if notes.is_empty() {
+            ResultWord::Ok
+        } else {
+            ResultWord::Warning
+        },
+        summary: format!("server {id} already has Raft state. Nothing changed."),
+        notes,
+    }
+}
+
+/// Returns a note if the stored configuration lacks the server `id`, or has another address for it
+/// than the flags.
+fn own_membership_note(
+    id: &str,
+    stored: &Configuration,
+    requested: &Configuration,
+) -> Option<Note> {
+    let Some(stored_server) = stored.server(id) else {
+        return Some(Note::Paragraph(format!(
+            "According to this state, server {id} is not a member of the cluster. To re-add it, call {ADD_VOTER_METHOD} on the leader with its id and address."
+        )));
+    };
+    let requested_server = requested.server(id)?;
+    if canonical_address(&stored_server.address) == canonical_address(&requested_server.address) {
+        return None;
+    }
+    Some(Note::Paragraph(format!(
+        "The stored address of server {id} is {}, which differs from the address in the flags. The flags apply only to the first start.",
+        stored_server.address
+    )))
+}
+
+/// Returns the note for servers that the flags list but the stored configuration does not.
+fn new_servers_note(new_ids: &[&str]) -> Note {
+    let is_or_are = if new_ids.len() == 1 { "is" } else { "are" };
+    Note::Paragraph(format!(
+        "The flags list {}, which {is_or_are} not in the stored configuration. The flags apply only to the first start, so call {ADD_VOTER_METHOD} on the leader for each new server.",
+        new_ids.join(", ")
+    ))
+}
+
+/// Describes the origin of unused state, or the term, last index and unsafe head of used state.
+fn describe_state(node: &Node) -> String {
+    if node.is_planned() {
+        let origin = if node.is_recovered() {
+            "recovered"
+        } else {
+            "generated"
+        };
+        return format!("{origin}, not used yet");
+    }
+    let (last_index, _) = node.last();
+    let mut text = format!("term {}, last index {last_index}", node.stable.term());
+    if let Some(stored) = node.head {
+        text += &format!(", unsafe head {}", stored.head.number);
+    }
+    text
+}

@@ -1,0 +1,92 @@
+//! The text output of `handover`.
+
+use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::text::{ResultWord, paragraph, result_line, table};
+use crate::handover::{Calls, Done, Now, Survey};
+
+/// The advice if `--to` is already active. The op-nodes do not show whether an earlier run
+/// completed the handover or the flags are swapped.
+const ALREADY_ACTIVE: &str = "The op-node in --to is already the active sequencer. If it is the old sequencer, swap --from and --to, and run the command again.";
+
+/// Renders the current status of the servers, and the RPC calls that a handover would make.
+pub(super) fn render_dry_run(calls: &Calls, status: &Now) -> String {
+    let mut text = result_line(
+        ResultWord::Ok,
+        "all checks passed (dry run, nothing was changed)",
+    );
+    text += &current_status(status);
+    text += "\nThe handover would make these RPC calls:\n";
+    for (url, method) in calls {
+        text += &format!("  {method:<22}  {url}\n");
+    }
+    if !calls
+        .iter()
+        .any(|(_, method)| *method == "admin_startSequencer")
+    {
+        text += "\n";
+        text += &paragraph(ALREADY_ACTIVE);
+    }
+    text
+}
+
+/// Renders the result of a completed handover, and the next steps.
+pub(super) fn render_success(done: &Done, survey: &Survey) -> String {
+    let mut text;
+    if done.is_moved {
+        text = result_line(ResultWord::Ok, "the new op-node is the active sequencer");
+        text += &paragraph(&format!(
+            "Its first block, {}, arrived {:.2} s after the previous block.",
+            done.block.number,
+            done.gap.as_secs_f32()
+        ));
+    } else {
+        text = result_line(ResultWord::Ok, "the active sequencer was not changed");
+        text += &paragraph(&format!(
+            "{ALREADY_ACTIVE} Otherwise, the handover is complete."
+        ));
+    }
+    if done.is_cluster {
+        text += &paragraph(
+            "The op-conductors of the new sequencer are resumed, and now select the active sequencer.",
+        );
+    }
+    let steps = remaining_steps(done, survey);
+    if !steps.is_empty() {
+        text += "\n";
+        text += &next_steps(&steps);
+    }
+    text
+}
+
+/// Returns what the operator must still do to make a successful handover permanent.
+fn remaining_steps(done: &Done, survey: &Survey) -> Vec<Step> {
+    if !done.is_cluster && !done.is_moved {
+        return Vec::new();
+    }
+
+    let mut instructions = Vec::new();
+    if survey.leaves_cluster() {
+        instructions.push("Shut down the op-conductors of the old cluster permanently. They are paused now, but after a restart they would start a second sequencer.");
+    } else if done.is_cluster {
+        instructions.push("Add the old server to the cluster now (docs/guides/migrate-to-ha.md). Until then, the chain halts if one server of the cluster fails, and the old op-node forks the chain if it restarts without --sequencer.stopped.");
+    }
+    if !done.is_cluster {
+        instructions.push(
+            "Remove --sequencer.stopped from the flags of the new op-node. Otherwise its next restart halts the chain.",
+        );
+    }
+    instructions.into_iter().map(Step::new).collect()
+}
+
+/// Renders whether the chain is producing blocks, and the status of each server.
+pub(super) fn current_status(status: &Now) -> String {
+    let rows = status
+        .servers
+        .iter()
+        .map(|(url, description)| vec![url.clone(), description.clone()]);
+    format!(
+        "{}\n\n{}",
+        status.summary(),
+        table(&["SERVER", "STATUS"], rows)
+    )
+}

@@ -1,0 +1,95 @@
+//! The text output of `info` for several servers.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use super::server_text::{findings_line, role_name, vote_text};
+use super::{Detail, InspectedServer};
+use crate::cli::render::text::{index_range, known, narrow_table, or_dash, paragraph};
+use crate::generate::stored_role;
+use crate::raft::StableState;
+use crate::state::Node;
+
+const HEADER: [&str; 6] = ["SERVER", "ROLE", "TERM", "LOG", "LAST TERM", "UNSAFE HEAD"];
+/// The first column whose values are compared between servers.
+const FIRST_COMPARED_COLUMN: usize = 2;
+
+/// Renders one row for each of the servers in `directory`.
+pub(super) fn render(directory: &Path, servers: &[InspectedServer], detail: Detail) -> String {
+    let mut text = paragraph(&format!(
+        "{} servers in {}",
+        servers.len(),
+        directory.display()
+    )) + "\n";
+
+    let mut rows: Vec<Vec<String>> = servers
+        .iter()
+        .map(|server| server_row(&server.node))
+        .collect();
+    let has_outliers = mark_outliers(&mut rows);
+    text += &narrow_table(&HEADER, rows);
+    if has_outliers {
+        text += "\n* This value differs from that of the majority of servers.\n";
+    }
+
+    if detail == Detail::Verbose {
+        let rows = servers.iter().map(|server| election_row(&server.node));
+        text += "\n";
+        text += &narrow_table(&["SERVER", "STARTS ELECTIONS", "LAST VOTE"], rows);
+    }
+    text += &findings_line(
+        servers
+            .iter()
+            .map(|server| server.node.findings.len())
+            .sum(),
+    );
+    text + "\nTo see the members and log entries of a server, run `info` on its directory.\n"
+}
+
+fn server_row(node: &Node) -> Vec<String> {
+    vec![
+        node.id.clone(),
+        role_name(&stored_role(node)),
+        known(node.known_stable().map(StableState::term)),
+        known(node.known_log().map(index_range)),
+        known(node.known_last().map(|(_, term)| term)),
+        or_dash(node.head.map(|stored| stored.head.number)),
+    ]
+}
+
+fn election_row(node: &Node) -> Vec<String> {
+    let starts_elections = if node.candidacy().will { "yes" } else { "no" };
+    vec![
+        node.id.clone(),
+        starts_elections.to_owned(),
+        vote_text(node),
+    ]
+}
+
+/// Appends `*` to each cell that differs from the majority value of its column. Returns whether any
+/// cell was marked.
+fn mark_outliers(rows: &mut [Vec<String>]) -> bool {
+    let mut has_outliers = false;
+    for column in FIRST_COMPARED_COLUMN..HEADER.len() {
+        let Some(majority) = majority_value(rows, column) else {
+            continue;
+        };
+        for row in rows.iter_mut().filter(|row| row[column] != majority) {
+            row[column] += " *";
+            has_outliers = true;
+        }
+    }
+    has_outliers
+}
+
+/// Returns the value that more than half of the rows have in `column`.
+fn majority_value(rows: &[Vec<String>], column: usize) -> Option<String> {
+    let mut counts = BTreeMap::<&str, usize>::new();
+    for row in rows {
+        *counts.entry(&row[column]).or_default() += 1;
+    }
+    let (value, _) = counts
+        .into_iter()
+        .find(|(_, count)| 2 * count > rows.len())?;
+    Some(value.to_owned())
+}

@@ -1,0 +1,296 @@
+//! The text output of `info` for a single server.
+
+use std::collections::VecDeque;
+
+use super::{Detail, InspectedServer};
+use crate::cli::render::json::info::EntrySummary;
+use crate::cli::render::json::server::truncate_members;
+use crate::cli::render::text::{bytes, count, filled, known, narrow_table};
+use crate::generate::{StoredRole, stored_role, voted_for};
+use crate::host::Processes;
+use crate::payload::{Release, StoredHead};
+use crate::raft::{Configuration, Index, StableState};
+use crate::report::one_line;
+use crate::state::{Node, PageWriter, Store};
+
+/// The column at which the values of fields start. A block hash then ends at column 80.
+const LABEL_WIDTH: usize = 14;
+
+/// Renders the fields of a server, its members and its last log entries.
+pub(super) fn render(server: &InspectedServer, detail: Detail) -> String {
+    let InspectedServer { node, last_entries } = server;
+    let mut text = summary_fields(node);
+    if detail == Detail::Verbose {
+        text += &verbose_fields(node);
+    }
+
+    if let Some(members) = node.members() {
+        text += &match detail {
+            Detail::Normal => format!("\n{}", member_table(&members.configuration)),
+            Detail::Verbose => members_text(members.index, &members.configuration),
+        };
+    }
+    if !last_entries.is_empty() {
+        text += "\n";
+        if node.log.count > last_entries.len() as u64 {
+            text += &format!(
+                "Last {} of {} entries:\n",
+                last_entries.len(),
+                node.log.count
+            );
+        }
+        text += &entry_table(last_entries, detail);
+    }
+    text + &findings_line(node.findings.len())
+}
+
+/// Renders the fields that are always shown.
+fn summary_fields(node: &Node) -> String {
+    let mut text = field(
+        "Server",
+        &one_line(&format!("{} ({})", node.id, node.path.display())),
+    );
+    text += &field("Role", &role_text(&stored_role(node)));
+    text += &field("Term", &known(node.known_stable().map(StableState::term)));
+    text += &field("Last vote", &vote_text(node));
+    text += &field("Log", &log_text(node));
+    text += &field("Unsafe head", &head_text(node));
+    text += &field("Snapshots", &snapshots_text(node));
+    if node.is_recovered() {
+        text += &field("History", "written by `recover apply`, and not used since");
+    }
+    if let Some(writer) = Processes::here().writer([&*node.path]) {
+        text += &field("In use by", &one_line(&writer.to_string()));
+    }
+    text
+}
+
+/// Renders the fields that `--verbose` adds.
+fn verbose_fields(node: &Node) -> String {
+    let mut text = String::new();
+    if let Some((_, term)) = node.known_log().and_then(|log| log.last) {
+        text += &field("Last entry", &format!("term {term}"));
+    }
+    if let Some((_, address)) = node.known_stable().and_then(StableState::vote) {
+        text += &field("Voted for", &one_line(&address));
+    }
+    if let Some(stored) = &node.head {
+        text += &head_detail_fields(stored);
+    }
+
+    let candidacy = node.candidacy();
+    let ability = if candidacy.will { "can" } else { "cannot" };
+    let reason = one_line(&candidacy.reason);
+    text += &field(
+        "Elections",
+        &format!("{ability} start an election, because {reason}"),
+    );
+
+    text += &field("Log file", &store_text(&node.log_store));
+    text += &field("Stable file", &store_text(&node.stable_store));
+    if let Some(log) = node.known_log() {
+        for (encoding, entry_count) in &log.forms {
+            let entries = count(*entry_count, "entry", "entries");
+            text += &field("Encoding", &format!("{entries} {encoding}"));
+        }
+    }
+    if node.is_untouched() {
+        text += &field("History", "no leader has appended an entry yet");
+    }
+    text
+}
+
+/// Renders where the unsafe head is stored, and which releases can decode it.
+fn head_detail_fields(stored: &StoredHead) -> String {
+    let source = if stored.in_snapshot {
+        "snapshot"
+    } else {
+        "log entry"
+    };
+    let location = format!("{source} at index {}, term {}", stored.index, stored.term);
+    let version = stored.head.version;
+    let releases = Release::that_read(version);
+    field("Head source", &location)
+        + &field(
+            "Head format",
+            &format!("{version}, readable by op-conductor {releases}"),
+        )
+}
+
+/// Renders one `Label:  value` line. A long value continues on the next lines, aligned with its
+/// start.
+fn field(label: &str, value: &str) -> String {
+    filled(
+        &format!("{:<LABEL_WIDTH$}", format!("{label}:")),
+        LABEL_WIDTH,
+        value,
+    )
+}
+
+pub(super) fn role_name(role: &StoredRole) -> String {
+    match role {
+        StoredRole::InitialLeader => "initial leader".to_owned(),
+        StoredRole::Follower { .. } => "follower".to_owned(),
+        StoredRole::Member(suffrage) => suffrage.to_string().to_lowercase(),
+        StoredRole::NotMember => "not a member".to_owned(),
+        StoredRole::Unknown => "unknown".to_owned(),
+    }
+}
+
+/// Returns the name of a role, and what the role means for the first election.
+fn role_text(role: &StoredRole) -> String {
+    let name = role_name(role);
+    match role {
+        StoredRole::InitialLeader => format!("{name} (must be running for the first election)"),
+        StoredRole::Follower {
+            initial_leader: Some(leader),
+        } => {
+            format!(
+                "{name} (waits for the initial leader, {})",
+                one_line(leader)
+            )
+        }
+        StoredRole::Follower {
+            initial_leader: None,
+        } => format!("{name} (waits for the initial leader)"),
+        _ => name,
+    }
+}
+
+/// Returns the candidate of the last vote: its id, or its address if it is not a member.
+fn candidate_name(node: &Node, address: &str) -> String {
+    let id = node
+        .members()
+        .and_then(|members| voted_for(node, &members.configuration));
+    one_line(id.as_deref().unwrap_or(address))
+}
+
+/// Describes the last vote in the stable store.
+pub(super) fn vote_text(node: &Node) -> String {
+    known(node.known_stable().map(|stable| match stable.vote() {
+        Some((term, address)) => format!("{}, in term {term}", candidate_name(node, &address)),
+        None => "none".to_owned(),
+    }))
+}
+
+/// Describes the number of entries in the log, and their index range.
+fn log_text(node: &Node) -> String {
+    known(node.known_log().map(|log| match (log.first, log.last) {
+        (Some((first, _)), Some((last, _))) => {
+            format!(
+                "{} (index {first} to {last})",
+                count(log.count, "entry", "entries")
+            )
+        }
+        _ => "empty".to_owned(),
+    }))
+}
+
+/// Describes the highest stored block. The files do not show whether it was committed.
+fn head_text(node: &Node) -> String {
+    let Some(StoredHead { head, .. }) = node.head else {
+        return known(node.known_log().map(|_| "none"));
+    };
+    let time = head
+        .time()
+        .map(|time| format!(" ({time})"))
+        .unwrap_or_default();
+    format!("block {}{time}\n{}", head.number, head.hash)
+}
+
+/// Describes the number of snapshots, and the latest one.
+fn snapshots_text(node: &Node) -> String {
+    let snapshots = &node.snapshots.listed;
+    let Some(latest) = snapshots.first() else {
+        return "none".to_owned();
+    };
+    format!(
+        "{} (latest: index {}, term {}, {})",
+        snapshots.len(),
+        latest.index,
+        latest.term,
+        bytes(latest.size)
+    )
+}
+
+/// Describes the size of a database file, and the program that wrote its pages.
+fn store_text(store: &Store) -> String {
+    let Some(len) = store.file_len else {
+        return "missing".to_owned();
+    };
+    let mut text = format!("{}, transaction {}", bytes(len), store.txid);
+    if let Some(free) = store.free_pages {
+        text += &format!(", {free} of {} pages free", store.page_count);
+    }
+    let writer = match store.writer {
+        Some(PageWriter::Transactions) => {
+            "written by raft-boltdb or generate (their output is identical)"
+        }
+        Some(PageWriter::Packed) => "written by compact, log import or restore, and not used since",
+        Some(PageWriter::Created) => "created by bbolt, with no data stored yet",
+        _ => "written by an unknown program",
+    };
+    format!("{text}\n{writer}")
+}
+
+/// Renders one row per entry. An entry without content shows its append time instead.
+fn entry_table(entries: &VecDeque<EntrySummary>, detail: Detail) -> String {
+    let mut header = vec!["INDEX", "TERM", "TYPE"];
+    if detail == Detail::Verbose {
+        header.push("SIZE");
+    }
+    header.push("CONTENT");
+    let mut rows = Vec::new();
+    for entry in entries {
+        let mut row = vec![
+            entry.index.to_string(),
+            entry.term.to_string(),
+            entry.kind.to_lowercase(),
+        ];
+        if detail == Detail::Verbose {
+            row.push(bytes(entry.data_len as u64));
+        }
+        row.push(match (&entry.content, &entry.appended_at) {
+            (Some(content), _) => content.clone(),
+            (None, Some(time)) => format!("appended at {time}"),
+            (None, None) => "-".to_owned(),
+        });
+        rows.push(row);
+    }
+    narrow_table(&header, rows)
+}
+
+/// Renders the members of the configuration at `index`, under a heading.
+pub(crate) fn members_text(index: Index, configuration: &Configuration) -> String {
+    format!(
+        "\nMembers (configuration at index {index}):\n{}",
+        member_table(configuration)
+    )
+}
+
+fn member_table(configuration: &Configuration) -> String {
+    let (servers, omitted_count) = truncate_members(&configuration.servers);
+    let rows = servers.iter().map(|server| {
+        vec![
+            server.id.clone(),
+            server.address.clone(),
+            server.suffrage.to_string().to_lowercase(),
+        ]
+    });
+    let mut text = narrow_table(&["MEMBER", "ADDRESS", "SUFFRAGE"], rows);
+    if omitted_count > 0 {
+        text += &format!("and {omitted_count} more\n");
+    }
+    text
+}
+
+/// Returns a line that points to `verify`, or an empty string if there are no findings.
+pub(super) fn findings_line(finding_count: usize) -> String {
+    if finding_count == 0 {
+        return String::new();
+    }
+    format!(
+        "\nThis state has {}. Run `verify` for details.\n",
+        count(finding_count as u64, "finding", "findings")
+    )
+}

@@ -1,0 +1,95 @@
+//! Opens the log of a single server, and converts read errors into failures.
+
+use std::path::Path;
+use std::thread;
+use std::time::Duration;
+
+use anyhow::anyhow;
+
+use crate::cli::failure::{Failure, LOOK_AT_FILE};
+use crate::cli::render::output::notice;
+use crate::raft::Index;
+use crate::report::one_line;
+use crate::state::dir::LOG_FILE;
+use crate::state::entries::{self, Bounds, Entries};
+use crate::state::{Servers, read_committed};
+
+/// The time to wait before an invalid meta page is read again.
+const META_RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// Opens the log in `directory` at index `start`. `argument` names the directory in errors.
+///
+/// Opening the log at index 0 also prints a note if a meta page is corrupt.
+pub(super) fn open_log(argument: &str, directory: &Path, start: Index) -> Result<Entries, Failure> {
+    ensure_single_server(argument, directory)?;
+    if start == Index(0) && has_corrupt_meta_page(&directory.join(LOG_FILE)) {
+        notice(format_args!(
+            "note: the latest entries of {} may be missing, because one of the two meta pages of {LOG_FILE} is corrupt. Run `verify` for details",
+            one_line(&directory.to_string_lossy())
+        ));
+    }
+    Entries::open(directory, start).map_err(read_failure)
+}
+
+/// Returns the first and last index of the log in `directory`.
+pub(super) fn read_bounds(argument: &str, directory: &Path) -> Result<Bounds, Failure> {
+    open_log(argument, directory, Index(0))?
+        .bounds()
+        .map_err(read_failure)
+}
+
+/// Returns whether one of the two meta pages is corrupt, in which case the other one may describe
+/// an older transaction.
+///
+/// A running server may be in the middle of writing the page, so it must be invalid twice.
+pub(super) fn has_corrupt_meta_page(path: &Path) -> bool {
+    if !has_invalid_meta_page(path) {
+        return false;
+    }
+    thread::sleep(META_RETRY_DELAY);
+    has_invalid_meta_page(path)
+}
+
+fn has_invalid_meta_page(path: &Path) -> bool {
+    read_committed(path, |database| {
+        Ok(database.metas().slots.iter().any(Result::is_err))
+    })
+    .unwrap_or(false)
+}
+
+/// Fails unless `directory` is the directory of one server. `argument` names it in errors.
+pub(crate) fn ensure_single_server(argument: &str, directory: &Path) -> Result<(), Failure> {
+    let servers = Servers::find(directory).map_err(|error| Failure::unable(error).at(argument))?;
+    if servers.is_one() {
+        return Ok(());
+    }
+
+    let directory = one_line(&directory.to_string_lossy());
+    let server_paths: Vec<String> = servers
+        .dirs()
+        .iter()
+        .map(|dir| one_line(&dir.path().to_string_lossy()))
+        .collect();
+    if let [only] = server_paths.as_slice() {
+        let error = anyhow!("{argument}: {directory} is the parent of a server directory");
+        return Err(Failure::unable(error).hint(format!("pass the server's directory, {only}")));
+    }
+    let error = anyhow!(
+        "{argument}: {directory} contains {} servers",
+        server_paths.len()
+    );
+    let hint = format!(
+        "pass the directory of one server: {}",
+        server_paths.join(", ")
+    );
+    Err(Failure::unable(error).hint(hint))
+}
+
+/// Converts an error from reading the log into a failure, with a hint if the file is corrupt.
+pub(super) fn read_failure(error: entries::Error) -> Failure {
+    let is_corrupt = matches!(
+        error,
+        entries::Error::Bolt { .. } | entries::Error::Entry { .. }
+    );
+    Failure::unable(error).with_hint(is_corrupt.then_some(LOOK_AT_FILE))
+}

@@ -1,0 +1,96 @@
+//! The text output of `recover apply`.
+
+use super::{ApplyOutcome, Options};
+use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::text::{
+    ResultWord, count, narrow_table, paragraph, path_word, result_line,
+};
+use crate::recover::Change;
+
+/// Renders the result, the effect on each server, and the next steps.
+pub(super) fn render(options: &Options, outcome: &ApplyOutcome<'_>) -> String {
+    let servers = &outcome.applied.servers;
+    let written_count = servers
+        .iter()
+        .filter(|(_, change)| *change == Change::Written)
+        .count();
+    let summary = if written_count == 0 {
+        "the plan is already applied, and nothing was changed".to_owned()
+    } else {
+        let written = count(written_count as u64, "server", "servers");
+        format!(
+            "applied the plan to {written} in {}",
+            outcome.directory.display()
+        )
+    };
+
+    let rows = servers
+        .iter()
+        .map(|(id, change)| vec![id.clone(), describe_change(*change).to_owned()]);
+    let mut sections = vec![
+        result_line(ResultWord::Ok, &summary),
+        narrow_table(&["SERVER", "STATE"], rows),
+    ];
+    for replaced in &outcome.replaced {
+        sections.push(
+            kept_text(replaced)
+                + "Never start a server on the old state while recovered servers are running.\n",
+        );
+    }
+
+    // If every server has already been started on the recovered state, no steps remain.
+    if servers.iter().all(|(_, change)| *change == Change::GoneOn) {
+        return sections.join("\n");
+    }
+    if let Some(id) = &options.only
+        && written_count > 0
+        && outcome.applied.replaced.is_none()
+    {
+        sections.push(paragraph(&format!(
+            "If server {id} lost its disk after the recovered cluster had started, do not start it on this state. Remove it and re-add it with an empty directory."
+        )));
+    }
+    sections.push(next_steps(&remaining_steps(options, outcome)));
+    sections.join("\n")
+}
+
+fn describe_change(change: Change) -> &'static str {
+    match change {
+        Change::Written => "written",
+        Change::Unchanged => "unchanged (already has the planned state)",
+        Change::GoneOn => "unchanged (started from this plan, and has been used since)",
+    }
+}
+
+/// Returns the steps that check the state, put it where op-conductor expects it, and start the
+/// cluster.
+fn remaining_steps(options: &Options, outcome: &ApplyOutcome<'_>) -> Vec<Step> {
+    let verify = format!(
+        "op-conductor-init verify {} --expect {}",
+        path_word(outcome.directory),
+        path_word(&options.plan)
+    );
+    let mut steps = vec![Step::new("Check the state.").with_command(verify)];
+
+    if options.output_dir.is_some() {
+        steps.push(Step::new(
+            "Copy each server's directory into --raft.storage.dir on its host, in place of the old directory.",
+        ));
+    } else if let Some(storage_dir) = &outcome.applied.storage_dir {
+        steps.push(Step::new(format!(
+            "Check that op-conductor uses --raft.storage.dir={}",
+            path_word(storage_dir)
+        )));
+    } else if let Some(id) = &options.only {
+        steps.push(Step::new(format!(
+            "Rename or mount this directory as {id} inside --raft.storage.dir."
+        )));
+    }
+
+    steps.push(Step::new(format!(
+        "When the plan is applied to every member, start every op-conductor with --raft.bootstrap=false. Server {} must be running for the first election.",
+        outcome.plan.leader
+    )));
+    steps
+}

@@ -1,0 +1,135 @@
+//! The flags of `recover plan` that set the members of the recovered cluster.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use anyhow::anyhow;
+
+use crate::cli::args::{members_file, values};
+use crate::cli::failure::Failure;
+use crate::cluster::{check_address, check_new_id};
+use crate::raft::{Configuration, Server, Suffrage};
+use crate::recover::{Input, MemberChanges, Members};
+
+#[derive(Debug, clap::Args)]
+#[command(next_help_heading = "Members")]
+pub(super) struct MemberOptions {
+    /// Server that wins the first election [default: the source server, or another surviving
+    /// voter]
+    #[arg(long, value_name = "ID")]
+    initial_leader: Option<String>,
+
+    /// Change the address of a member. Repeatable
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_member, value_delimiter = ',')]
+    set: Vec<(String, String)>,
+
+    /// Add a voter. Repeatable
+    #[arg(long, value_name = "ID=HOST:PORT", value_parser = parse_new_member, value_delimiter = ',')]
+    add: Vec<(String, String)>,
+
+    /// Remove a member. Repeatable
+    #[arg(long, value_name = "ID", value_delimiter = ',')]
+    remove: Vec<String>,
+
+    /// Ids of the nonvoters; all other members become voters [default: unchanged]
+    #[arg(long, value_name = "LIST", value_delimiter = ',')]
+    nonvoters: Option<Vec<String>>,
+
+    /// Ids of all members, separated by commas, in the order of --nodes
+    #[arg(long, value_name = "LIST", requires = "nodes", conflicts_with_all = ["set", "add", "remove", "members"], value_delimiter = ',')]
+    server_ids: Option<Vec<String>>,
+
+    /// Addresses of all members as host:port, separated by commas
+    #[arg(
+        long,
+        value_name = "LIST",
+        requires = "server_ids",
+        value_delimiter = ','
+    )]
+    nodes: Option<Vec<String>>,
+
+    /// File that lists all members: cluster.json, op-conductor-ops' config.toml, Raft's
+    /// peers.json, or the response of conductor_clusterMembership
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["set", "add", "remove"])]
+    members: Option<PathBuf>,
+
+    /// Network to use if --members lists several [default: the network that contains the input
+    /// servers]
+    #[arg(long, value_name = "NAME", requires = "members")]
+    network: Option<String>,
+}
+
+impl MemberOptions {
+    pub(super) fn initial_leader(&self) -> Option<&str> {
+        self.initial_leader.as_deref()
+    }
+
+    /// Returns the complete member list if the flags give one, and otherwise the changes to the
+    /// stored members.
+    pub(super) fn choose_members(&self, inputs: &[Input]) -> Result<Members, Failure> {
+        let mut servers = if let (Some(ids), Some(addresses)) = (&self.server_ids, &self.nodes) {
+            voters_from_lists(ids, addresses)?
+        } else if let Some(path) = &self.members {
+            self.read_members_file(path, inputs)?
+        } else {
+            return Ok(Members::Changed(MemberChanges {
+                set: self.set.clone(),
+                add: self.add.clone(),
+                remove: self.remove.clone(),
+                nonvoters: self.nonvoters.clone(),
+            }));
+        };
+
+        let nonvoters = self.nonvoters.iter().flatten().map(String::as_str);
+        members_file::make_nonvoters(&mut servers, nonvoters)?;
+        Ok(Members::List(Configuration { servers }))
+    }
+
+    /// Reads the members of `--network`, or by default of the network that contains the input
+    /// servers.
+    fn read_members_file(
+        &self,
+        path: &Path,
+        inputs: &[Input],
+    ) -> Result<Vec<Arc<Server>>, Failure> {
+        let file = members_file::read("--members", path)?;
+        let input_ids: Vec<&str> = inputs.iter().map(|input| input.facts.id.as_str()).collect();
+        let list = match &self.network {
+            Some(network) => file.list_of_network(Some(network)),
+            None => file.list_of(&input_ids),
+        };
+        let list = list.map_err(|error| members_file::failure("--members", path, error))?;
+        Ok(list.servers.clone())
+    }
+}
+
+/// Pairs the values of `--server-ids` and `--nodes` into voters.
+fn voters_from_lists(ids: &[String], addresses: &[String]) -> Result<Vec<Arc<Server>>, Failure> {
+    if ids.len() != addresses.len() {
+        return Err(Failure::unable(anyhow!(
+            "--nodes: expected {} addresses (one for each of --server-ids), found {}",
+            ids.len(),
+            addresses.len()
+        )));
+    }
+    let voters = ids.iter().zip(addresses).map(|(id, address)| Server {
+        suffrage: Suffrage::Voter,
+        id: id.trim().to_owned(),
+        address: address.trim().to_owned(),
+    });
+    Ok(voters.map(Arc::new).collect())
+}
+
+/// Parses `ID=HOST:PORT`, and checks the address.
+fn parse_member(text: &str) -> Result<(String, String), String> {
+    let (id, address) = values::pair(text, "ID=HOST:PORT")?;
+    check_address(&address).map_err(|error| format!("the address {address:?} {error}"))?;
+    Ok((id, address))
+}
+
+/// Parses `ID=HOST:PORT`, and checks that the id is valid for a new member.
+fn parse_new_member(text: &str) -> Result<(String, String), String> {
+    let (id, address) = parse_member(text)?;
+    check_new_id(&id).map_err(|error| format!("the id {id:?} {error}"))?;
+    Ok((id, address))
+}

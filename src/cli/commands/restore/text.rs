@@ -1,0 +1,231 @@
+//! The text output and the confirmation prompt of `restore`.
+
+use std::path::Path;
+
+use super::restored_head;
+use crate::backup::NodeInfo;
+use crate::cli::render::findings::findings_text;
+use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::shell::plan_command;
+use crate::cli::render::text::{
+    ResultWord, bytes, count, narrow_table, or_dash, paragraph, result_line,
+};
+use crate::payload::Head;
+use crate::report::{Severity, one_line};
+use crate::restore::{NodeChange, RestorePlan};
+
+/// The maximum number of files that a dry run lists.
+const MAX_LISTED_FILES: usize = 40;
+
+/// Renders the result of a restore. `kept` is the directory that holds the old state.
+pub(super) fn render_success(plan: &RestorePlan, kept: Option<&Path>) -> String {
+    join_sections(&[success_line(plan), kept.map(kept_text).unwrap_or_default()])
+}
+
+/// Renders the result of a restore together with its changes and findings.
+pub(super) fn render_detailed_success(plan: &RestorePlan, kept: Option<&Path>) -> String {
+    join_sections(&[
+        success_line(plan),
+        comparison_text(plan),
+        unsafe_head_text(plan),
+        findings_text(&plan.findings),
+        kept.map(kept_text).unwrap_or_default(),
+    ])
+}
+
+/// Renders the planned changes, and the safety checks that refused them.
+pub(super) fn render_refusal(plan: &RestorePlan) -> String {
+    let checks = count(
+        plan.refused_by.len() as u64,
+        "safety check",
+        "safety checks",
+    );
+    let errors = plan
+        .findings
+        .iter()
+        .filter(|finding| finding.severity == Severity::Error);
+    join_sections(&[
+        result_line(
+            ResultWord::Refused,
+            &format!(
+                "{checks} failed for the restore to directory {}",
+                plan.root.display()
+            ),
+        ),
+        comparison_text(plan),
+        findings_text(errors),
+    ])
+}
+
+/// Renders the planned changes, including those of each file.
+pub(super) fn render_dry_run(plan: &RestorePlan) -> String {
+    let summary = format!(
+        "would restore {} to {} (dry run)",
+        server_count(plan),
+        plan.root.display()
+    );
+    join_sections(&[
+        result_line(success_word(plan), &summary),
+        render_preview(plan),
+        files_text(plan),
+    ])
+}
+
+/// Renders what the operator needs to know before confirming the restore.
+pub(super) fn render_preview(plan: &RestorePlan) -> String {
+    let mut head_text = unsafe_head_text(plan);
+    if !head_text.is_empty() {
+        head_text +=
+            "If the chain has advanced since the backup, create a recovery plan instead:\n";
+        head_text += &format!("  {}\n", plan_command(&[&plan.backup]));
+    }
+    join_sections(&[
+        comparison_text(plan),
+        head_text,
+        findings_text(&plan.findings),
+    ])
+}
+
+/// Returns the question of the prompt, which names both blocks if the restore is a rollback.
+pub(super) fn confirmation_question(plan: &RestorePlan) -> String {
+    let current_block = plan
+        .nodes
+        .iter()
+        .filter_map(|node| Some(node.now.as_ref()?.unsafe_head.as_ref()?.number))
+        .max();
+    let restored_block = restored_head(plan).map(|head| head.number);
+    let servers = server_count(plan);
+    match (current_block, restored_block) {
+        (Some(current), Some(restored)) if current > restored => {
+            format!("Roll back {servers} from block {current} to block {restored}?")
+        }
+        (_, Some(restored)) => format!("Restore {servers} to block {restored}?"),
+        (_, None) => format!("Restore {servers}?"),
+    }
+}
+
+fn success_line(plan: &RestorePlan) -> String {
+    let summary = format!("restored {} to {}", server_count(plan), plan.root.display());
+    result_line(success_word(plan), &summary)
+}
+
+/// Returns `WARNING` if the plan has a warning, such as an overridden safety check, and otherwise
+/// `OK`.
+fn success_word(plan: &RestorePlan) -> ResultWord {
+    let has_problems = plan
+        .findings
+        .iter()
+        .any(|finding| finding.severity > Severity::Note);
+    if has_problems {
+        ResultWord::Warning
+    } else {
+        ResultWord::Ok
+    }
+}
+
+fn server_count(plan: &RestorePlan) -> String {
+    count(plan.nodes.len() as u64, "server", "servers")
+}
+
+/// Joins the sections that are not empty, with one empty line between them.
+fn join_sections(sections: &[String]) -> String {
+    let trimmed = sections
+        .iter()
+        .map(|section| section.trim_end())
+        .filter(|section| !section.is_empty());
+    trimmed.collect::<Vec<_>>().join("\n\n") + "\n"
+}
+
+/// Renders the source and destination, and the state of each server before and after the restore.
+fn comparison_text(plan: &RestorePlan) -> String {
+    let mut text = format!(
+        "Backup:       {}\nDestination:  {}\n",
+        one_line(&plan.backup.to_string_lossy()),
+        one_line(&plan.root.to_string_lossy())
+    );
+    if !plan.nodes.is_empty() {
+        let header = [
+            "SERVER",
+            "STATE",
+            "TERM",
+            "LAST INDEX",
+            "LAST TERM",
+            "UNSAFE HEAD",
+        ];
+        text += "\n";
+        text += &narrow_table(
+            &header,
+            plan.nodes.iter().flat_map(|node| node_rows(plan, node)),
+        );
+    }
+    text
+}
+
+/// Renders the block that the execution clients must be at, if the backup has an unsafe head.
+fn unsafe_head_text(plan: &RestorePlan) -> String {
+    let Some(Head { number, hash, .. }) = restored_head(plan) else {
+        return String::new();
+    };
+    paragraph(&format!(
+        "Sequencing requires every execution client to be at block {number} ({hash}) or at its parent."
+    ))
+}
+
+/// Renders the sizes of the files that the restore replaces, creates or removes.
+fn files_text(plan: &RestorePlan) -> String {
+    let rows = plan.files.iter().take(MAX_LISTED_FILES).map(|file| {
+        let restored_size = file.after.map_or_else(|| "removed".to_owned(), bytes);
+        vec![
+            file.path.display().to_string(),
+            or_dash(file.now.map(bytes)),
+            restored_size,
+        ]
+    });
+    let mut text = narrow_table(&["FILE", "CURRENT SIZE", "RESTORED SIZE"], rows);
+    let omitted_count = plan.files.len().saturating_sub(MAX_LISTED_FILES);
+    if omitted_count > 0 {
+        text += &format!("and {omitted_count} more\n");
+    }
+    text
+}
+
+/// Returns the table rows for a server before and after the restore.
+fn node_rows(plan: &RestorePlan, node: &NodeChange) -> [Vec<String>; 2] {
+    let has_files_after = plan.files.iter().any(|file| {
+        file.after.is_some() && plan.root.join(&file.path).starts_with(&node.directory)
+    });
+    let current_placeholder = if node.now_unreadable.is_some() {
+        "unreadable"
+    } else {
+        "no state"
+    };
+    let restored_placeholder = if has_files_after {
+        "unreadable"
+    } else {
+        "no state"
+    };
+    [
+        node_row(&node.id, "current", node.now.as_ref(), current_placeholder),
+        node_row("", "restored", node.after.as_ref(), restored_placeholder),
+    ]
+}
+
+/// Returns one table row. It shows `placeholder` instead of the numbers if there is no `info`.
+fn node_row(
+    id: &str,
+    state_label: &str,
+    info: Option<&NodeInfo>,
+    placeholder: &str,
+) -> Vec<String> {
+    let mut row = vec![id.to_owned(), state_label.to_owned()];
+    match info {
+        Some(info) => row.extend([
+            info.current_term.to_string(),
+            or_dash(info.last()),
+            info.last_term.to_string(),
+            or_dash(info.unsafe_head.as_ref().map(|head| head.number)),
+        ]),
+        None => row.push(placeholder.to_owned()),
+    }
+    row
+}

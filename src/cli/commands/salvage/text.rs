@@ -1,0 +1,120 @@
+//! The text output of `salvage`.
+
+use crate::cli::render::findings::finding_text;
+use crate::cli::render::next_steps::{Step, next_steps};
+use crate::cli::render::replacement_notices::kept_text;
+use crate::cli::render::text::{ResultWord, fields, result_line, table};
+use crate::report::Finding;
+use crate::salvage::{Origin, Salvaged, Span};
+
+/// Renders the result, the salvaged data, the findings, and the next steps after a data loss.
+pub(super) fn render(salvaged: &Salvaged) -> String {
+    let mut sections = vec![
+        outcome_line(salvaged),
+        detail_fields(salvaged),
+        entry_table(&salvaged.entries),
+    ];
+    if !salvaged.damage.is_empty() {
+        sections.push(findings_section(
+            "Problems in the original files",
+            &salvaged.damage,
+        ));
+    }
+    if !salvaged.doubts.is_empty() {
+        sections.push(findings_section(
+            "Effects on the salvaged state",
+            &salvaged.doubts,
+        ));
+    }
+    if let Some(replaced) = &salvaged.replaced {
+        sections.push(kept_text(replaced));
+    }
+    if !salvaged.nothing_lost {
+        sections.push(steps_after_data_loss());
+    }
+    sections.join("\n")
+}
+
+/// Renders the first line, which states whether data was lost and whether anything was written.
+fn outcome_line(salvaged: &Salvaged) -> String {
+    let id = &salvaged.id;
+    if salvaged.nothing_lost && salvaged.damage.is_empty() {
+        result_line(
+            ResultWord::Ok,
+            &format!("salvaged all data of server {id}. No corruption was found."),
+        )
+    } else if salvaged.nothing_lost {
+        result_line(
+            ResultWord::Ok,
+            &format!("salvaged all data of server {id}. The corruption caused no data loss."),
+        )
+    } else if salvaged.directory.is_some() {
+        result_line(
+            ResultWord::Incomplete,
+            &format!("salvaged server {id}, but log entries or a vote may be lost"),
+        )
+    } else {
+        result_line(
+            ResultWord::Refused,
+            &format!("server {id} may have lost data, so nothing was replaced"),
+        )
+    }
+}
+
+/// Renders the output directory, and the salvaged term and vote.
+fn detail_fields(salvaged: &Salvaged) -> String {
+    let vote = match &salvaged.vote {
+        Some(vote) => format!("{}, in term {}", vote.candidate, vote.term),
+        None => "none".to_owned(),
+    };
+    let mut details = Vec::new();
+    if let Some(directory) = &salvaged.directory {
+        details.push(("Written to", directory.display().to_string()));
+    }
+    details.push(("Term", salvaged.current_term.to_string()));
+    details.push(("Last vote", vote));
+    fields(&details)
+}
+
+/// Renders the ranges of salvaged entries, and where each was found.
+fn entry_table(spans: &[Span]) -> String {
+    if spans.is_empty() {
+        return "No log entries were found.\n".to_owned();
+    }
+    table(
+        &["FIRST INDEX", "LAST INDEX", "ENTRIES", "SOURCE"],
+        spans.iter().map(span_row),
+    )
+}
+
+fn span_row(span: &Span) -> Vec<String> {
+    let source = match span.origin {
+        Origin::LastState => "current database version",
+        Origin::StateBefore => "previous database version",
+        Origin::LostPages => "unreachable pages",
+    };
+    let entry_count = span.last_index.0 - span.first_index.0 + 1;
+    vec![
+        span.first_index.to_string(),
+        span.last_index.to_string(),
+        entry_count.to_string(),
+        source.to_owned(),
+    ]
+}
+
+fn findings_section(title: &str, findings: &[Finding]) -> String {
+    let text: String = findings.iter().map(finding_text).collect();
+    format!("{title}:\n{}\n", text.trim_end())
+}
+
+fn steps_after_data_loss() -> String {
+    next_steps(&[
+        Step::new("Do not start op-conductor on this state."),
+        Step::new(
+            "If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. See docs/runbooks/replace-server.md",
+        ),
+        Step::new(
+            "If there is no quorum, recover the cluster from the remaining state with `recover plan`. See docs/runbooks/disaster-recovery.md",
+        ),
+    ])
+}

@@ -1,0 +1,25 @@
+//! The JSON output of `compact`.
+
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::path_string;
+use crate::state::compact::Compacted;
+
+/// The output of `compact`.
+#[derive(Serialize)]
+pub(crate) struct CompactOutput<'a> {
+    files: &'a [Compacted],
+    /// The directory that holds the old files, if they were kept.
+    replaced: Option<String>,
+}
+
+impl<'a> CompactOutput<'a> {
+    pub(crate) fn new(files: &'a [Compacted], replaced: Option<&Path>) -> Self {
+        CompactOutput {
+            files,
+            replaced: replaced.map(path_string),
+        }
+    }
+}

@@ -1,0 +1,38 @@
+//! The JSON output of `gate`.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use serde::Serialize;
+
+use crate::gate::{MovedServer, Status, TargetReport};
+use crate::payload::Head;
+use crate::raft::Server;
+use crate::report::Finding;
+
+/// The output of `gate`.
+#[derive(Serialize)]
+pub(crate) struct GateOutput<'a> {
+    /// The overall status of all targets.
+    pub(crate) outcome: Status,
+    /// The state directory, or `None` if the state was generated for this run.
+    pub(crate) state_dir: Option<Cow<'a, str>>,
+    /// A description of the tested state, such as "the sample cluster".
+    pub(crate) state: String,
+    /// All members of the cluster.
+    pub(crate) servers: &'a [Arc<Server>],
+    /// The ids of the servers that have state and were started.
+    pub(crate) started: &'a [String],
+    /// The ids of the servers that can win the first election.
+    pub(crate) first_leaders: &'a [String],
+    pub(crate) unsafe_head: Option<&'a Head>,
+    pub(crate) warnings: &'a [Finding],
+    /// The servers whose addresses were replaced in the test copy.
+    pub(crate) moved: &'a [MovedServer],
+    /// The result in one sentence.
+    pub(crate) verdict: String,
+    /// Commands that test releases which this run did not test.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub(crate) next: &'a [String],
+    pub(crate) targets: &'a [TargetReport],
+}

@@ -1,0 +1,97 @@
+//! The JSON output of `recover plan`, `recover apply` and `recover collect`.
+
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::path_string;
+use crate::recover::{Applied, Change, CollectedFile, PlanFile, Planned};
+use crate::report::Finding;
+
+/// The output of `recover plan`.
+#[derive(Serialize)]
+pub(crate) struct PlanOutput<'a> {
+    /// Either "planned" or "refused".
+    status: &'static str,
+    /// The ids of the safety checks that refused the plan.
+    refused_by: &'a [&'static str],
+    findings: &'a [Finding],
+    plan: &'a PlanFile,
+    /// The file that the plan was written to.
+    output: Option<String>,
+}
+
+impl<'a> PlanOutput<'a> {
+    pub(crate) fn new(planned: &'a Planned, output: Option<&Path>) -> Self {
+        let is_refused = !planned.refused_by.is_empty();
+        PlanOutput {
+            status: if is_refused { "refused" } else { "planned" },
+            refused_by: &planned.refused_by,
+            findings: &planned.findings,
+            plan: &planned.file,
+            output: if is_refused {
+                None
+            } else {
+                output.map(path_string)
+            },
+        }
+    }
+}
+
+/// The output of `recover apply`.
+#[derive(Serialize)]
+pub(crate) struct ApplyOutput<'a> {
+    directory: String,
+    /// The id of the initial leader.
+    leader: &'a str,
+    servers: Vec<ServerChange<'a>>,
+    /// The directory that holds the old state, if any was replaced.
+    replaced: Option<String>,
+}
+
+impl<'a> ApplyOutput<'a> {
+    pub(crate) fn new(plan: &'a PlanFile, applied: &'a Applied, directory: &Path) -> Self {
+        ApplyOutput {
+            directory: path_string(directory),
+            leader: &plan.leader,
+            servers: applied
+                .servers
+                .iter()
+                .map(|(id, change)| ServerChange {
+                    id,
+                    change: *change,
+                })
+                .collect(),
+            replaced: applied.replaced.as_deref().map(path_string),
+        }
+    }
+}
+
+/// The effect of `recover apply` on one server.
+#[derive(Serialize)]
+struct ServerChange<'a> {
+    id: &'a str,
+    change: Change,
+}
+
+/// The output of `recover collect`.
+#[derive(Serialize)]
+pub(crate) struct CollectOutput<'a> {
+    /// The file that was written.
+    output: String,
+    /// The ids of the servers in that file.
+    servers: Vec<&'a str>,
+}
+
+impl<'a> CollectOutput<'a> {
+    pub(crate) fn new(collected: &'a CollectedFile, output: &Path) -> Self {
+        CollectOutput {
+            output: path_string(output),
+            servers: collected
+                .servers
+                .iter()
+                .map(|server| server.facts.id.as_str())
+                .collect(),
+        }
+    }
+}

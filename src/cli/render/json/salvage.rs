@@ -1,0 +1,43 @@
+//! The JSON output of `salvage`.
+
+use serde::Serialize;
+
+use super::path_string;
+use crate::raft::{Term, Vote};
+use crate::report::Finding;
+use crate::salvage::{Salvaged, Span};
+
+/// The output of `salvage`.
+#[derive(Serialize)]
+pub(crate) struct SalvageOutput<'a> {
+    id: &'a str,
+    nothing_lost: bool,
+    /// The directory that the salvaged state was written to.
+    directory: Option<String>,
+    /// The directory that holds the old files, if they were replaced.
+    replaced: Option<String>,
+    /// The ranges of salvaged entries, and where each was found.
+    entries: &'a [Span],
+    current_term: Term,
+    vote: Option<&'a Vote>,
+    /// The problems in the original files.
+    damage: &'a [Finding],
+    /// The data that the salvaged state may have lost.
+    doubts: &'a [Finding],
+}
+
+impl<'a> SalvageOutput<'a> {
+    pub(crate) fn new(salvaged: &'a Salvaged) -> Self {
+        SalvageOutput {
+            id: &salvaged.id,
+            nothing_lost: salvaged.nothing_lost,
+            directory: salvaged.directory.as_deref().map(path_string),
+            replaced: salvaged.replaced.as_deref().map(path_string),
+            entries: &salvaged.entries,
+            current_term: salvaged.current_term,
+            vote: salvaged.vote.as_ref(),
+            damage: &salvaged.damage,
+            doubts: &salvaged.doubts,
+        }
+    }
+}

@@ -1,0 +1,345 @@
+//! The JSON output of `verify`.
+
+use std::path::Path;
+
+use serde::Serialize;
+
+use super::path_string;
+use super::server::{ConfigurationJson, ServerState};
+use crate::bolt::PageCounts;
+use crate::cli::failure::Verdict;
+use crate::payload::{Hash, Head, Release, Version};
+use crate::raft::Index;
+use crate::report::Finding;
+use crate::state::Node;
+use crate::verify::{
+    Counts, Lead, Needed, OneLost, Outlook, Report, Sequence, Start, Unreached, VolumeForecast,
+};
+
+/// The output of `verify`.
+#[derive(Serialize)]
+pub(crate) struct VerifyOutput<'a, Steps, Status> {
+    state_dir: String,
+    verdict: Verdict,
+    counts: Counts,
+    /// The number of findings that `--ignore` removed.
+    ignored: usize,
+    /// The ids of the servers that can win the next election.
+    next_leaders: Option<&'a [String]>,
+    checked_for: Option<CheckedRelease>,
+    configuration: Option<ConfigurationJson>,
+    nodes: Vec<VerifiedServer<'a>>,
+    volumes: Option<Vec<VolumeJson<'a>>>,
+    outlook: ForecastJson<'a>,
+    findings: &'a [Finding],
+    /// The next steps for the operator.
+    what_to_do: &'a Steps,
+    /// The status of the running cluster.
+    live: &'a Status,
+}
+
+/// Builds the output of `verify` from its report.
+pub(crate) fn verify_output<'a, Steps: Serialize, Status: Serialize>(
+    state_dir: &Path,
+    report: &'a Report,
+    volumes: Option<&'a [VolumeForecast]>,
+    ignored_count: usize,
+    what_to_do: &'a Steps,
+    live: &'a Status,
+    verdict: Verdict,
+) -> VerifyOutput<'a, Steps, Status> {
+    VerifyOutput {
+        state_dir: path_string(state_dir),
+        verdict,
+        counts: report.counts(),
+        ignored: ignored_count,
+        next_leaders: report.winners.as_deref(),
+        checked_for: report
+            .release
+            .map(|release| CheckedRelease::new(&release, report)),
+        configuration: report.members().as_ref().map(ConfigurationJson::new),
+        nodes: report.nodes.iter().map(VerifiedServer::new).collect(),
+        volumes: volumes.map(|volumes| volumes.iter().map(VolumeJson::new).collect()),
+        outlook: ForecastJson::new(&report.outlook),
+        findings: &report.findings,
+        what_to_do,
+        live,
+    }
+}
+
+/// The op-conductor release that the state was checked for.
+#[derive(Serialize)]
+struct CheckedRelease {
+    release: &'static str,
+    /// The payload versions that the release can decode.
+    reads: &'static [Version],
+    /// The release that was tested in place of this one, if any.
+    like: Option<&'static str>,
+    /// The version of bbolt that the release uses.
+    store: &'static str,
+    /// Whether the release can read the databases of these servers.
+    reads_stores: Option<bool>,
+}
+
+impl CheckedRelease {
+    fn new(release: &Release, report: &Report) -> Self {
+        CheckedRelease {
+            release: release.name,
+            reads: release.reads,
+            like: release.tried.stand_in(),
+            store: release.store,
+            reads_stores: report.stores_are_read(),
+        }
+    }
+}
+
+/// The state of a server, and the page counts of its databases.
+#[derive(Serialize)]
+struct VerifiedServer<'a> {
+    #[serde(flatten)]
+    state: ServerState<'a>,
+    log_pages: PageCounts,
+    stable_pages: PageCounts,
+}
+
+impl<'a> VerifiedServer<'a> {
+    fn new(node: &'a Node) -> Self {
+        VerifiedServer {
+            state: ServerState::new(node),
+            log_pages: node.log_store.pages,
+            stable_pages: node.stable_store.pages,
+        }
+    }
+}
+
+/// The free space of a volume, and the rate at which the logs on it grow.
+#[derive(Serialize)]
+struct VolumeJson<'a> {
+    /// The ids of the servers on the volume.
+    nodes: &'a [String],
+    file_system: Option<&'a str>,
+    free_bytes: u64,
+    bytes_per_hour: Option<u64>,
+    hours_to_fill: Option<u64>,
+}
+
+impl<'a> VolumeJson<'a> {
+    fn new(forecast: &'a VolumeForecast) -> Self {
+        let volume = &forecast.volume;
+        VolumeJson {
+            nodes: &forecast.nodes,
+            file_system: volume.file_system.as_deref(),
+            free_bytes: volume.free,
+            bytes_per_hour: forecast.growth.map(|growth| growth.bytes_per_hour),
+            hours_to_fill: forecast
+                .growth
+                .and_then(|growth| growth.hours_to_fill(volume.free)),
+        }
+    }
+}
+
+/// The startup forecast, which predicts what happens when the servers start on this state.
+#[derive(Serialize)]
+struct ForecastJson<'a> {
+    good: bool,
+    /// Whether the forecast is based on the state of a single server.
+    of_one_server: bool,
+    start: Vec<StartupJson<'a>>,
+    reach: Vec<UnreachableServerJson<'a>>,
+    lead: ElectionJson<'a>,
+    sequence: SequencingJson,
+    one_lost: FaultToleranceJson<'a>,
+}
+
+impl<'a> ForecastJson<'a> {
+    fn new(forecast: &'a Outlook) -> Self {
+        ForecastJson {
+            good: forecast.is_good(),
+            of_one_server: forecast.is_of_one,
+            start: forecast.start.iter().map(StartupJson::new).collect(),
+            reach: forecast
+                .reach
+                .iter()
+                .map(UnreachableServerJson::new)
+                .collect(),
+            lead: ElectionJson::new(&forecast.lead),
+            sequence: SequencingJson::new(forecast),
+            one_lost: FaultToleranceJson::new(&forecast.one_lost),
+        }
+    }
+}
+
+/// Whether a server starts, and the reason if it does not.
+#[derive(Serialize)]
+struct StartupJson<'a> {
+    id: &'a str,
+    starts: bool,
+    reason: Option<&'a str>,
+}
+
+impl<'a> StartupJson<'a> {
+    fn new(startup: &'a Start) -> Self {
+        StartupJson {
+            id: &startup.id,
+            starts: startup.obstacle.is_none(),
+            reason: startup.obstacle.as_deref(),
+        }
+    }
+}
+
+/// A server that the other servers cannot reach at its stored address.
+#[derive(Serialize)]
+struct UnreachableServerJson<'a> {
+    id: &'a str,
+    address: &'a str,
+    reason: &'a str,
+    /// The address that was probably intended.
+    probably_meant: Option<&'a str>,
+}
+
+impl<'a> UnreachableServerJson<'a> {
+    fn new(server: &'a Unreached) -> Self {
+        UnreachableServerJson {
+            id: &server.id,
+            address: &server.address,
+            reason: &server.reason,
+            probably_meant: server.meant.as_deref(),
+        }
+    }
+}
+
+/// The predicted outcome of the next election.
+#[derive(Serialize)]
+struct ElectionJson<'a> {
+    /// The kind of outcome, which names a variant of [`Lead`].
+    who: &'static str,
+    /// The ids of the possible leaders.
+    ids: &'a [String],
+    /// The votes that each candidate needs from servers that were not inspected.
+    needs: Vec<VotesNeededJson<'a>>,
+}
+
+impl<'a> ElectionJson<'a> {
+    fn new(outcome: &'a Lead) -> Self {
+        match outcome {
+            Lead::One(ids) => ElectionJson::with_leaders("one", ids),
+            Lead::Turns(ids) => ElectionJson::with_leaders("in_turns", ids),
+            Lead::Elsewhere(ids) => ElectionJson::with_leaders("elsewhere", ids),
+            Lead::Nobody => ElectionJson::with_leaders("nobody", &[]),
+            Lead::Votes(needed) => ElectionJson {
+                who: "with_votes",
+                ids: &[],
+                needs: needed.iter().map(VotesNeededJson::new).collect(),
+            },
+        }
+    }
+
+    fn with_leaders(who: &'static str, ids: &'a [String]) -> Self {
+        ElectionJson {
+            who,
+            ids,
+            needs: Vec::new(),
+        }
+    }
+}
+
+/// The number of votes that a candidate still needs, and the voters that can grant them.
+#[derive(Serialize)]
+struct VotesNeededJson<'a> {
+    id: &'a str,
+    votes: usize,
+    of: &'a [String],
+}
+
+impl<'a> VotesNeededJson<'a> {
+    fn new(needed: &'a Needed) -> Self {
+        VotesNeededJson {
+            id: &needed.candidate,
+            votes: needed.count,
+            of: &needed.voters,
+        }
+    }
+}
+
+/// Whether the leader can sequence, and on which block.
+#[derive(Serialize)]
+struct SequencingJson {
+    /// The kind of outcome, which names a variant of [`Sequence`].
+    how: &'static str,
+    block: Option<BlockId>,
+    lowest_block: Option<BlockId>,
+}
+
+impl SequencingJson {
+    fn new(forecast: &Outlook) -> Self {
+        let how = match &forecast.sequence {
+            Sequence::On { .. } => "on_block",
+            Sequence::WentBack { .. } => "went_back",
+            Sequence::Apart { .. } => "client_elsewhere",
+            Sequence::Unread { .. } => "unread",
+            Sequence::NoHead => "no_head",
+            Sequence::Crashes => "crashes",
+        };
+        SequencingJson {
+            how,
+            block: forecast.sequence.head().map(BlockId::new),
+            lowest_block: forecast.lowest.map(BlockId::new),
+        }
+    }
+}
+
+/// The number and hash of a block.
+#[derive(Serialize)]
+struct BlockId {
+    number: u64,
+    hash: Hash,
+}
+
+impl BlockId {
+    fn new(head: Head) -> Self {
+        BlockId {
+            number: head.number,
+            hash: head.hash,
+        }
+    }
+}
+
+/// The fault tolerance of the cluster.
+#[derive(Serialize)]
+struct FaultToleranceJson<'a> {
+    /// The number of voters that can fail without the loss of the quorum.
+    spare: usize,
+    quorum: usize,
+    voters: usize,
+    /// The server that must be running for the first election.
+    first_leader: Option<&'a str>,
+    only_on: Option<UnreplicatedEntriesJson<'a>>,
+}
+
+impl<'a> FaultToleranceJson<'a> {
+    fn new(tolerance: &'a OneLost) -> Self {
+        let only_on = tolerance
+            .only_on
+            .as_ref()
+            .map(|entries| UnreplicatedEntriesJson {
+                id: &entries.id,
+                first_index: entries.first,
+                last_index: entries.last,
+            });
+        FaultToleranceJson {
+            spare: tolerance.spare,
+            quorum: tolerance.quorum,
+            voters: tolerance.voters,
+            first_leader: tolerance.first.as_deref(),
+            only_on,
+        }
+    }
+}
+
+/// A range of entries that exist on only one server.
+#[derive(Serialize)]
+struct UnreplicatedEntriesJson<'a> {
+    id: &'a str,
+    first_index: Index,
+    last_index: Index,
+}
