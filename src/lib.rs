@@ -34,8 +34,9 @@
 //!
 //! Feature `gate` has the module of that name, which needs Docker.
 //!
-//! These calls, and the types in their signatures, keep working from release to release. Names that these pages don't show are for
-//! this project's own tests, or for programs that older releases were written for.
+//! These calls, and the types in their signatures, keep working from release to release. Names that
+//! these pages don't show are for this project's own tests, or for programs that older releases
+//! were written for.
 //!
 //! # How the modules fit together
 //!
@@ -50,8 +51,8 @@
 //! truth  the same files -> gate: containers with real raft and op-conductor
 //! ```
 //!
-//! [`bolt`] knows pages and buckets and has never heard of a term; [`raft`] knows terms and indexes and never
-//! sees a page; [`state`] is the seam between both and the file system.
+//! [`bolt`] knows pages and buckets and has never heard of a term; [`raft`] knows terms and indexes
+//! and never sees a page; [`state`] is the seam between both and the file system.
 #![forbid(unsafe_code)]
 #![deny(missing_docs)]
 
@@ -83,7 +84,7 @@ pub use durable::open_file;
 // Where earlier releases had them.
 #[doc(hidden)]
 #[allow(deprecated, reason = "they are warned who use them")]
-pub use state::released::{entries, inspect, state_dir};
+pub use state::compat::{entries, inspect, state_dir};
 #[doc(hidden)]
 pub use {
     report::{explain, progress},

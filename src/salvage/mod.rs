@@ -1,15 +1,18 @@
-//! Saves what can still be read of a server's broken databases, as state that raft can start with, and says whether
-//! anything was lost.
+//! Saves what can still be read of a server's broken databases, as state that raft can start with,
+//! and says whether anything was lost.
 //!
-//! 1. `database` says what the metas lead to, and hands out every page, whether anything leads there or not.
-//! 2. `log` takes for each index the entry of the newest state that can be told (`pieces`), and of these the run that raft can
-//!    start with. `step` asks whether raft could have made the last state. `stable` takes the highest term and vote: neither ever
-//!    goes back.
-//! 3. `write` packs both into new databases, and `blocks` checks each block by its hash: bolt has no checksums of pages.
+//! 1. `database` says what the metas lead to, and hands out every page, whether anything leads
+//!    there or not.
+//! 2. `log` takes for each index the entry of the newest state that can be told (`pieces`), and of
+//!    these the run that raft can start with. `step` asks whether raft could have made the last
+//!    state. `stable` takes the highest term and vote: neither ever goes back.
+//! 3. `write` packs both into new databases, and `blocks` checks each block by its hash: bolt has
+//!    no checksums of pages.
 //!
-//! Memory holds a few numbers for each leaf, never its entries. Nothing that is read is changed, unless it is replaced as a whole, and
-//! that only when nothing was lost. All else is marked ([`state::SalvageMark`]), since a server that has forgotten a vote or an entry
-//! can elect a second leader, or one without a committed entry.
+//! Memory holds a few numbers for each leaf, never its entries. Nothing that is read is changed,
+//! unless it is replaced as a whole, and that only when nothing was lost. All else is marked
+//! ([`state::SalvageMark`]), since a server that has forgotten a vote or an entry can elect a
+//! second leader, or one without a committed entry.
 
 mod blocks;
 mod cut;
@@ -41,9 +44,8 @@ pub use crate::raft::Vote;
 use crate::raft::{Index, Term};
 use crate::report::{Finding, Progress};
 pub use crate::state::Destination;
-use crate::state::dir;
-use crate::state::stray::are_exchanged;
-use crate::state::{self, SALVAGE_FILE};
+use crate::state::swapped_databases::are_exchanged;
+use crate::state::{self, SALVAGE_FILE, dir};
 
 /// The saved state, and the doubts about it.
 #[derive(Debug, Default)]
@@ -117,8 +119,8 @@ pub enum Error {
     Several { path: PathBuf, count: usize },
 }
 
-/// Saves what can be read of the server in `state_dir`. In place nothing is replaced unless nothing was lost. Term and vote are always
-/// the newest.
+/// Saves what can be read of the server in `state_dir`. In place nothing is replaced unless nothing
+/// was lost. Term and vote are always the newest.
 pub fn salvage(
     state_dir: &Path,
     which: WhichLog,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::dir::{self, StateDir};
 use super::replacement::{Places, Replacement};
-use super::servers::Servers;
+use super::server_dirs::Servers;
 use crate::durable::{self, IoError, Root};
 
 /// Destination of the servers' new databases.
@@ -18,8 +18,9 @@ pub enum Destination<'a> {
 }
 
 impl Destination<'_> {
-    /// Locks the servers in `state_dir` and the directory that the new databases go to, and settles what was interrupted there. In
-    /// place `refuse` is asked before: what is refused settles nothing.
+    /// Locks the servers in `state_dir` and the directory that the new databases go to, and settles
+    /// what was interrupted there. In place `refuse` is asked before: what is refused settles
+    /// nothing.
     pub(crate) fn open(
         self,
         state_dir: &Path,
@@ -77,8 +78,8 @@ impl Destination<'_> {
     }
 }
 
-/// Whether the only server's databases are replaced from within its directory: that is another file system, or a link to
-/// one, or the directory above is not ours to write to.
+/// Whether the only server's databases are replaced from within its directory: that is another file
+/// system, or a link to one, or the directory above is not ours to write to.
 fn is_replaced_within(servers: &Servers) -> Result<bool, dir::Error> {
     let [dir] = servers.dirs() else {
         return Ok(false);

@@ -4,12 +4,13 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
-use super::part::Part;
+use super::path_kind::Part;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, Directory, IoError, RECORD_FILE};
 
-/// Removes what a replacement kept in the directory `replaced`: the files that raft and this tool make, and directories that
-/// are empty then. Other files, symbolic links, and what is mounted in there stay: their paths are returned.
+/// Removes what a replacement kept in the directory `replaced`: the files that raft and this tool
+/// make, and directories that are empty then. Other files, symbolic links, and what is mounted in
+/// there stay: their paths are returned.
 pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let removing = IoError::when("removing", replaced);
     let (Some(above), Some(name)) = (replaced.parent(), replaced.file_name()) else {
@@ -25,8 +26,8 @@ pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     Ok(kept)
 }
 
-/// Files that a replacement moved to the directory `replaced` though raft and this tool don't make them: those that
-/// [`discard`] would keep.
+/// Files that a replacement moved to the directory `replaced` though raft and this tool don't make
+/// them: those that [`discard`] would keep.
 pub(crate) fn not_rafts(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let mut found = Vec::new();
     let directory = Directory::open(replaced).map_err(IoError::when("reading", replaced))?;
@@ -34,7 +35,8 @@ pub(crate) fn not_rafts(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error>
     Ok(found)
 }
 
-/// Collects in `kept` what is no part of a server's state, and `removes` the rest. `inside` is the path of `directory` in what was replaced.
+/// Collects in `kept` what is no part of a server's state, and `removes` the rest. `inside` is the
+/// path of `directory` in what was replaced.
 fn walk(
     directory: &Directory,
     inside: &Path,

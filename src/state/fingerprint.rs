@@ -1,16 +1,20 @@
-//! Fingerprints that show whether a server's state has changed, at a cost that does not grow with the log.
+//! Fingerprints that show whether a server's state has changed, at a cost that does not grow with
+//! the log.
 //!
-//! A fingerprint depends only on file contents, so it holds for a copy of the volume and ignores file times.
+//! A fingerprint depends only on file contents, so it holds for a copy of the volume and ignores
+//! file times.
 //!
 //! A database of up to 1 MiB is hashed completely. Of a larger one, the fingerprint covers:
 //!
-//! - its length and its first MiB, which contains both meta pages. Every transaction writes a meta page with a higher
-//!   transaction id (bbolt tx.go `writeMeta`), and op-conductor commits one to each database whenever it starts
-//!   (raft-boltdb bolt_store.go `initialize`). So any use of the database changes the fingerprint;
-//! - its last log entry. This tells apart two files that were written in one pass and have equal meta pages, because logs
-//!   that end in the same entry are equal (Raft's log matching property).
+//! - its length and its first MiB, which contains both meta pages. Every transaction writes a meta
+//!   page with a higher transaction id (bbolt tx.go `writeMeta`), and op-conductor commits one to
+//!   each database whenever it starts (raft-boltdb bolt_store.go `initialize`). So any use of the
+//!   database changes the fingerprint;
+//! - its last log entry. This tells apart two files that were written in one pass and have equal
+//!   meta pages, because logs that end in the same entry are equal (Raft's log matching property).
 //!
-//! A fingerprint does not detect corruption in the middle of a large database. That is the job of verification.
+//! A fingerprint does not detect corruption in the middle of a large database. That is the job of
+//! verification.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -19,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::part::{Part, SALVAGE_FILE};
+use super::path_kind::{Part, SALVAGE_FILE};
 use crate::bolt::Reader;
 use crate::durable::{open_file, sha256};
 use crate::raft::{LOG_FILE, LOGS_BUCKET, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
@@ -29,10 +33,12 @@ pub(crate) const STATE_PARTS: [&str; 4] = [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR,
 
 /// Number of bytes that are hashed at the start of a database.
 const MAX_HASHED_DATABASE_LEN: u64 = 1 << 20;
-/// Number of bytes that are hashed at the start of any other file. A snapshot holds one block, which is smaller.
+/// Number of bytes that are hashed at the start of any other file. A snapshot holds one block,
+/// which is smaller.
 const MAX_HASHED_FILE_LEN: u64 = 32 << 20;
 
-/// The fingerprints of the files that make up a server's state, by their paths in the server's directory.
+/// The fingerprints of the files that make up a server's state, by their paths in the server's
+/// directory.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub(crate) struct StateFingerprint {
@@ -56,7 +62,8 @@ enum FileFingerprint {
 }
 
 impl StateFingerprint {
-    /// Reads the fingerprint of a state. `locate` returns the path of each of the [`STATE_PARTS`], which need not exist.
+    /// Reads the fingerprint of a state. `locate` returns the path of each of the [`STATE_PARTS`],
+    /// which need not exist.
     pub(crate) fn read(locate: impl Fn(&str) -> PathBuf) -> StateFingerprint {
         let mut state = StateFingerprint::default();
         for name in [LOG_FILE, STABLE_FILE] {
@@ -91,7 +98,8 @@ impl StateFingerprint {
         self.files.contains_key(path)
     }
 
-    /// Returns the paths of the files that differ between the two states, or that only one of them has.
+    /// Returns the paths of the files that differ between the two states, or that only one of them
+    /// has.
     pub(crate) fn differences<'a>(&'a self, other: &'a StateFingerprint) -> Vec<&'a str> {
         let changed = self
             .paths()
@@ -100,7 +108,8 @@ impl StateFingerprint {
         changed.chain(added).collect()
     }
 
-    /// Returns the names of the snapshots in the directory `snapshots` that this state does not have.
+    /// Returns the names of the snapshots in the directory `snapshots` that this state does not
+    /// have.
     pub(crate) fn later_snapshots(&self, snapshots: &Path) -> Vec<String> {
         let mut current = StateFingerprint::default();
         // A directory that cannot be read is reported by verification.
@@ -135,7 +144,8 @@ impl StateFingerprint {
         self.files.insert(path.to_owned(), fingerprint);
     }
 
-    /// Adds the files that Raft reads. It skips every entry that is not a directory (file_snapshot.go `getSnapshots`).
+    /// Adds the files that Raft reads. It skips every entry that is not a directory
+    /// (file_snapshot.go `getSnapshots`).
     fn add_snapshots(&mut self, directory: &Path) -> io::Result<()> {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
@@ -170,8 +180,8 @@ fn read_database(path: &Path) -> io::Result<FileFingerprint> {
     })
 }
 
-/// Reads the fingerprint of a file that is not a database. A symbolic link is not followed, because a relative one leads
-/// elsewhere once its directory has been moved.
+/// Reads the fingerprint of a file that is not a database. A symbolic link is not followed, because
+/// a relative one leads elsewhere once its directory has been moved.
 fn read_small_file(path: &Path) -> io::Result<FileFingerprint> {
     if path.is_symlink() {
         return Ok(FileFingerprint::Symlink {
@@ -194,7 +204,8 @@ fn hash_prefix(file: &File, max_len: u64) -> io::Result<String> {
     Ok(sha256(prefix))
 }
 
-/// Returns the hash of the last log entry, or `None` if the database has none or is corrupt on the way to it.
+/// Returns the hash of the last log entry, or `None` if the database has none or is corrupt on the
+/// way to it.
 fn hash_last_entry(file: File) -> Option<String> {
     let reader = Reader::open(file).ok()?;
     let bucket = reader.bucket(LOGS_BUCKET).ok()??;

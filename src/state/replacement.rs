@@ -1,4 +1,5 @@
-//! Replacing the state of servers. A command says what comes where; how that gets there is known here alone:
+//! Replacing the state of servers. A command says what comes where; how that gets there is known
+//! here alone:
 //!
 //! ```text
 //! Places         where the servers' directories are, and whether one is changed from within
@@ -16,11 +17,11 @@ use super::copy::{CopiedAs, each_part};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
-use super::part::{SALVAGE_FILE, is_state};
+use super::path_kind::{SALVAGE_FILE, is_state};
 use super::replacement_record::{
     OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by,
 };
-use super::servers::refuse_inside_server;
+use super::server_dirs::refuse_inside_server;
 use crate::durable::{
     self, Committed, IoError, Moved, Owner, Recovery, Root, Staging, open_file_itself,
 };
@@ -34,7 +35,8 @@ const POLL: Duration = Duration::from_millis(50);
 pub(crate) struct Places {
     /// The directory whose entries are replaced.
     pub root: PathBuf,
-    /// Whether that is the directory of the only server: then it stays, and what is in it is replaced.
+    /// Whether that is the directory of the only server: then it stays, and what is in it is
+    /// replaced.
     pub is_within: bool,
     /// Names of the servers' directories.
     pub names: Vec<String>,
@@ -67,7 +69,8 @@ impl Places {
         })
     }
 
-    /// The present path of the directory that will be the server's when what was interrupted in `root` is settled.
+    /// The present path of the directory that will be the server's when what was interrupted in
+    /// `root` is settled.
     pub(crate) fn dir_after(&self, root: &Root, name: &str) -> StateDir {
         if self.is_within {
             self.dir(name)
@@ -106,7 +109,8 @@ impl Places {
         })
     }
 
-    /// Refuses when a replacement was interrupted in another directory than the root: the command that began it must finish it.
+    /// Refuses when a replacement was interrupted in another directory than the root: the command
+    /// that began it must finish it.
     fn refuse_interrupted(&self) -> Result<(), dir::Error> {
         let above = if self.is_within {
             Some(
@@ -153,10 +157,12 @@ impl Locked {
 }
 
 impl Replacement {
-    /// Opens the directory that holds the servers, and makes it where it is missing. No server is locked yet.
+    /// Opens the directory that holds the servers, and makes it where it is missing. No server is
+    /// locked yet.
     ///
     /// # Errors
-    /// Fails if it is inside a server's directory, or if a replacement was interrupted that another command must settle.
+    /// Fails if it is inside a server's directory, or if a replacement was interrupted that another
+    /// command must settle.
     pub(crate) fn begin(
         places: Places,
         owner: Option<Owner>,
@@ -187,12 +193,14 @@ impl Replacement {
         &self.root
     }
 
-    /// The present path of the directory that will be the server's when what was interrupted is settled.
+    /// The present path of the directory that will be the server's when what was interrupted is
+    /// settled.
     pub(crate) fn now(&self, name: &str) -> StateDir {
         self.places.dir_after(&self.root, name)
     }
 
-    /// Locks what the servers have now, and what they will have when what was interrupted is settled.
+    /// Locks what the servers have now, and what they will have when what was interrupted is
+    /// settled.
     pub(crate) fn lock(&mut self, lock_timeout: Duration) -> Result<(), dir::Error> {
         self.lock_dirs(self.places.dirs(), lock_timeout)
     }
@@ -267,8 +275,8 @@ impl Replacement {
     }
 }
 
-/// Refuses when another process still writes to the databases of these servers at the `deadline`: their locks say nothing of files
-/// that were deleted.
+/// Refuses when another process still writes to the databases of these servers at the `deadline`:
+/// their locks say nothing of files that were deleted.
 fn refuse_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
     let writer = loop {
         let Some(writer) = Processes::here().writer(dirs.iter().map(StateDir::path)) else {
@@ -303,7 +311,8 @@ impl Stage {
         self.places.path(name, inside)
     }
 
-    /// Lets the server's directory stay, so that only those of its files are replaced that are staged.
+    /// Lets the server's directory stay, so that only those of its files are replaced that are
+    /// staged.
     pub(crate) fn keep_directory(&mut self, name: &str) -> Result<(), durable::Error> {
         if self.places.is_within {
             Ok(())
@@ -312,7 +321,8 @@ impl Stage {
         }
     }
 
-    /// Makes the server's directory, which takes the place of the one that is there, unless it must stay.
+    /// Makes the server's directory, which takes the place of the one that is there, unless it must
+    /// stay.
     pub(crate) fn create_directory(&mut self, name: &str) -> Result<(), durable::Error> {
         if self.places.is_within {
             Ok(())
@@ -331,7 +341,8 @@ impl Stage {
             .copy_attributes(to, &source.metadata().map_err(copying)?)?)
     }
 
-    /// Gives the server `name` the `wanted` parts of `dir` that aren't staged, but never the mark of salvaged state.
+    /// Gives the server `name` the `wanted` parts of `dir` that aren't staged, but never the mark
+    /// of salvaged state.
     pub(crate) fn carry(
         &mut self,
         dir: &StateDir,
@@ -365,7 +376,8 @@ impl Stage {
         self.recovered
     }
 
-    /// Puts all of it in place, or nothing. The old state is kept together with a [`ReplacementRecord`].
+    /// Puts all of it in place, or nothing. The old state is kept together with a
+    /// [`ReplacementRecord`].
     ///
     /// # Errors
     /// Also when a node has started since, or something else changed what is there.
@@ -386,7 +398,8 @@ impl Stage {
     }
 }
 
-/// Describes the replacement that `staging` is about to commit. The old entries must be in their places.
+/// Describes the replacement that `staging` is about to commit. The old entries must be in their
+/// places.
 fn describe_replacement(staging: &Staging, places: &Places) -> Result<ReplacementRecord, IoError> {
     let root = staging.root().path();
     let mut entries = Vec::new();

@@ -1,4 +1,5 @@
-//! One database of a server: its pairs read within one committed state, and its problems as findings.
+//! One database of a server: its pairs read within one committed state, and its problems as
+//! findings.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -8,7 +9,7 @@ use std::path::Path;
 use serde::Serialize;
 
 use super::Error;
-use super::damage::{ADD_AGAIN, damage_finding};
+use super::corruption::{ADD_AGAIN, damage_finding};
 use super::dir::STABLE_FILE;
 use crate::bolt::{
     self, Attempts, BulkWriter, Limits, LiveSource, Metas, PageCounts, PageId, ReadAt, Reader, TxId,
@@ -30,8 +31,9 @@ pub enum Depth {
     Structure,
 }
 
-/// Way in which the pages of a database were written, as far as they show it. boltdb, every bbolt and this tool's
-/// transactions write the same bytes for the same calls, so raft-boltdb v1 and v2 can't be told apart.
+/// Way in which the pages of a database were written, as far as they show it. boltdb, every bbolt
+/// and this tool's transactions write the same bytes for the same calls, so raft-boltdb v1 and v2
+/// can't be told apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -103,8 +105,8 @@ fn each_pair(
     }
 }
 
-/// Keys that have the name of one of raft-boltdb's two buckets and are not buckets. It makes both in either file.
-/// (raft-boltdb bolt_store.go initialize)
+/// Keys that have the name of one of raft-boltdb's two buckets and are not buckets. It makes both
+/// in either file. (raft-boltdb bolt_store.go initialize)
 fn no_buckets(reader: &Database) -> Vec<Finding> {
     let is_none =
         |name: &&[u8]| matches!(reader.bucket(name), Err(bolt::Error::Incompatible { .. }));
@@ -140,8 +142,8 @@ fn walk(reader: &Database, bucket: &[u8], each: Pair<'_>) -> Result<(), bolt::Er
     Ok(())
 }
 
-/// Reads a bucket of the database `path`, and checks the rest of it. When it changed during that, `each` gets [`None`], and all
-/// pairs come again.
+/// Reads a bucket of the database `path`, and checks the rest of it. When it changed during that,
+/// `each` gets [`None`], and all pairs come again.
 pub(super) fn read_store(
     path: &Path,
     depth: Depth,
@@ -240,8 +242,9 @@ impl Store {
         used.saturating_mul(self.page_size as u64)
     }
 
-    /// Bytes of the file that a copy has: all, unless bbolt can't have made it as long as it is. It adds at most 16 MiB to what it
-    /// needs, so what is more is a hole, or was added by another program. (bbolt db.go grow, `DefaultAllocSize`)
+    /// Bytes of the file that a copy has: all, unless bbolt can't have made it as long as it is. It
+    /// adds at most 16 MiB to what it needs, so what is more is a hole, or was added by another
+    /// program. (bbolt db.go grow, `DefaultAllocSize`)
     pub(crate) fn copied_len(&self) -> u64 {
         const MOST_ADDED: u64 = 32 << 20;
         let (len, pages) = (
@@ -275,7 +278,8 @@ impl Store {
     }
 }
 
-/// Result of `read` for a few pages of the database `path`, within one committed state, though a node writes to it.
+/// Result of `read` for a few pages of the database `path`, within one committed state, though a
+/// node writes to it.
 ///
 /// # Errors
 /// Also when the file is not a database, or `read` fails on a state that doesn't move.

@@ -9,7 +9,7 @@ use crate::payload::{Head, NotAPayload};
 use crate::raft::codec::decode_peers;
 use crate::raft::{CRC64, META_FILE, STATE_FILE, SnapshotMeta};
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::damage::ADD_AGAIN;
+use crate::state::corruption::ADD_AGAIN;
 
 /// Number of the newest snapshots that are checked; op-conductor keeps one.
 pub(in crate::state) const MOST_CHECKED: usize = 100;
@@ -45,7 +45,8 @@ impl StateFile {
     }
 }
 
-/// Checks the `listed` snapshots of `directory`. One that a running node removes during the check is skipped.
+/// Checks the `listed` snapshots of `directory`. One that a running node removes during the check
+/// is skipped.
 pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Finding> {
     let found = |(at, meta): (usize, &SnapshotMeta)| {
         Some(check(directory, meta, at == 0)).filter(|_| directory.join(&meta.directory).is_dir())
@@ -59,8 +60,8 @@ pub(crate) fn check_all(directory: &Path, listed: &[SnapshotMeta]) -> Vec<Findin
         .collect()
 }
 
-/// Checks a snapshot in `directory`, the snapshot store. `is_newest`: op-conductor keeps one and tries no other, so what is
-/// wrong with older ones does no harm.
+/// Checks a snapshot in `directory`, the snapshot store. `is_newest`: op-conductor keeps one and
+/// tries no other, so what is wrong with older ones does no harm.
 pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Finding> {
     let name = meta.directory.as_str();
     let mut found = Vec::new();
@@ -110,7 +111,8 @@ pub fn check(directory: &Path, meta: &SnapshotMeta, is_newest: bool) -> Vec<Find
         .voters()
         .map(|server| server.address.as_str())
         .collect();
-    // raft reads them in version 0 only, but always writes them. (snapshot.go, configuration.go encodePeers)
+    // raft reads them in version 0 only, but always writes them. (snapshot.go, configuration.go
+    // encodePeers)
     if !decode_peers(&meta.peers).is_ok_and(|peers| peers == voters) {
         let severity = if meta.version == 0 {
             bad

@@ -1,4 +1,5 @@
-//! The directory `snapshots/` of a server, as raft's FileSnapshotStore lists it. (hashicorp/raft file_snapshot.go)
+//! The directory `snapshots/` of a server, as raft's FileSnapshotStore lists it. (hashicorp/raft
+//! file_snapshot.go)
 
 mod check;
 
@@ -9,16 +10,17 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
+pub(super) use check::MOST_CHECKED;
+pub(crate) use check::check_all;
+pub use check::{StateFile, check};
+
 use crate::durable::{IoError, ReadError, open_file, read_file};
 use crate::payload::{Head, StoredHead};
 use crate::raft::{self, META_FILE, STATE_FILE, SnapshotMeta, decode_meta};
 use crate::report::{Finding, FindingId};
 use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::part::LOST_FOUND;
-pub(super) use check::MOST_CHECKED;
-pub(crate) use check::check_all;
-pub use check::{StateFile, check};
+use crate::state::path_kind::LOST_FOUND;
 
 /// Bytes of the longest meta.json that is read: one with 100,000 servers is shorter.
 const MAX_META_LEN: u64 = 16 << 20;
@@ -74,11 +76,12 @@ impl Ignored {
 
 /// Lists the snapshots in `directory`; none when it doesn't exist.
 ///
-/// raft ignores names that end in `.tmp`, metas that it can't read and versions but 0 and 1, and sorts by term,
-/// index and id, newest first. (List, getSnapshots)
+/// raft ignores names that end in `.tmp`, metas that it can't read and versions but 0 and 1, and
+/// sorts by term, index and id, newest first. (List, getSnapshots)
 pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
     let mut found = list_once(directory)?;
-    // A running node removes a snapshot once it has made the next one, which the listing may have missed.
+    // A running node removes a snapshot once it has made the next one, which the listing may have
+    // missed.
     for pause in PAUSES {
         if !found.ignored.iter().any(|(_, reason)| reason.is_gone()) {
             break;
@@ -140,7 +143,8 @@ pub(super) fn head_of_snapshot(path: &Path, snapshots: &Snapshots) -> Option<Sto
     head_in_snapshot(path, snapshots.listed.first()?)
 }
 
-/// The head in a snapshot's state.bin, which is an envelope as in the log. (op-conductor raft_fsm.go Persist)
+/// The head in a snapshot's state.bin, which is an envelope as in the log. (op-conductor
+/// raft_fsm.go Persist)
 fn head_in_snapshot(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
     let file = open_file(&path.join(SNAPSHOTS_DIR).join(&meta.id).join(STATE_FILE)).ok()?;
     let mut bytes = Vec::new();

@@ -1,30 +1,32 @@
-//! A log as lines of JSON, one entry each: out of a server's log, and into a new server's directory.
+//! A log as lines of JSON, one entry each: out of a server's log, and into a new server's
+//! directory.
 //!
-//! Import takes the lines in any order. While they arrive in order they are written at once; from the first that doesn't,
-//! they go through the scratch store. Memory holds a few entries, however long the log.
+//! Import takes the lines in any order. While they arrive in order they are written at once; from
+//! the first that doesn't, they go through the scratch store. Memory holds a few entries, however
+//! long the log.
 
 mod line;
-mod lines;
-mod order;
+mod line_reader;
 pub mod scratch;
+mod sorter;
 
 use std::fs::File;
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
-use lines::Lines;
-use order::{Arrival, Order};
+pub use line::{Digits, Line, LineError, Time};
+// The second is its name up to 0.1.0.
+#[doc(hidden)]
+pub use line::{payload_directory, payload_directory as payload_folder};
+use line_reader::Lines;
 use serde::Serialize;
+use sorter::{Arrival, Order};
 
 use crate::bolt::{self, BulkWriter};
 use crate::durable::IoError;
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, StableState, Term};
 use crate::report::Progress;
 use crate::state::write_stable;
-pub use line::{Digits, Line, LineError, Time};
-// The second is its name up to 0.1.0.
-#[doc(hidden)]
-pub use line::{payload_directory, payload_directory as payload_folder};
 
 /// Reasons why lines could not become a log. Nothing is left of it.
 #[derive(Debug, thiserror::Error)]

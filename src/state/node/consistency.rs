@@ -1,20 +1,19 @@
-//! Checks that need several files of one server: whether its log, its snapshots and its stable store fit together.
+//! Checks that need several files of one server: whether its log, its snapshots and its stable
+//! store fit together.
 
 use std::fs::{self, Metadata};
 use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use super::damage::ADD_AGAIN;
-use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use super::node::Node;
-use super::other_store;
-use super::salvaged;
-use super::snapshots::{self, Ignored, MOST_CHECKED};
-use super::store::Store;
-use super::stray;
+use super::Node;
 use crate::raft::{ConfigurationAt, Index, check_stable};
 use crate::report::{Finding, FindingId, Severity};
+use crate::state::corruption::ADD_AGAIN;
+use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::state::snapshots::{self, Ignored, MOST_CHECKED};
+use crate::state::store::Store;
+use crate::state::{foreign_store, salvage_mark, swapped_databases};
 
 /// An unfinished snapshot that is older than this was abandoned.
 const LONGEST_SNAPSHOT: Duration = Duration::from_mins(10);
@@ -30,7 +29,7 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
             &node.path.join(SNAPSHOTS_DIR),
             &node.snapshots.listed,
         ));
-        node.findings.extend(stray::check(node));
+        node.findings.extend(swapped_databases::check(node));
     }
     downgrade_gaps_before_snapshot(node);
     let checks = [
@@ -42,8 +41,8 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
         ignored_snapshots,
         many_snapshots,
         directory_name,
-        salvaged::check,
-        |node: &Node| other_store::check(&node.path),
+        salvage_mark::check,
+        |node: &Node| foreign_store::check(&node.path),
     ];
     for check in checks {
         node.findings.extend(check(node));
@@ -53,9 +52,9 @@ pub(super) fn check(node: &mut Node, with_snapshots: bool) {
         .for_each(|finding| finding.place.node = Some(node.id.clone()));
 }
 
-/// A follower that received its leader's snapshot keeps the end of its old log, and continues after the snapshot: raft
-/// reads nothing before that, and sends others the snapshot instead. (hashicorp/raft raft.go installSnapshot,
-/// snapshot.go compactLogsWithTrailing)
+/// A follower that received its leader's snapshot keeps the end of its old log, and continues after
+/// the snapshot: raft reads nothing before that, and sends others the snapshot instead.
+/// (hashicorp/raft raft.go installSnapshot, snapshot.go compactLogsWithTrailing)
 fn downgrade_gaps_before_snapshot(node: &mut Node) {
     let Some(Index(snapshot)) = node.snapshots.listed.first().map(|meta| meta.index) else {
         return;
@@ -78,7 +77,8 @@ fn downgrade_gaps_before_snapshot(node: &mut Node) {
     }
 }
 
-/// Links that lead nowhere, and a file where the snapshots' directory should be: op-conductor can't make what is missing there.
+/// Links that lead nowhere, and a file where the snapshots' directory should be: op-conductor can't
+/// make what is missing there.
 fn misplaced(node: &Node) -> Vec<Finding> {
     let finding = |name: &str| {
         let path = node.path.join(name);
@@ -250,8 +250,9 @@ fn dir_len(dir: &Path) -> u64 {
         .sum()
 }
 
-/// A term is stored before the first entry of a log. Without any entry or snapshot, a server was added a moment ago, or it
-/// has lost both: raft starts it without members, and it waits for a leader.
+/// A term is stored before the first entry of a log. Without any entry or snapshot, a server was
+/// added a moment ago, or it has lost both: raft starts it without members, and it waits for a
+/// leader.
 fn lost_log(node: &Node) -> Vec<Finding> {
     let Some(stable) = node.known_stable().filter(|_| node.is_empty()) else {
         return Vec::new();
@@ -292,7 +293,8 @@ fn directory_name(node: &Node) -> Vec<Finding> {
     vec![Finding::warning(FindingId::DirectoryNotAMember, message).hint(hint)]
 }
 
-/// Whether a running node may still be writing this snapshot: its name says that it is unfinished, and it is new.
+/// Whether a running node may still be writing this snapshot: its name says that it is unfinished,
+/// and it is new.
 fn is_being_made(directory: &Path) -> bool {
     let age = || directory.metadata().ok()?.modified().ok()?.elapsed().ok();
     directory
@@ -309,7 +311,8 @@ mod tests {
     use super::*;
     use crate::state::{Depth, StateDir};
 
-    /// Findings about these directories in `snapshots/`, each with a meta.json of two bytes, and made `age` ago.
+    /// Findings about these directories in `snapshots/`, each with a meta.json of two bytes, and
+    /// made `age` ago.
     fn ignored(names: &[&str], age: Duration) -> Vec<Finding> {
         let temp = tempfile::tempdir().unwrap();
         for name in names {

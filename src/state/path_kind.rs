@@ -7,7 +7,8 @@ use std::path::Path;
 use crate::durable::is_left_over;
 use crate::raft::{LOG_FILE, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
 
-/// A name that no server's directory has: fsck puts it on each volume, and only root may look into it.
+/// A name that no server's directory has: fsck puts it on each volume, and only root may look into
+/// it.
 pub(crate) const LOST_FOUND: &str = "lost+found";
 /// Name of the mark on salvaged state, beside the databases.
 pub const SALVAGE_FILE: &str = "salvage.json";
@@ -87,12 +88,14 @@ impl Part {
     }
 }
 
-/// Whether an entry of a server's directory, when it is a link, leads to state that would stay when the directory is replaced.
+/// Whether an entry of a server's directory, when it is a link, leads to state that would stay when
+/// the directory is replaced.
 pub(crate) fn is_state(name: &OsStr) -> bool {
     matches!(Part::of(name), Part::Log | Part::Stable | Part::Snapshots)
 }
 
-/// Whether a directory has nothing, or `lost+found` alone. One that can't be read may have something.
+/// Whether a directory has nothing, or `lost+found` alone. One that can't be read may have
+/// something.
 pub(crate) fn is_empty(directory: &Path) -> bool {
     let entries = std::fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     entries.is_ok_and(|entries| entries.iter().all(|entry| entry.file_name() == LOST_FOUND))

@@ -1,5 +1,5 @@
-//! Logs of raft that op-conductor doesn't write, but forks of it. Beside them is often a raft-log.db from before, which nobody
-//! has written to since.
+//! Logs of raft that op-conductor doesn't write, but forks of it. Beside them is often a
+//! raft-log.db from before, which nobody has written to since.
 
 use std::collections::BTreeSet;
 use std::ffi::OsString;
@@ -9,7 +9,7 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use super::part::{OTHER_STORES, Part, is_empty};
+use super::path_kind::{OTHER_STORES, Part, is_empty};
 use crate::durable::open_file;
 use crate::raft::{LOG_FILE, STABLE_FILE};
 use crate::report::{Finding, FindingId};
@@ -74,7 +74,8 @@ impl fmt::Display for OtherStore {
 }
 
 impl OtherStore {
-    /// The store of a fork of op-conductor in a server's directory, if there is one. What may not be read has none, nor what is left over.
+    /// The store of a fork of op-conductor in a server's directory, if there is one. What may not
+    /// be read has none, nor what is left over.
     pub(super) fn find(directory: &Path) -> Option<OtherStore> {
         OtherStore::all(directory)
             .into_iter()
@@ -194,7 +195,8 @@ pub(super) fn has_named_store(path: &Path) -> bool {
         .any(|name| is_named_store(&path.join(name)))
 }
 
-/// Whether `path` is such a store. An empty one beside op-conductor's own log is none; alone it may be where a volume isn't mounted.
+/// Whether `path` is such a store. An empty one beside op-conductor's own log is none; alone it may
+/// be where a volume isn't mounted.
 pub(super) fn is_named_store(path: &Path) -> bool {
     matches!(path.file_name().map(Part::of), Some(Part::OtherStore))
         && path.exists()

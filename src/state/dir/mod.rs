@@ -1,20 +1,18 @@
 //! The directory of one server: raft-log.db, raft-stable.db, snapshots/.
 
 use std::ffi::OsString;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fs, io};
 
 use rustix::fs::{Access, access};
 
-use super::damage::describe_damage;
-use super::other_store::OtherStore;
-use crate::bolt;
+use super::corruption::describe_damage;
+use super::foreign_store::OtherStore;
 use crate::durable::{self, IoError};
 use crate::raft::Index;
 pub use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::report;
+use crate::{bolt, report};
 
 /// Directories within directories that are looked into.
 const MOST_DEPTH: u32 = 64;
@@ -191,7 +189,8 @@ impl<P: AsRef<Path> + ?Sized> From<&P> for StateDir {
 }
 
 impl StateDir {
-    /// The directory at `path`, whose last name is the id. That it exists is not checked, nor whether it is a link.
+    /// The directory at `path`, whose last name is the id. That it exists is not checked, nor
+    /// whether it is a link.
     pub fn new(path: impl Into<PathBuf>) -> StateDir {
         let path = path.into();
         let id = path
@@ -207,7 +206,8 @@ impl StateDir {
         }
     }
 
-    /// The store of a fork of op-conductor in this directory, if there is one: then that has the server's log, not raft-log.db.
+    /// The store of a fork of op-conductor in this directory, if there is one: then that has the
+    /// server's log, not raft-log.db.
     pub fn other_store(&self) -> Option<OtherStore> {
         OtherStore::find(self.path())
     }
@@ -236,7 +236,8 @@ impl StateDir {
         &self.path
     }
 
-    /// The name by which op-conductor finds it, which must be the server's id. What isn't UTF-8 is replaced by U+FFFD.
+    /// The name by which op-conductor finds it, which must be the server's id. What isn't UTF-8 is
+    /// replaced by U+FFFD.
     pub fn id(&self) -> &str {
         &self.id
     }
@@ -251,7 +252,8 @@ impl StateDir {
         self.target().unwrap_or(&self.path)
     }
 
-    /// Whether the directory can be renamed: a mount point can't, nor one in a directory that we may not write to.
+    /// Whether the directory can be renamed: a mount point can't, nor one in a directory that we
+    /// may not write to.
     pub fn can_be_replaced(&self) -> io::Result<bool> {
         let (above, name) = parent_and_name(&self.path)?;
         if access(&above, Access::WRITE_OK).is_err() {
@@ -278,8 +280,8 @@ impl StateDir {
         self.path.join(SNAPSHOTS_DIR)
     }
 
-    /// The directories that a copy of it has: itself and those in it, and snapshots on another disk. What can't be read isn't
-    /// copied either.
+    /// The directories that a copy of it has: itself and those in it, and snapshots on another
+    /// disk. What can't be read isn't copied either.
     pub(crate) fn directories(&self) -> Vec<PathBuf> {
         fn add(directory: PathBuf, depth: u32, found: &mut Vec<PathBuf>) {
             let entries = fs::read_dir(&directory).into_iter().flatten().flatten();
@@ -325,8 +327,9 @@ impl StateDir {
     }
 }
 
-/// The directory that has the entry `path`, which need not exist, and the entry's name: empty for the root of the file
-/// system. A last name that is a symbolic link stays; `.` and `..` are resolved.
+/// The directory that has the entry `path`, which need not exist, and the entry's name: empty for
+/// the root of the file system. A last name that is a symbolic link stays; `.` and `..` are
+/// resolved.
 ///
 /// # Errors
 /// Fails if there is no working directory, or if `path` ends in `..` and can't be resolved.

@@ -3,16 +3,14 @@
 //! Resolved once, here: no other file takes an id from a path.
 
 use std::collections::HashSet;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use super::Error;
 use super::dir::{self, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir, parent_and_name};
 use super::entries::Entries;
-use super::other_store::{has_named_store, is_named_store};
-use super::part::{LOST_FOUND, is_empty};
-use super::snapshots;
+use super::foreign_store::{has_named_store, is_named_store};
+use super::path_kind::{LOST_FOUND, is_empty};
+use super::{Error, snapshots};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::IoError;
 use crate::raft::codec::decode_configuration;
@@ -26,7 +24,8 @@ pub struct Servers {
     dirs: Vec<StateDir>,
 }
 
-/// Names in the directory `root` of a cluster's servers that are neither those of the servers `ids` nor this tool's.
+/// Names in the directory `root` of a cluster's servers that are neither those of the servers `ids`
+/// nor this tool's.
 pub(crate) fn others_in<'a>(
     root: &Path,
     ids: impl Iterator<Item = &'a str>,
@@ -41,8 +40,8 @@ impl Servers {
     /// The server whose directory is `path`, or those whose directories are in it.
     ///
     /// # Errors
-    /// [`Error::NoState`] when there are none, and [`Error::Io`] when a directory that could be a server's can't be
-    /// looked into.
+    /// [`Error::NoState`] when there are none, and [`Error::Io`] when a directory that could be a
+    /// server's can't be looked into.
     pub fn find(path: &Path) -> Result<Servers, Error> {
         let servers = Servers::find_any(path)?;
         if servers.dirs.is_empty() {
@@ -93,8 +92,8 @@ impl Servers {
         }
     }
 
-    /// The directory that holds the servers' directories, by the path that was asked for: of one server, the directory
-    /// in which its id is found.
+    /// The directory that holds the servers' directories, by the path that was asked for: of one
+    /// server, the directory in which its id is found.
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -110,7 +109,8 @@ impl Servers {
     }
 }
 
-/// Whether `path` is one server's directory with state. That around servers is none, though raft's files may be in it.
+/// Whether `path` is one server's directory with state. That around servers is none, though raft's
+/// files may be in it.
 pub(crate) fn is_server(path: &Path) -> Result<bool, Error> {
     if !has_state(path)? {
         return Ok(false);
@@ -152,8 +152,8 @@ fn may_be_server(path: &Path) -> bool {
     !name.as_encoded_bytes().starts_with(b".") && name != LOST_FOUND
 }
 
-/// Whether a server's state is there. An empty `snapshots/` is none: a volume may be mounted there. A directory that we may not
-/// look into could be a server's: that is an error.
+/// Whether a server's state is there. An empty `snapshots/` is none: a volume may be mounted there.
+/// A directory that we may not look into could be a server's: that is an error.
 pub(crate) fn has_state(path: &Path) -> Result<bool, Error> {
     for path in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].map(|name| path.join(name)) {
         match path.metadata() {
@@ -174,7 +174,8 @@ pub(crate) fn has_state(path: &Path) -> Result<bool, Error> {
     Ok(has_named_store(path))
 }
 
-/// Refuses a place for servers' directories that is somewhere inside of one: op-conductor would never look there.
+/// Refuses a place for servers' directories that is somewhere inside of one: op-conductor would
+/// never look there.
 ///
 /// # Errors
 /// [`dir::Error::Inside`].
@@ -209,11 +210,12 @@ fn server_above(path: &Path) -> Option<PathBuf> {
         .map(Path::to_owned)
 }
 
-/// Entries of a log among which its first configuration is searched: it is the first of a new cluster.
+/// Entries of a log among which its first configuration is searched: it is the first of a new
+/// cluster.
 const MOST_ENTRIES: usize = 16;
 
-/// Whether a directory with raft's files is no server's own, but that around the servers `below`, which have state too. A
-/// server's own can have old copies in it.
+/// Whether a directory with raft's files is no server's own, but that around the servers `below`,
+/// which have state too. A server's own can have old copies in it.
 fn is_around(path: &Path, below: &[StateDir]) -> bool {
     if below.is_empty() {
         return false;
@@ -227,7 +229,8 @@ fn is_around(path: &Path, below: &[StateDir]) -> bool {
         .collect();
     let is_member = |dir: &&StateDir| members.contains(dir.id());
     if members.contains(&own) {
-        // A server's copy in itself is another thing than a storage directory that has a server's name.
+        // A server's copy in itself is another thing than a storage directory that has a server's
+        // name.
         return below.iter().any(|dir| dir.id() == own)
             && below.iter().filter(is_member).count() > 1;
     }
@@ -236,7 +239,8 @@ fn is_around(path: &Path, below: &[StateDir]) -> bool {
         || members.is_empty() && below.iter().filter(has_databases).count() > 1
 }
 
-/// Ids in one configuration of a server: that of its newest snapshot, or the first of its log. None when they can't be read.
+/// Ids in one configuration of a server: that of its newest snapshot, or the first of its log. None
+/// when they can't be read.
 fn members(path: &Path) -> Vec<String> {
     let snapshot = snapshots::list(&path.join(SNAPSHOTS_DIR))
         .ok()

@@ -1,5 +1,6 @@
-//! Modules of earlier releases whose names are in [`crate::state`] now: programs written for them still compile. Types that only have
-//! another name now are beside it, as in `pub use NewBackup as Outcome`.
+//! Modules of earlier releases whose names are in [`crate::state`] now: programs written for them
+//! still compile. Types that only have another name now are beside it, as in `pub use NewBackup as
+//! Outcome`.
 
 /// Entries of a log.
 #[deprecated(since = "0.2.0", note = "use state::entries")]
@@ -14,8 +15,10 @@ pub mod entries {
 pub mod inspect {
     use std::path::{Path, PathBuf};
 
-    pub use crate::state::{Candidacy as Campaign, Depth, Error, Node, Store};
-    pub use crate::state::{heads_of_snapshots, read_committed, stable_state};
+    pub use crate::state::{
+        Candidacy as Campaign, Depth, Error, Node, Store, heads_of_snapshots, read_committed,
+        stable_state,
+    };
 
     /// Where a database is read from.
     pub type Source = crate::bolt::LiveSource<std::fs::File>;
@@ -49,7 +52,8 @@ pub mod state_dir {
     };
     pub use crate::state::{StateLock, lock, lock_shared};
 
-    /// Opens an output directory, in which what was interrupted is settled first; returns what became of the last of it.
+    /// Opens an output directory, in which what was interrupted is settled first; returns what
+    /// became of the last of it.
     pub fn open_root(
         path: &Path,
         owner: Option<Owner>,

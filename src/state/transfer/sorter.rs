@@ -1,9 +1,10 @@
-//! Puts lines in order: they are written at once while they arrive in order, and go through the scratch store otherwise.
+//! Puts lines in order: they are written at once while they arrive in order, and go through the
+//! scratch store otherwise.
 
 use std::fs::File;
 
 use super::line::LineError;
-use super::lines::Entry;
+use super::line_reader::Entry;
 use super::scratch::Scratch;
 use super::{Error, Imported};
 use crate::bolt::Reader;

@@ -6,10 +6,9 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use super::damage::describe_damage;
+use super::corruption::describe_damage;
 use super::dir::StateDir;
-use super::snapshots;
-use super::{Error, dir};
+use super::{Error, dir, snapshots};
 use crate::bolt::{self, Limits, Problem, ReadAt, Reader};
 use crate::durable::{IoError, open_file};
 use crate::raft::{Index, LOGS_BUCKET};
@@ -77,10 +76,11 @@ impl Scan {
         })
     }
 
-    /// Fails if rewriting the database at `path` could destroy entries that `salvage` can still save.
+    /// Fails if rewriting the database at `path` could destroy entries that `salvage` can still
+    /// save.
     ///
-    /// A rewrite copies only what the tree leads to, so an entry that corruption has hidden would be
-    /// lost permanently.
+    /// A rewrite copies only what the tree leads to, so an entry that corruption has hidden would
+    /// be lost permanently.
     pub(crate) fn ensure_rewritable(
         &self,
         path: &Path,
@@ -102,7 +102,8 @@ impl Scan {
         Ok(())
     }
 
-    /// Returns the reason why a reader would miss entries. Corruption of the freelist alone hides none.
+    /// Returns the reason why a reader would miss entries. Corruption of the freelist alone hides
+    /// none.
     fn read_defect(&self, snapshots_dir: &Path) -> Result<Option<LogDefect>, IoError> {
         if let Some(problem) = self
             .problems
@@ -135,7 +136,8 @@ impl Scan {
     }
 }
 
-/// Checks whether reading `range` from the log of a server returns every entry. The server may be running.
+/// Checks whether reading `range` from the log of a server returns every entry. The server may be
+/// running.
 pub(crate) fn check_completeness(
     dir: &StateDir,
     range: &RangeInclusive<Index>,

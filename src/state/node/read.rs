@@ -1,18 +1,19 @@
 //! The directory of one server, read as it is: what raft would start from.
 //!
-//! No lock is taken or waited for and nothing is created. A database that changes while it is read is read again.
+//! No lock is taken or waited for and nothing is created. A database that changes while it is read
+//! is read again.
 
 use std::io;
 
-use super::check::check;
-use super::dir::{LOG_FILE, STABLE_FILE};
-use super::log_store::read_log;
-use super::snapshots::{self, Snapshots, head_of_snapshot};
-use super::store::read_stable;
-use super::{Depth, Error, Node, OtherStore, StateDir};
+use super::consistency::check;
 use crate::durable::IoError;
 use crate::raft::Log;
 use crate::report::{Finding, FindingId};
+use crate::state::dir::{LOG_FILE, STABLE_FILE};
+use crate::state::log_store::read_log;
+use crate::state::snapshots::{self, Snapshots, head_of_snapshot};
+use crate::state::store::read_stable;
+use crate::state::{Depth, Error, Node, OtherStore, StateDir};
 
 /// Whether something else than a file is in its place; what the system itself says has a number.
 pub(crate) fn is_no_file(error: &IoError) -> bool {
@@ -20,7 +21,8 @@ pub(crate) fn is_no_file(error: &IoError) -> bool {
 }
 
 impl Node {
-    /// A server of which a file can't be opened or read, because of `error`: nothing is known of it.
+    /// A server of which a file can't be opened or read, because of `error`: nothing is known of
+    /// it.
     pub(crate) fn closed(dir: &StateDir, error: &IoError) -> Node {
         if is_no_file(error) {
             let message = "the path is a directory or a special file instead of a regular file, so op-conductor cannot start";
@@ -37,7 +39,8 @@ impl Node {
         )
     }
 
-    /// A server whose log is in `store`: what raft-log.db and raft-stable.db have is from before, and says nothing of it.
+    /// A server whose log is in `store`: what raft-log.db and raft-stable.db have is from before,
+    /// and says nothing of it.
     pub(crate) fn elsewhere(dir: &StateDir, store: &OtherStore) -> Node {
         let name = store.path.file_name().unwrap_or_default().to_string_lossy();
         let stale = match (dir.log_path().exists(), store.is_newer(dir.path())) {
@@ -71,9 +74,11 @@ impl Node {
         }
     }
 
-    /// Reads the directory `dir`, a [`StateDir`] or its path; `each` sees every entry of the log that can be decoded, in order.
+    /// Reads the directory `dir`, a [`StateDir`] or its path; `each` sees every entry of the log
+    /// that can be decoded, in order.
     ///
-    /// If the log changes during the read, `each` is called with [`None`] and then for all entries again.
+    /// If the log changes during the read, `each` is called with [`None`] and then for all entries
+    /// again.
     pub fn read(
         dir: impl Into<StateDir>,
         depth: Depth,
@@ -81,8 +86,8 @@ impl Node {
     ) -> Result<Node, Error> {
         let dir = dir.into();
         let path = dir.path();
-        // The log comes first: raft makes a snapshot before it cuts off what that has. The stable store comes last: raft raises its
-        // term before it appends an entry of that term.
+        // The log comes first: raft makes a snapshot before it cuts off what that has. The stable
+        // store comes last: raft raises its term before it appends an entry of that term.
         let log = read_log(&dir.log_path(), depth, each)?;
         let snapshots = match snapshots::list(&dir.snapshots_path()) {
             // A file in their place is a finding.

@@ -1,4 +1,5 @@
-//! The mark on salvaged state: what may have been forgotten, so that nobody takes it for what a server had.
+//! The mark on salvaged state: what may have been forgotten, so that nobody takes it for what a
+//! server had.
 
 use std::io;
 use std::path::Path;
@@ -6,9 +7,9 @@ use std::path::Path;
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 
-use super::damage::ADD_AGAIN;
+use super::corruption::ADD_AGAIN;
 use super::node::Node;
-use super::part::SALVAGE_FILE;
+use super::path_kind::SALVAGE_FILE;
 use crate::durable::{ReadError, read_file};
 use crate::report::{Finding, FindingId, Severity, check_version, with_sources};
 
@@ -24,7 +25,8 @@ pub struct SalvageMark {
     pub nothing_lost: bool,
     /// Possible losses, in words.
     pub doubts: Vec<String>,
-    /// Whether other state took the place of the salvaged one, in a directory that stayed: then the mark has no meaning.
+    /// Whether other state took the place of the salvaged one, in a directory that stayed: then
+    /// the mark has no meaning.
     #[serde(default)]
     pub is_replaced: bool,
 }

@@ -1,7 +1,8 @@
 //! Content in buckets that raft never reads: databases that were swapped or copied over each other.
 //!
-//! raft-boltdb makes both buckets in either file. op-conductor uses `logs` of raft-log.db and `conf` of raft-stable.db.
-//! (op-conductor consensus/raft.go NewRaftConsensus, raft-boltdb bolt_store.go initialize)
+//! raft-boltdb makes both buckets in either file. op-conductor uses `logs` of raft-log.db and
+//! `conf` of raft-stable.db. (op-conductor consensus/raft.go NewRaftConsensus, raft-boltdb
+//! bolt_store.go initialize)
 
 use std::path::Path;
 

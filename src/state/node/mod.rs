@@ -1,25 +1,32 @@
 //! Content of one server's directory, and what follows from it.
 
+mod consistency;
+mod read;
+mod readability;
+
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::Timestamp;
+pub(crate) use read::is_no_file;
 use serde::Serialize;
 
-use super::snapshots::{Snapshots, head_of_snapshot};
-use super::store::Store;
 use crate::payload::{StoredHead, Version};
 use crate::raft::{ConfigurationAt, Index, LogSummary, StableState, Suffrage, Term};
 use crate::report::Finding;
+use crate::state::snapshots::{Snapshots, head_of_snapshot};
+use crate::state::store::Store;
 
-/// Distance of a recovery's term from the highest of all others. Servers that go on without it must not come to have an
-/// entry of its index in its term, as the first one of their next leader would be with a distance of 1: raft would take
-/// that for the snapshot, and leave them with their old head. What a generated cluster appends is as far from its first entries:
-/// a server that is bootstrapped anew by itself doesn't come to these terms.
+/// Distance of a recovery's term from the highest of all others. Servers that go on without it must
+/// not come to have an entry of its index in its term, as the first one of their next leader would
+/// be with a distance of 1: raft would take that for the snapshot, and leave them with their old
+/// head. What a generated cluster appends is as far from its first entries: a server that is
+/// bootstrapped anew by itself doesn't come to these terms.
 pub(crate) const TERM_DISTANCE: u64 = 1000;
 
-/// Whether a server whose last entry is `last` has more than the plan saw from which another one was recovered: it has a later term than
-/// all that was seen, or has reached the index of the recovery's `snapshot`.
+/// Whether a server whose last entry is `last` has more than the plan saw from which another one
+/// was recovered: it has a later term than all that was seen, or has reached the index of the
+/// recovery's `snapshot`.
 pub(crate) fn is_beyond(last: (Index, Term), snapshot: (Index, Term)) -> bool {
     last.0 >= snapshot.0 || last.1.0.saturating_add(TERM_DISTANCE) > snapshot.1.0
 }
@@ -59,8 +66,8 @@ pub struct Candidacy {
 }
 
 impl Node {
-    /// The configuration that raft will act by: the last of the log, or the snapshot's. (hashicorp/raft api.go
-    /// NewRaft, restoreSnapshot)
+    /// The configuration that raft will act by: the last of the log, or the snapshot's.
+    /// (hashicorp/raft api.go NewRaft, restoreSnapshot)
     pub fn latest_configuration(&self) -> Option<ConfigurationAt> {
         let snapshot = self.snapshots.listed.first();
         let from_log = self.log.latest_configuration.as_ref();
@@ -75,7 +82,8 @@ impl Node {
         }
     }
 
-    /// The members that the server will act by. The configuration that the named plan adds on followers never counts.
+    /// The members that the server will act by. The configuration that the named plan adds on
+    /// followers never counts.
     pub fn members(&self) -> Option<ConfigurationAt> {
         let planned = self
             .log
@@ -86,9 +94,9 @@ impl Node {
         planned.or_else(|| self.latest_configuration())
     }
 
-    /// Whether the log ends before the newest snapshot does. So it is on a server that was far behind and received a snapshot,
-    /// and never on the one that made it; raft's own recovery leaves no log at all. (hashicorp/raft raft.go installSnapshot,
-    /// api.go RecoverCluster)
+    /// Whether the log ends before the newest snapshot does. So it is on a server that was far
+    /// behind and received a snapshot, and never on the one that made it; raft's own recovery
+    /// leaves no log at all. (hashicorp/raft raft.go installSnapshot, api.go RecoverCluster)
     pub fn log_ends_below_snapshot(&self) -> bool {
         let snapshot = self.snapshots.listed.first().map(|meta| meta.index);
         self.known_log()
@@ -188,8 +196,8 @@ impl Node {
             && self.snapshots.listed.is_empty()
     }
 
-    /// Whether it is as a recovery made it: raft has not written a single entry or snapshot since. The log continues a
-    /// snapshot that no server took: its name has no time.
+    /// Whether it is as a recovery made it: raft has not written a single entry or snapshot since.
+    /// The log continues a snapshot that no server took: its name has no time.
     pub fn is_recovered(&self) -> bool {
         let Some(snapshot) = self.snapshots.listed.first() else {
             return false;
@@ -204,7 +212,8 @@ impl Node {
         self.is_untouched() || self.is_recovered()
     }
 
-    /// The last term of its plan, when CurrentTerm and vote are those that `generate` wrote: no server has seen that term.
+    /// The last term of its plan, when CurrentTerm and vote are those that `generate` wrote: no
+    /// server has seen that term.
     pub(crate) fn planned_term(&self) -> Option<Term> {
         let first = self
             .log
@@ -235,8 +244,8 @@ impl Node {
     }
 }
 
-/// By default, op-conductor makes a snapshot every 8,192 entries and keeps the newest 10,240: a log grows no further.
-/// (op-conductor flags raft.snapshot-threshold, raft.trailing-logs)
+/// By default, op-conductor makes a snapshot every 8,192 entries and keeps the newest 10,240: a log
+/// grows no further. (op-conductor flags raft.snapshot-threshold, raft.trailing-logs)
 const MOST_ENTRIES: u64 = 8_192 + 10_240;
 
 /// Space that a log needs on its volume.
@@ -251,7 +260,8 @@ pub struct Growth {
 }
 
 impl Growth {
-    /// Of a log of `count` entries, of which leaders appended `dated` between two `times`; none if that says nothing.
+    /// Of a log of `count` entries, of which leaders appended `dated` between two `times`; none if
+    /// that says nothing.
     pub fn new(
         count: u64,
         dated: u64,

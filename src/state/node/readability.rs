@@ -1,17 +1,19 @@
-//! Known facts of a server's directory, and whether raft can start on it. What can't be read is unknown, not zero.
+//! Known facts of a server's directory, and whether raft can start on it. What can't be read is
+//! unknown, not zero.
 
 use std::fs::File;
 use std::io::Read;
 
-use super::dir::{LOG_FILE, STABLE_FILE};
-use super::node::Node;
-use super::validity::Validity;
+use super::Node;
 use crate::bolt::is_packed;
 use crate::raft::{Index, LogSummary, StableState, Term};
 use crate::report::{Finding, FindingId};
+use crate::state::dir::{LOG_FILE, STABLE_FILE};
+use crate::state::validity::Validity;
 
 impl Node {
-    /// The finding by which the content of `file`, one of the two databases, is not known, or not to its end.
+    /// The finding by which the content of `file`, one of the two databases, is not known, or not
+    /// to its end.
     pub fn unreadable(&self, file: &str) -> Option<&Finding> {
         self.findings.iter().find(|finding| {
             finding.place.file.as_deref() == Some(file)
