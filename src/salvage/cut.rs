@@ -34,8 +34,8 @@ pub struct Cut {
 /// Removes all entries after `after` from the log of the only server in `state_dir`. The old log is
 /// kept in `.replaced-<time>`.
 ///
-/// No single disk shows whether an entry was committed. Entries that no snapshot covers are therefore
-/// removed only if `is_allowed` is set.
+/// No single disk shows whether an entry was committed. Entries that no snapshot covers are
+/// therefore removed only if `is_allowed` is set.
 ///
 /// # Errors
 /// Fails if a page is corrupt, or if entries up to `after` are missing and no snapshot covers them.
@@ -58,7 +58,7 @@ pub fn cut_log(
         })?;
     let Some((first, last)) = removed else {
         return Ok(Cut {
-            recovered: place.stage.give_up(),
+            recovered: place.stage.abort(),
             ..Cut::default()
         });
     };
@@ -72,7 +72,7 @@ pub fn cut_log(
             removed,
             refused,
             replaced: None,
-            recovered: place.stage.give_up(),
+            recovered: place.stage.abort(),
         });
     }
 

@@ -1,5 +1,5 @@
-//! Doubts about saved state: what may have been lost, and why that can't be determined. Each kind is a finding that
-//! docs/reference/error-codes.md explains.
+//! Doubts about saved state: what may have been lost, and why that can't be determined. Each kind
+//! is a finding that docs/reference/error-codes.md explains.
 
 use super::blocks::Judged;
 use super::snapshot::Rebuilt;
@@ -8,9 +8,10 @@ use crate::bolt::{Check, Problem};
 use crate::raft::{Index, Term};
 use crate::report::{Category, Finding, FindingId, Severity};
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::state::{damage_finding, describe_damage};
+use crate::state::{corruption_finding, describe_corruption};
 
-/// Number of problems that are shown for each database. Beyond it, only the first of each id is shown.
+/// Number of problems that are shown for each database. Beyond it, only the first of each id is
+/// shown.
 const MAX_SHOWN: usize = 10;
 
 /// Returns the problems of a database as findings. Those that leave its content intact are notes.
@@ -29,7 +30,7 @@ pub(super) fn damage(check: &Check) -> Vec<Finding> {
         } else {
             Severity::Warning
         };
-        findings.push(damage_finding(problem, severity));
+        findings.push(corruption_finding(problem, severity));
     }
     findings
 }
@@ -58,7 +59,7 @@ pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
             FindingId::SalvageLastStateCorrupt,
             format!(
                 "the current database version is corrupt: {}{more}",
-                describe_damage(first)
+                describe_corruption(first)
             ),
         ));
     } else if check.omitted > 0 {
@@ -190,7 +191,8 @@ pub(super) fn older([older, last]: [Ends; 2]) -> Finding {
     Finding::error(FindingId::SalvageOlderStateRequested, message)
 }
 
-/// The newest snapshot, of which a file is gone or changed. In place only databases are replaced, not one that was `rebuilt`.
+/// The newest snapshot, of which a file is gone or changed. In place only databases are replaced,
+/// not one that was `rebuilt`.
 pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool) -> Finding {
     let broken = |why| {
         Finding::error(

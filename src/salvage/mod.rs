@@ -44,8 +44,7 @@ pub use crate::raft::Vote;
 use crate::raft::{Index, Term};
 use crate::report::{Finding, Progress};
 pub use crate::state::Destination;
-use crate::state::swapped_databases::are_exchanged;
-use crate::state::{self, SALVAGE_FILE, dir};
+use crate::state::{self, SALVAGE_FILE, are_databases_swapped, dir};
 
 /// The saved state, and the doubts about it.
 #[derive(Debug, Default)]
@@ -130,7 +129,7 @@ pub fn salvage(
 ) -> Result<Salvaged, Error> {
     let mut place = Place::open(state_dir, target, lock_timeout)?;
     let dir = place.dir.clone();
-    if are_exchanged(&dir) {
+    if are_databases_swapped(&dir) {
         return Err(Error::Exchanged {
             path: dir.path().to_owned(),
         });
@@ -138,7 +137,7 @@ pub fn salvage(
     let mut salvaged = Salvaged::write(which, &mut place, progress)?;
     match target {
         Destination::InPlace if !salvaged.nothing_lost => {
-            salvaged.recovered = place.stage.give_up();
+            salvaged.recovered = place.stage.abort();
             return Ok(salvaged);
         }
         Destination::InPlace => salvaged.directory = Some(dir.path().to_owned()),

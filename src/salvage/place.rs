@@ -9,7 +9,7 @@ use super::snapshot::Rebuilt;
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::state::dir::{FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};
-use crate::state::{Destination, Servers, Stage, StateDir};
+use crate::state::{Destination, ServerDirs, Stage, StateDir};
 
 /// The stage of one server.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ impl Place {
         target: Destination<'_>,
         lock_timeout: Duration,
     ) -> Result<Place, Error> {
-        only(&Servers::find(state_dir)?, state_dir)?;
+        only(&ServerDirs::find(state_dir)?, state_dir)?;
         // What is damaged is what this is for.
         let (servers, replacement) = target.open(state_dir, lock_timeout, |_, _| Ok(()))?;
         let dir = only(&servers, state_dir)?.clone();
@@ -84,12 +84,13 @@ impl Place {
         let is_old = |path: &Path| {
             path.starts_with(SNAPSHOTS_DIR) && rebuilt.as_ref().is_none_or(|(new, _)| new != path)
         };
-        self.stage.carry(&self.dir, self.dir.id(), is_old)?;
+        self.stage
+            .copy_unchanged(&self.dir, self.dir.id(), is_old)?;
         rebuilt.map_or(Ok(()), |(path, bytes)| self.write_file(path, &bytes))
     }
 }
 
-fn only<'a>(servers: &'a Servers, state_dir: &Path) -> Result<&'a StateDir, Error> {
+fn only<'a>(servers: &'a ServerDirs, state_dir: &Path) -> Result<&'a StateDir, Error> {
     match servers.dirs() {
         [dir] => Ok(dir),
         dirs => Err(Error::Several {

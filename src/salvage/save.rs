@@ -9,7 +9,7 @@ use super::{Error, Origin, Salvaged, Span, WhichLog, cut, doubt, input, log, ste
 use crate::raft::{Index, StableState, Term};
 use crate::report::{Finding, Progress, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable};
+use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable_store};
 
 /// Index and term of the last entry, if there is one.
 type Last = Option<(Index, Term)>;
@@ -75,7 +75,7 @@ impl Salvaged {
         let file = place.create_file(LOG_FILE)?;
         let Some(database) = database else {
             self.doubts.push(doubt::no_file().in_file(LOG_FILE));
-            write_stable(&StableState::default(), file, input::PAGE_SIZE).map_err(fail)?;
+            write_stable_store(&StableState::default(), file, input::PAGE_SIZE).map_err(fail)?;
             return Ok(None);
         };
         progress.expect(2 * database.len());
@@ -149,7 +149,8 @@ impl Salvaged {
         let page_size = database
             .as_ref()
             .map_or(input::PAGE_SIZE, Database::page_size);
-        write_stable(&found.state, place.create_file(STABLE_FILE)?, page_size).map_err(fail)?;
+        write_stable_store(&found.state, place.create_file(STABLE_FILE)?, page_size)
+            .map_err(fail)?;
         if let Some(database) = &database {
             self.add_damage(database, STABLE_FILE);
         }

@@ -1,4 +1,5 @@
-//! The newest snapshot, when one of its two files is gone or changed: rebuilt from the log, where the bytes prove it.
+//! The newest snapshot, when one of its two files is gone or changed: rebuilt from the log, where
+//! the bytes prove it.
 
 use std::fs::{self, File};
 
@@ -11,7 +12,7 @@ use crate::raft::{
     checksum, decode_meta, encode_meta,
 };
 use crate::state::StateDir;
-use crate::state::snapshots::numbers_in;
+use crate::state::snapshots::parse_snapshot_name;
 
 /// Bytes of the longest file that is read: a state is one block.
 const MOST_LEN: u64 = 64 << 20;
@@ -41,7 +42,7 @@ impl Snapshot {
         let entries = fs::read_dir(dir.snapshots_path()).ok()?.flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         let ([term, index, _], name) = names
-            .filter_map(|name| Some((numbers_in(&name)?, name)))
+            .filter_map(|name| Some((parse_snapshot_name(&name)?, name)))
             .max()?;
         let read = |file| read_file(&dir.snapshots_path().join(&name).join(file), MOST_LEN).ok();
         let meta = read(META_FILE).and_then(|text| decode_meta(&text, &name).ok());
@@ -77,7 +78,8 @@ impl Snapshot {
         }))
     }
 
-    /// The meta.json of a state whose block is right: the members are those of the log at the snapshot's index.
+    /// The meta.json of a state whose block is right: the members are those of the log at the
+    /// snapshot's index.
     fn meta_of(&self, state: &[u8], log: &Reader<File>) -> Result<Option<Vec<u8>>, bolt::Error> {
         let (mut members, mut is_reached): (Option<(Index, Configuration)>, _) = (None, false);
         each_log(log, &mut |log| {

@@ -1,4 +1,4 @@
-//! cluster.json, as it lies beside the servers.
+//! Reads the cluster.json that is stored next to the server directories.
 
 use std::path::Path;
 
@@ -6,10 +6,13 @@ pub(crate) use crate::cluster::CLUSTER_FILE;
 use crate::cluster::ClusterFile;
 use crate::durable::{IoError, ReadError, read_file};
 
-/// Bytes of the longest cluster.json that is read: one of 10,000 servers with the longest names is shorter.
+/// Maximum length of cluster.json. A file for 10,000 servers with the longest names is shorter.
 pub(crate) const MAX_CLUSTER_FILE_LEN: u64 = 16 << 20;
 
-/// Reads the cluster.json `path`, or says why it is no description; none when it doesn't exist.
+/// Reads the cluster.json at `path`.
+///
+/// Returns `None` if the file does not exist, and `Some(Err(reason))` if it is invalid or too
+/// large.
 pub(crate) fn read_cluster_file(
     path: &Path,
 ) -> Result<Option<Result<ClusterFile, String>>, IoError> {
@@ -19,7 +22,7 @@ pub(crate) fn read_cluster_file(
         )),
         Err(error) if error.is_not_found() => Ok(None),
         Err(ReadError::Io(error)) => Err(error),
-        Err(too_long) => Ok(Some(Err(too_long.to_string()))),
+        Err(too_large) => Ok(Some(Err(too_large.to_string()))),
     }
 }
 
@@ -29,22 +32,26 @@ mod tests {
 
     use super::*;
 
+    fn rejection_reason(path: &Path) -> String {
+        read_cluster_file(path).unwrap().unwrap().unwrap_err()
+    }
+
     #[test]
-    fn what_is_too_large_or_something_else_is_no_description() {
+    fn invalid_or_oversized_file_is_rejected_with_a_reason() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("cluster.json");
         assert!(read_cluster_file(&path).unwrap().is_none());
+
         fs::write(&path, "[]").unwrap();
-        let reason = || read_cluster_file(&path).unwrap().unwrap().unwrap_err();
-        assert!(reason().contains("line 1"), "{}", reason());
+        let reason = rejection_reason(&path);
+        assert!(reason.contains("line 1"), "{reason}");
+
         File::create(&path)
             .unwrap()
             .set_len(MAX_CLUSTER_FILE_LEN + 1)
             .unwrap();
-        assert!(
-            reason().contains(path.to_str().unwrap()) && reason().contains("16777216"),
-            "{}",
-            reason()
-        );
+        let reason = rejection_reason(&path);
+        assert!(reason.contains(path.to_str().unwrap()), "{reason}");
+        assert!(reason.contains("16777216"), "{reason}");
     }
 }

@@ -1,4 +1,4 @@
-//! Content of a copy of a server's directory: all that raft reads, the mark of salvaged state, and nothing else.
+//! Lists and copies the state files of a server: everything that Raft reads, and the salvage mark.
 
 use std::fs::{self, DirEntry};
 #[cfg(feature = "gate")]
@@ -8,75 +8,96 @@ use std::path::Path;
 use std::path::PathBuf;
 
 use super::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use super::{Part, SALVAGE_FILE, StateDir};
+use super::{PathKind, SALVAGE_FILE, StateDir};
 use crate::durable::IoError;
 
-/// Way to copy an entry of a server's directory.
+/// The way in which a path in a server directory is copied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CopiedAs {
-    /// A directory; what is in it follows.
+    /// A directory. It is visited before its content.
     Directory,
     /// A database. It may be missing, or a symbolic link to another disk.
     Database,
-    /// A file of a snapshot, or the mark of salvaged state.
+    /// A snapshot file or the salvage mark.
     File,
-    /// Something in the snapshots that is neither a file nor a directory.
+    /// A path in the snapshots directory that is neither a regular file nor a directory.
     Other,
 }
 
-/// Receives how each part is copied, where it is, and its path in the server's directory.
-pub(crate) type EachPart<'a, E> = &'a mut dyn FnMut(CopiedAs, &Path, &Path) -> Result<(), E>;
+/// A callback that receives the kind of a path, the full path, and the path relative to the server
+/// directory.
+pub(crate) type StateFileVisitor<'a, E> =
+    &'a mut dyn FnMut(CopiedAs, &Path, &Path) -> Result<(), E>;
 
-/// Calls `each` for everything in `dir` that belongs in a copy, directories first.
-pub(crate) fn each_part<E: From<IoError>>(dir: &StateDir, each: EachPart<'_, E>) -> Result<(), E> {
-    each(CopiedAs::Directory, dir.path(), Path::new(""))?;
+/// Calls `visit` for every path in `dir` that belongs in a copy. A directory precedes its content.
+pub(crate) fn visit_state_files<E: From<IoError>>(
+    dir: &StateDir,
+    visit: StateFileVisitor<'_, E>,
+) -> Result<(), E> {
+    visit(CopiedAs::Directory, dir.path(), Path::new(""))?;
     for name in [LOG_FILE, STABLE_FILE] {
-        each(CopiedAs::Database, &dir.path().join(name), Path::new(name))?;
+        visit(CopiedAs::Database, &dir.path().join(name), Path::new(name))?;
     }
     let mark = dir.path().join(SALVAGE_FILE);
     if mark.is_file() {
-        each(CopiedAs::File, &mark, Path::new(SALVAGE_FILE))?;
+        visit(CopiedAs::File, &mark, Path::new(SALVAGE_FILE))?;
     }
-    match dir.snapshots_path() {
-        snapshots if snapshots.is_dir() => each_in(&snapshots, Path::new(SNAPSHOTS_DIR), each),
-        _ => Ok(()),
+    let snapshots = dir.snapshots_path();
+    if snapshots.is_dir() {
+        visit_directory(&snapshots, Path::new(SNAPSHOTS_DIR), visit)?;
     }
+    Ok(())
 }
 
-fn each_in<E: From<IoError>>(
-    directory: &Path,
-    path: &Path,
-    each: EachPart<'_, E>,
+#[deprecated(since = "TEMP", note = "renamed to `visit_state_files`")]
+pub(crate) fn each_part<E: From<IoError>>(
+    dir: &StateDir,
+    visit: StateFileVisitor<'_, E>,
 ) -> Result<(), E> {
-    each(CopiedAs::Directory, directory, path)?;
+    visit_state_files(dir, visit)
+}
+
+/// Visits `directory` and its content recursively, in the order of names. Skips `lost+found`.
+fn visit_directory<E: From<IoError>>(
+    directory: &Path,
+    relative_dir: &Path,
+    visit: StateFileVisitor<'_, E>,
+) -> Result<(), E> {
+    visit(CopiedAs::Directory, directory, relative_dir)?;
     let entries = fs::read_dir(directory).and_then(Iterator::collect);
     let mut entries: Vec<DirEntry> = entries.map_err(IoError::when("reading", directory))?;
     entries.sort_by_key(DirEntry::file_name);
+
     for entry in entries {
-        let (from, path) = (entry.path(), path.join(entry.file_name()));
-        if Part::of(&path) == Part::LostFound {
+        let path = entry.path();
+        let relative_path = relative_dir.join(entry.file_name());
+        if PathKind::from_path(&relative_path) == PathKind::LostFound {
             continue;
         }
-        let kind = entry
+        let file_type = entry
             .file_type()
-            .map_err(IoError::when("inspecting", &from))?;
-        match kind {
-            kind if kind.is_dir() => each_in(&from, &path, each)?,
-            kind if kind.is_file() => each(CopiedAs::File, &from, &path)?,
-            _ => each(CopiedAs::Other, &from, &path)?,
+            .map_err(IoError::when("inspecting", &path))?;
+        if file_type.is_dir() {
+            visit_directory(&path, &relative_path, visit)?;
+        } else if file_type.is_file() {
+            visit(CopiedAs::File, &path, &relative_path)?;
+        } else {
+            visit(CopiedAs::Other, &path, &relative_path)?;
         }
     }
     Ok(())
 }
 
-/// Copies a server's state to the new directory `to`, with modes as this process makes them. A database that is missing or
-/// isn't a regular file is left out: verification reports it.
+/// Copies a server's state to the new directory `to`. Directories get this process's default
+/// permissions.
+///
+/// A database that is missing or is not a regular file is skipped, because verification reports it.
 #[cfg(feature = "gate")]
 pub(crate) fn copy_state(from: &StateDir, to: &Path) -> Result<(), IoError> {
-    each_part(from, &mut |part, from, path| {
+    visit_state_files(from, &mut |kind, from, path| {
         // Joining an empty path would add a slash.
         let to: PathBuf = to.components().chain(path.components()).collect();
-        match part {
+        match kind {
             CopiedAs::Directory => fs::create_dir(&to).map_err(IoError::when("creating", &to)),
             CopiedAs::Database | CopiedAs::File => copy_file(from, &to),
             CopiedAs::Other => Ok(()),
@@ -84,6 +105,7 @@ pub(crate) fn copy_state(from: &StateDir, to: &Path) -> Result<(), IoError> {
     })
 }
 
+/// Copies `from` if it is a regular file, and does nothing if it is missing or of another type.
 #[cfg(feature = "gate")]
 fn copy_file(from: &Path, to: &Path) -> Result<(), IoError> {
     match fs::metadata(from) {
@@ -101,12 +123,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_has_what_raft_reads_and_nothing_else() {
+    fn copy_contains_only_raft_state() {
         let temp = tempfile::tempdir().unwrap();
-        let (from, to) = (
-            StateDir::new(temp.path().join("a")),
-            StateDir::new(temp.path().join("b")),
-        );
+        let from = StateDir::new(temp.path().join("a"));
+        let to = StateDir::new(temp.path().join("b"));
         fs::create_dir_all(from.snapshots_path().join("1-2-3")).unwrap();
         fs::write(from.snapshots_path().join("1-2-3/meta.json"), "meta").unwrap();
         fs::write(from.log_path(), "log").unwrap();

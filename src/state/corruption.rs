@@ -1,34 +1,36 @@
-//! Effects of a damaged bolt file on the server that it belongs to.
+//! Describes how corruption of a bolt file affects the server, and converts it to findings.
 
 use crate::bolt::{Problem, ProblemKind};
 use crate::report::{Finding, FindingId, Severity};
 
-/// Advice for a damaged directory, as far as it can be given for one server alone.
-pub(crate) const ADD_AGAIN: &str = "keep a copy of the directory. If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. Otherwise, follow docs/runbooks/disaster-recovery.md";
+/// The advice for a corrupt server directory when nothing is known about the other servers.
+pub(crate) const REJOIN_HINT: &str = "keep a copy of the directory. If a quorum of the other servers is healthy, remove this server from the cluster and re-add it with an empty directory. Otherwise, follow docs/runbooks/disaster-recovery.md";
 
-/// Description of a problem of a bolt file: what is wrong, what that means, and where it is.
-pub fn describe_damage(problem: &Problem) -> String {
-    problem.with_meaning(meaning(&problem.kind))
+/// Describes a problem of a bolt file: what is wrong, what the consequence is, and where it is.
+pub fn describe_corruption(problem: &Problem) -> String {
+    problem.with_meaning(consequence(&problem.kind))
 }
 
-/// A problem of a bolt file as a finding at its page.
-pub(crate) fn damage_finding(problem: &Problem, severity: Severity) -> Finding {
+/// Converts a problem of a bolt file to a finding at its page and offset.
+pub(crate) fn corruption_finding(problem: &Problem, severity: Severity) -> Finding {
     let mut finding = Finding::with_severity(
         problem.kind.finding_id(),
         severity,
-        describe_damage(problem),
+        describe_corruption(problem),
     );
-    (finding.place.page, finding.place.offset) = (problem.page.map(|page| page.0), problem.offset);
+    finding.place.page = problem.page.map(|page| page.0);
+    finding.place.offset = problem.offset;
     finding
 }
 
-/// Whether a finding says that a bolt file is damaged.
-pub(crate) fn is_damage(finding: &Finding) -> bool {
+/// Returns whether a finding is an error about the pages of a bolt file.
+pub(crate) fn is_corruption(finding: &Finding) -> bool {
     finding.is_error_that(FindingId::is_about_pages)
 }
 
-/// Effect on op-conductor and raft, unless the problem itself states it.
-fn meaning(kind: &ProblemKind) -> Option<&'static str> {
+/// Returns the effect of a problem on op-conductor and Raft, or `None` if the problem's own message
+/// states it.
+fn consequence(kind: &ProblemKind) -> Option<&'static str> {
     Some(match kind {
         ProblemKind::NewerMeta { .. }
         | ProblemKind::OlderMeta { .. }
@@ -80,6 +82,6 @@ fn meaning(kind: &ProblemKind) -> Option<&'static str> {
         ProblemKind::Bucket { .. } | ProblemKind::InlineBucketInside { .. } => {
             "Raft cannot read the content of the bucket"
         }
-        ProblemKind::Inline { inner, .. } => return meaning(inner),
+        ProblemKind::Inline { inner, .. } => return consequence(inner),
     })
 }

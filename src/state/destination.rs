@@ -1,45 +1,47 @@
-//! Destination of servers' databases that are written anew.
+//! The destination of rewritten databases: in place, or another directory.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::dir::{self, StateDir};
-use super::replacement::{Places, Replacement};
-use super::server_dirs::Servers;
+use super::replacement::{Replacement, ReplacementTargets};
+use super::server_dirs::ServerDirs;
 use crate::durable::{self, IoError, Root};
 
-/// Destination of the servers' new databases.
+/// The location to which the new databases of servers are written.
 #[derive(Debug, Clone, Copy)]
 pub enum Destination<'a> {
-    /// They take the place of the old ones, which are kept beside them.
+    /// The new databases replace the old ones, which are kept in `.replaced-<time>`.
     InPlace,
-    /// To a directory without any of the servers.
+    /// The servers are written to this directory, which must not contain any of them yet.
     Directory(&'a Path),
 }
 
 impl Destination<'_> {
-    /// Locks the servers in `state_dir` and the directory that the new databases go to, and settles
-    /// what was interrupted there. In place `refuse` is asked before: what is refused settles
-    /// nothing.
+    /// Locks the servers in `state_dir` and the destination, and completes or rolls back any
+    /// interrupted replacement there.
+    ///
+    /// If an in-place replacement was interrupted, `precheck` runs first, so that a refused command
+    /// changes nothing.
     pub(crate) fn open(
         self,
         state_dir: &Path,
         lock_timeout: Duration,
-        refuse: impl Fn(&Servers, &Root) -> Result<(), dir::Error>,
-    ) -> Result<(Servers, Replacement), dir::Error> {
-        let mut servers = Servers::find(state_dir)?;
+        precheck: impl Fn(&ServerDirs, &Root) -> Result<(), dir::Error>,
+    ) -> Result<(ServerDirs, Replacement), dir::Error> {
+        let mut servers = ServerDirs::find(state_dir)?;
         if let Destination::Directory(directory) = self {
             refuse_inside(directory, servers.dirs())?;
             refuse_interrupted(&servers, directory)?;
         }
-        let mut replacement = Replacement::begin(self.places(&servers)?, None, lock_timeout)?;
+        let mut replacement = Replacement::begin(self.targets(&servers)?, None, lock_timeout)?;
         replacement.lock_dirs(servers.dirs().to_vec(), lock_timeout)?;
         if matches!(self, Destination::InPlace) && replacement.root().is_interrupted() {
-            refuse(&servers, replacement.root())?;
+            precheck(&servers, replacement.root())?;
         }
-        if replacement.settle()? {
-            // Some directories are others now.
-            servers = Servers::find(state_dir)?;
+        if replacement.recover_interrupted()? {
+            // The recovery may have replaced some of the directories.
+            servers = ServerDirs::find(state_dir)?;
             replacement.lock_dirs(servers.dirs().to_vec(), lock_timeout)?;
         }
         if let Destination::Directory(directory) = self {
@@ -48,18 +50,18 @@ impl Destination<'_> {
         Ok((servers, replacement))
     }
 
-    fn places(self, servers: &Servers) -> Result<Places, dir::Error> {
-        if let Some(dir) = servers
-            .dirs()
-            .iter()
-            .find(|dir| dir.id().contains(char::REPLACEMENT_CHARACTER))
-        {
-            return Err(dir::Error::Name {
-                path: dir.path().to_owned(),
-            });
+    /// Returns the directories that receive the new state of `servers`.
+    fn targets(self, servers: &ServerDirs) -> Result<ReplacementTargets, dir::Error> {
+        for dir in servers.dirs() {
+            if dir.id().contains(char::REPLACEMENT_CHARACTER) {
+                return Err(dir::Error::Name {
+                    path: dir.path().to_owned(),
+                });
+            }
         }
+
         let (root, is_within) = match self {
-            Destination::InPlace if is_replaced_within(servers)? => {
+            Destination::InPlace if must_keep_directory(servers)? => {
                 (servers.dirs()[0].path(), true)
             }
             Destination::InPlace => (servers.root(), false),
@@ -70,7 +72,7 @@ impl Destination<'_> {
             .iter()
             .map(|dir| dir.id().to_owned())
             .collect();
-        Ok(Places {
+        Ok(ReplacementTargets {
             root: root.to_owned(),
             is_within,
             names,
@@ -78,31 +80,36 @@ impl Destination<'_> {
     }
 }
 
-/// Whether the only server's databases are replaced from within its directory: that is another file
-/// system, or a link to one, or the directory above is not ours to write to.
-fn is_replaced_within(servers: &Servers) -> Result<bool, dir::Error> {
+/// Returns whether a single server's databases must be replaced from inside its directory. That is
+/// necessary if the directory is a mount point or a symbolic link, or if its parent is not
+/// writable.
+fn must_keep_directory(servers: &ServerDirs) -> Result<bool, dir::Error> {
     let [dir] = servers.dirs() else {
         return Ok(false);
     };
-    let looking = IoError::when("inspecting", dir.path());
-    Ok(servers.is_one() && (dir.target().is_some() || !dir.can_be_replaced().map_err(looking)?))
+    let inspect_error = IoError::when("inspecting", dir.path());
+    Ok(servers.is_single_server()
+        && (dir.target().is_some() || !dir.can_be_replaced().map_err(inspect_error)?))
 }
 
-/// Refuses to copy what may be half old and half new.
-fn refuse_interrupted(servers: &Servers, directory: &Path) -> Result<(), dir::Error> {
-    let all = std::iter::once(servers.root()).chain(servers.dirs().iter().map(StateDir::path));
-    match durable::interrupted(all.filter(|path| *path != directory))? {
+/// Fails if a replacement of the source was interrupted, because its state may be partly old and
+/// partly new.
+fn refuse_interrupted(servers: &ServerDirs, directory: &Path) -> Result<(), dir::Error> {
+    let sources = std::iter::once(servers.root()).chain(servers.dirs().iter().map(StateDir::path));
+    match durable::interrupted(sources.filter(|path| *path != directory))? {
         Some(stage) => Err(durable::Error::Pending { stage }.into()),
         None => Ok(()),
     }
 }
 
-/// A copy must not be inside a server's directory.
+/// Fails if the output `directory` is inside one of the server directories.
 fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
-    let looking = IoError::when("inspecting", directory);
+    let inspect_error = IoError::when("inspecting", directory);
     for dir in dirs {
         let copied: Vec<PathBuf> = dir.directories();
-        if durable::is_within(directory, copied.iter().map(PathBuf::as_path)).map_err(&looking)? {
+        if durable::is_within(directory, copied.iter().map(PathBuf::as_path))
+            .map_err(&inspect_error)?
+        {
             return Err(dir::Error::Inside {
                 path: directory.to_owned(),
                 server: dir.path().to_owned(),
@@ -112,14 +119,13 @@ fn refuse_inside(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> 
     Ok(())
 }
 
-/// A copy must not replace anything.
+/// Fails if the output `directory` already contains the name of one of the servers.
 fn refuse_existing(directory: &Path, dirs: &[StateDir]) -> Result<(), dir::Error> {
-    match dirs
-        .iter()
-        .map(|dir| directory.join(dir.id()))
-        .find(|path| path.symlink_metadata().is_ok())
-    {
-        Some(path) => Err(dir::Error::Existing { path }),
-        None => Ok(()),
+    for dir in dirs {
+        let path = directory.join(dir.id());
+        if path.symlink_metadata().is_ok() {
+            return Err(dir::Error::Existing { path });
+        }
     }
+    Ok(())
 }

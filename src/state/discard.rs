@@ -1,78 +1,89 @@
-//! Removing what a replacement kept: the files of servers' states and nothing else.
+//! Deletes the old state that a replacement has kept, without touching files of other programs.
 
 use std::path::{Path, PathBuf};
 
 use rustix::fs::FileType;
 
-use super::path_kind::Part;
+use super::path_kind::PathKind;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::{self, Directory, IoError, RECORD_FILE};
 
-/// Removes what a replacement kept in the directory `replaced`: the files that raft and this tool
-/// make, and directories that are empty then. Other files, symbolic links, and what is mounted in
-/// there stay: their paths are returned.
+/// The action that [`walk`] takes on the files of Raft and of this tool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum OwnFiles {
+    Remove,
+    Keep,
+}
+
+/// Deletes the files of Raft and of this tool from the directory `replaced`, and then the
+/// directories that have become empty.
+///
+/// Returns the paths that remain: other files, symbolic links and mount points.
 pub fn discard(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
-    let removing = IoError::when("removing", replaced);
-    let (Some(above), Some(name)) = (replaced.parent(), replaced.file_name()) else {
-        return Err(removing(std::io::ErrorKind::InvalidInput.into()).into());
+    let remove_error = IoError::when("removing", replaced);
+    let (Some(parent), Some(name)) = (replaced.parent(), replaced.file_name()) else {
+        return Err(remove_error(std::io::ErrorKind::InvalidInput.into()).into());
     };
-    let above = Directory::open(above).map_err(&removing)?;
-    let mut kept = Vec::new();
-    let directory = above.child(name)?;
-    walk(&directory, Path::new(""), true, &mut kept)?;
+    let parent = Directory::open(parent).map_err(&remove_error)?;
+    let directory = parent.child(name)?;
+
+    let mut foreign = Vec::new();
+    walk(&directory, Path::new(""), OwnFiles::Remove, &mut foreign)?;
     if directory.is_empty()? {
-        above.remove_dir(name)?;
+        parent.remove_dir(name)?;
     }
-    Ok(kept)
+    Ok(foreign)
 }
 
-/// Files that a replacement moved to the directory `replaced` though raft and this tool don't make
-/// them: those that [`discard`] would keep.
-pub(crate) fn not_rafts(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
-    let mut found = Vec::new();
+/// Returns the paths in the directory `replaced` that [`discard`] would not delete.
+pub(crate) fn foreign_files(replaced: &Path) -> Result<Vec<PathBuf>, durable::Error> {
     let directory = Directory::open(replaced).map_err(IoError::when("reading", replaced))?;
-    walk(&directory, Path::new(""), false, &mut found)?;
-    Ok(found)
+    let mut foreign = Vec::new();
+    walk(&directory, Path::new(""), OwnFiles::Keep, &mut foreign)?;
+    Ok(foreign)
 }
 
-/// Collects in `kept` what is no part of a server's state, and `removes` the rest. `inside` is the
-/// path of `directory` in what was replaced.
+/// Appends to `foreign` the paths under `directory` that are not server state, and applies
+/// `own_files` to the rest. `relative_dir` is the path of `directory` inside the `.replaced-*`
+/// directory.
 fn walk(
     directory: &Directory,
-    inside: &Path,
-    removes: bool,
-    kept: &mut Vec<PathBuf>,
+    relative_dir: &Path,
+    own_files: OwnFiles,
+    foreign: &mut Vec<PathBuf>,
 ) -> Result<(), durable::Error> {
-    for (name, kind) in directory.entries()? {
-        let path = inside.join(&name);
-        let part = part_of(&path);
-        let is_file =
-            part.is_file() || path == Path::new(CLUSTER_FILE) || path == Path::new(RECORD_FILE);
-        let is_ours = match kind {
-            FileType::RegularFile => is_file,
-            FileType::Directory => part.is_directory(),
-            _ => false,
-        };
-        if !is_ours || directory.is_mount_point(&name).unwrap_or(true) {
-            kept.push(directory.path().join(&name));
-        } else if kind == FileType::Directory {
+    for (name, file_type) in directory.entries()? {
+        let path = relative_dir.join(&name);
+        if !is_own(&path, file_type) || directory.is_mount_point(&name).unwrap_or(true) {
+            foreign.push(directory.path().join(&name));
+        } else if file_type == FileType::Directory {
             let child = directory.child(&name)?;
-            walk(&child, &path, removes, kept)?;
-            if removes && child.is_empty()? {
+            walk(&child, &path, own_files, foreign)?;
+            if own_files == OwnFiles::Remove && child.is_empty()? {
                 directory.remove_dir(&name)?;
             }
-        } else if removes {
+        } else if own_files == OwnFiles::Remove {
             directory.remove_file(&name)?;
         }
     }
     Ok(())
 }
 
-/// A replacement keeps servers' directories, or what was in one.
-fn part_of(path: &Path) -> Part {
-    match Part::of(path) {
-        Part::Foreign => Part::of(path.iter().skip(1).collect::<PathBuf>()),
-        part => part,
+/// Returns whether Raft or this tool creates `path`, which is relative to the `.replaced-*`
+/// directory.
+fn is_own(path: &Path, file_type: FileType) -> bool {
+    // A replacement keeps either the content of one server directory, or server directories. In the
+    // second case the path starts with a server id.
+    let kind = match PathKind::from_path(path) {
+        PathKind::Foreign => PathKind::from_path(path.iter().skip(1).collect::<PathBuf>()),
+        kind => kind,
+    };
+    match file_type {
+        FileType::RegularFile => {
+            kind.is_file() || path == Path::new(CLUSTER_FILE) || path == Path::new(RECORD_FILE)
+        }
+        FileType::Directory => kind.is_directory(),
+        _ => false,
     }
 }
 
@@ -83,15 +94,16 @@ mod tests {
 
     use super::*;
 
+    fn create_file(root: &Path, path: &str) {
+        let path = root.join(path);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, "x").unwrap();
+    }
+
     #[test]
-    fn only_rafts_own_files_are_removed() {
+    fn discard_removes_only_raft_files() {
         let dir = tempfile::tempdir().unwrap();
         let replaced = dir.path().join(".replaced-1");
-        let write = |path: &str| {
-            let path = replaced.join(path);
-            fs::create_dir_all(path.parent().unwrap()).unwrap();
-            fs::write(path, "x").unwrap();
-        };
         for path in [
             "a/raft-log.db",
             "a/raft-stable.db",
@@ -99,19 +111,22 @@ mod tests {
             "a/snapshots/1-2-3/state.bin",
             "a/salvage.json",
         ] {
-            write(path);
+            create_file(&replaced, path);
         }
-        write("cluster.json");
+        create_file(&replaced, "cluster.json");
         assert_eq!(discard(&replaced).unwrap(), [""; 0].map(PathBuf::from));
-        assert!(!replaced.exists(), "a directory that is empty goes too");
+        assert!(!replaced.exists(), "the empty directory is removed too");
+
         let others = [
             "a/jwt.hex",
             "a/keys/raft-log.db",
             "a/snapshots/1-2-3/note",
             "notes",
         ];
-        others.iter().for_each(|path| write(path));
-        write("a/raft-log.db");
+        for path in others {
+            create_file(&replaced, path);
+        }
+        create_file(&replaced, "a/raft-log.db");
         symlink("/etc/passwd", replaced.join("a/raft-stable.db")).unwrap();
         let mut kept = discard(&replaced).unwrap();
         kept.sort();

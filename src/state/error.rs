@@ -1,4 +1,4 @@
-//! Reasons why a server's state could not be looked at.
+//! The errors of reading a server directory.
 
 use std::path::{Path, PathBuf};
 
@@ -7,10 +7,10 @@ use crate::bolt;
 use crate::durable::IoError;
 use crate::raft::{LOG_FILE, STABLE_FILE};
 
-/// Reasons why a directory could not be looked at.
+/// A reason why a server directory could not be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
@@ -25,8 +25,17 @@ pub enum Error {
 }
 
 impl Error {
-    /// The error for a database `path` that could not be read between two commits.
-    pub(crate) fn live(path: &Path, error: bolt::Error) -> Error {
+    /// Returns a function for `map_err` that attaches `path` to a bolt error.
+    pub(super) fn bolt(path: &Path) -> impl Fn(bolt::Error) -> Error {
+        move |source| Error::Bolt {
+            path: path.to_owned(),
+            source,
+        }
+    }
+
+    /// Converts an error from reading the database at `path`, which a running server may be writing
+    /// to.
+    pub(crate) fn from_live_read(path: &Path, error: bolt::Error) -> Error {
         match error {
             bolt::Error::Open(source) => IoError::when("opening", path)(source).into(),
             bolt::Error::Moving { attempts } => Error::Moving {

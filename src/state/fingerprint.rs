@@ -23,7 +23,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use super::path_kind::{Part, SALVAGE_FILE};
+use super::path_kind::{PathKind, SALVAGE_FILE};
 use crate::bolt::Reader;
 use crate::durable::{open_file, sha256};
 use crate::raft::{LOG_FILE, LOGS_BUCKET, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
@@ -45,6 +45,7 @@ pub(crate) struct StateFingerprint {
     files: BTreeMap<String, FileFingerprint>,
 }
 
+/// The fingerprint of one file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 enum FileFingerprint {
@@ -78,7 +79,8 @@ impl StateFingerprint {
 
     /// Returns whether the state has a log store or a stable store.
     pub(crate) fn has_database(&self) -> bool {
-        self.paths().any(|path| Part::of(path).is_database())
+        self.paths()
+            .any(|path| PathKind::from_path(path).is_database())
     }
 
     /// Returns whether every file could be read. Only then does equality prove anything.
@@ -128,6 +130,8 @@ impl StateFingerprint {
         self.paths().filter_map(|path| path.split('/').nth(1))
     }
 
+    /// Records the fingerprint of `path`. A missing file is omitted, and any other error marks the
+    /// file as unreadable.
     fn add(&mut self, path: &str, fingerprint: io::Result<FileFingerprint>) {
         let fingerprint = match fingerprint {
             Ok(fingerprint) => fingerprint,
@@ -150,7 +154,8 @@ impl StateFingerprint {
         for entry in fs::read_dir(directory)? {
             let entry = entry?;
             let snapshot = format!("{SNAPSHOTS_DIR}/{}", entry.file_name().display());
-            if Part::of(&snapshot) != Part::Snapshot || !entry.file_type()?.is_dir() {
+            if PathKind::from_path(&snapshot) != PathKind::Snapshot || !entry.file_type()?.is_dir()
+            {
                 continue;
             }
             for name in [META_FILE, STATE_FILE] {
@@ -164,6 +169,7 @@ impl StateFingerprint {
     }
 }
 
+/// Reads the fingerprint of a database, as the module documentation describes.
 fn read_database(path: &Path) -> io::Result<FileFingerprint> {
     let file = open_file(path)?;
     let len = file.metadata()?.len();
@@ -198,6 +204,7 @@ fn read_small_file(path: &Path) -> io::Result<FileFingerprint> {
     })
 }
 
+/// Returns the SHA-256 hash of the first `max_len` bytes of `file`.
 fn hash_prefix(file: &File, max_len: u64) -> io::Result<String> {
     let mut prefix = Vec::new();
     file.take(max_len).read_to_end(&mut prefix)?;

@@ -1,36 +1,42 @@
-//! Logs of raft that op-conductor doesn't write, but forks of it. Beside them is often a
-//! raft-log.db from before, which nobody has written to since.
+//! Detects Raft log stores that are written by forks of op-conductor.
+//!
+//! Such a server often still has an outdated raft-log.db from before it switched stores.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fmt;
-use std::fs::{self, Metadata};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use super::path_kind::{OTHER_STORES, Part, is_empty};
+use super::path_kind::{FOREIGN_STORE_NAMES, PathKind, is_empty_dir, readable_entries};
 use crate::durable::open_file;
 use crate::raft::{LOG_FILE, STABLE_FILE};
 use crate::report::{Finding, FindingId};
 
-/// Directories in which a store may have its files: itself, and those of etcd's server.
-const PLACES: [&str; 3] = ["", "wal", "member/wal"];
-/// Files whose times differ by less may have been copied one after the other.
-const LONGEST_COPY: Duration = Duration::from_hours(24);
-/// Names in a directory that are looked at.
-const MOST_NAMES: usize = 10_000;
+/// The directories in which a store may keep its files: the store itself, and those that etcd uses.
+const STORE_SUBDIRS: [&str; 3] = ["", "wal", "member/wal"];
+/// Two files whose modification times are closer than this may have been copied one after the
+/// other, so their order proves nothing.
+const MAX_COPY_DURATION: Duration = Duration::from_hours(24);
+/// Maximum number of names that are read from one directory.
+const MAX_LISTED_NAMES: usize = 10_000;
 
-/// A log of raft beside op-conductor's own, or in its place.
+/// The first bytes of a SQLite database. (sqlite.org/fileformat2.html, The Database Header)
+const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
+/// The control character that starts a terminal color code in a program's log.
+const ESCAPE: u8 = 0x1b;
+
+/// A Raft log store that exists next to raft-log.db or instead of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OtherStore {
-    /// The file or directory.
+pub struct ForeignStore {
+    /// The file or directory of the store.
     pub path: PathBuf,
-    /// The software that writes it.
+    /// The software that writes the store.
     pub writer: StoreWriter,
 }
 
-/// Software that writes a log of raft.
+/// Software that can store a Raft log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StoreWriter {
@@ -48,7 +54,7 @@ pub enum StoreWriter {
     Sqlite,
     /// conductor-rs, an op-conductor in Rust.
     ConductorRs,
-    /// Known by its name alone.
+    /// A store that is recognized only by its name.
     Unknown,
 }
 
@@ -67,220 +73,253 @@ impl fmt::Display for StoreWriter {
     }
 }
 
-impl fmt::Display for OtherStore {
+impl fmt::Display for ForeignStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} ({})", self.path.display(), self.writer)
     }
 }
 
-impl OtherStore {
-    /// The store of a fork of op-conductor in a server's directory, if there is one. What may not
-    /// be read has none, nor what is left over.
-    pub(super) fn find(directory: &Path) -> Option<OtherStore> {
-        OtherStore::all(directory)
+impl ForeignStore {
+    /// Returns the foreign store that is in use in the server directory `directory`. Unreadable and
+    /// abandoned stores are ignored.
+    pub(super) fn find(directory: &Path) -> Option<ForeignStore> {
+        ForeignStore::find_all(directory)
             .into_iter()
-            .find(|store| !store.is_left_over(directory))
+            .find(|store| !store.is_abandoned(directory))
     }
 
-    fn is_left_over(&self, directory: &Path) -> bool {
-        is_long_after(&directory.join(LOG_FILE), &self.path)
+    /// Returns whether raft-log.db was written much later than this store.
+    fn is_abandoned(&self, directory: &Path) -> bool {
+        is_much_newer(&directory.join(LOG_FILE), &self.path)
     }
 
-    /// Whether op-conductor's own log is older, so that nobody uses it any more.
-    pub(super) fn is_newer(&self, directory: &Path) -> bool {
-        written_at(&self.path) >= written_at(&directory.join(LOG_FILE))
+    /// Returns whether raft-log.db has not been written since this store was.
+    pub(super) fn is_at_least_as_new_as_log(&self, directory: &Path) -> bool {
+        last_modified(&self.path) >= last_modified(&directory.join(LOG_FILE))
     }
 
-    fn all(directory: &Path) -> Vec<OtherStore> {
-        let found = names_in(directory).into_iter().filter_map(|name| {
+    /// Returns all foreign stores in the server directory `directory`, including abandoned ones.
+    fn find_all(directory: &Path) -> Vec<ForeignStore> {
+        let mut stores = Vec::new();
+        for name in list_names(directory) {
             let path = directory.join(&name);
-            match Part::of(&name) {
-                Part::OtherStore if is_named_store(&path) => {
-                    let writer = writer_of(&path).unwrap_or(StoreWriter::Unknown);
-                    Some(OtherStore { path, writer })
+            let writer = match PathKind::from_path(&name) {
+                PathKind::OtherStore if is_named_store(&path) => {
+                    Some(identify_writer(&path).unwrap_or(StoreWriter::Unknown))
                 }
-                Part::Foreign => writer_of(&path).map(|writer| OtherStore { path, writer }),
+                PathKind::Foreign => identify_writer(&path),
                 _ => None,
+            };
+            if let Some(writer) = writer {
+                stores.push(ForeignStore { path, writer });
             }
-        });
-        found.collect()
+        }
+        stores
     }
 }
 
-/// Findings about stores that are left over, and about unknown files that may be one in use.
+/// Reports abandoned foreign stores, and unknown files that may be a store in use.
 pub(super) fn check(directory: &Path) -> Vec<Finding> {
-    let stores = OtherStore::all(directory);
-    let finding = |name: OsString| {
+    let stores = ForeignStore::find_all(directory);
+    let mut findings = Vec::new();
+    for name in list_names(directory) {
         let path = directory.join(&name);
         let finding = match stores.iter().find(|store| store.path == path) {
-            Some(store) if store.is_left_over(directory) => {
-                let message = format!(
-                    "this Raft log in another store ({}) is no longer in use, because raft-log.db was written much later",
-                    store.writer
-                );
-                let hint = "move the unused store out of the server's directory, so that it is not mistaken for the current log";
-                Finding::note(FindingId::AbandonedStore, message).hint(hint)
-            }
-            None if Part::of(&name) == Part::Foreign
-                && is_long_after(&path, &directory.join(LOG_FILE))
-                && !is_for_people(&path) =>
-            {
-                let message = "this unknown file was written at least a day after raft-log.db, so a fork of op-conductor may be storing the server's log in it";
-                Finding::warning(FindingId::UnknownFileNewerThanLog, message)
-                    .hint("before you rely on this state, find out which program writes the file")
-            }
-            _ => return None,
+            Some(store) if store.is_abandoned(directory) => abandoned_store_finding(store),
+            None if may_be_active_store(directory, &name) => unknown_file_finding(),
+            _ => continue,
         };
-        Some(finding.in_file(&name.to_string_lossy()))
-    };
-    names_in(directory)
-        .into_iter()
-        .filter_map(finding)
-        .collect()
+        findings.push(finding.in_file(&name.to_string_lossy()));
+    }
+    findings
 }
 
-/// Whether it is a log or a note: by a word of its name, or because it is text other than JSON.
-fn is_for_people(path: &Path) -> bool {
+fn abandoned_store_finding(store: &ForeignStore) -> Finding {
+    let message = format!(
+        "this Raft log in another store ({}) is no longer in use, because raft-log.db was written much later",
+        store.writer
+    );
+    let hint = "move the unused store out of the server's directory, so that it is not mistaken for the current log";
+    Finding::note(FindingId::AbandonedStore, message).hint(hint)
+}
+
+fn unknown_file_finding() -> Finding {
+    let message = "this unknown file was written at least a day after raft-log.db, so a fork of op-conductor may be storing the server's log in it";
+    Finding::warning(FindingId::UnknownFileNewerThanLog, message)
+        .hint("before you rely on this state, find out which program writes the file")
+}
+
+/// Returns whether `name` is an unknown file that is much newer than raft-log.db and is not meant
+/// for human readers.
+fn may_be_active_store(directory: &Path, name: &OsStr) -> bool {
+    let path = directory.join(name);
+    PathKind::from_path(name) == PathKind::Foreign
+        && is_much_newer(&path, &directory.join(LOG_FILE))
+        && !is_human_readable(&path)
+}
+
+/// Returns whether `path` is a program's log or a note: its name says so, or it starts with text
+/// other than JSON.
+fn is_human_readable(path: &Path) -> bool {
     let name = path
         .file_name()
         .unwrap_or_default()
         .to_string_lossy()
         .to_lowercase();
-    let is_named = name
+    let has_text_name = name
         .split('.')
-        .any(|word| ["log", "logs", "out", "notes", "peers"].contains(&word));
-    let mut start = Vec::new();
-    let is_read = open_file(path)
-        .and_then(|file| file.take(512).read_to_end(&mut start))
+        .any(|part| ["log", "logs", "out", "notes", "peers"].contains(&part));
+
+    let mut prefix = Vec::new();
+    let is_readable = open_file(path)
+        .and_then(|file| file.take(512).read_to_end(&mut prefix))
         .is_ok();
-    let is_text = start
+    let is_text = prefix
         .iter()
-        .all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace() || *byte == 0x1b);
-    is_named || is_read && is_text && !start.trim_ascii_start().starts_with(b"{")
+        .all(|byte| !byte.is_ascii_control() || byte.is_ascii_whitespace() || *byte == ESCAPE);
+    let is_json = prefix.trim_ascii_start().starts_with(b"{");
+    has_text_name || (is_readable && is_text && !is_json)
 }
 
-/// Whether `path` was written after `other`, by more than copying both takes.
-fn is_long_after(path: &Path, other: &Path) -> bool {
-    let since = written_at(path)
-        .zip(written_at(other))
-        .and_then(|(it, other)| it.duration_since(other).ok());
-    since.is_some_and(|since| since >= LONGEST_COPY)
-}
-
-/// Time at which a file, or one of a store's, was last written to.
-fn written_at(path: &Path) -> Option<SystemTime> {
-    let modified = |path: &Path| {
-        path.metadata()
-            .ok()
-            .filter(Metadata::is_file)?
-            .modified()
-            .ok()
+/// Returns whether `path` was modified at least [`MAX_COPY_DURATION`] after `other`.
+fn is_much_newer(path: &Path, other: &Path) -> bool {
+    let (Some(time), Some(other_time)) = (last_modified(path), last_modified(other)) else {
+        return false;
     };
-    let inner = PLACES.iter().map(|place| path.join(place));
-    let files = inner.flat_map(|place| {
-        names_in(&place)
-            .into_iter()
-            .map(move |name| place.join(name))
-    });
-    files
-        .filter_map(|file| modified(&file))
-        .chain(modified(path))
-        .max()
+    time.duration_since(other_time)
+        .is_ok_and(|difference| difference >= MAX_COPY_DURATION)
 }
 
-/// Whether the directory `path` has a store whose name says that it has a server's log.
+/// Returns the modification time of the file `path`, or of the newest file in the store directory
+/// `path`.
+fn last_modified(path: &Path) -> Option<SystemTime> {
+    let mut latest = None;
+    for subdir in STORE_SUBDIRS {
+        let directory = path.join(subdir);
+        for name in list_names(&directory) {
+            latest = latest.max(file_modified(&directory.join(name)));
+        }
+    }
+    latest.max(file_modified(path))
+}
+
+/// Returns the modification time of `path` if it is a regular file.
+fn file_modified(path: &Path) -> Option<SystemTime> {
+    let metadata = path.metadata().ok()?;
+    if metadata.is_file() {
+        metadata.modified().ok()
+    } else {
+        None
+    }
+}
+
+/// Returns whether the directory `path` contains a store with one of the [`FOREIGN_STORE_NAMES`].
 pub(super) fn has_named_store(path: &Path) -> bool {
-    OTHER_STORES
+    FOREIGN_STORE_NAMES
         .iter()
         .any(|name| is_named_store(&path.join(name)))
 }
 
-/// Whether `path` is such a store. An empty one beside op-conductor's own log is none; alone it may
-/// be where a volume isn't mounted.
+/// Returns whether `path` is a store with one of the [`FOREIGN_STORE_NAMES`].
+///
+/// A server directory with such a name is not a store. An empty store counts only if there is no
+/// raft-log.db next to it, because it may then be the mount point of a missing volume.
 pub(super) fn is_named_store(path: &Path) -> bool {
-    matches!(path.file_name().map(Part::of), Some(Part::OtherStore))
-        && path.exists()
-        && !is_server(path)
-        && !(is_void(path) && path.with_file_name(LOG_FILE).exists())
+    matches!(
+        path.file_name().map(PathKind::from_path),
+        Some(PathKind::OtherStore)
+    ) && path.exists()
+        && !has_database(path)
+        && !(is_empty_file_or_dir(path) && path.with_file_name(LOG_FILE).exists())
 }
 
-/// Whether it is an empty directory or file.
-fn is_void(path: &Path) -> bool {
-    is_empty(path)
+fn is_empty_file_or_dir(path: &Path) -> bool {
+    is_empty_dir(path)
         || path
             .metadata()
             .is_ok_and(|metadata| metadata.is_file() && metadata.len() == 0)
 }
 
-/// Whether it is a server's directory, of one with an odd name.
-fn is_server(path: &Path) -> bool {
+/// Returns whether the directory `path` contains one of op-conductor's databases.
+fn has_database(path: &Path) -> bool {
     [LOG_FILE, STABLE_FILE]
         .iter()
         .any(|name| path.join(name).exists())
 }
 
-fn writer_of(path: &Path) -> Option<StoreWriter> {
+/// Identifies the software that wrote the file or directory `path`.
+fn identify_writer(path: &Path) -> Option<StoreWriter> {
     if path.is_dir() {
-        return PLACES
+        return STORE_SUBDIRS
             .iter()
-            .find_map(|place| writer_by_names(&names_in(&path.join(place))));
+            .find_map(|subdir| writer_from_file_names(&list_names(&path.join(subdir))));
     }
     if path.ends_with("raft-store.json") {
         return Some(StoreWriter::ConductorRs);
     }
-    // sqlite.org/fileformat2.html, The Database Header
-    const MAGIC: &[u8; 16] = b"SQLite format 3\0";
-    let mut start = [0; MAGIC.len()];
-    let read = open_file(path).and_then(|mut file| file.read_exact(&mut start));
-    (read.is_ok() && start == *MAGIC).then_some(StoreWriter::Sqlite)
+    let mut magic = [0; SQLITE_MAGIC.len()];
+    open_file(path).ok()?.read_exact(&mut magic).ok()?;
+    (magic == *SQLITE_MAGIC).then_some(StoreWriter::Sqlite)
 }
 
-/// The software whose files have these names.
-fn writer_by_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
-    let has =
-        |is_one: &dyn Fn(&str) -> bool| names.iter().filter_map(|name| name.to_str()).any(is_one);
+/// Identifies the software that creates files with these names.
+fn writer_from_file_names(names: &BTreeSet<OsString>) -> Option<StoreWriter> {
+    let names: Vec<&str> = names.iter().filter_map(|name| name.to_str()).collect();
+
     // hashicorp/raft-wal metadb/metadb.go FileName, segment/filer.go segmentFileNamePattern
-    if has(&|name| name == "wal-meta.db" || name.len() == 41 && name.ends_with(".wal")) {
+    if names.contains(&"wal-meta.db")
+        || names
+            .iter()
+            .any(|name| name.len() == 41 && name.ends_with(".wal"))
+    {
         return Some(StoreWriter::RaftWal);
     }
     // etcd server/storage/wal/util.go walName
-    if has(&|name| name.len() == 37 && name.ends_with(".wal")) {
+    if names
+        .iter()
+        .any(|name| name.len() == 37 && name.ends_with(".wal"))
+    {
         return Some(StoreWriter::Etcd);
     }
     // dgraph-io/badger key_registry.go, value.go
-    if has(&|name| name == "KEYREGISTRY" || name.ends_with(".vlog")) {
+    if names.contains(&"KEYREGISTRY") || names.iter().any(|name| name.ends_with(".vlog")) {
         return Some(StoreWriter::Badger);
     }
-    // google/leveldb filename.cc; Pebble names its marker otherwise: vfs/atomicfs/marker.go
-    if has(&|name| name.starts_with("MANIFEST-"))
-        && has(&|name| name == "CURRENT" || name.starts_with("marker."))
-    {
+    // google/leveldb filename.cc. Pebble has a marker file instead of CURRENT
+    // (vfs/atomicfs/marker.go).
+    let has_manifest = names.iter().any(|name| name.starts_with("MANIFEST-"));
+    let has_marker =
+        names.contains(&"CURRENT") || names.iter().any(|name| name.starts_with("marker."));
+    if has_manifest && has_marker {
         return Some(StoreWriter::LevelDb);
     }
-    has(&|name| name == "data.mdb").then_some(StoreWriter::Lmdb)
+    names.contains(&"data.mdb").then_some(StoreWriter::Lmdb)
 }
 
-fn names_in(path: &Path) -> BTreeSet<OsString> {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries
-        .take(MOST_NAMES)
+/// Returns up to [`MAX_LISTED_NAMES`] names in `directory`, and ignores all errors.
+fn list_names(directory: &Path) -> BTreeSet<OsString> {
+    readable_entries(directory)
+        .take(MAX_LISTED_NAMES)
         .map(|entry| entry.file_name())
         .collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
-    /// The other store that is found in a server's directory with raft-log.db and these files.
-    fn found(files: &[(&str, &[u8])]) -> Option<(String, StoreWriter)> {
+    /// Creates a server directory with raft-log.db and `files`, and returns the name and the writer
+    /// of the detected store.
+    fn detect_store(files: &[(&str, &[u8])]) -> Option<(String, StoreWriter)> {
         let temp = tempfile::tempdir().unwrap();
         for (name, bytes) in files.iter().chain([&("raft-log.db", &b"log"[..])]) {
             let path = temp.path().join(name);
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, bytes).unwrap();
         }
-        let store = OtherStore::find(temp.path())?;
+        let store = ForeignStore::find(temp.path())?;
         Some((
             store
                 .path
@@ -293,48 +332,51 @@ mod tests {
         ))
     }
 
+    fn store(name: &str, writer: StoreWriter) -> Option<(String, StoreWriter)> {
+        Some((name.to_owned(), writer))
+    }
+
     #[test]
-    fn stores_of_forks_are_known_by_their_names_or_files() {
-        let said = |name: &str, writer| Some((name.to_owned(), writer));
+    fn foreign_stores_are_detected_by_name_or_content() {
         assert_eq!(
-            found(&[("raft-wal/x", b"")]),
-            said("raft-wal", StoreWriter::Unknown)
+            detect_store(&[("raft-wal/x", b"")]),
+            store("raft-wal", StoreWriter::Unknown)
         );
         let segment = ("log/00000000000000000001-0000000000000000.wal", &b""[..]);
-        assert_eq!(found(&[segment]), said("log", StoreWriter::RaftWal));
+        assert_eq!(detect_store(&[segment]), store("log", StoreWriter::RaftWal));
         let etcd = (
             "etcd/member/wal/0000000000000000-0000000000000000.wal",
             &b""[..],
         );
-        assert_eq!(found(&[etcd]), said("etcd", StoreWriter::Etcd));
+        assert_eq!(detect_store(&[etcd]), store("etcd", StoreWriter::Etcd));
         assert_eq!(
-            found(&[("p/CURRENT", b""), ("p/MANIFEST-000001", b"")]),
-            said("p", StoreWriter::LevelDb)
+            detect_store(&[("p/CURRENT", b""), ("p/MANIFEST-000001", b"")]),
+            store("p", StoreWriter::LevelDb)
         );
         assert_eq!(
-            found(&[("b/MANIFEST", b""), ("b/000000.vlog", b"")]),
-            said("b", StoreWriter::Badger)
+            detect_store(&[("b/MANIFEST", b""), ("b/000000.vlog", b"")]),
+            store("b", StoreWriter::Badger)
         );
         assert_eq!(
-            found(&[("mdb/data.mdb", b"")]),
-            said("mdb", StoreWriter::Lmdb)
+            detect_store(&[("mdb/data.mdb", b"")]),
+            store("mdb", StoreWriter::Lmdb)
         );
         assert_eq!(
-            found(&[("log.sqlite", b"SQLite format 3\0...")]),
-            said("log.sqlite", StoreWriter::Sqlite)
+            detect_store(&[("log.sqlite", b"SQLite format 3\0...")]),
+            store("log.sqlite", StoreWriter::Sqlite)
         );
     }
 
     #[test]
-    fn what_people_keep_there_is_no_store() {
+    fn unrelated_files_are_not_stores() {
         let files = [
             ("raft-log.db.bak", &b"log"[..]),
             ("old/raft-log.db", b"log"),
             ("jwt.hex", b"secret"),
             ("snapshots/1-2-3/state.bin", b"x"),
-            // A server that somebody called so, and this is the directory of all servers.
+            // This is a server with the id "raft-wal" in a cluster directory.
             ("raft-wal/raft-log.db", b"log"),
         ];
-        assert_eq!(found(&files), None);
+        assert_eq!(detect_store(&files), None);
     }
 }

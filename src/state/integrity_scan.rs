@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use super::corruption::describe_damage;
+use super::corruption::describe_corruption;
 use super::dir::StateDir;
 use super::{Error, dir, snapshots};
 use crate::bolt::{self, Limits, Problem, ReadAt, Reader};
@@ -19,7 +19,7 @@ pub(crate) const ALL_INDEXES: RangeInclusive<Index> = Index(0)..=Index(u64::MAX)
 
 /// The result of checking every page and every log key of a database.
 #[derive(Debug)]
-pub(crate) struct Scan {
+pub(crate) struct IntegrityScan {
     /// Problems of error severity.
     problems: Vec<Problem>,
     /// The last run of missing indexes within the range of interest. A snapshot that covers this
@@ -31,7 +31,7 @@ pub(crate) struct Scan {
 /// A reason why reading a log does not return all of its entries.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum LogDefect {
-    #[error("the file is corrupt, so entries may be missing: {}", describe_damage(.0))]
+    #[error("the file is corrupt, so entries may be missing: {}", describe_corruption(.0))]
     CorruptPage(Box<Problem>),
     #[error("an entry cannot be read, because its key is not an index")]
     InvalidKey,
@@ -48,12 +48,12 @@ pub(crate) enum Completeness {
     Unchecked,
 }
 
-impl Scan {
+impl IntegrityScan {
     /// Checks all pages of a database, and looks for gaps within `range`.
     pub(crate) fn new<R: ReadAt>(
         reader: &Reader<R>,
         range: &RangeInclusive<Index>,
-    ) -> Result<Scan, bolt::Error> {
+    ) -> Result<IntegrityScan, bolt::Error> {
         let mut previous: Option<Index> = None;
         let mut last_gap = None;
         let mut has_invalid_key = false;
@@ -69,7 +69,7 @@ impl Scan {
         })?;
         let mut problems = check.problems;
         problems.retain(|problem| !problem.kind.is_harmless());
-        Ok(Scan {
+        Ok(IntegrityScan {
             problems,
             last_gap,
             has_invalid_key,
@@ -146,11 +146,11 @@ pub(crate) fn check_completeness(
     let scan = match bolt::read_committed(
         Limits::ALL_PAGES,
         || open_file(&path),
-        |reader, _| Scan::new(reader, range),
+        |reader, _| IntegrityScan::new(reader, range),
     ) {
         Ok(scan) => scan,
         Err(bolt::Error::Moving { .. }) => return Ok(Completeness::Unchecked),
-        Err(error) => return Err(Error::live(&path, error)),
+        Err(error) => return Err(Error::from_live_read(&path, error)),
     };
     Ok(scan
         .read_defect(&dir.snapshots_path())?

@@ -1,71 +1,75 @@
-//! The log store of one server, read to its end: what the log says, and what is wrong with it.
+//! Reads a server's log store completely, and summarizes and checks its entries.
 
 use std::path::Path;
 
 use super::Error;
 use super::entries::{self, Entries};
-use super::store::{Depth, Store, read_store};
+use super::store::{CheckLevel, ReadEvent, Store, read_store};
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::payload::{PayloadChecker, StoredHead, Version};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogChecker, LogSummary, LogType};
 use crate::report::{Finding, FindingId};
 
-/// Attempts to read a log in chunks when another leader replaces what was read.
-const ATTEMPTS_OF_CHUNKS: u32 = 3;
+/// Maximum number of attempts to read a log in chunks. An attempt fails if a new leader replaces
+/// entries that were already read.
+const MAX_CHUNKED_ATTEMPTS: u32 = 3;
 
-/// A log, and what is wrong with it.
+/// The result of reading a log store.
 #[derive(Debug, Default)]
-pub(super) struct ReadLog {
+pub(super) struct LogStoreReport {
     pub(super) store: Store,
     pub(super) summary: LogSummary,
+    /// The highest unsafe head in the log.
     pub(super) head: Option<StoredHead>,
     pub(super) payload_versions: Vec<Version>,
     pub(super) findings: Vec<Finding>,
 }
 
-/// Gets each entry; [`None`] when all were read for nothing and come again.
-pub(super) type EachLog<'a> = &'a mut dyn FnMut(Option<&Log<'_>>);
+/// A callback that receives each entry. `None` means that reading restarts from the first entry.
+pub(super) type LogVisitor<'a> = &'a mut dyn FnMut(Option<&Log<'_>>);
 
-/// Judges the entries of a log, one after the other.
-struct LogReader {
-    checker: LogChecker,
+/// Checks the entries of a log and their payloads, in log order.
+struct LogAnalyzer {
+    entries: LogChecker,
     payloads: PayloadChecker,
 }
 
-impl LogReader {
-    fn new(depth: Depth) -> LogReader {
-        LogReader {
-            checker: LogChecker::default(),
-            payloads: PayloadChecker::new(depth == Depth::Structure),
+impl LogAnalyzer {
+    fn new(level: CheckLevel) -> LogAnalyzer {
+        let check_hashes = level == CheckLevel::Structure;
+        LogAnalyzer {
+            entries: LogChecker::default(),
+            payloads: PayloadChecker::new(check_hashes),
         }
     }
 
+    /// Checks the next key and value of the log, and passes the entry to `visit` if it can be
+    /// decoded.
     #[inline(always)]
-    fn push(&mut self, key: &[u8], value: &[u8], each: EachLog<'_>) {
-        self.checker.push_to(
+    fn push(&mut self, key: &[u8], value: &[u8], visit: LogVisitor<'_>) {
+        self.entries.push_to(
             key,
             value,
             #[inline(always)]
             |log| {
                 if log.kind == LogType::Command {
-                    self.payloads.push(
-                        log.index.0,
-                        log.term.0,
-                        log.data.as_deref().unwrap_or_default(),
-                    );
+                    let data = log.data.as_deref().unwrap_or_default();
+                    self.payloads.push(log.index.0, log.term.0, data);
                 }
-                each(Some(log));
+                visit(Some(log));
             },
         );
     }
 
-    /// `findings` are those about the pages of the store.
-    fn finish(self, store: Store, mut findings: Vec<Finding>) -> ReadLog {
-        let (summary, of_entries) = self.checker.finish();
-        let (head, payload_versions, of_payloads) = self.payloads.finish();
-        findings.extend(of_entries.into_iter().chain(of_payloads));
-        ReadLog {
+    /// Returns the report, in which the findings about entries and payloads follow `page_findings`.
+    fn finish(self, store: Store, page_findings: Vec<Finding>) -> LogStoreReport {
+        let (summary, entry_findings) = self.entries.finish();
+        let (head, payload_versions, payload_findings) = self.payloads.finish();
+        let mut findings = page_findings;
+        findings.extend(entry_findings);
+        findings.extend(payload_findings);
+        LogStoreReport {
             store,
             summary,
             head,
@@ -75,62 +79,77 @@ impl LogReader {
     }
 }
 
-/// Reads a log to its end, entry by entry.
-pub(super) fn read_log(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLog, Error> {
-    let mut log = LogReader::new(depth);
-    let read = read_store(path, depth, LOGS_BUCKET, |pair| match pair {
-        Some((key, value)) => log.push(key, value, each),
-        None => {
-            log = LogReader::new(depth);
-            each(None);
+/// Reads the log store at `path`, and calls `visit` for every entry that can be decoded.
+pub(super) fn read_log_store(
+    path: &Path,
+    level: CheckLevel,
+    visit: LogVisitor<'_>,
+) -> Result<LogStoreReport, Error> {
+    let mut analyzer = LogAnalyzer::new(level);
+    let result = read_store(path, level, LOGS_BUCKET, |event| match event {
+        ReadEvent::Pair { key, value } => analyzer.push(key, value, visit),
+        ReadEvent::Restart => {
+            analyzer = LogAnalyzer::new(level);
+            visit(None);
         }
     });
-    match read {
-        Err(Error::Moving { .. }) => read_in_chunks(path, depth, each),
-        read => read.map(|(store, findings)| log.finish(store, findings)),
+    match result {
+        Ok((store, findings)) => Ok(analyzer.finish(store, findings)),
+        Err(Error::Moving { .. }) => read_in_chunks(path, level, visit),
+        Err(error) => Err(error),
     }
 }
 
-/// Reads the entries of a log whose node commits faster than all of it can be read: chunk by chunk. Pages
-/// aren't checked: that needs one committed state as a whole.
-fn read_in_chunks(path: &Path, depth: Depth, each: EachLog<'_>) -> Result<ReadLog, Error> {
-    let fail = |source| Error::Bolt {
-        path: path.to_owned(),
-        source,
-    };
+/// Reads the log of a server that commits faster than the complete file can be read.
+///
+/// Pages are not checked, because that requires reading all of them within one transaction.
+fn read_in_chunks(
+    path: &Path,
+    level: CheckLevel,
+    visit: LogVisitor<'_>,
+) -> Result<LogStoreReport, Error> {
     let file = open_file(path).map_err(IoError::when("opening", path))?;
-    let reader = Reader::open(file).map_err(fail)?;
-    let store = Store::of(&reader);
-    for _ in 0..ATTEMPTS_OF_CHUNKS {
-        each(None);
-        let mut log = LogReader::new(depth);
-        let mut entries = Entries::open_file(path, Index(0))?;
-        let read = loop {
-            match entries.next_bytes() {
-                Ok(Some((index, value))) => log.push(&index.to_key(), value, each),
-                Ok(None) => break Ok(()),
-                Err(error) => break Err(error),
-            }
-        };
-        match read {
-            // Another leader's entries came: what was read is of no log any more.
+    let reader = Reader::open(file).map_err(Error::bolt(path))?;
+    let store = Store::from_reader(&reader);
+
+    for _ in 0..MAX_CHUNKED_ATTEMPTS {
+        visit(None);
+        let analyzer = match analyze_chunks(path, level, visit) {
+            Ok(analyzer) => analyzer,
+            // A new leader has replaced entries, so those that were read no longer form one log.
             Err(entries::Error::Replaced { .. }) => continue,
-            read => read?,
+            Err(error) => return Err(error.into()),
+        };
+        let mut report = analyzer.finish(store, Vec::new());
+        if level != CheckLevel::Content {
+            report.findings.push(pages_not_checked());
         }
-        let mut log = log.finish(store, Vec::new());
-        if depth != Depth::Content {
-            let message = "the entries were checked but the pages were not, because the running server changes the file faster than it can be read";
-            log.findings
-                .push(Finding::note(FindingId::BusyLogNotChecked, message).hint(
-                "to check the pages, run `verify` again when the server is less busy or stopped",
-            ));
-        }
-        return Ok(log);
+        return Ok(report);
     }
     Err(Error::Moving {
         path: path.to_owned(),
-        attempts: ATTEMPTS_OF_CHUNKS,
+        attempts: MAX_CHUNKED_ATTEMPTS,
     })
+}
+
+/// Makes one attempt to read and check all entries chunk by chunk.
+fn analyze_chunks(
+    path: &Path,
+    level: CheckLevel,
+    visit: LogVisitor<'_>,
+) -> Result<LogAnalyzer, entries::Error> {
+    let mut analyzer = LogAnalyzer::new(level);
+    let mut entries = Entries::open_file(path, Index(0))?;
+    while let Some((index, value)) = entries.next_bytes()? {
+        analyzer.push(&index.to_key(), value, visit);
+    }
+    Ok(analyzer)
+}
+
+fn pages_not_checked() -> Finding {
+    let message = "the entries were checked but the pages were not, because the running server changes the file faster than it can be read";
+    let hint = "to check the pages, run `verify` again when the server is less busy or stopped";
+    Finding::note(FindingId::BusyLogNotChecked, message).hint(hint)
 }
 
 #[cfg(test)]
@@ -142,56 +161,64 @@ mod tests {
     use crate::raft::codec::encode_log;
     use crate::raft::{AppendedAt, Term};
 
-    #[test]
-    fn chunks_say_the_same_of_the_entries_as_the_whole_and_that_pages_were_not_checked() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("raft-log.db");
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .unwrap();
-        let mut db = Db::create(file, 4096).unwrap();
+    type ReadFunction = fn(&Path, CheckLevel, LogVisitor<'_>) -> Result<LogStoreReport, Error>;
+
+    /// The results on which both ways of reading a log must agree.
+    #[derive(Debug, PartialEq)]
+    struct ReadOutcome {
+        page_count: u64,
+        summary: LogSummary,
+        /// The id and the last index of each finding.
+        findings: Vec<(&'static str, Option<u64>)>,
+        visited: Vec<Index>,
+    }
+
+    /// Writes the entries 3 to 39, which are large enough to fill several chunks.
+    fn write_large_log(path: &Path) {
+        let mut db = Db::create(File::create_new(path).unwrap(), 4096).unwrap();
         let mut tx = db.begin().unwrap();
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
         for index in 3..40 {
-            let (index, term, kind) = (Index(index), Term(index / 9), LogType::Command);
-            // Long enough for several chunks.
-            let (data, appended_at) = (Some(vec![7; 1 << 18].into()), AppendedAt::from_unix(1, 0));
+            let data = Some(vec![7; 1 << 18].into());
+            let mut log = Log::new(Index(index), Term(index / 9), LogType::Command, data);
+            log.appended_at = AppendedAt::from_unix(1, 0);
             let mut value = Vec::new();
-            encode_log(
-                &Log {
-                    appended_at,
-                    ..Log::new(index, term, kind, data)
-                },
-                &mut value,
-            );
-            tx.put(LOGS_BUCKET, &index.to_key(), &value).unwrap();
+            encode_log(&log, &mut value);
+            tx.put(LOGS_BUCKET, &log.index.to_key(), &value).unwrap();
         }
         tx.commit().unwrap();
-        let read = |chunks: bool| {
-            let mut seen = Vec::new();
-            let mut each = |log: Option<&Log<'_>>| match log {
-                None => seen.clear(),
-                Some(log) => seen.push(log.index),
-            };
-            let read = if chunks { read_in_chunks } else { read_log };
-            let ReadLog {
-                store,
-                summary,
-                findings,
-                ..
-            } = read(&path, Depth::Structure, &mut each).unwrap();
-            let findings: Vec<_> = findings
-                .into_iter()
-                .map(|found| (found.id, found.place.last_index))
-                .collect();
-            (store.page_count, summary, findings, seen)
-        };
-        let (whole, mut chunks) = (read(false), read(true));
-        assert_eq!(whole.3, (3..40).map(Index).collect::<Vec<_>>());
-        assert_eq!(chunks.2.pop(), Some(("NODE-006", None)));
-        assert_eq!(whole, chunks);
+    }
+
+    fn read_with(read: ReadFunction, path: &Path) -> ReadOutcome {
+        let mut visited = Vec::new();
+        let report = read(path, CheckLevel::Structure, &mut |log| match log {
+            Some(log) => visited.push(log.index),
+            None => visited.clear(),
+        })
+        .unwrap();
+        let findings = report
+            .findings
+            .iter()
+            .map(|finding| (finding.id, finding.place.last_index))
+            .collect();
+        ReadOutcome {
+            page_count: report.store.page_count,
+            summary: report.summary,
+            findings,
+            visited,
+        }
+    }
+
+    #[test]
+    fn chunked_read_matches_full_read_and_notes_unchecked_pages() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("raft-log.db");
+        write_large_log(&path);
+
+        let full = read_with(read_log_store, &path);
+        let mut chunked = read_with(read_in_chunks, &path);
+        assert_eq!(full.visited, (3..40).map(Index).collect::<Vec<_>>());
+        assert_eq!(chunked.findings.pop(), Some(("NODE-006", None)));
+        assert_eq!(full, chunked);
     }
 }

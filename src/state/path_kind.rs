@@ -1,24 +1,27 @@
-//! Meaning of each name in a server's directory. No other file has a list of these names.
+//! Classifies the paths in a server directory by their names.
 
 use std::ffi::OsStr;
+use std::fs::{self, DirEntry};
 use std::io;
 use std::path::Path;
 
 use crate::durable::is_left_over;
 use crate::raft::{LOG_FILE, META_FILE, SNAPSHOTS_DIR, STABLE_FILE, STATE_FILE};
 
-/// A name that no server's directory has: fsck puts it on each volume, and only root may look into
-/// it.
+/// The directory that fsck creates on each volume. Only root can read it, and it is never a server
+/// directory.
 pub(crate) const LOST_FOUND: &str = "lost+found";
-/// Name of the mark on salvaged state, beside the databases.
+/// The name of the salvage mark, which is stored next to the databases.
 pub const SALVAGE_FILE: &str = "salvage.json";
-/// Names of stores of raft that forks of op-conductor write. Others are known by what is in them.
-pub(super) const OTHER_STORES: [&str; 4] = ["raft-wal", "etcd-raft", "raft.db", "raft-store.json"];
+/// The names of the log stores of known op-conductor forks. Other foreign stores are recognized by
+/// their content.
+pub(super) const FOREIGN_STORE_NAMES: [&str; 4] =
+    ["raft-wal", "etcd-raft", "raft.db", "raft-store.json"];
 
-/// Role of an entry in a server's directory, by its path in there.
+/// The role of a path that is relative to a server directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Part {
-    /// The server's directory itself.
+pub enum PathKind {
+    /// The server directory itself.
     Server,
     /// The log store, a database.
     Log,
@@ -28,77 +31,88 @@ pub enum Part {
     Snapshots,
     /// The directory of one snapshot.
     Snapshot,
-    /// A file of a snapshot that raft reads.
+    /// A snapshot file that Raft reads.
     SnapshotFile,
     /// This tool's mark on salvaged state.
     SalvageMark,
-    /// A log that op-conductor doesn't write, but a fork of it.
+    /// The log store of an op-conductor fork, or a path in it.
     OtherStore,
-    /// `lost+found`, or something in it.
+    /// `lost+found`, or a path in it.
     LostFound,
-    /// Left by this tool: something unfinished, or replaced state.
+    /// Unfinished work or replaced state that this tool has left behind.
     LeftOver,
-    /// A hidden file of somebody else.
+    /// A hidden file of another program.
     Hidden,
     /// Anything else.
     Foreign,
 }
 
-impl Part {
-    /// The part of a server's directory that has this path. Nothing is looked at.
-    pub fn of(path: impl AsRef<Path>) -> Part {
+impl PathKind {
+    /// Classifies `path`, which is relative to a server directory, without accessing the file
+    /// system.
+    pub fn from_path(path: impl AsRef<Path>) -> PathKind {
         let names: Vec<&OsStr> = path.as_ref().iter().collect();
         if names.iter().any(|name| *name == LOST_FOUND) {
-            return Part::LostFound;
+            return PathKind::LostFound;
         }
         if names.iter().any(|name| is_left_over(name)) {
-            return Part::LeftOver;
+            return PathKind::LeftOver;
         }
         let names: Vec<&str> = names
             .iter()
             .map(|name| name.to_str().unwrap_or_default())
             .collect();
         match names.as_slice() {
-            [] => Part::Server,
-            [LOG_FILE] => Part::Log,
-            [STABLE_FILE] => Part::Stable,
-            [SNAPSHOTS_DIR] => Part::Snapshots,
-            [SNAPSHOTS_DIR, _] => Part::Snapshot,
-            [SNAPSHOTS_DIR, _, META_FILE | STATE_FILE] => Part::SnapshotFile,
-            [SALVAGE_FILE] => Part::SalvageMark,
-            [first, ..] if OTHER_STORES.contains(first) => Part::OtherStore,
-            [first, ..] if first.starts_with('.') => Part::Hidden,
-            _ => Part::Foreign,
+            [] => PathKind::Server,
+            [LOG_FILE] => PathKind::Log,
+            [STABLE_FILE] => PathKind::Stable,
+            [SNAPSHOTS_DIR] => PathKind::Snapshots,
+            [SNAPSHOTS_DIR, _] => PathKind::Snapshot,
+            [SNAPSHOTS_DIR, _, META_FILE | STATE_FILE] => PathKind::SnapshotFile,
+            [SALVAGE_FILE] => PathKind::SalvageMark,
+            [first, ..] if FOREIGN_STORE_NAMES.contains(first) => PathKind::OtherStore,
+            [first, ..] if first.starts_with('.') => PathKind::Hidden,
+            _ => PathKind::Foreign,
         }
     }
 
-    /// Whether it is one of the two databases.
+    /// Returns whether this is one of the two databases.
     pub fn is_database(self) -> bool {
-        matches!(self, Part::Log | Part::Stable)
+        matches!(self, PathKind::Log | PathKind::Stable)
     }
 
-    /// Whether it is a file of the server's state: what raft reads, and the mark on that.
+    /// Returns whether this is a state file: one that Raft reads, or the salvage mark.
     pub fn is_file(self) -> bool {
-        self.is_database() || matches!(self, Part::SnapshotFile | Part::SalvageMark)
+        self.is_database() || matches!(self, PathKind::SnapshotFile | PathKind::SalvageMark)
     }
 
-    /// Whether it is a directory that holds files of the server's state.
+    /// Returns whether this is a directory that holds state files.
     pub fn is_directory(self) -> bool {
-        matches!(self, Part::Server | Part::Snapshots | Part::Snapshot)
+        matches!(
+            self,
+            PathKind::Server | PathKind::Snapshots | PathKind::Snapshot
+        )
     }
 }
 
-/// Whether an entry of a server's directory, when it is a link, leads to state that would stay when
-/// the directory is replaced.
-pub(crate) fn is_state(name: &OsStr) -> bool {
-    matches!(Part::of(name), Part::Log | Part::Stable | Part::Snapshots)
+/// Returns whether `name` is a database or the snapshots directory. If such an entry is a symbolic
+/// link, replacing the server directory would leave the old state at the link's target.
+pub(crate) fn is_raft_storage(name: &OsStr) -> bool {
+    matches!(
+        PathKind::from_path(name),
+        PathKind::Log | PathKind::Stable | PathKind::Snapshots
+    )
 }
 
-/// Whether a directory has nothing, or `lost+found` alone. One that can't be read may have
-/// something.
-pub(crate) fn is_empty(directory: &Path) -> bool {
-    let entries = std::fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+/// Returns whether `directory` is readable and contains nothing but `lost+found`.
+pub(crate) fn is_empty_dir(directory: &Path) -> bool {
+    let entries = fs::read_dir(directory).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     entries.is_ok_and(|entries| entries.iter().all(|entry| entry.file_name() == LOST_FOUND))
+}
+
+/// Returns the entries of `directory`, and ignores all errors.
+pub(super) fn readable_entries(directory: &Path) -> impl Iterator<Item = DirEntry> + use<> {
+    fs::read_dir(directory).into_iter().flatten().flatten()
 }
 
 #[cfg(test)]
@@ -107,31 +121,31 @@ mod tests {
     use crate::cluster::{IdError, check_id};
 
     #[test]
-    fn each_path_in_a_servers_directory_has_one_meaning() {
-        for (path, part) in [
-            ("", Part::Server),
-            ("raft-log.db", Part::Log),
-            ("raft-stable.db", Part::Stable),
-            ("snapshots", Part::Snapshots),
-            ("snapshots/1-2-3", Part::Snapshot),
-            ("snapshots/1-2-3/meta.json", Part::SnapshotFile),
-            ("snapshots/1-2-3/state.bin", Part::SnapshotFile),
-            ("snapshots/1-2-3/notes", Part::Foreign),
-            ("snapshots/lost+found", Part::LostFound),
-            ("salvage.json", Part::SalvageMark),
-            ("raft-wal/wal-meta.db", Part::OtherStore),
-            ("etcd-raft", Part::OtherStore),
-            (".replaced-20260131-235959/raft-log.db", Part::LeftOver),
-            (".ssh", Part::Hidden),
-            ("keys/raft-log.db", Part::Foreign),
+    fn paths_are_classified_by_name() {
+        for (path, kind) in [
+            ("", PathKind::Server),
+            ("raft-log.db", PathKind::Log),
+            ("raft-stable.db", PathKind::Stable),
+            ("snapshots", PathKind::Snapshots),
+            ("snapshots/1-2-3", PathKind::Snapshot),
+            ("snapshots/1-2-3/meta.json", PathKind::SnapshotFile),
+            ("snapshots/1-2-3/state.bin", PathKind::SnapshotFile),
+            ("snapshots/1-2-3/notes", PathKind::Foreign),
+            ("snapshots/lost+found", PathKind::LostFound),
+            ("salvage.json", PathKind::SalvageMark),
+            ("raft-wal/wal-meta.db", PathKind::OtherStore),
+            ("etcd-raft", PathKind::OtherStore),
+            (".replaced-20260131-235959/raft-log.db", PathKind::LeftOver),
+            (".ssh", PathKind::Hidden),
+            ("keys/raft-log.db", PathKind::Foreign),
         ] {
-            assert_eq!(Part::of(path), part, "{path}");
+            assert_eq!(PathKind::from_path(path), kind, "{path}");
         }
     }
 
-    /// A directory that has one of these is taken for a server's own.
+    /// A directory that contains one of these names is treated as a server directory.
     #[test]
-    fn no_server_can_have_the_name_of_a_part_of_another() {
+    fn state_file_names_are_not_valid_server_ids() {
         for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR, LOST_FOUND] {
             assert_eq!(check_id(name), Err(IdError::Reserved), "{name}");
         }

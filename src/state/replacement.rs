@@ -1,11 +1,8 @@
-//! Replacing the state of servers. A command says what comes where; how that gets there is known
-//! here alone:
+//! The only way in which commands replace the state of servers. It has three steps:
 //!
-//! ```text
-//! Places         where the servers' directories are, and whether one is changed from within
-//! Replacement    their locks, and those of what an interrupted call still moves
-//! Stage          what will be there, until it is committed; dropped, it leaves nothing behind
-//! ```
+//! 1. [`ReplacementTargets`] names the server directories.
+//! 2. [`Replacement`] locks them, and recovers any interrupted replacement.
+//! 3. [`Stage`] collects the new files and commits them atomically. Dropping it discards them.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -13,11 +10,11 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::copy::{CopiedAs, each_part};
+use super::copy::{CopiedAs, visit_state_files};
 use super::dir::{self, StateDir, is_backup, parent_and_name};
 use super::fingerprint::StateFingerprint;
 use super::lock::{StateLock, lock};
-use super::path_kind::{SALVAGE_FILE, is_state};
+use super::path_kind::{SALVAGE_FILE, is_raft_storage};
 use super::replacement_record::{
     OldEntry, ReplacedEntry, ReplacementRecord, ServerRecord, is_replaced_by,
 };
@@ -27,23 +24,23 @@ use crate::durable::{
 };
 use crate::host::Processes;
 
-/// Time between two looks at who writes.
-const POLL: Duration = Duration::from_millis(50);
+/// The interval between checks for a process that has a database open.
+const WRITER_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The place of each server that a call replaces.
+/// The server directories whose state a command replaces.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Places {
+pub(crate) struct ReplacementTargets {
     /// The directory whose entries are replaced.
     pub root: PathBuf,
-    /// Whether that is the directory of the only server: then it stays, and what is in it is
-    /// replaced.
+    /// Whether `root` is the directory of the only server. That directory then stays, and its
+    /// content is replaced. Otherwise `root` contains the server directories.
     pub is_within: bool,
-    /// Names of the servers' directories.
+    /// The names of the server directories.
     pub names: Vec<String>,
 }
 
-impl Places {
-    /// The directory of the server `name`.
+impl ReplacementTargets {
+    /// Returns the directory of the server `name`.
     pub(crate) fn dir(&self, name: &str) -> StateDir {
         StateDir::new(if self.is_within {
             self.root.clone()
@@ -52,26 +49,28 @@ impl Places {
         })
     }
 
-    /// The directories of all of them.
+    /// Returns the directories of all servers.
     pub(crate) fn dirs(&self) -> Vec<StateDir> {
         self.names.iter().map(|name| self.dir(name)).collect()
     }
 
-    /// Owner of the first of them that is there. Only root can give files to others.
+    /// Returns the owner of the first server directory that exists. Returns `None` unless this
+    /// process runs as root, because only root can assign files to another user.
     pub(crate) fn owner(&self) -> Option<Owner> {
-        let found = self
+        let metadata = self
             .dirs()
             .iter()
             .find_map(|dir| dir.path().metadata().ok())?;
-        rustix::process::geteuid().is_root().then(|| Owner {
-            uid: found.uid(),
-            gid: found.gid(),
-        })
+        let owner = Owner {
+            uid: metadata.uid(),
+            gid: metadata.gid(),
+        };
+        rustix::process::geteuid().is_root().then_some(owner)
     }
 
-    /// The present path of the directory that will be the server's when what was interrupted in
-    /// `root` is settled.
-    pub(crate) fn dir_after(&self, root: &Root, name: &str) -> StateDir {
+    /// Returns the current location of the directory that will be the server's after the
+    /// interrupted replacements in `root` have been recovered.
+    pub(crate) fn dir_after_recovery(&self, root: &Root, name: &str) -> StateDir {
         if self.is_within {
             self.dir(name)
         } else {
@@ -79,7 +78,13 @@ impl Places {
         }
     }
 
-    /// The path `inside` of the server's directory, relative to the root.
+    #[deprecated(since = "TEMP", note = "renamed to `dir_after_recovery`")]
+    pub(crate) fn dir_after(&self, root: &Root, name: &str) -> StateDir {
+        self.dir_after_recovery(root, name)
+    }
+
+    /// Converts the path `inside` the directory of the server `name` to a path relative to the
+    /// root.
     pub(crate) fn path(&self, name: &str, inside: impl AsRef<Path>) -> PathBuf {
         let name = if self.is_within { "" } else { name };
         // Joining an empty path would add a slash.
@@ -95,145 +100,146 @@ impl Places {
         }
     }
 
-    /// Refuses to change a backup.
+    /// Fails if the server directories belong to a backup.
     fn refuse_backup(&self) -> Result<(), dir::Error> {
-        let above = self.is_within.then(|| durable::parent(&self.root));
-        let backup = [Some(self.root.as_path()), above]
-            .into_iter()
-            .flatten()
-            .find(|path| is_backup(path));
-        backup.map_or(Ok(()), |path| {
-            Err(dir::Error::Backup {
-                path: path.to_owned(),
-            })
-        })
+        if is_backup(&self.root) {
+            return Err(dir::Error::Backup {
+                path: self.root.clone(),
+            });
+        }
+        let parent = durable::parent(&self.root);
+        if self.is_within && is_backup(parent) {
+            return Err(dir::Error::Backup {
+                path: parent.to_owned(),
+            });
+        }
+        Ok(())
     }
 
-    /// Refuses when a replacement was interrupted in another directory than the root: the command
-    /// that began it must finish it.
+    /// Fails if a replacement of these servers was interrupted in a directory other than the root.
+    /// Only the command that started that replacement can recover it.
     fn refuse_interrupted(&self) -> Result<(), dir::Error> {
-        let above = if self.is_within {
-            Some(
-                parent_and_name(&self.root)
-                    .map_err(IoError::when("inspecting", &self.root))?
-                    .0,
-            )
-        } else {
-            None
-        };
-        let dirs = self.dirs();
-        let all = dirs.iter().map(StateDir::path).chain(above.as_deref());
-        match durable::interrupted(all.filter(|path| *path != self.root))? {
+        let mut paths: Vec<PathBuf> = self
+            .dirs()
+            .iter()
+            .map(|dir| dir.path().to_owned())
+            .collect();
+        if self.is_within {
+            let (parent, _) =
+                parent_and_name(&self.root).map_err(IoError::when("inspecting", &self.root))?;
+            paths.push(parent);
+        }
+        paths.retain(|path| *path != self.root);
+
+        match durable::interrupted(paths.iter().map(PathBuf::as_path))? {
             Some(stage) => Err(durable::Error::Pending { stage }.into()),
             None => Ok(()),
         }
     }
 }
 
-/// Servers whose state is about to be replaced.
+/// A replacement that is being prepared. It holds the locks on the root directory and the servers.
 #[derive(Debug)]
 pub(crate) struct Replacement {
-    places: Places,
+    targets: ReplacementTargets,
     root: Root,
-    locked: Locked,
-    /// Replacements that earlier calls had left unfinished, and that were settled.
+    locks: ServerLocks,
+    /// The interrupted replacements of earlier commands that have been recovered.
     recovered: Vec<Recovery>,
 }
 
-/// The locks of servers, which are held until the swap is done.
+/// The locks on the servers' databases, which are held until the commit is complete.
 #[derive(Debug, Default)]
-struct Locked {
+struct ServerLocks {
     dirs: Vec<StateDir>,
-    /// None when a node runs and that is allowed.
+    /// `None` if the servers have not been locked, because the command allows them to be running.
     lock: Option<StateLock>,
 }
 
-impl Locked {
-    fn hold(&mut self, moved: Moved<'_>) -> Result<(), dir::Error> {
-        self.lock
-            .as_mut()
-            .map_or(Ok(()), |lock| lock.hold(&self.dirs, moved))
+impl ServerLocks {
+    /// Extends the locks to the paths that are about to be moved.
+    fn lock_before_move(&mut self, moved: Moved<'_>) -> Result<(), dir::Error> {
+        match &mut self.lock {
+            Some(lock) => lock.lock_before_move(&self.dirs, moved),
+            None => Ok(()),
+        }
     }
 }
 
 impl Replacement {
-    /// Opens the directory that holds the servers, and makes it where it is missing. No server is
-    /// locked yet.
+    /// Opens the root directory, and creates it if it is missing. The servers are not locked yet.
     ///
     /// # Errors
-    /// Fails if it is inside a server's directory, or if a replacement was interrupted that another
-    /// command must settle.
+    /// Fails if the targets are inside a server directory, or if another command must first recover
+    /// an interrupted replacement.
     pub(crate) fn begin(
-        places: Places,
+        targets: ReplacementTargets,
         owner: Option<Owner>,
         lock_timeout: Duration,
     ) -> Result<Replacement, dir::Error> {
-        // All are made in the same directory.
-        if let Some(name) = places.names.first() {
-            refuse_inside_server(places.dir(name).path())?;
+        // All targets have the same parent, so checking the first one is enough.
+        if let Some(name) = targets.names.first() {
+            refuse_inside_server(targets.dir(name).path())?;
         }
-        let root = Root::open(&places.root, owner, lock_timeout)?;
-        places.refuse_interrupted()?;
-        Ok(Replacement::at(root, places))
+        let root = Root::open(&targets.root, owner, lock_timeout)?;
+        targets.refuse_interrupted()?;
+        Ok(Replacement::from_root(root, targets))
     }
 
-    /// The same in a directory that is open already.
-    pub(crate) fn at(mut root: Root, places: Places) -> Replacement {
-        root.guard_links(is_state);
+    /// Begins a replacement in a `root` that is already open.
+    pub(crate) fn from_root(mut root: Root, targets: ReplacementTargets) -> Replacement {
+        root.guard_links(is_raft_storage);
         Replacement {
-            places,
+            targets,
             root,
-            locked: Locked::default(),
+            locks: ServerLocks::default(),
             recovered: Vec::new(),
         }
     }
 
-    /// The directory whose entries are replaced.
+    /// Returns the directory whose entries are replaced.
     pub(crate) fn root(&self) -> &Root {
         &self.root
     }
 
-    /// The present path of the directory that will be the server's when what was interrupted is
-    /// settled.
-    pub(crate) fn now(&self, name: &str) -> StateDir {
-        self.places.dir_after(&self.root, name)
+    /// Returns the current location of the directory that will be the server's after recovery.
+    pub(crate) fn dir_after_recovery(&self, name: &str) -> StateDir {
+        self.targets.dir_after_recovery(&self.root, name)
     }
 
-    /// Locks what the servers have now, and what they will have when what was interrupted is
-    /// settled.
+    /// Locks the current databases of the targets, and those that they will have after recovery.
     pub(crate) fn lock(&mut self, lock_timeout: Duration) -> Result<(), dir::Error> {
-        self.lock_dirs(self.places.dirs(), lock_timeout)
+        self.lock_dirs(self.targets.dirs(), lock_timeout)
     }
 
-    /// The same, of servers whose state goes to another place.
+    /// Locks the databases in `dirs`, which need not be the targets, and those that the targets
+    /// will have after recovery.
     pub(crate) fn lock_dirs(
         &mut self,
         dirs: Vec<StateDir>,
         lock_timeout: Duration,
     ) -> Result<(), dir::Error> {
-        self.places.refuse_backup()?;
-        // What was locked before is locked again.
-        self.locked.lock = None;
-        let after: Vec<StateDir> = self
-            .places
-            .names
-            .iter()
-            .map(|name| self.now(name))
-            .collect();
-        let all = [dirs.as_slice(), &after].concat();
-        let deadline = Instant::now() + lock_timeout;
-        let locked = lock(&all, lock_timeout);
-        if matches!(locked, Ok(_) | Err(dir::Error::Locked { .. })) {
-            refuse_writer(&all, deadline)?;
+        self.targets.refuse_backup()?;
+        // Earlier locks are released first, because they would block the new ones.
+        self.locks.lock = None;
+
+        let mut all_dirs = dirs.clone();
+        for name in &self.targets.names {
+            all_dirs.push(self.dir_after_recovery(name));
         }
-        self.locked.lock = Some(locked?);
-        self.locked.dirs = dirs;
+        let deadline = Instant::now() + lock_timeout;
+        let result = lock(&all_dirs, lock_timeout);
+        if matches!(result, Ok(_) | Err(dir::Error::Locked { .. })) {
+            refuse_writer(&all_dirs, deadline)?;
+        }
+        self.locks.lock = Some(result?);
+        self.locks.dirs = dirs;
         Ok(())
     }
 
-    /// Refuses when so many bytes of new state would not fit beside the old.
-    pub(crate) fn needs(&self, needed: u64) -> Result<(), dir::Error> {
-        let root = &self.places.root;
+    /// Fails unless `needed` bytes of new state fit next to the old state.
+    pub(crate) fn check_free_space(&self, needed: u64) -> Result<(), dir::Error> {
+        let root = &self.targets.root;
         durable::room(root, needed, |free| dir::Error::NoSpace {
             path: root.clone(),
             needed,
@@ -241,154 +247,182 @@ impl Replacement {
         })
     }
 
-    /// Finishes or undoes what was interrupted; returns whether there was anything.
-    pub(crate) fn settle(&mut self) -> Result<bool, dir::Error> {
-        let settled = self.root.settle(&mut |moved| self.locked.hold(moved))?;
-        let is_any = !settled.is_empty();
-        self.recovered.extend(settled);
-        Ok(is_any)
+    /// Completes or rolls back all interrupted replacements, and returns whether there were any.
+    pub(crate) fn recover_interrupted(&mut self) -> Result<bool, dir::Error> {
+        let recovered = self
+            .root
+            .settle(&mut |moved| self.locks.lock_before_move(moved))?;
+        let was_interrupted = !recovered.is_empty();
+        self.recovered.extend(recovered);
+        Ok(was_interrupted)
     }
 
-    /// Settles what was interrupted, and changes nothing else.
-    pub(crate) fn leave(mut self) -> Result<Committed, dir::Error> {
-        self.settle()?;
+    /// Recovers interrupted replacements, and changes nothing else.
+    pub(crate) fn finish_unchanged(mut self) -> Result<Committed, dir::Error> {
+        self.recover_interrupted()?;
         Ok(Committed {
             replaced: None,
             recovered: self.recovered,
         })
     }
 
-    /// Begins the new state.
+    /// Creates the staging area for the new state.
     pub(crate) fn stage(self) -> Result<Stage, durable::Error> {
         let Replacement {
-            places,
+            targets,
             root,
-            locked,
+            locks,
             recovered,
         } = self;
         Ok(Stage {
             files: root.stage()?,
-            places,
-            locked,
+            targets,
+            locks,
             recovered,
         })
     }
+
+    #[deprecated(since = "TEMP", note = "renamed to `from_root`")]
+    pub(crate) fn at(root: Root, targets: ReplacementTargets) -> Replacement {
+        Replacement::from_root(root, targets)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `dir_after_recovery`")]
+    pub(crate) fn now(&self, name: &str) -> StateDir {
+        self.dir_after_recovery(name)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `check_free_space`")]
+    pub(crate) fn needs(&self, needed: u64) -> Result<(), dir::Error> {
+        self.check_free_space(needed)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `recover_interrupted`")]
+    pub(crate) fn settle(&mut self) -> Result<bool, dir::Error> {
+        self.recover_interrupted()
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `finish_unchanged`")]
+    pub(crate) fn leave(self) -> Result<Committed, dir::Error> {
+        self.finish_unchanged()
+    }
 }
 
-/// Refuses when another process still writes to the databases of these servers at the `deadline`:
-/// their locks say nothing of files that were deleted.
+/// Waits until no other process writes to the databases in `dirs`, and fails if one still does at
+/// the `deadline`. Locks cannot detect a process that writes to a deleted file.
 fn refuse_writer(dirs: &[StateDir], deadline: Instant) -> Result<(), dir::Error> {
-    let writer = loop {
-        let Some(writer) = Processes::here().writer(dirs.iter().map(StateDir::path)) else {
-            return Ok(());
-        };
+    while let Some(writer) = Processes::here().writer(dirs.iter().map(StateDir::path)) {
         if Instant::now() >= deadline {
-            break writer;
+            return Err(dir::Error::InUse {
+                by: writer.to_string(),
+                path: writer.store.path,
+                is_deleted: writer.store.is_deleted,
+            });
         }
-        sleep(POLL);
-    };
-    let by = writer.to_string();
-    Err(dir::Error::InUse {
-        path: writer.store.path,
-        by,
-        is_deleted: writer.store.is_deleted,
-    })
+        sleep(WRITER_POLL_INTERVAL);
+    }
+    Ok(())
 }
 
-/// The new state of servers.
+/// The new state of the servers, until it is committed.
 #[derive(Debug)]
 pub(crate) struct Stage {
-    /// Their files, by paths relative to the root.
+    /// The staged files, by their paths relative to the root.
     pub files: Staging,
-    places: Places,
-    locked: Locked,
+    targets: ReplacementTargets,
+    locks: ServerLocks,
     recovered: Vec<Recovery>,
 }
 
 impl Stage {
-    /// The path `inside` of the server's directory, as [`Stage::files`] has it.
+    /// Converts the path `inside` the directory of the server `name` to its path in
+    /// [`Stage::files`].
     pub(crate) fn path(&self, name: &str, inside: impl AsRef<Path>) -> PathBuf {
-        self.places.path(name, inside)
+        self.targets.path(name, inside)
     }
 
-    /// Lets the server's directory stay, so that only those of its files are replaced that are
-    /// staged.
+    /// Keeps the directory of the server `name`, so that only the staged files in it are replaced.
     pub(crate) fn keep_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.places.is_within {
+        if self.targets.is_within {
             Ok(())
         } else {
             self.files.replace_within(name)
         }
     }
 
-    /// Makes the server's directory, which takes the place of the one that is there, unless it must
-    /// stay.
+    /// Stages a new directory that replaces that of the server `name`. Does nothing if that
+    /// directory is the root.
     pub(crate) fn create_directory(&mut self, name: &str) -> Result<(), durable::Error> {
-        if self.places.is_within {
+        if self.targets.is_within {
             Ok(())
         } else {
             self.files.create_dir(name, dir::DIR_MODE)
         }
     }
 
-    /// Copies a file with its mode and its owner; a symbolic link is not followed.
+    /// Stages a copy of a file with its permissions and owner. A symbolic link is not followed.
     pub(crate) fn copy_file(&mut self, from: &Path, to: &Path) -> Result<(), dir::Error> {
-        let copying = IoError::when("copying", from);
-        let mut source = open_file_itself(from).map_err(&copying)?;
-        io::copy(&mut source, &mut self.files.create_file(to)?).map_err(&copying)?;
-        Ok(self
-            .files
-            .copy_attributes(to, &source.metadata().map_err(copying)?)?)
+        let copy_error = IoError::when("copying", from);
+        let mut source = open_file_itself(from).map_err(&copy_error)?;
+        io::copy(&mut source, &mut self.files.create_file(to)?).map_err(&copy_error)?;
+        let metadata = source.metadata().map_err(copy_error)?;
+        Ok(self.files.copy_attributes(to, &metadata)?)
     }
 
-    /// Gives the server `name` the `wanted` parts of `dir` that aren't staged, but never the mark
-    /// of salvaged state.
-    pub(crate) fn carry(
+    /// Stages for the server `name` a copy of each state file in `dir` that `is_wanted` accepts and
+    /// that is not staged yet. The salvage mark is never copied.
+    pub(crate) fn copy_unchanged(
         &mut self,
         dir: &StateDir,
         name: &str,
-        wanted: impl Fn(&Path) -> bool,
+        is_wanted: impl Fn(&Path) -> bool,
     ) -> Result<(), dir::Error> {
-        each_part(dir, &mut |part, from, path| {
-            let to = self.path(name, path);
-            let is_missing =
-                wanted(path) && path != SALVAGE_FILE && !self.files.staged(&to).exists();
-            match (part, from.metadata().ok().filter(|_| is_missing)) {
-                (CopiedAs::Directory, Some(like)) => {
+        visit_state_files(dir, &mut |kind, from, relative_path| {
+            let to = self.path(name, relative_path);
+            if !is_wanted(relative_path)
+                || relative_path == SALVAGE_FILE
+                || self.files.staged(&to).exists()
+            {
+                return Ok(());
+            }
+            let Ok(metadata) = from.metadata() else {
+                return Ok(());
+            };
+            match kind {
+                CopiedAs::Directory => {
+                    let owner = Owner {
+                        uid: metadata.uid(),
+                        gid: metadata.gid(),
+                    };
                     self.files.create_dir(&to, dir::DIR_MODE)?;
-                    Ok(self.files.set_attributes(
-                        to,
-                        dir::DIR_MODE,
-                        Some(Owner {
-                            uid: like.uid(),
-                            gid: like.gid(),
-                        }),
-                    )?)
+                    Ok(self.files.set_attributes(to, dir::DIR_MODE, Some(owner))?)
                 }
-                (CopiedAs::Database | CopiedAs::File, Some(_)) => self.copy_file(from, &to),
-                _ => Ok(()),
+                CopiedAs::Database | CopiedAs::File => self.copy_file(from, &to),
+                CopiedAs::Other => Ok(()),
             }
         })
     }
 
-    /// Leaves everything as it is; returns what was settled.
-    pub(crate) fn give_up(self) -> Vec<Recovery> {
+    /// Discards the staged files. Returns the interrupted replacements that were recovered before
+    /// staging.
+    pub(crate) fn abort(self) -> Vec<Recovery> {
         self.recovered
     }
 
-    /// Puts all of it in place, or nothing. The old state is kept together with a
+    /// Installs all staged files atomically. The old state is kept together with a
     /// [`ReplacementRecord`].
     ///
     /// # Errors
-    /// Also when a node has started since, or something else changed what is there.
+    /// Fails if a server has started since it was locked, if another process has changed the old
+    /// state, or on I/O errors.
     pub(crate) fn commit(mut self) -> Result<Committed, dir::Error> {
         let Committed {
             replaced,
             recovered,
         } = self
             .files
-            .commit_with_record(&mut |moved| self.locked.hold(moved), |staging| {
-                Ok(Some(describe_replacement(staging, &self.places)?.encode()))
+            .commit_with_record(&mut |moved| self.locks.lock_before_move(moved), |staging| {
+                Ok(Some(describe_replacement(staging, &self.targets)?.encode()))
             })?;
         self.recovered.extend(recovered);
         Ok(Committed {
@@ -399,8 +433,11 @@ impl Stage {
 }
 
 /// Describes the replacement that `staging` is about to commit. The old entries must be in their
-/// places.
-fn describe_replacement(staging: &Staging, places: &Places) -> Result<ReplacementRecord, IoError> {
+/// targets.
+fn describe_replacement(
+    staging: &Staging,
+    targets: &ReplacementTargets,
+) -> Result<ReplacementRecord, IoError> {
     let root = staging.root().path();
     let mut entries = Vec::new();
     for name in staging.entry_names() {
@@ -412,10 +449,10 @@ fn describe_replacement(staging: &Staging, places: &Places) -> Result<Replacemen
         });
     }
     let mut servers = Vec::new();
-    for id in &places.names {
-        let before = StateFingerprint::read(|part| root.join(places.entry_name(id, part)));
+    for id in &targets.names {
+        let before = StateFingerprint::read(|part| root.join(targets.entry_name(id, part)));
         let after = StateFingerprint::read(|part| {
-            let name = places.entry_name(id, part);
+            let name = targets.entry_name(id, part);
             if is_replaced_by(&entries, &name) {
                 staging.staged(name)
             } else {
@@ -428,7 +465,7 @@ fn describe_replacement(staging: &Staging, places: &Places) -> Result<Replacemen
             after,
         });
     }
-    Ok(ReplacementRecord::new(places.is_within, entries, servers))
+    Ok(ReplacementRecord::new(targets.is_within, entries, servers))
 }
 
 #[cfg(test)]
@@ -438,64 +475,69 @@ mod tests {
     use super::*;
     use crate::state::dir::LOG_FILE;
 
-    const TIMEOUT: Duration = Duration::ZERO;
+    const NO_WAIT: Duration = Duration::ZERO;
 
-    fn places(root: &Path, is_within: bool) -> Places {
-        Places {
+    /// Returns the targets for the server `a`, whose directory is in `root`.
+    fn targets_in(root: &Path) -> ReplacementTargets {
+        ReplacementTargets {
             root: root.to_owned(),
-            is_within,
+            is_within: false,
             names: vec!["a".to_owned()],
         }
     }
 
     #[test]
-    fn a_path_in_a_server_is_relative_to_the_root_either_way() {
-        let root = Path::new("/state/a");
-        let paths = [false, true].map(|is_within| places(root, is_within).path("a", "raft-log.db"));
-        assert_eq!(paths, ["a/raft-log.db", "raft-log.db"].map(PathBuf::from));
-        assert_eq!(
-            [false, true].map(|is_within| places(root, is_within).path("a", "")),
-            ["a", ""].map(PathBuf::from)
-        );
+    fn paths_are_relative_to_the_root() {
+        let mut targets = targets_in(Path::new("/state/a"));
+        assert_eq!(targets.path("a", "raft-log.db"), Path::new("a/raft-log.db"));
+        assert_eq!(targets.path("a", ""), Path::new("a"));
+
+        targets.is_within = true;
+        assert_eq!(targets.path("a", "raft-log.db"), Path::new("raft-log.db"));
+        assert_eq!(targets.path("a", ""), Path::new(""));
     }
 
     #[test]
-    fn the_directory_or_only_what_is_staged_is_replaced() {
+    fn unstaged_files_stay_only_if_the_directory_is_kept() {
         let temp = tempfile::tempdir().unwrap();
-        let a = temp.path().join("a");
-        for (keeps, left) in [(true, 2), (false, 1)] {
-            fs::create_dir_all(&a).unwrap();
-            fs::write(a.join(LOG_FILE), "old").unwrap();
-            fs::write(a.join("jwt.hex"), "secret").unwrap();
+        let server_dir = temp.path().join("a");
+        for (keep_directory, expected_file_count) in [(true, 2), (false, 1)] {
+            fs::create_dir_all(&server_dir).unwrap();
+            fs::write(server_dir.join(LOG_FILE), "old").unwrap();
+            fs::write(server_dir.join("jwt.hex"), "secret").unwrap();
+
             let mut replacement =
-                Replacement::begin(places(temp.path(), false), None, TIMEOUT).unwrap();
-            replacement.lock(TIMEOUT).unwrap();
+                Replacement::begin(targets_in(temp.path()), None, NO_WAIT).unwrap();
+            replacement.lock(NO_WAIT).unwrap();
             let mut stage = replacement.stage().unwrap();
-            if keeps {
-                stage.keep_directory("a")
+            if keep_directory {
+                stage.keep_directory("a").unwrap();
             } else {
-                stage.create_directory("a")
+                stage.create_directory("a").unwrap();
             }
-            .unwrap();
             let log = stage.path("a", LOG_FILE);
             stage.files.write_file(log, b"new", 0o600).unwrap();
             let replaced = stage.commit().unwrap().replaced.unwrap();
-            assert_eq!(fs::read(a.join(LOG_FILE)).unwrap(), b"new");
+
+            assert_eq!(fs::read(server_dir.join(LOG_FILE)).unwrap(), b"new");
             assert_eq!(fs::read(replaced.join("a").join(LOG_FILE)).unwrap(), b"old");
-            assert_eq!(fs::read_dir(&a).unwrap().count(), left);
+            assert_eq!(
+                fs::read_dir(&server_dir).unwrap().count(),
+                expected_file_count
+            );
         }
     }
 
     #[test]
-    fn a_server_that_runs_is_not_replaced() {
+    fn running_server_is_not_replaced() {
         let temp = tempfile::tempdir().unwrap();
         fs::create_dir(temp.path().join("a")).unwrap();
         fs::write(temp.path().join("a").join(LOG_FILE), "old").unwrap();
-        let _held = lock(&places(temp.path(), false).dirs(), TIMEOUT).unwrap();
-        let mut replacement =
-            Replacement::begin(places(temp.path(), false), None, TIMEOUT).unwrap();
+        let _server_lock = lock(&targets_in(temp.path()).dirs(), NO_WAIT).unwrap();
+
+        let mut replacement = Replacement::begin(targets_in(temp.path()), None, NO_WAIT).unwrap();
         assert!(matches!(
-            replacement.lock(TIMEOUT),
+            replacement.lock(NO_WAIT),
             Err(dir::Error::Locked { .. })
         ));
     }

@@ -1,4 +1,5 @@
-//! The record that every replacement leaves in its `.replaced-<time>` directory, and that undo reads.
+//! The record that every replacement leaves in its `.replaced-<time>` directory, and that undo
+//! reads.
 
 use std::fs::Metadata;
 use std::io;
@@ -13,14 +14,15 @@ use crate::report::{Newer, check_version};
 
 const FORMAT_VERSION: u32 = 1;
 /// Length of the longest record that is read. A server takes about 1 KiB.
-const MAX_LEN: u64 = 64 << 20;
+const MAX_RECORD_LEN: u64 = 64 << 20;
 
 /// The description of one replacement: its entries, and the state of its servers before and after.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplacementRecord {
     format_version: u32,
     tool_version: String,
-    /// Whether the entries are those of one server's own directory, and not of the directory that holds the servers.
+    /// Whether the entries are those of one server's own directory, and not of the directory that
+    /// holds the servers.
     pub is_inside_server: bool,
     /// The entries that were replaced, created or removed.
     pub entries: Vec<ReplacedEntry>,
@@ -31,7 +33,8 @@ pub(crate) struct ReplacementRecord {
 /// A file or directory that a command replaced, created or removed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplacedEntry {
-    /// Its path relative to the parent of the `.replaced-*` directory, such as `n1` or `n1/raft-log.db`.
+    /// Its path relative to the parent of the `.replaced-*` directory, such as `n1` or
+    /// `n1/raft-log.db`.
     pub name: String,
     pub old: OldEntry,
 }
@@ -66,7 +69,8 @@ impl From<&Metadata> for Attributes {
     }
 }
 
-/// The complete state of one server before and after a replacement, including the parts that were not replaced.
+/// The complete state of one server before and after a replacement, including the parts that were
+/// not replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ServerRecord {
     /// The name of the server's directory.
@@ -106,9 +110,10 @@ impl ReplacementRecord {
         }
     }
 
-    /// Reads the record of a `.replaced-*` directory. Returns `None` if it has none, as with releases up to 0.4.0.
+    /// Reads the record of a `.replaced-*` directory. Returns `None` if it has none, as with
+    /// releases up to 0.4.0.
     pub(crate) fn read(replaced: &Path) -> Result<Option<ReplacementRecord>, RecordError> {
-        match read_file(&replaced.join(RECORD_FILE), MAX_LEN) {
+        match read_file(&replaced.join(RECORD_FILE), MAX_RECORD_LEN) {
             Ok(bytes) => ReplacementRecord::decode(&bytes).map(Some),
             Err(error) if error.is_not_found() => Ok(None),
             Err(error) => Err(error.into()),

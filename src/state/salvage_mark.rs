@@ -1,5 +1,4 @@
-//! The mark on salvaged state: what may have been forgotten, so that nobody takes it for what a
-//! server had.
+//! The file salvage.json, which marks salvaged state and records what it may have lost.
 
 use std::io;
 use std::path::Path;
@@ -7,110 +6,110 @@ use std::path::Path;
 use serde::de::Error as _;
 use serde::{Deserialize, Serialize};
 
-use super::corruption::ADD_AGAIN;
-use super::node::Node;
+use super::corruption::REJOIN_HINT;
 use super::path_kind::SALVAGE_FILE;
-use crate::durable::{ReadError, read_file};
-use crate::report::{Finding, FindingId, Severity, check_version, with_sources};
+use crate::durable::{IoError, ReadError, read_file};
+use crate::report::{Finding, FindingId, check_version, with_sources};
 
-/// Bytes of the longest mark that is read.
-const MOST_LEN: u64 = 1 << 20;
+/// Maximum length of salvage.json.
+const MAX_MARK_LEN: u64 = 1 << 20;
 
-/// Mark of salvaged state: whether anything may have been lost.
+/// The content of salvage.json.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SalvageMark {
-    /// 1.
+    /// The format version, which is [`SalvageMark::VERSION`].
     pub format_version: u32,
-    /// Whether it is proven that the damage was beside the content.
+    /// Whether it is proven that the corruption affected no entry, term or vote.
     pub nothing_lost: bool,
-    /// Possible losses, in words.
+    /// A description of each possible loss.
     pub doubts: Vec<String>,
-    /// Whether other state took the place of the salvaged one, in a directory that stayed: then
-    /// the mark has no meaning.
+    /// Whether the salvaged state has since been replaced inside the same directory. Such a mark
+    /// is ignored.
     #[serde(default)]
     pub is_replaced: bool,
 }
 
 impl SalvageMark {
-    /// The only version there is.
+    /// The current format version.
     pub const VERSION: u32 = 1;
 
-    /// The mark in a server's directory; `None` if its state was not salvaged.
+    /// Reads the mark in a server directory. Returns `None` if the state was not salvaged.
     ///
     /// # Errors
-    /// Fails if the mark exists and can't be read: then nothing speaks for the state.
+    /// Fails if the mark exists but cannot be read. The state must then not be trusted.
     pub fn read(directory: &Path) -> Result<Option<SalvageMark>, ReadError> {
         let path = directory.join(SALVAGE_FILE);
-        let bytes = match read_file(&path, MOST_LEN) {
+        let bytes = match read_file(&path, MAX_MARK_LEN) {
+            Ok(bytes) => bytes,
             Err(error) if error.is_not_found() => return Ok(None),
-            bytes => bytes?,
+            Err(error) => return Err(error),
         };
-        let fail = |error: serde_json::Error| {
-            crate::durable::IoError::when("reading", &path)(io::Error::from(error))
-        };
-        check_version(&bytes, SalvageMark::VERSION)
-            .map_err(|newer| fail(serde_json::Error::custom(newer)))?;
-        let mark: SalvageMark = serde_json::from_slice(&bytes).map_err(fail)?;
-        Ok(Some(mark).filter(|mark| !mark.is_replaced))
+        let mark = SalvageMark::decode(&bytes)
+            .map_err(io::Error::from)
+            .map_err(IoError::when("reading", &path))?;
+        Ok(if mark.is_replaced { None } else { Some(mark) })
     }
 
-    /// Bytes that replace the mark in `directory`, if there is one, when other state is put there.
+    fn decode(bytes: &[u8]) -> Result<SalvageMark, serde_json::Error> {
+        check_version(bytes, SalvageMark::VERSION).map_err(serde_json::Error::custom)?;
+        serde_json::from_slice(bytes)
+    }
+
+    /// Returns the bytes that cancel the mark in `directory` when its state is replaced, or `None`
+    /// if there is no mark.
+    pub(crate) fn tombstone(directory: &Path) -> Option<Vec<u8>> {
+        if directory.join(SALVAGE_FILE).symlink_metadata().is_err() {
+            return None;
+        }
+        let mark = SalvageMark {
+            format_version: SalvageMark::VERSION,
+            nothing_lost: true,
+            doubts: Vec::new(),
+            is_replaced: true,
+        };
+        Some(mark.encode())
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `tombstone`")]
     pub(crate) fn void(directory: &Path) -> Option<Vec<u8>> {
-        let is_there = directory.join(SALVAGE_FILE).symlink_metadata().is_ok();
-        let (format_version, nothing_lost) = (SalvageMark::VERSION, true);
-        is_there.then(|| {
-            SalvageMark {
-                format_version,
-                nothing_lost,
-                doubts: Vec::new(),
-                is_replaced: true,
-            }
-            .encode()
-        })
+        SalvageMark::tombstone(directory)
     }
 
-    /// Its bytes, for people to read too.
+    /// Encodes the mark as indented JSON.
     pub fn encode(&self) -> Vec<u8> {
-        let mut bytes =
-            serde_json::to_vec_pretty(self).expect("it has only strings, a number and a boolean");
+        let mut bytes = serde_json::to_vec_pretty(self)
+            .expect("a mark has only strings, a number and a boolean");
         bytes.push(b'\n');
         bytes
     }
 }
 
-/// Findings from the mark in a server's directory.
-pub(super) fn check(node: &Node) -> Vec<Finding> {
-    let (severity, message) = match SalvageMark::read(&node.path) {
-        Ok(None) => return Vec::new(),
-        Ok(Some(mark)) if mark.nothing_lost => (
-            Severity::Note,
-            "this state was salvaged from corrupt databases, and no data was lost".to_owned(),
-        ),
-        Ok(Some(mark)) => {
-            let first = mark
-                .doubts
-                .first()
-                .map_or_else(String::new, |doubt| format!(". First reason: {doubt}"));
-            let message = format!(
-                "this state was salvaged from corrupt databases and may have lost a log entry or a vote, so the server could help to elect a second leader{first}"
-            );
-            (Severity::Error, message)
+/// Reports salvaged state in the server directory `directory`. The finding is an error unless the
+/// mark proves that nothing was lost.
+pub(super) fn check(directory: &Path) -> Option<Finding> {
+    let message = match SalvageMark::read(directory) {
+        Ok(None) => return None,
+        Ok(Some(mark)) if mark.nothing_lost => {
+            let message = "this state was salvaged from corrupt databases, and no data was lost";
+            return Some(Finding::note(FindingId::SalvagedState, message).in_file(SALVAGE_FILE));
         }
-        Err(error) => {
-            let error = with_sources(&error);
-            (
-                Severity::Error,
-                format!(
-                    "this state was salvaged, but the record of possible data loss cannot be read: {error}"
-                ),
+        Ok(Some(mark)) => {
+            let first_reason = match mark.doubts.first() {
+                Some(reason) => format!(". First reason: {reason}"),
+                None => String::new(),
+            };
+            format!(
+                "this state was salvaged from corrupt databases and may have lost a log entry or a vote, so the server could help to elect a second leader{first_reason}"
             )
         }
+        Err(error) => format!(
+            "this state was salvaged, but the record of possible data loss cannot be read: {}",
+            with_sources(&error)
+        ),
     };
-    let finding =
-        Finding::with_severity(FindingId::SalvagedState, severity, message).in_file(SALVAGE_FILE);
-    vec![if severity == Severity::Error {
-        finding.hint(ADD_AGAIN)
-    } else {
-        finding
-    }]
+    Some(
+        Finding::error(FindingId::SalvagedState, message)
+            .in_file(SALVAGE_FILE)
+            .hint(REJOIN_HINT),
+    )
 }

@@ -1,6 +1,7 @@
-//! The servers that a path means: itself one server's directory, or a directory of them.
+//! Finds the server directories that a path refers to.
 //!
-//! Resolved once, here: no other file takes an id from a path.
+//! A path is either one server's directory, or a cluster directory that contains server
+//! directories.
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -9,157 +10,184 @@ use std::{fs, io};
 use super::dir::{self, LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE, StateDir, parent_and_name};
 use super::entries::Entries;
 use super::foreign_store::{has_named_store, is_named_store};
-use super::path_kind::{LOST_FOUND, is_empty};
+use super::path_kind::{LOST_FOUND, is_empty_dir, readable_entries};
 use super::{Error, snapshots};
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::IoError;
 use crate::raft::codec::decode_configuration;
-use crate::raft::{Index, LogType};
+use crate::raft::{Configuration, Index, LogType};
 
-/// The servers that a path means.
+/// The names under which Raft stores its state in a server directory.
+const RAFT_STORAGE: [&str; 3] = [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR];
+/// The number of entries at the start of a log that are searched for a configuration. In a new
+/// cluster it is the first entry.
+const MAX_SEARCHED_ENTRIES: usize = 16;
+
+/// The server directories that a path refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Servers {
+pub struct ServerDirs {
     root: PathBuf,
-    is_one: bool,
+    is_single_server: bool,
     dirs: Vec<StateDir>,
 }
 
-/// Names in the directory `root` of a cluster's servers that are neither those of the servers `ids`
-/// nor this tool's.
-pub(crate) fn others_in<'a>(
-    root: &Path,
-    ids: impl Iterator<Item = &'a str>,
-) -> Result<Vec<String>, dir::Error> {
-    let ids: HashSet<&str> = ids.chain([CLUSTER_FILE, LOST_FOUND]).collect();
-    let mut names = StateDir::new(root).contents()?.unwrap_or_default();
-    names.retain(|name| !name.starts_with('.') && !ids.contains(name.as_str()));
-    Ok(names)
-}
-
-impl Servers {
-    /// The server whose directory is `path`, or those whose directories are in it.
+impl ServerDirs {
+    /// Finds the server whose directory is `path`, or the servers whose directories are in `path`.
     ///
     /// # Errors
-    /// [`Error::NoState`] when there are none, and [`Error::Io`] when a directory that could be a
-    /// server's can't be looked into.
-    pub fn find(path: &Path) -> Result<Servers, Error> {
-        let servers = Servers::find_any(path)?;
+    /// Returns [`Error::NoState`] if there are none, and [`Error::Io`] if a directory that could
+    /// belong to a server cannot be read.
+    pub fn find(path: &Path) -> Result<ServerDirs, Error> {
+        let servers = ServerDirs::find_any(path)?;
         if servers.dirs.is_empty() {
-            Err(Error::NoState {
+            return Err(Error::NoState {
                 path: path.to_owned(),
-            })
-        } else {
-            Ok(servers)
-        }
-    }
-
-    /// As [`Servers::find`], but there may be none in `path`.
-    pub(crate) fn find_any(path: &Path) -> Result<Servers, Error> {
-        let fail = IoError::when("inspecting", path);
-        if path.is_file() {
-            let message = "expected a server directory, but found a file";
-            return Err(fail(io::Error::new(io::ErrorKind::NotADirectory, message)).into());
-        }
-        if is_server(path)? {
-            let (root, _) = parent_and_name(path).map_err(&fail)?;
-            return Ok(Servers {
-                root,
-                is_one: true,
-                dirs: vec![StateDir::resolve(path).map_err(&fail)?],
             });
         }
+        Ok(servers)
+    }
+
+    /// Finds servers like [`ServerDirs::find`], but succeeds if there are none.
+    pub(crate) fn find_any(path: &Path) -> Result<ServerDirs, Error> {
+        let inspect_error = IoError::when("inspecting", path);
+        if path.is_file() {
+            let message = "expected a server directory, but found a file";
+            return Err(
+                inspect_error(io::Error::new(io::ErrorKind::NotADirectory, message)).into(),
+            );
+        }
+        if is_server(path)? {
+            let (root, _) = parent_and_name(path).map_err(&inspect_error)?;
+            let dir = StateDir::resolve(path).map_err(&inspect_error)?;
+            return Ok(ServerDirs {
+                root,
+                is_single_server: true,
+                dirs: vec![dir],
+            });
+        }
+
         let mut dirs = Vec::new();
-        for entry in std::fs::read_dir(path).map_err(&fail)? {
-            let path = entry.map_err(&fail)?.path();
-            if may_be_server(&path) && has_state(&path)? {
-                dirs.push(StateDir::resolve(&path).map_err(&fail)?);
+        for entry in fs::read_dir(path).map_err(&inspect_error)? {
+            let child = entry.map_err(&inspect_error)?.path();
+            if has_server_name(&child) && has_state(&child)? {
+                dirs.push(StateDir::resolve(&child).map_err(&inspect_error)?);
             }
         }
         dirs.sort_by(|a, b| a.path().cmp(b.path()));
-        Ok(Servers {
+        Ok(ServerDirs {
             root: path.to_owned(),
-            is_one: false,
+            is_single_server: false,
             dirs,
         })
     }
 
-    /// Names of raft's files beside the servers' directories. op-conductor never reads them there.
-    pub(crate) fn strays(&self) -> Vec<String> {
-        if self.is_one {
-            Vec::new()
-        } else {
-            stray_names(&self.root)
+    /// Returns the sorted names of Raft files that are directly in the cluster directory, where
+    /// op-conductor never reads them.
+    pub(crate) fn stray_files(&self) -> Vec<String> {
+        if self.is_single_server {
+            return Vec::new();
         }
+        let mut names: Vec<String> = readable_entries(&self.root)
+            .filter_map(|entry| entry.file_name().into_string().ok())
+            .filter(|name| holds_raft_data(&self.root, name))
+            .collect();
+        names.sort();
+        names
     }
 
-    /// The directory that holds the servers' directories, by the path that was asked for: of one
-    /// server, the directory in which its id is found.
+    #[deprecated(since = "TEMP", note = "renamed to `stray_files`")]
+    pub(crate) fn strays(&self) -> Vec<String> {
+        self.stray_files()
+    }
+
+    /// Returns the directory that contains the server directories. For a single server, this is the
+    /// parent of the given path.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Whether the path itself is one server's directory.
-    pub fn is_one(&self) -> bool {
-        self.is_one
+    /// Returns whether the given path is itself a server directory.
+    pub fn is_single_server(&self) -> bool {
+        self.is_single_server
     }
 
-    /// The servers' directories, by name.
+    /// Returns the server directories, sorted by name.
     pub fn dirs(&self) -> &[StateDir] {
         &self.dirs
     }
 }
 
-/// Whether `path` is one server's directory with state. That around servers is none, though raft's
-/// files may be in it.
+/// Returns whether `name` in `directory` is a database, a non-empty snapshots directory or a
+/// non-empty foreign store.
+fn holds_raft_data(directory: &Path, name: &str) -> bool {
+    let path = directory.join(name);
+    match name {
+        LOG_FILE | STABLE_FILE => true,
+        SNAPSHOTS_DIR => !is_empty_dir(&path),
+        _ => is_named_store(&path) && !is_empty_dir(&path),
+    }
+}
+
+/// Returns the visible names in the cluster directory `root` that belong neither to the servers
+/// `ids` nor to this tool.
+pub(crate) fn unrelated_names<'a>(
+    root: &Path,
+    ids: impl Iterator<Item = &'a str>,
+) -> Result<Vec<String>, dir::Error> {
+    let expected: HashSet<&str> = ids.chain([CLUSTER_FILE, LOST_FOUND]).collect();
+    let mut names = StateDir::new(root).contents()?.unwrap_or_default();
+    names.retain(|name| !name.starts_with('.') && !expected.contains(name.as_str()));
+    Ok(names)
+}
+
+/// Returns whether `path` is a server directory with state. A cluster directory is not one, even if
+/// it has stray Raft files.
 pub(crate) fn is_server(path: &Path) -> Result<bool, Error> {
     if !has_state(path)? {
         return Ok(false);
     }
-    // Entries that can't be looked at don't matter here.
-    let entries = std::fs::read_dir(path)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
-    let below = entries.filter(|path| may_be_server(path) && has_state(path).unwrap_or_default());
-    let below: Vec<StateDir> = below
-        .filter_map(|path| StateDir::resolve(&path).ok())
+    let children: Vec<StateDir> = subdirs_with_state(path)
+        .filter_map(|child| StateDir::resolve(&child).ok())
         .collect();
-    Ok(!is_around(path, &below))
+    Ok(!is_cluster_root(path, &children))
 }
 
-/// Returns whether a server beside the directory `dir` has a member with the name of `dir`.
+/// Returns whether a server next to the directory `dir` has a member with the name of `dir`.
 ///
-/// An empty directory can be a server's own or the storage directory above it, and its name alone
-/// does not tell which.
-pub(crate) fn is_member_beside(dir: &StateDir) -> bool {
+/// An empty directory can be a server directory or a cluster directory, and its name alone does not
+/// show which.
+pub(crate) fn is_member_of_sibling(dir: &StateDir) -> bool {
     let Ok((root, _)) = parent_and_name(dir.path()) else {
         return false;
     };
-    let siblings = fs::read_dir(root)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.path());
-    siblings
-        .filter(|path| may_be_server(path) && has_state(path).unwrap_or_default())
-        .any(|path| members(&path).iter().any(|id| id == dir.id()))
+    subdirs_with_state(&root).any(|sibling| member_ids(&sibling).iter().any(|id| id == dir.id()))
 }
 
-/// Whether an entry of a directory has a name that a server's directory can have.
-fn may_be_server(path: &Path) -> bool {
+/// Returns the paths in `directory` that look like server directories. Unreadable ones are skipped.
+fn subdirs_with_state(directory: &Path) -> impl Iterator<Item = PathBuf> {
+    readable_entries(directory)
+        .map(|entry| entry.path())
+        .filter(|path| has_server_name(path) && has_state(path).unwrap_or(false))
+}
+
+/// Returns whether the last component of `path` is a possible name for a server directory.
+fn has_server_name(path: &Path) -> bool {
     let name = path.file_name().unwrap_or_default();
     !name.as_encoded_bytes().starts_with(b".") && name != LOST_FOUND
 }
 
-/// Whether a server's state is there. An empty `snapshots/` is none: a volume may be mounted there.
-/// A directory that we may not look into could be a server's: that is an error.
-pub(crate) fn has_state(path: &Path) -> Result<bool, Error> {
-    for path in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR].map(|name| path.join(name)) {
+/// Returns whether `directory` contains Raft state.
+///
+/// # Errors
+/// Fails if the directory cannot be inspected, because it could then belong to a server.
+pub(crate) fn has_state(directory: &Path) -> Result<bool, Error> {
+    for name in RAFT_STORAGE {
+        let path = directory.join(name);
         match path.metadata() {
-            Ok(_) if path.ends_with(SNAPSHOTS_DIR) && is_empty(&path) => {}
+            // An empty snapshots directory may be just the mount point of a volume.
+            Ok(_) if name == SNAPSHOTS_DIR && is_empty_dir(&path) => {}
             Ok(_) => return Ok(true),
-            // The link to a volume that isn't mounted is a server's all the same.
+            // A link to a volume that is not mounted still marks a server directory.
             Err(error) if error.kind() == io::ErrorKind::NotFound && path.is_symlink() => {
                 return Ok(true);
             }
@@ -171,118 +199,108 @@ pub(crate) fn has_state(path: &Path) -> Result<bool, Error> {
             Err(source) => return Err(IoError::when("inspecting", &path)(source).into()),
         }
     }
-    Ok(has_named_store(path))
+    Ok(has_named_store(directory))
 }
 
-/// Refuses a place for servers' directories that is somewhere inside of one: op-conductor would
-/// never look there.
-///
-/// # Errors
-/// [`dir::Error::Inside`].
+/// Fails with [`dir::Error::Inside`] if `path` is inside a server directory, where op-conductor
+/// would never find another server.
 pub(crate) fn refuse_inside_server(path: &Path) -> Result<(), dir::Error> {
-    server_above(path).map_or(Ok(()), |server| {
-        Err(dir::Error::Inside {
+    match enclosing_server(path) {
+        Some(server) => Err(dir::Error::Inside {
             path: path.to_owned(),
             server,
-        })
-    })
+        }),
+        None => Ok(()),
+    }
 }
 
-/// The server's directory that `path`, of which the end need not exist, is inside of.
-fn server_above(path: &Path) -> Option<PathBuf> {
+/// Returns the server directory that is a proper ancestor of `path`, which need not exist.
+fn enclosing_server(path: &Path) -> Option<PathBuf> {
     let path = std::path::absolute(path).ok()?;
-    let there = path.ancestors().find(|path| path.exists())?;
-    // Above what isn't there yet, the last directory that is may be the server's own.
-    let skipped = usize::from(there == path);
-    let there = there.canonicalize().ok()?;
-    // One alone may have been put there by somebody.
-    let parts = |path: &Path| {
-        [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR]
-            .iter()
-            .filter(|name| path.join(name).exists())
-            .count()
+    let existing = path.ancestors().find(|ancestor| ancestor.exists())?;
+    let canonical = existing.canonicalize().ok()?;
+    let nearest_ancestor = if existing == path {
+        canonical.parent()?
+    } else {
+        &canonical
     };
-    let is_one = |path: &Path| parts(path) > 1 && is_server(path).unwrap_or(true);
-    there
-        .ancestors()
-        .skip(skipped)
-        .find(|path| is_one(path))
-        .map(Path::to_owned)
+
+    for ancestor in nearest_ancestor.ancestors() {
+        // A single Raft file may be a stray copy, so at least two are required.
+        let storage_count = RAFT_STORAGE
+            .iter()
+            .filter(|name| ancestor.join(name).exists())
+            .count();
+        if storage_count > 1 && is_server(ancestor).unwrap_or(true) {
+            return Some(ancestor.to_owned());
+        }
+    }
+    None
 }
 
-/// Entries of a log among which its first configuration is searched: it is the first of a new
-/// cluster.
-const MOST_ENTRIES: usize = 16;
-
-/// Whether a directory with raft's files is no server's own, but that around the servers `below`,
-/// which have state too. A server's own can have old copies in it.
-fn is_around(path: &Path, below: &[StateDir]) -> bool {
-    if below.is_empty() {
+/// Decides whether `path`, which has Raft files and `children` with state, is a cluster directory
+/// with stray files. The alternative is a server directory that contains old copies of itself.
+fn is_cluster_root(path: &Path, children: &[StateDir]) -> bool {
+    if children.is_empty() {
         return false;
     }
-    let own = StateDir::resolve(path)
+    let own_name = StateDir::resolve(path)
         .map(|dir| dir.id().to_owned())
         .unwrap_or_default();
-    let members: HashSet<String> = std::iter::once(path)
-        .chain(below.iter().map(StateDir::path))
-        .flat_map(members)
-        .collect();
-    let is_member = |dir: &&StateDir| members.contains(dir.id());
-    if members.contains(&own) {
-        // A server's copy in itself is another thing than a storage directory that has a server's
-        // name.
-        return below.iter().any(|dir| dir.id() == own)
-            && below.iter().filter(is_member).count() > 1;
+    let mut members: HashSet<String> = member_ids(path).into_iter().collect();
+    for child in children {
+        members.extend(member_ids(child.path()));
     }
-    let has_databases = |dir: &&StateDir| dir.log_path().exists() && dir.stable_path().exists();
-    below.iter().any(|dir| is_member(&dir))
-        || members.is_empty() && below.iter().filter(has_databases).count() > 1
+    let member_child_count = children
+        .iter()
+        .filter(|child| members.contains(child.id()))
+        .count();
+
+    if members.contains(&own_name) {
+        // A cluster directory can have the name of a member. It then contains that member and at
+        // least one other.
+        return member_child_count > 1 && children.iter().any(|child| child.id() == own_name);
+    }
+    if members.is_empty() {
+        let with_databases = children
+            .iter()
+            .filter(|child| child.log_path().exists() && child.stable_path().exists());
+        return with_databases.count() > 1;
+    }
+    member_child_count > 0
 }
 
-/// Ids in one configuration of a server: that of its newest snapshot, or the first of its log. None
-/// when they can't be read.
-fn members(path: &Path) -> Vec<String> {
-    let snapshot = snapshots::list(&path.join(SNAPSHOTS_DIR))
-        .ok()
-        .and_then(|found| found.listed.into_iter().next());
-    let configuration = snapshot.map(|meta| meta.configuration).or_else(|| {
-        let mut entries = Entries::open(path, Index(0)).ok()?.few();
-        for _ in 0..MOST_ENTRIES {
-            let log = entries.next_log().ok()??;
-            if log.kind == LogType::Configuration {
-                return decode_configuration(log.data.as_deref()?).ok();
-            }
-        }
-        None
-    });
-    configuration
-        .into_iter()
-        .flat_map(|it| it.servers)
-        .map(|server| server.id.clone())
-        .collect()
+/// Returns the member ids that the server in `directory` knows, or an empty list if they cannot be
+/// read.
+fn member_ids(directory: &Path) -> Vec<String> {
+    match read_any_configuration(directory) {
+        Some(configuration) => configuration
+            .servers
+            .iter()
+            .map(|server| server.id.clone())
+            .collect(),
+        None => Vec::new(),
+    }
 }
 
-/// Names of raft's files in the directory `root` around servers.
-fn stray_names(root: &Path) -> Vec<String> {
-    let names = fs::read_dir(root)
-        .into_iter()
-        .flatten()
-        .flatten()
-        .map(|entry| entry.file_name());
-    let is_stray = |name: &String| {
-        let path = root.join(name);
-        match name.as_str() {
-            LOG_FILE | STABLE_FILE => true,
-            SNAPSHOTS_DIR => !is_empty(&path),
-            _ => is_named_store(&path) && !is_empty(&path),
+/// Reads a configuration that is cheap to find: that of the newest snapshot, or else the first one
+/// in the log.
+fn read_any_configuration(directory: &Path) -> Option<Configuration> {
+    if let Ok(snapshots) = snapshots::list(&directory.join(SNAPSHOTS_DIR))
+        && let Some(newest) = snapshots.listed.into_iter().next()
+    {
+        return Some(newest.configuration);
+    }
+    let mut entries = Entries::open(directory, Index(0))
+        .ok()?
+        .with_small_first_chunk();
+    for _ in 0..MAX_SEARCHED_ENTRIES {
+        let log = entries.next_log().ok()??;
+        if log.kind == LogType::Configuration {
+            return decode_configuration(log.data.as_deref()?).ok();
         }
-    };
-    let mut names: Vec<String> = names
-        .filter_map(|name| name.into_string().ok())
-        .filter(is_stray)
-        .collect();
-    names.sort();
-    names
+    }
+    None
 }
 
 #[cfg(test)]
@@ -292,8 +310,8 @@ mod tests {
 
     use super::*;
 
-    /// A directory with the servers `a` and `b`, and other things.
-    fn cluster() -> tempfile::TempDir {
+    /// Creates a directory with the servers `a` and `b`, and some entries that are not servers.
+    fn create_cluster() -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         for name in ["b", "a", ".hidden", LOST_FOUND] {
             fs::create_dir(dir.path().join(name)).unwrap();
@@ -304,28 +322,31 @@ mod tests {
         dir
     }
 
-    fn ids(servers: &Servers) -> Vec<&str> {
+    fn ids(servers: &ServerDirs) -> Vec<&str> {
         servers.dirs().iter().map(StateDir::id).collect()
     }
 
     #[test]
-    fn a_directory_of_servers_means_all_of_them_by_name() {
-        let dir = cluster();
-        let servers = Servers::find(dir.path()).unwrap();
-        assert_eq!((ids(&servers), servers.is_one()), (vec!["a", "b"], false));
+    fn cluster_directory_yields_its_servers_sorted_by_name() {
+        let dir = create_cluster();
+        let servers = ServerDirs::find(dir.path()).unwrap();
+        assert_eq!(
+            (ids(&servers), servers.is_single_server()),
+            (vec!["a", "b"], false)
+        );
         assert_eq!(servers.root(), dir.path());
         assert_eq!(servers.dirs()[1].path(), dir.path().join("b"));
     }
 
     #[test]
-    fn a_server_is_found_by_its_name_through_any_path() {
-        let dir = cluster();
+    fn server_id_is_resolved_from_any_form_of_its_path() {
+        let dir = create_cluster();
         fs::create_dir(dir.path().join("a").join(SNAPSHOTS_DIR)).unwrap();
         let real = dir.path().canonicalize().unwrap();
         for path in ["a", "a/", "a/.", "b/../a", "a/snapshots/.."] {
-            let servers = Servers::find(&dir.path().join(path)).unwrap();
+            let servers = ServerDirs::find(&dir.path().join(path)).unwrap();
             assert_eq!(
-                (ids(&servers), servers.is_one()),
+                (ids(&servers), servers.is_single_server()),
                 (vec!["a"], true),
                 "{path}"
             );
@@ -336,17 +357,18 @@ mod tests {
 
     #[test]
     fn a_symbolic_link_keeps_its_name_and_remembers_its_target() {
-        let (dir, disk) = (cluster(), tempfile::tempdir().unwrap());
+        let dir = create_cluster();
+        let disk = tempfile::tempdir().unwrap();
         let target = disk.path().canonicalize().unwrap().join("data");
         fs::rename(dir.path().join("a"), &target).unwrap();
         symlink(&target, dir.path().join("a")).unwrap();
-        let all = Servers::find(dir.path()).unwrap();
+        let all = ServerDirs::find(dir.path()).unwrap();
         assert_eq!(ids(&all), ["a", "b"]);
         assert_eq!(
             (all.dirs()[0].target(), all.dirs()[1].target()),
             (Some(target.as_path()), None)
         );
-        let one = Servers::find(&dir.path().join("a")).unwrap();
+        let one = ServerDirs::find(&dir.path().join("a")).unwrap();
         assert_eq!((ids(&one), one.root()), (vec!["a"], dir.path()));
         assert_eq!(one.dirs()[0].real(), target);
     }
@@ -354,25 +376,25 @@ mod tests {
     #[test]
     fn a_directory_without_servers_is_an_error_that_names_it() {
         let dir = tempfile::tempdir().unwrap();
-        let error = Servers::find(dir.path()).unwrap_err();
+        let error = ServerDirs::find(dir.path()).unwrap_err();
         assert!(
             matches!(&error, Error::NoState { path } if path == dir.path()),
             "{error}"
         );
-        assert_eq!(ids(&Servers::find_any(dir.path()).unwrap()), [""; 0]);
+        assert_eq!(ids(&ServerDirs::find_any(dir.path()).unwrap()), [""; 0]);
         assert!(matches!(
-            Servers::find(&dir.path().join("absent")),
+            ServerDirs::find(&dir.path().join("absent")),
             Err(Error::Io(_))
         ));
     }
 
     #[test]
-    fn a_file_of_a_server_is_told_from_its_directory() {
-        let temp = cluster();
+    fn path_of_a_file_is_rejected() {
+        let temp = create_cluster();
         let file = temp.path().join("file");
         std::fs::write(&file, "").unwrap();
-        let Err(Error::Io(error)) = Servers::find(&file) else {
-            panic!("a file is no directory")
+        let Err(Error::Io(error)) = ServerDirs::find(&file) else {
+            panic!("expected an I/O error")
         };
         assert_eq!(
             (error.source.kind(), error.source.raw_os_error()),
@@ -381,11 +403,11 @@ mod tests {
     }
 
     #[test]
-    fn a_place_inside_of_a_server_is_refused_and_the_server_itself_is_none() {
+    fn only_paths_below_a_server_directory_are_refused() {
         let temp = tempfile::tempdir().unwrap();
-        let a = temp.path().join("a");
-        fs::create_dir_all(a.join(SNAPSHOTS_DIR)).unwrap();
-        fs::write(a.join(LOG_FILE), "").unwrap();
+        let server_dir = temp.path().join("a");
+        fs::create_dir_all(server_dir.join(SNAPSHOTS_DIR)).unwrap();
+        fs::write(server_dir.join(LOG_FILE), "").unwrap();
         for path in ["", "a", "b", "b/c"] {
             assert!(
                 refuse_inside_server(&temp.path().join(path)).is_ok(),
@@ -402,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_without_any_are_no_state() {
+    fn empty_snapshots_directory_is_not_state() {
         let temp = tempfile::tempdir().unwrap();
         let snapshots = temp.path().join(SNAPSHOTS_DIR);
         fs::create_dir_all(snapshots.join(LOST_FOUND)).unwrap();

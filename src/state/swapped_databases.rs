@@ -1,71 +1,76 @@
-//! Content in buckets that raft never reads: databases that were swapped or copied over each other.
+//! Detects databases that were swapped or copied over each other, by the content of the bucket that
+//! Raft does not read.
 //!
-//! raft-boltdb makes both buckets in either file. op-conductor uses `logs` of raft-log.db and
-//! `conf` of raft-stable.db. (op-conductor consensus/raft.go NewRaftConsensus, raft-boltdb
-//! bolt_store.go initialize)
+//! raft-boltdb creates both buckets in either file, but op-conductor uses only `logs` in
+//! raft-log.db and `conf` in raft-stable.db. (op-conductor consensus/raft.go NewRaftConsensus,
+//! raft-boltdb bolt_store.go initialize)
 
 use std::path::Path;
 
 use super::dir::{LOG_FILE, STABLE_FILE, StateDir};
-use super::node::Node;
 use super::read_committed;
 use crate::bolt;
-use crate::raft::{CONF_BUCKET, LOGS_BUCKET, StableState};
-use crate::report::{Finding, FindingId, Severity};
+use crate::raft::{CONF_BUCKET, LOGS_BUCKET, LogSummary, StableState};
+use crate::report::{Finding, FindingId};
 
-/// Pairs are counted up to this number.
-const MOST_COUNTED: usize = 100_000;
+/// Counting the pairs of a bucket stops at this number.
+const MAX_COUNTED_PAIRS: usize = 100_000;
 
-/// Reports pairs in the bucket of each database that raft doesn't use.
-pub(super) fn check(node: &Node) -> Vec<Finding> {
-    let (Some(log), Some(stable)) = (node.known_log(), node.known_stable()) else {
-        return Vec::new();
-    };
-    let in_log = count(&node.path, LOG_FILE, CONF_BUCKET);
-    let in_stable = count(&node.path, STABLE_FILE, LOGS_BUCKET);
-    let has_no_entries = log.count == 0;
-    let has_no_keys = *stable == StableState::default();
-    if in_log > 0 && in_stable > 0 && has_no_entries && has_no_keys {
+/// Reports data that is stored in the wrong database of the server directory `directory`.
+pub(super) fn check(directory: &Path, log: &LogSummary, stable: &StableState) -> Vec<Finding> {
+    let keys_in_log = count_pairs(directory, LOG_FILE, CONF_BUCKET);
+    let entries_in_stable = count_pairs(directory, STABLE_FILE, LOGS_BUCKET);
+    let has_entries = log.count > 0;
+    let has_stable_keys = *stable != StableState::default();
+
+    if keys_in_log > 0 && entries_in_stable > 0 && !has_entries && !has_stable_keys {
         let message = format!(
-            "the two database files are swapped, so Raft would start with empty state. {LOG_FILE} has the term and the vote but no entries, and {STABLE_FILE} has {in_stable} entries but no term"
+            "the two database files are swapped, so Raft would start with empty state. {LOG_FILE} has the term and the vote but no entries, and {STABLE_FILE} has {entries_in_stable} entries but no term"
         );
         let hint = "stop the server and swap the names of the two files";
         return vec![Finding::error(FindingId::DatabasesSwapped, message).hint(hint)];
     }
-    let keys = finding(LOG_FILE, in_log, "stable store keys", has_no_entries);
-    let entries = finding(STABLE_FILE, in_stable, "log entries", has_no_keys);
-    keys.into_iter().chain(entries).collect()
+
+    let mut findings = Vec::new();
+    if keys_in_log > 0 {
+        let content = format!("{keys_in_log} stable store keys");
+        findings.push(misplaced_content_finding(&content, has_entries).in_file(LOG_FILE));
+    }
+    if entries_in_stable > 0 {
+        let content = format!("{entries_in_stable} log entries");
+        findings.push(misplaced_content_finding(&content, has_stable_keys).in_file(STABLE_FILE));
+    }
+    findings
 }
 
-/// Whether each database has what belongs into the other one, and nothing of its own.
-pub(crate) fn are_exchanged(dir: &StateDir) -> bool {
-    let has = |file: &str, name: &[u8]| count(dir.path(), file, name) > 0;
-    has(LOG_FILE, CONF_BUCKET)
-        && has(STABLE_FILE, LOGS_BUCKET)
-        && !has(LOG_FILE, LOGS_BUCKET)
-        && !has(STABLE_FILE, CONF_BUCKET)
+/// Returns whether each database has data that belongs in the other one, and no data of its own.
+pub(crate) fn are_databases_swapped(dir: &StateDir) -> bool {
+    count_pairs(dir.path(), LOG_FILE, CONF_BUCKET) > 0
+        && count_pairs(dir.path(), STABLE_FILE, LOGS_BUCKET) > 0
+        && count_pairs(dir.path(), LOG_FILE, LOGS_BUCKET) == 0
+        && count_pairs(dir.path(), STABLE_FILE, CONF_BUCKET) == 0
 }
 
-fn finding(file: &str, count: usize, what: &str, instead: bool) -> Option<Finding> {
-    let (severity, rest) = if instead {
-        (
-            Severity::Error,
-            "and none of its own data, so it is probably a copy of the other database",
-        )
+/// Reports `content` that belongs in the other database. That is an error unless the file also has
+/// its own data.
+fn misplaced_content_finding(content: &str, has_own_data: bool) -> Finding {
+    if has_own_data {
+        let message = format!(
+            "the file contains {content} that belong in the other database. Raft never reads them"
+        );
+        Finding::warning(FindingId::UnusedContent, message)
     } else {
-        (
-            Severity::Warning,
-            "that belong in the other database. Raft never reads them",
-        )
-    };
-    let message = format!("the file contains {count} {what} {rest}");
-    (count > 0)
-        .then(|| Finding::with_severity(FindingId::UnusedContent, severity, message).in_file(file))
+        let message = format!(
+            "the file contains {content} and none of its own data, so it is probably a copy of the other database"
+        );
+        Finding::error(FindingId::UnusedContent, message)
+    }
 }
 
-/// Number of pairs in `bucket` of the database, up to [`MOST_COUNTED`]; 0 when it can't be read.
-fn count(directory: &Path, file: &str, bucket: &[u8]) -> usize {
-    let read = read_committed(
+/// Counts the pairs in `bucket` of a database, up to [`MAX_COUNTED_PAIRS`]. Returns 0 if the bucket
+/// cannot be read.
+fn count_pairs(directory: &Path, file: &str, bucket: &[u8]) -> usize {
+    let count = read_committed(
         &directory.join(file),
         |database| -> Result<usize, bolt::Error> {
             let Some(bucket) = database.bucket(bucket)? else {
@@ -73,13 +78,13 @@ fn count(directory: &Path, file: &str, bucket: &[u8]) -> usize {
             };
             let mut cursor = bucket.cursor();
             let mut count = 0;
-            while count < MOST_COUNTED && cursor.next()?.is_some() {
+            while count < MAX_COUNTED_PAIRS && cursor.next()?.is_some() {
                 count += 1;
             }
             Ok(count)
         },
     );
-    read.unwrap_or_default()
+    count.unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -87,37 +92,41 @@ mod tests {
     use super::*;
     use crate::bolt::Db;
 
+    /// Writes a database with both buckets, and one pair in each of `filled_buckets`.
+    fn write_database(path: &Path, filled_buckets: &[&[u8]]) {
+        let mut db = Db::create(Vec::new(), 4096).unwrap();
+        let mut tx = db.begin().unwrap();
+        for name in [LOGS_BUCKET, CONF_BUCKET] {
+            tx.create_bucket_if_not_exists(name).unwrap();
+        }
+        for name in filled_buckets {
+            tx.put(name, b"key", b"value").unwrap();
+        }
+        tx.commit().unwrap();
+        std::fs::write(path, db.into_storage()).unwrap();
+    }
+
     #[test]
-    fn databases_are_exchanged_only_if_each_has_all_of_the_other_and_nothing_of_its_own() {
-        let write = |path: &Path, buckets: &[&[u8]]| {
-            let mut db = Db::create(Vec::new(), 4096).unwrap();
-            let mut tx = db.begin().unwrap();
-            for name in [LOGS_BUCKET, CONF_BUCKET] {
-                tx.create_bucket_if_not_exists(name).unwrap();
-            }
-            buckets
-                .iter()
-                .for_each(|name| tx.put(name, b"key", b"value").unwrap());
-            tx.commit().unwrap();
-            std::fs::write(path, db.into_storage()).unwrap();
-        };
-        let sets: [&[&[u8]]; 4] = [
+    fn databases_are_swapped_only_if_each_has_only_the_data_of_the_other() {
+        let temp = tempfile::tempdir().unwrap();
+        let dir = StateDir::new(temp.path());
+        let bucket_sets: [&[&[u8]]; 4] = [
             &[],
             &[LOGS_BUCKET],
             &[CONF_BUCKET],
             &[LOGS_BUCKET, CONF_BUCKET],
         ];
-        let (place, mut found) = (tempfile::tempdir().unwrap(), Vec::new());
-        let dir = StateDir::new(place.path());
-        for (log, in_log) in sets.iter().enumerate() {
-            for (stable, in_stable) in sets.iter().enumerate() {
-                write(&dir.log_path(), in_log);
-                write(&dir.stable_path(), in_stable);
-                if are_exchanged(&dir) {
-                    found.push((log, stable));
-                }
+        for in_log in bucket_sets {
+            for in_stable in bucket_sets {
+                write_database(&dir.log_path(), in_log);
+                write_database(&dir.stable_path(), in_stable);
+                let expected = in_log == [CONF_BUCKET] && in_stable == [LOGS_BUCKET];
+                assert_eq!(
+                    are_databases_swapped(&dir),
+                    expected,
+                    "{in_log:?}, {in_stable:?}"
+                );
             }
         }
-        assert_eq!(found, [(2, 1)]);
     }
 }

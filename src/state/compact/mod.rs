@@ -1,7 +1,8 @@
-//! Rewrites a server's databases: the same pairs in the same order, on full pages, without free pages.
+//! Compacts a server's databases by rewriting their pairs on full pages, without free pages.
 //!
-//! bolt never returns space to the file system, and fills pages only half as a log grows. In place nothing else is touched; a copy in another
-//! directory has the other files too.
+//! bolt never returns space to the file system, and fills pages only half as a log grows. In-place
+//! compaction changes only the databases. Compaction to another directory also copies the other
+//! files.
 
 mod rewrite;
 
@@ -10,100 +11,61 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rewrite::{KEEP_ALL, rewrite};
+pub(crate) use rewrite::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use serde::Serialize;
 
 use crate::durable::{Committed, IoError, Recovery, Root};
 use crate::report::Progress;
 pub use crate::state::Destination;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::state::compat::{Outcome, Target};
 pub use crate::state::dir::Error;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::{Part, Replacement, Servers, Stage, StateDir, Store, snapshots};
-pub(crate) use rewrite::{copy_pairs, index_after, open_for_rewrite, verify_copy};
+use crate::state::{PathKind, ServerDirs, Stage, StateDir, Store, snapshots};
 
-// Its name up to 0.1.0.
-#[doc(hidden)]
-pub use CompactedState as Outcome;
-
-#[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use Destination")]
-pub type Target<'a> = Destination<'a>;
-
-impl<'a> Destination<'a> {
-    /// As 0.1.0 called [`Destination::Directory`].
-    #[doc(hidden)]
-    #[deprecated(since = "0.2.0", note = "use Destination::Directory")]
-    #[expect(non_snake_case, reason = "it was a variant")]
-    pub const fn Folder(path: &'a Path) -> Destination<'a> {
-        Destination::Directory(path)
-    }
-}
-
-/// Outcome of compacting the databases of one or several servers.
+/// The result of compacting the databases of one or several servers.
 #[derive(Debug)]
 pub struct CompactedState {
-    /// Each database.
+    /// The result for each database.
     pub files: Vec<Compacted>,
-    /// Directory that has the replaced databases.
+    /// The directory in which the replaced databases are kept.
     pub replaced: Option<PathBuf>,
-    /// Replacements that earlier commands had left unfinished; they were settled first.
+    /// The interrupted replacements of earlier commands that were recovered first.
     pub recovered: Vec<Recovery>,
 }
 
-/// One database, before and after.
+/// The result of compacting one database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Compacted {
-    /// Id of the server.
+    /// The server id.
     pub id: String,
-    /// Name of the file.
+    /// The file name.
     pub file: &'static str,
-    /// Its length in bytes before.
+    /// The file length in bytes before compaction.
     pub before: u64,
-    /// Its length in bytes now.
+    /// The file length in bytes after compaction.
     pub after: u64,
 }
 
-/// Compacts the server in `state_dir`, or all servers in it: all of them or none. In place only the databases are replaced.
+/// Compacts the server whose directory is `state_dir`, or all servers in it. Either all servers are
+/// compacted or none.
 pub fn compact(
     state_dir: &Path,
-    target: Destination<'_>,
+    destination: Destination<'_>,
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<CompactedState, Error> {
-    let (servers, replacement) = target.open(state_dir, lock_timeout, refuse_damaged)?;
-    let dirs = servers.dirs();
-    // Each byte is copied, and then compared.
-    progress.expect(2 * space(dirs, &replacement, target)?);
+    let (servers, replacement) = destination.open(state_dir, lock_timeout, refuse_corrupt)?;
+    let estimate = estimate_size(servers.dirs(), destination)?;
+    replacement.check_free_space(estimate.output_len)?;
+    // Each byte is read twice, to copy it and to compare it.
+    progress.expect(2 * estimate.input_len);
+
     let mut stage = replacement.stage()?;
     let mut files = Vec::new();
-    for dir in dirs {
-        match target {
-            Destination::InPlace => stage.keep_directory(dir.id())?,
-            Destination::Directory(_) => {
-                carry(dir.path(), Path::new(dir.id()), Path::new(""), &mut stage)?
-            }
-        }
-        for file in [LOG_FILE, STABLE_FILE] {
-            let to = stage.path(dir.id(), file);
-            let (before, after) = rewrite(
-                &dir.path().join(file),
-                &dir.snapshots_path(),
-                &to,
-                &mut stage.files,
-                progress,
-            )?;
-            files.push(Compacted {
-                id: dir.id().to_owned(),
-                file,
-                before,
-                after,
-            });
-        }
-        if let Destination::Directory(_) = target {
-            // At last: the directory may be one that we could not write to with its own mode.
-            stage
-                .files
-                .copy_attributes(dir.id(), &metadata(dir.path())?)?;
-        }
+    for dir in servers.dirs() {
+        files.extend(stage_server(dir, destination, &mut stage, progress)?);
     }
     let Committed {
         replaced,
@@ -116,77 +78,139 @@ pub fn compact(
     })
 }
 
-/// Refuses what would be refused after an interrupted replacement was settled: a refusal settles nothing.
-fn refuse_damaged(servers: &Servers, root: &Root) -> Result<(), Error> {
+/// Stages the compacted databases of one server. For another directory, also stages its other
+/// files.
+fn stage_server(
+    dir: &StateDir,
+    destination: Destination<'_>,
+    stage: &mut Stage,
+    progress: &dyn Progress,
+) -> Result<Vec<Compacted>, Error> {
+    match destination {
+        Destination::InPlace => stage.keep_directory(dir.id())?,
+        Destination::Directory(_) => {
+            copy_other_files(dir.path(), Path::new(dir.id()), Path::new(""), stage)?
+        }
+    }
+
+    let mut files = Vec::new();
+    for file in [LOG_FILE, STABLE_FILE] {
+        let from = dir.path().join(file);
+        let to = stage.path(dir.id(), file);
+        let (before, after) = rewrite(
+            &from,
+            &dir.snapshots_path(),
+            &to,
+            &mut stage.files,
+            progress,
+        )?;
+        files.push(Compacted {
+            id: dir.id().to_owned(),
+            file,
+            before,
+            after,
+        });
+    }
+
+    if let Destination::Directory(_) = destination {
+        // The permissions are copied last, because they may forbid writing to the directory.
+        stage
+            .files
+            .copy_attributes(dir.id(), &read_metadata(dir.path())?)?;
+    }
+    Ok(files)
+}
+
+/// Fails if a database could not be rewritten after the interrupted replacement in `root` has been
+/// recovered. Checking this first ensures that a refused command changes nothing.
+fn refuse_corrupt(servers: &ServerDirs, root: &Root) -> Result<(), Error> {
     for dir in servers.dirs() {
-        let within = if root.path() == dir.path() {
+        let prefix = if root.path() == dir.path() {
             String::new()
         } else {
             format!("{}/", dir.id())
         };
-        let snapshots_dir = root.path_after(&format!("{within}{SNAPSHOTS_DIR}"));
+        let snapshots_dir = root.path_after(&format!("{prefix}{SNAPSHOTS_DIR}"));
         for file in [LOG_FILE, STABLE_FILE] {
-            open_for_rewrite(
-                &root.path_after(&format!("{within}{file}")),
-                &snapshots_dir,
-                KEEP_ALL,
-            )?;
+            let database = root.path_after(&format!("{prefix}{file}"));
+            open_for_rewrite(&database, &snapshots_dir, KEEP_ALL)?;
         }
     }
     Ok(())
 }
 
-/// Total length of the files. Only their used pages must fit: most of a file can be free pages.
-fn space(
-    dirs: &[StateDir],
-    replacement: &Replacement,
-    target: Destination<'_>,
-) -> Result<u64, Error> {
-    let (mut len, mut needed) = (0, 0);
-    for file in dirs
+/// The number of bytes that a compaction reads and writes.
+#[derive(Debug, Default)]
+struct SizeEstimate {
+    /// The total length of the databases.
+    input_len: u64,
+    /// The required disk space. Free pages are excluded, because they can be most of a file.
+    output_len: u64,
+}
+
+/// Estimates the size of compacting `dirs`. A copy in another directory includes the snapshots.
+fn estimate_size(dirs: &[StateDir], destination: Destination<'_>) -> Result<SizeEstimate, Error> {
+    let mut estimate = SizeEstimate::default();
+    for path in dirs
         .iter()
         .flat_map(|dir| [dir.log_path(), dir.stable_path()])
     {
-        let of_file = metadata(&file)?.len();
-        len += of_file;
-        needed += Store::read(&file).map_or(of_file, |store| store.used_len().min(of_file));
+        let file_len = read_metadata(&path)?.len();
+        estimate.input_len += file_len;
+        estimate.output_len +=
+            Store::read(&path).map_or(file_len, |store| store.used_len().min(file_len));
     }
-    // A copy has the snapshots too.
-    let snapshots = dirs
-        .iter()
-        .filter_map(|dir| snapshots::list(&dir.snapshots_path()).ok())
-        .flat_map(|it| it.listed);
-    let copied = snapshots.filter(|_| matches!(target, Destination::Directory(_)));
-    replacement
-        .needs(copied.fold(needed, |sum, meta| meta.size.saturating_add(sum)))
-        .map(|()| len)
+
+    if let Destination::Directory(_) = destination {
+        for dir in dirs {
+            for meta in snapshots::list(&dir.snapshots_path())
+                .unwrap_or_default()
+                .listed
+            {
+                estimate.output_len = estimate.output_len.saturating_add(meta.size);
+            }
+        }
+    }
+    Ok(estimate)
 }
 
-fn metadata(path: &Path) -> Result<Metadata, IoError> {
+fn read_metadata(path: &Path) -> Result<Metadata, IoError> {
     path.metadata().map_err(IoError::when("inspecting", path))
 }
 
-/// Copies all but the databases and what this tool left, modes and owners too. `inside` is the path of `from` in the server's
-/// directory.
-fn carry(from: &Path, to: &Path, inside: &Path, stage: &mut Stage) -> Result<(), Error> {
-    let reading = IoError::when("reading", from);
+/// Stages a recursive copy of the directory `from` with permissions and owners. Skips the
+/// databases, `lost+found` and this tool's leftovers. `relative_dir` is the path of `from` in the
+/// server directory.
+fn copy_other_files(
+    from: &Path,
+    to: &Path,
+    relative_dir: &Path,
+    stage: &mut Stage,
+) -> Result<(), Error> {
+    let read_error = IoError::when("reading", from);
     stage.files.create_dir(to, 0o700)?;
-    for entry in fs::read_dir(from).map_err(&reading)? {
-        let entry = entry.map_err(&reading)?;
-        let (path, name) = (entry.path(), entry.file_name());
-        let kind = entry.file_type().map_err(&reading)?;
-        let part = Part::of(inside.join(&name));
-        let is_left_out = part.is_database() || matches!(part, Part::LostFound | Part::LeftOver);
-        let to = to.join(&name);
-        // Snapshots may be on another disk; without them a log may have no beginning.
-        let is_linked = kind.is_symlink() && part == Part::Snapshots && path.is_dir();
-        if is_left_out {
+    for entry in fs::read_dir(from).map_err(&read_error)? {
+        let entry = entry.map_err(&read_error)?;
+        let file_type = entry.file_type().map_err(&read_error)?;
+        let relative_path = relative_dir.join(entry.file_name());
+        let kind = PathKind::from_path(&relative_path);
+        if kind.is_database() || matches!(kind, PathKind::LostFound | PathKind::LeftOver) {
             continue;
-        } else if kind.is_dir() || is_linked {
-            carry(&path, &to, &inside.join(&name), stage)?;
-            stage.files.copy_attributes(&to, &metadata(&path)?)?;
-        } else if kind.is_file() {
-            stage.copy_file(&path, &to)?;
+        }
+
+        let source = entry.path();
+        let target = to.join(entry.file_name());
+        // A link to snapshots on another disk is followed, because the log may be unusable without
+        // them.
+        let is_linked_snapshots =
+            file_type.is_symlink() && kind == PathKind::Snapshots && source.is_dir();
+        if file_type.is_dir() || is_linked_snapshots {
+            copy_other_files(&source, &target, &relative_path, stage)?;
+            stage
+                .files
+                .copy_attributes(&target, &read_metadata(&source)?)?;
+        } else if file_type.is_file() {
+            stage.copy_file(&source, &target)?;
         }
     }
     Ok(())
@@ -203,8 +227,8 @@ mod tests {
     use crate::durable::open_file;
     use crate::raft::LOGS_BUCKET;
 
-    /// A storage dir with the server `a`, whose log is half empty.
-    fn state() -> tempfile::TempDir {
+    /// Creates a cluster directory with the server `a`, whose databases have half-empty pages.
+    fn create_state() -> tempfile::TempDir {
         let dir = tempfile::tempdir().unwrap();
         let directory = dir.path().join("a");
         fs::create_dir_all(directory.join("snapshots/1-2-3")).unwrap();
@@ -234,8 +258,8 @@ mod tests {
     }
 
     #[test]
-    fn in_place_keeps_all_but_the_room() {
-        let dir = state();
+    fn in_place_compaction_shrinks_files_and_keeps_content() {
+        let dir = create_state();
         let directory = dir.path().join("a");
         let before = Reader::open(open_file(&directory.join(LOG_FILE)).unwrap()).unwrap();
         let outcome = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap();
@@ -254,7 +278,7 @@ mod tests {
             b"state"
         );
         assert_eq!(
-            metadata(&directory.join("snapshots"))
+            read_metadata(&directory.join("snapshots"))
                 .unwrap()
                 .permissions()
                 .mode()
@@ -262,34 +286,41 @@ mod tests {
             0o750
         );
         let kept = outcome.replaced.unwrap().join("a").join(LOG_FILE);
-        assert_eq!(metadata(&kept).unwrap().len(), before.file_len());
+        assert_eq!(read_metadata(&kept).unwrap().len(), before.file_len());
+    }
+
+    /// Creates a database with one pair in each bucket. A bucket is given as name, sequence and
+    /// value.
+    fn database_with(buckets: &[(&[u8], u64, &[u8])]) -> Reader<File> {
+        let mut writer = BulkWriter::new(tempfile::tempfile().unwrap(), 4096).unwrap();
+        for (name, sequence, value) in buckets {
+            let mut bucket = writer.bucket(name, *sequence).unwrap();
+            bucket.push(b"key", value).unwrap();
+            bucket.finish().unwrap();
+        }
+        Reader::open(writer.finish().unwrap()).unwrap()
+    }
+
+    fn equals_database_with(original: &Reader<File>, buckets: &[(&[u8], u64, &[u8])]) -> bool {
+        contents_equal(original, &database_with(buckets), KEEP_ALL, &()).unwrap()
     }
 
     #[test]
-    fn databases_say_the_same_only_if_all_buckets_do() {
-        let store = |buckets: &[(&[u8], u64, &[u8])]| {
-            let mut writer = BulkWriter::new(tempfile::tempfile().unwrap(), 4096).unwrap();
-            for (name, sequence, value) in buckets {
-                let mut bucket = writer.bucket(name, *sequence).unwrap();
-                bucket.push(b"key", value).unwrap();
-                bucket.finish().unwrap();
-            }
-            Reader::open(writer.finish().unwrap()).unwrap()
-        };
-        let one = store(&[(b"a", 1, b"x")]);
-        let same = |other: &[(&[u8], u64, &[u8])]| {
-            contents_equal(&one, &store(other), KEEP_ALL, &()).unwrap()
-        };
-        assert!(same(&[(b"a", 1, b"x")]));
-        assert!(
-            !same(&[(b"a", 1, b"y")]) && !same(&[(b"a", 2, b"x")]) && !same(&[(b"b", 1, b"x")])
-        );
-        assert!(!same(&[(b"a", 1, b"x"), (b"b", 1, b"x")]));
+    fn contents_are_equal_only_if_all_buckets_are() {
+        let original = database_with(&[(b"a", 1, b"x")]);
+        assert!(equals_database_with(&original, &[(b"a", 1, b"x")]));
+        assert!(!equals_database_with(&original, &[(b"a", 1, b"y")]));
+        assert!(!equals_database_with(&original, &[(b"a", 2, b"x")]));
+        assert!(!equals_database_with(&original, &[(b"b", 1, b"x")]));
+        assert!(!equals_database_with(
+            &original,
+            &[(b"a", 1, b"x"), (b"b", 1, b"x")]
+        ));
     }
 
     #[test]
-    fn another_directory_leaves_the_first_as_it_was() {
-        let dir = state();
+    fn compaction_to_another_directory_copies_all_files_and_replaces_nothing() {
+        let dir = create_state();
         let out = dir.path().join("out");
         let target = Destination::Directory(&out);
         let outcome = compact(dir.path(), target, Duration::ZERO, &()).unwrap();
@@ -300,7 +331,7 @@ mod tests {
             b"state"
         );
         assert_eq!(
-            metadata(&out.join("a/snapshots"))
+            read_metadata(&out.join("a/snapshots"))
                 .unwrap()
                 .permissions()
                 .mode()
@@ -314,14 +345,15 @@ mod tests {
     }
 
     #[test]
-    fn a_running_node_and_a_damaged_file_are_refused_and_nothing_is_left() {
-        let dir = state();
+    fn running_server_and_corrupt_file_are_refused_without_leftovers() {
+        let dir = create_state();
         let directory = dir.path().join("a");
-        let names = || StateDir::new(dir.path()).contents().unwrap().unwrap();
         let held = crate::state::lock(&[StateDir::new(&directory)], Duration::ZERO).unwrap();
         let error = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap_err();
         assert!(matches!(error, Error::Locked { .. }), "{error}");
         drop(held);
+
+        // Corrupt the flags of a leaf page.
         let mut bytes = fs::read(directory.join(LOG_FILE)).unwrap();
         let reader = Reader::open(&bytes[..]).unwrap();
         let page = reader
@@ -335,7 +367,8 @@ mod tests {
         fs::write(directory.join(LOG_FILE), &bytes).unwrap();
         let error = compact(&directory, Destination::InPlace, Duration::ZERO, &()).unwrap_err();
         assert!(matches!(error, Error::Damaged { .. }), "{error}");
-        assert_eq!(names(), ["a"]);
+        let names = StateDir::new(dir.path()).contents().unwrap().unwrap();
+        assert_eq!(names, ["a"]);
         assert_eq!(fs::read(directory.join(LOG_FILE)).unwrap(), bytes);
     }
 }

@@ -1,16 +1,16 @@
-//! Rewriting one database, and comparing the copy with the original.
+//! Rewrites one database, and compares the copy with the original.
 
 use std::fs::File;
 use std::path::Path;
 
-use super::{Error, metadata};
+use super::{Error, read_metadata};
 use crate::bolt::{self, BulkWriter, LeafElement, ReadAt, Reader};
 use crate::durable::{IoError, Staging, open_file};
 use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::Progress;
-use crate::state::Scan;
+use crate::state::IntegrityScan;
 
-/// The `last_index` that keeps every entry.
+/// The `last_index` that should_keep every entry.
 pub(super) const KEEP_ALL: Index = Index(u64::MAX);
 
 /// Opens a database whose entries up to `last_index` can be rewritten without losing anything.
@@ -21,11 +21,12 @@ pub(crate) fn open_for_rewrite(
 ) -> Result<Reader<File>, Error> {
     let file = open_file(path).map_err(IoError::when("opening", path))?;
     let reader = Reader::open(file).map_err(bolt_error(path))?;
-    let scan = Scan::new(&reader, &(Index(0)..=last_index)).map_err(bolt_error(path))?;
+    let scan = IntegrityScan::new(&reader, &(Index(0)..=last_index)).map_err(bolt_error(path))?;
     scan.ensure_rewritable(path, snapshots_dir)?;
     Ok(reader)
 }
 
+/// Returns a function for `map_err` that attaches `path` to a bolt error.
 fn bolt_error(path: &Path) -> impl Fn(bolt::Error) -> Error {
     move |source| Error::Bolt {
         path: path.to_owned(),
@@ -42,19 +43,19 @@ pub(super) fn rewrite(
     progress: &dyn Progress,
 ) -> Result<(u64, u64), Error> {
     let original = open_for_rewrite(from, snapshots_dir, KEEP_ALL)?;
-    let mut nested = None;
+    let mut parent_of_nested = None;
     let copy = copy_pairs(
         &original,
         staging.create_file(to)?,
         progress,
         &mut |bucket, pair| {
-            if nested.is_none() && pair.is_bucket() {
-                nested = Some(String::from_utf8_lossy(bucket).into_owned());
+            if parent_of_nested.is_none() && pair.is_bucket() {
+                parent_of_nested = Some(String::from_utf8_lossy(bucket).into_owned());
             }
-            nested.is_none()
+            parent_of_nested.is_none()
         },
     );
-    if let Some(bucket) = nested {
+    if let Some(bucket) = parent_of_nested {
         return Err(Error::Nested {
             path: from.to_owned(),
             bucket,
@@ -62,7 +63,7 @@ pub(super) fn rewrite(
     }
     let copy = copy.and_then(Reader::open).map_err(bolt_error(from))?;
     verify_copy(from, &original, &copy, KEEP_ALL, progress)?;
-    staging.copy_attributes(to, &metadata(from)?)?;
+    staging.copy_attributes(to, &read_metadata(from)?)?;
     Ok((original.file_len(), copy.file_len()))
 }
 
@@ -93,26 +94,23 @@ pub(crate) fn index_after(bucket: &[u8], key: &[u8], last_index: Index) -> Optio
         .filter(|index| bucket == LOGS_BUCKET && *index > last_index)
 }
 
-/// Packs all buckets into `file`, with the pairs that `keeps` wants of each.
+/// Writes all buckets of `reader` to `file` on full pages, with the pairs that `should_keep`
+/// accepts. `should_keep` receives the bucket name and the pair.
 pub(crate) fn copy_pairs<R: ReadAt>(
     reader: &Reader<R>,
     file: File,
     progress: &dyn Progress,
-    keeps: &mut dyn FnMut(&[u8], LeafElement<'_>) -> bool,
+    should_keep: &mut dyn FnMut(&[u8], LeafElement<'_>) -> bool,
 ) -> Result<File, bolt::Error> {
-    let (mut writer, root) = (
-        BulkWriter::new(file, reader.metas().page_size)?,
-        reader.root(),
-    );
+    let mut writer = BulkWriter::new(file, reader.metas().page_size)?;
+    let root = reader.root();
     let mut names = root.cursor();
     while let Some(LeafElement { key: name, .. }) = names.next()? {
         let bucket = reader.needed(name)?;
-        let (mut copy, mut cursor) = (
-            writer.bucket(name, bucket.header().sequence)?,
-            bucket.cursor(),
-        );
+        let mut copy = writer.bucket(name, bucket.header().sequence)?;
+        let mut cursor = bucket.cursor();
         while let Some(pair) = cursor.next()? {
-            if keeps(name, pair) {
+            if should_keep(name, pair) {
                 copy.push(pair.key, pair.value)?;
             }
             progress.advance(pair.value.len() as u64);

@@ -1,55 +1,62 @@
-//! Filters for the entries of a log.
+//! Filters that select log entries by index, term, type, block or time, and their text syntax.
 
 use std::ops::RangeInclusive;
 use std::str::FromStr;
 
 use super::Bounds;
 use crate::payload::{Hash, Head};
-use crate::raft::{Index, Log, LogType, Term};
+use crate::raft::{Index, Log, LogType};
 
-/// Indexes of a log, as people name them: `10..20` (both included), `10..`, `..20`, `15`, `~10` (the last ten).
+/// The number of hexadecimal digits in a block hash.
+const HASH_DIGITS: usize = 64;
+/// The shortest hash prefix that is accepted without `0x`. A shorter text could be a word or a
+/// mistyped number.
+const MIN_BARE_HASH_DIGITS: usize = 8;
+
+/// A selection of log indexes: `10..20` (inclusive), `10..`, `..20`, `15`, or `~10` for the last
+/// ten.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Indexes {
-    /// From one to another.
+    /// An inclusive range of indexes.
     Between(Span),
-    /// This many at the end.
+    /// This number of entries at the end of the log.
     Last(u64),
 }
 
-/// Numbers from one to another, both included: `10..20`, `10..`, `..20` or `15`.
+/// An inclusive range of numbers: `10..20`, `10..`, `..20` or `15`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span(pub RangeInclusive<u64>);
 
-/// A block, by what is known of it.
+/// A selection of blocks by number or by hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum WantedBlock {
-    /// Its number, or a span of them.
+    /// A block number or a range of block numbers.
     Numbers(Span),
-    /// Its hash, or how it begins: hexadecimal digits in lower case.
+    /// A block hash or a prefix of one, in lowercase hexadecimal digits.
     Hash(String),
-    /// The beginning and the end of its hash.
+    /// The prefix and the suffix of a block hash.
     Shortened(String, String),
-    /// Digits that can be its number, as JSON-RPC writes it, or the beginning of its hash.
+    /// Hexadecimal digits that can be a block number, as JSON-RPC writes it, or a hash prefix.
     Either(u64, String),
 }
 
-/// Conditions on entries; a condition that is not set matches all of them.
+/// Conditions that an entry must all meet. A condition that is not set matches every entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// One of these types.
+    /// The accepted entry types.
     pub kinds: Vec<LogType>,
-    /// Of these terms.
+    /// The accepted terms.
     pub terms: Option<Span>,
-    /// With this block.
+    /// The block that the entry must contain.
     pub block: Option<WantedBlock>,
-    /// Appended by its leader at this time or later. Entries of a generated log have no time.
+    /// The earliest accepted append time. Generated entries have no time and never match.
     pub since: Option<jiff::Timestamp>,
 }
 
-/// Reasons why a text is not a filter for entries.
+/// A reason why a text is not a valid filter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum FilterError {
     #[error("expected a number after ~, such as ~10 for the last 10 entries")]
     Last,
@@ -72,13 +79,14 @@ impl Default for Indexes {
 }
 
 impl Indexes {
-    /// First and last index, in a log with these bounds.
-    pub fn within(&self, bounds: Bounds) -> RangeInclusive<Index> {
+    /// Returns the selected range of indexes in a log with the given `bounds`.
+    pub fn to_range(&self, bounds: Bounds) -> RangeInclusive<Index> {
         match self {
             Indexes::Between(Span(span)) => Index(*span.start())..=Index(*span.end()),
             Indexes::Last(count) => {
                 let last = bounds.map_or(0, |(_, last)| last.0);
-                // A running node keeps writing: entries that it appends from now on are among the last ones too.
+                // The range has no upper end, so that it includes entries that a running server
+                // appends during the read.
                 Index(last.saturating_sub(*count).saturating_add(1))..=Index(u64::MAX)
             }
         }
@@ -103,27 +111,34 @@ impl FromStr for Span {
     type Err = FilterError;
 
     fn from_str(text: &str) -> Result<Span, FilterError> {
-        let parse = |text: &str| match text.strip_prefix("0x") {
-            Some(digits) if !digits.starts_with('+') => u64::from_str_radix(digits, 16),
-            _ => text.parse(),
+        let Some((start, end)) = text.split_once("..") else {
+            let number = parse_number(text)?;
+            return Ok(Span(number..=number));
         };
-        let number = |text: &str, open: u64| {
-            if text.is_empty() {
-                Ok(open)
-            } else {
-                parse(text)
-            }
+        let start = if start.is_empty() {
+            0
+        } else {
+            parse_number(start)?
         };
-        let bounds = match text.split_once("..") {
-            Some((from, to)) => number(from, 0).and_then(|from| Ok((from, number(to, u64::MAX)?))),
-            None => parse(text).map(|one| (one, one)),
+        let end = if end.is_empty() {
+            u64::MAX
+        } else {
+            parse_number(end)?
         };
-        match bounds {
-            Ok((from, to)) if from <= to => Ok(Span(from..=to)),
-            Ok((start, end)) => Err(FilterError::Backwards { start, end }),
-            Err(_) => Err(FilterError::Span),
+        if start > end {
+            return Err(FilterError::Backwards { start, end });
         }
+        Ok(Span(start..=end))
     }
+}
+
+/// Parses a decimal number, or a hexadecimal one that starts with `0x`.
+fn parse_number(text: &str) -> Result<u64, FilterError> {
+    let number = match text.strip_prefix("0x") {
+        Some(digits) if !digits.starts_with('+') => u64::from_str_radix(digits, 16),
+        _ => text.parse(),
+    };
+    number.map_err(|_| FilterError::Span)
 }
 
 impl FromStr for WantedBlock {
@@ -131,240 +146,286 @@ impl FromStr for WantedBlock {
 
     fn from_str(text: &str) -> Result<WantedBlock, FilterError> {
         let text = text.to_ascii_lowercase();
-        let plain = text.strip_prefix("0x");
-        let digits = plain.unwrap_or(&text);
-        let is_hex = |digits: &str| {
-            digits.len() <= 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
-        };
-        // As explorers shorten a hash, and as the table of `log` does.
-        let cut = ["\u{2026}", "..."]
-            .into_iter()
-            .find_map(|dots| digits.split_once(dots));
-        let cut = cut.or_else(|| Some((plain?.strip_suffix("..")?, "")));
-        if let Some((start, end)) = cut {
-            let is_hash = !start.is_empty() && is_hex(start) && is_hex(end);
-            let hash = is_hash.then(|| WantedBlock::Shortened(start.to_owned(), end.to_owned()));
-            return hash.ok_or(FilterError::Hash);
+        if let Some((prefix, suffix)) = split_shortened_hash(&text) {
+            if prefix.is_empty() || !is_hash_part(prefix) || !is_hash_part(suffix) {
+                return Err(FilterError::Hash);
+            }
+            return Ok(WantedBlock::Shortened(prefix.to_owned(), suffix.to_owned()));
         }
-        if digits.len() > 64 && !digits.contains("..") {
+
+        let has_hex_prefix = text.starts_with("0x");
+        let digits = text.strip_prefix("0x").unwrap_or(&text);
+        if digits.len() > HASH_DIGITS && !digits.contains("..") {
             return Err(FilterError::Hash);
         }
-        match (text.parse(), plain) {
-            (Ok(Span(numbers)), Some(digits)) if is_hex(digits) => {
-                Ok(match digits.starts_with('0') {
-                    // No number begins so.
-                    true if digits.len() > 1 => WantedBlock::Hash(digits.to_owned()),
-                    _ => WantedBlock::Either(*numbers.start(), digits.to_owned()),
-                })
+        let min_digits = if has_hex_prefix {
+            1
+        } else {
+            MIN_BARE_HASH_DIGITS
+        };
+        let may_be_hash = digits.len() >= min_digits && is_hash_part(digits);
+
+        match text.parse::<Span>() {
+            Ok(Span(numbers)) if has_hex_prefix && may_be_hash => {
+                // JSON-RPC writes numbers without leading zeros.
+                if digits.len() > 1 && digits.starts_with('0') {
+                    Ok(WantedBlock::Hash(digits.to_owned()))
+                } else {
+                    Ok(WantedBlock::Either(*numbers.start(), digits.to_owned()))
+                }
             }
-            (Err(FilterError::Span), Some(digits)) if !digits.is_empty() && is_hex(digits) => {
-                Ok(WantedBlock::Hash(digits.to_owned()))
-            }
-            (Err(FilterError::Span), Some(_)) => Err(FilterError::Hash),
-            // Fewer digits could be a word, or a number with a letter too many.
-            (Err(FilterError::Span), None) if digits.len() >= 8 && is_hex(digits) => {
-                Ok(WantedBlock::Hash(digits.to_owned()))
-            }
-            (Err(FilterError::Span), None) => Err(FilterError::WantedBlock),
-            (numbers, _) => numbers.map(WantedBlock::Numbers),
+            Ok(numbers) => Ok(WantedBlock::Numbers(numbers)),
+            Err(FilterError::Span) if may_be_hash => Ok(WantedBlock::Hash(digits.to_owned())),
+            Err(FilterError::Span) if has_hex_prefix => Err(FilterError::Hash),
+            Err(FilterError::Span) => Err(FilterError::WantedBlock),
+            Err(error) => Err(error),
         }
     }
 }
 
+/// Splits a shortened hash into its prefix and suffix. Block explorers put an ellipsis between
+/// them, and the table of `log` prints `0x<prefix>..`.
+fn split_shortened_hash(text: &str) -> Option<(&str, &str)> {
+    let digits = text.strip_prefix("0x").unwrap_or(text);
+    for ellipsis in ["\u{2026}", "..."] {
+        if let Some(parts) = digits.split_once(ellipsis) {
+            return Some(parts);
+        }
+    }
+    let prefix = text.strip_prefix("0x")?.strip_suffix("..")?;
+    Some((prefix, ""))
+}
+
+/// Returns whether `digits` can be part of a block hash.
+fn is_hash_part(digits: &str) -> bool {
+    digits.len() <= HASH_DIGITS && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
 impl WantedBlock {
-    /// Whether it is this block.
-    pub fn is(&self, head: &Head) -> bool {
+    /// Returns whether the block `head` is selected.
+    pub fn matches(&self, head: &Head) -> bool {
         match self {
             WantedBlock::Numbers(Span(numbers)) => numbers.contains(&head.number),
-            WantedBlock::Hash(digits) => digits_of(head.hash).starts_with(digits),
+            WantedBlock::Hash(digits) => hex_digits(head.hash).starts_with(digits),
             WantedBlock::Shortened(start, end) => {
-                let digits = digits_of(head.hash);
+                let digits = hex_digits(head.hash);
                 digits.starts_with(start) && digits.ends_with(end)
             }
             WantedBlock::Either(number, digits) => {
-                *number == head.number || digits_of(head.hash).starts_with(digits)
+                *number == head.number || hex_digits(head.hash).starts_with(digits)
             }
         }
     }
 
-    /// The same for a log: what can be both is the number, or else the hash.
+    /// Resolves [`WantedBlock::Either`] to a block number if `is_number` is set, and otherwise to a
+    /// hash prefix.
     #[must_use]
-    pub fn decided(self, is_number: bool) -> WantedBlock {
+    pub fn disambiguate(self, is_number: bool) -> WantedBlock {
         match self {
             WantedBlock::Either(number, _) if is_number => {
                 WantedBlock::Numbers(Span(number..=number))
             }
             WantedBlock::Either(_, digits) => WantedBlock::Hash(digits),
-            decided => decided,
+            unambiguous => unambiguous,
         }
     }
 }
 
-fn digits_of(hash: Hash) -> String {
+/// Returns the digits of `hash` without `0x`.
+fn hex_digits(hash: Hash) -> String {
     hash.to_string().split_off(2)
 }
 
 impl Filter {
-    /// Whether an entry is wanted.
-    pub fn wants(&self, log: &Log<'_>) -> bool {
-        let Term(term) = log.term;
-        let kind = self.kinds.is_empty() || self.kinds.contains(&log.kind);
-        let since = |since| {
-            log.appended_at
-                .timestamp()
-                .is_some_and(|time| time >= since)
-        };
-        kind && self
-            .terms
-            .as_ref()
-            .is_none_or(|Span(terms)| terms.contains(&term))
-            && self.since.is_none_or(since)
-            && self
-                .block
-                .as_ref()
-                .is_none_or(|block| head(log).is_some_and(|head| block.is(&head)))
+    /// Returns whether `log` meets all conditions.
+    pub fn matches(&self, log: &Log<'_>) -> bool {
+        if !self.kinds.is_empty() && !self.kinds.contains(&log.kind) {
+            return false;
+        }
+        if let Some(Span(terms)) = &self.terms
+            && !terms.contains(&log.term.0)
+        {
+            return false;
+        }
+        if let Some(since) = self.since
+            && log.appended_at.timestamp().is_none_or(|time| time < since)
+        {
+            return false;
+        }
+        match &self.block {
+            Some(block) => block_head(log).is_some_and(|head| block.matches(&head)),
+            None => true,
+        }
     }
 }
 
-/// The block that an entry carries.
-pub(crate) fn head(log: &Log<'_>) -> Option<Head> {
-    (log.kind == LogType::Command)
-        .then(|| Head::peek(log.data.as_deref()?).ok())
-        .flatten()
+/// Returns the head of the block in `log`, if the entry contains one.
+pub(crate) fn block_head(log: &Log<'_>) -> Option<Head> {
+    if log.kind != LogType::Command {
+        return None;
+    }
+    Head::peek(log.data.as_deref()?).ok()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::AppendedAt;
+    use crate::raft::{AppendedAt, Term};
 
-    #[test]
-    fn spans_are_written_as_people_do() {
-        let span = |text: &str| text.parse::<Span>().map(|Span(span)| span);
-        assert_eq!(span("10..20"), Ok(10..=20));
-        assert_eq!(span("10.."), Ok(10..=u64::MAX));
-        assert_eq!(span("..20"), Ok(0..=20));
-        assert_eq!(span("15"), Ok(15..=15));
-        assert_eq!(
-            span("20..10"),
-            Err(FilterError::Backwards { start: 20, end: 10 })
-        );
-        for bad in ["", "a", "1..2..3", "-1", "18446744073709551616"] {
-            assert!(span(bad).is_err(), "{bad:?}");
-        }
+    fn parse_block(text: &str) -> Result<WantedBlock, FilterError> {
+        text.parse()
     }
 
-    #[test]
-    fn a_block_is_named_as_any_program_shows_it() {
-        let block = |text: &str| text.parse::<WantedBlock>();
-        let hash = |digits: &str| Ok(WantedBlock::Hash(digits.to_owned()));
-        let shortened =
-            |start: &str, end: &str| Ok(WantedBlock::Shortened(start.to_owned(), end.to_owned()));
-        assert_eq!(block("0X65"), Ok(WantedBlock::Either(101, "65".to_owned())));
-        assert_eq!(
-            block("0x64..0x65"),
-            Ok(WantedBlock::Numbers(Span(100..=101)))
-        );
-        assert_eq!(block("0x6E12255d.."), shortened("6e12255d", ""));
-        assert_eq!(
-            block("0x6e12255d\u{2026}540a"),
-            shortened("6e12255d", "540a")
-        );
-        assert_eq!(block("6e12255d...540a"), shortened("6e12255d", "540a"));
-        assert_eq!(block("6E12255D0F29DD4F"), hash("6e12255d0f29dd4f"));
-        assert_eq!(block("0x0065"), hash("0065"));
-        assert_eq!(
-            block(&format!("0x{}", "a".repeat(64))),
-            hash(&"a".repeat(64))
-        );
-        assert_eq!(
-            [block("latest"), block("ten"), block("12a")],
-            [const { Err(FilterError::WantedBlock) }; 3]
-        );
-        assert_eq!(
-            block("0x65").unwrap().decided(true),
-            WantedBlock::Numbers(Span(101..=101))
-        );
-        assert_eq!(
-            block("0x65").unwrap().decided(false),
-            WantedBlock::Hash("65".to_owned())
-        );
+    fn hash(digits: &str) -> WantedBlock {
+        WantedBlock::Hash(digits.to_owned())
     }
 
-    #[test]
-    fn the_last_ones_are_counted_from_the_end() {
-        let last: Indexes = "~10".parse().unwrap();
-        assert_eq!(
-            last.within(Some((Index(5), Index(100)))),
-            Index(91)..=Index(u64::MAX)
-        );
-        assert_eq!(last.within(Some((Index(5), Index(7)))).start(), &Index(1));
-        assert_eq!(last.within(None).start(), &Index(1));
-        assert!("~0".parse::<Indexes>().is_err() && "~".parse::<Indexes>().is_err());
+    fn shortened(prefix: &str, suffix: &str) -> WantedBlock {
+        WantedBlock::Shortened(prefix.to_owned(), suffix.to_owned())
     }
 
-    #[test]
-    fn each_condition_counts() {
+    /// Returns a command of term 3 with block 100, which was appended at second 1,000.
+    fn sample_entry() -> Log<'static> {
         let data = include_bytes!("../../../tests/vectors/payload/v3.ssz");
-        let log = Log {
+        Log {
             appended_at: AppendedAt::from_unix(1_000, 0),
             ..Log::new(Index(2), Term(3), LogType::Command, Some(data[..].into()))
-        };
-        let block = |text: &str| {
-            Filter {
+        }
+    }
+
+    #[test]
+    fn span_parses_closed_open_and_single_ranges() {
+        assert_eq!("10..20".parse(), Ok(Span(10..=20)));
+        assert_eq!("10..".parse(), Ok(Span(10..=u64::MAX)));
+        assert_eq!("..20".parse(), Ok(Span(0..=20)));
+        assert_eq!("15".parse(), Ok(Span(15..=15)));
+        assert_eq!(
+            "20..10".parse::<Span>(),
+            Err(FilterError::Backwards { start: 20, end: 10 })
+        );
+        for invalid in ["", "a", "1..2..3", "-1", "18446744073709551616"] {
+            assert!(invalid.parse::<Span>().is_err(), "{invalid:?}");
+        }
+    }
+
+    #[test]
+    fn block_parses_the_notations_of_other_programs() {
+        assert_eq!(
+            parse_block("0X65"),
+            Ok(WantedBlock::Either(101, "65".to_owned()))
+        );
+        assert_eq!(
+            parse_block("0x64..0x65"),
+            Ok(WantedBlock::Numbers(Span(100..=101)))
+        );
+        assert_eq!(parse_block("0x6E12255d.."), Ok(shortened("6e12255d", "")));
+        assert_eq!(
+            parse_block("0x6e12255d\u{2026}540a"),
+            Ok(shortened("6e12255d", "540a"))
+        );
+        assert_eq!(
+            parse_block("6e12255d...540a"),
+            Ok(shortened("6e12255d", "540a"))
+        );
+        assert_eq!(
+            parse_block("6E12255D0F29DD4F"),
+            Ok(hash("6e12255d0f29dd4f"))
+        );
+        assert_eq!(parse_block("0x0065"), Ok(hash("0065")));
+        let full_hash = "a".repeat(64);
+        assert_eq!(parse_block(&format!("0x{full_hash}")), Ok(hash(&full_hash)));
+    }
+
+    #[test]
+    fn invalid_block_is_rejected() {
+        for text in ["latest", "ten", "12a"] {
+            assert_eq!(parse_block(text), Err(FilterError::WantedBlock), "{text}");
+        }
+        for text in ["0x", "0xzz", &format!("0x{:065}", 0)] {
+            assert!(parse_block(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn ambiguous_block_resolves_to_a_number_or_a_hash() {
+        let ambiguous = parse_block("0x65").unwrap();
+        assert_eq!(
+            ambiguous.clone().disambiguate(true),
+            WantedBlock::Numbers(Span(101..=101))
+        );
+        assert_eq!(ambiguous.disambiguate(false), hash("65"));
+    }
+
+    #[test]
+    fn last_entries_are_counted_from_the_end() {
+        let last: Indexes = "~10".parse().unwrap();
+        assert_eq!(
+            last.to_range(Some((Index(5), Index(100)))),
+            Index(91)..=Index(u64::MAX)
+        );
+        assert_eq!(last.to_range(Some((Index(5), Index(7)))).start(), &Index(1));
+        assert_eq!(last.to_range(None).start(), &Index(1));
+        assert!("~0".parse::<Indexes>().is_err());
+        assert!("~".parse::<Indexes>().is_err());
+    }
+
+    #[test]
+    fn empty_filter_matches() {
+        assert!(Filter::default().matches(&sample_entry()));
+    }
+
+    #[test]
+    fn filter_matches_by_block() {
+        for (text, expected) in [
+            ("100", true),
+            ("90..100", true),
+            ("0xE3ce35", true),
+            ("101", false),
+            ("0x00", false),
+        ] {
+            let filter = Filter {
                 block: Some(text.parse().unwrap()),
                 ..Filter::default()
-            }
-            .wants(&log)
-        };
-        assert!(Filter::default().wants(&log));
-        assert!(
-            block("100")
-                && block("90..100")
-                && block("0xE3ce35")
-                && !block("101")
-                && !block("0x00")
-        );
-        for bad in ["0x", "0xzz", &format!("0x{:065}", 0), "ten"] {
-            assert!(bad.parse::<WantedBlock>().is_err(), "{bad}");
+            };
+            assert_eq!(filter.matches(&sample_entry()), expected, "{text}");
         }
-        let terms = |text: &str| {
-            Filter {
+    }
+
+    #[test]
+    fn filter_matches_by_term() {
+        for (text, expected) in [("3", true), ("..3", true), ("4..", false)] {
+            let filter = Filter {
                 terms: Some(text.parse().unwrap()),
                 ..Filter::default()
-            }
-            .wants(&log)
+            };
+            assert_eq!(filter.matches(&sample_entry()), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn filter_matches_by_type() {
+        let mut filter = Filter {
+            kinds: vec![LogType::Noop],
+            ..Filter::default()
         };
-        assert!(terms("3") && terms("..3") && !terms("4.."));
-        let kinds = |kinds: &[LogType]| {
-            Filter {
-                kinds: kinds.to_vec(),
+        assert!(!filter.matches(&sample_entry()));
+        filter.kinds.push(LogType::Command);
+        assert!(filter.matches(&sample_entry()));
+    }
+
+    #[test]
+    fn filter_matches_by_time_and_rejects_entries_without_one() {
+        let without_time = Log {
+            appended_at: AppendedAt::ZERO,
+            ..sample_entry()
+        };
+        for (second, expected) in [(1_000, true), (1_001, false)] {
+            let filter = Filter {
+                since: jiff::Timestamp::from_second(second).ok(),
                 ..Filter::default()
-            }
-            .wants(&log)
-        };
-        assert!(kinds(&[LogType::Noop, LogType::Command]) && !kinds(&[LogType::Noop]));
-        let since = |at| {
-            let since = jiff::Timestamp::from_second(at).ok();
-            (
-                Filter {
-                    since,
-                    ..Filter::default()
-                }
-                .wants(&log),
-                Filter {
-                    since,
-                    ..Filter::default()
-                }
-                .wants(&Log {
-                    appended_at: AppendedAt::ZERO,
-                    ..log.clone()
-                }),
-            )
-        };
-        assert_eq!(
-            (since(1_000), since(1_001)),
-            ((true, false), (false, false))
-        );
+            };
+            assert_eq!(filter.matches(&sample_entry()), expected, "{second}");
+            assert!(!filter.matches(&without_time), "{second}");
+        }
     }
 }

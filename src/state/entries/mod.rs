@@ -1,36 +1,44 @@
-//! The entries of a log, in order and in bounded memory, whether its node runs or not.
+//! Reads the entries of a log in order and in bounded memory, even while its server is running.
 //!
-//! A running node commits all the time, so a long log can't be read within one committed state. It is read in chunks,
-//! each within one; a chunk begins by finding the last entry of the chunk before, in the same term. By raft's log
-//! matching all chunks together are then a prefix of one log, though the node kept writing.
+//! A running server commits constantly, so a long log cannot be read within one transaction. It is
+//! read in chunks instead, each within one transaction. Each chunk starts by checking that the last
+//! entry of the previous chunk still has the same term. By Raft's log matching property, all chunks
+//! together are then a prefix of one consistent log.
 
 mod filter;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 
+pub(crate) use filter::block_head;
+pub use filter::{Filter, FilterError, Indexes, Span, WantedBlock};
+
 use crate::bolt::{self, Cursor, Limits, LiveSource, Reader, read_committed};
 use crate::durable::{IoError, open_file};
 use crate::payload::Head;
 use crate::raft::codec::decode_log;
 use crate::raft::{self, Index, LOG_FILE, LOGS_BUCKET, Log, Term};
-pub(crate) use filter::head;
-pub use filter::{Filter, FilterError, Indexes, Span, WantedBlock};
 
-/// Bytes of a chunk: it ends after the entry that reaches this length.
+/// The target length of a chunk. A chunk ends with the entry that reaches this length.
 const CHUNK_LEN: usize = 4 << 20;
-/// The same of the first chunk, for those who want few entries.
-const SHORT_CHUNK_LEN: usize = 16 << 10;
+/// The target length of the first chunk for callers that need only a few entries.
+const SMALL_CHUNK_LEN: usize = 16 << 10;
 
-/// Entries without a block that are passed in the search for one.
-const MOST_OTHERS: usize = 1_000;
-/// New entries that a reader follows: a log that grows faster than it is read would have no end.
-const MOST_NEW: u64 = 10_000;
+/// Maximum number of consecutive entries without a block that a search skips.
+const MAX_ENTRIES_WITHOUT_BLOCK: usize = 1_000;
+/// Maximum number of entries that a server may append before the reader stops following it. Without
+/// a limit, a log that grows faster than it is read would never end.
+const MAX_FOLLOWED_ENTRIES: u64 = 10_000;
 
-/// Reasons why entries could not be read.
+#[deprecated(since = "TEMP", note = "renamed to `block_head`")]
+pub(crate) fn head(log: &Log<'_>) -> Option<Head> {
+    block_head(log)
+}
+
+/// A reason why entries could not be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum Error {
     #[error(transparent)]
     Io(#[from] IoError),
@@ -48,99 +56,122 @@ pub enum Error {
     Moving { path: PathBuf, attempts: u32 },
 }
 
-/// Reads the entries of one log.
+/// A streaming reader for the entries of one log.
 #[derive(Debug)]
 pub struct Entries {
     path: PathBuf,
     file: File,
     chunk: Chunk,
-    /// First index that is asked for.
-    from: u64,
-    /// The last entry that was returned.
-    last: Option<(Index, Term)>,
-    /// The log's last index when the first chunk had been read.
-    end: Option<Index>,
-    /// Bytes of the next chunk.
+    /// The position at which the next chunk starts.
+    next_start: ChunkStart,
+    /// The last index of the log at the time when the first chunk was exhausted.
+    initial_last_index: Option<Index>,
+    /// The target length of the next chunk.
     chunk_len: usize,
-    /// The log ends with this chunk.
-    at_end: bool,
+    /// Whether the current chunk reaches the end of the log.
+    is_last_chunk: bool,
 }
 
-/// Some entries of one committed state.
+/// The position at which a chunk starts.
+#[derive(Debug, Clone, Copy)]
+enum ChunkStart {
+    /// At this index or the next one that exists.
+    At(Index),
+    /// After this entry, which must not have been replaced.
+    After(Index, Term),
+}
+
+/// Consecutive entries that were read within one transaction.
 #[derive(Debug, Default)]
 struct Chunk {
+    /// The encoded entries, concatenated.
     bytes: Vec<u8>,
-    /// Index by the key, and where the entry ends in `bytes`.
-    ends: Vec<(Index, usize)>,
-    /// Number of entries that were returned already.
-    given: usize,
+    slots: Vec<EntrySlot>,
+    /// The position in `slots` of the next entry to return.
+    next_position: usize,
 }
 
-/// The first and the last index of a log; none when it is empty.
+/// The location of one entry in a [`Chunk`].
+#[derive(Debug, Clone, Copy)]
+struct EntrySlot {
+    /// The index according to the entry's key.
+    index: Index,
+    /// The offset in [`Chunk::bytes`] at which the entry ends.
+    end: usize,
+}
+
+/// The first and the last index of a log, or `None` if it is empty.
 pub type Bounds = Option<(Index, Index)>;
 
 impl Entries {
-    /// The log of the server's directory `directory`, from index `from` on.
+    /// Opens the log in the server directory `directory`, starting at index `from`.
     pub fn open(directory: &Path, from: Index) -> Result<Entries, Error> {
         Entries::open_file(&directory.join(LOG_FILE), from)
     }
 
-    /// The log store `path`, from index `from` on.
+    /// Opens the log store at `path`, starting at index `from`.
     pub fn open_file(path: &Path, from: Index) -> Result<Entries, Error> {
         let file = open_file(path).map_err(IoError::when("opening", path))?;
-        let (path, chunk) = (path.to_owned(), Chunk::default());
         Ok(Entries {
-            path,
+            path: path.to_owned(),
             file,
-            chunk,
-            from: from.0,
-            last: None,
-            end: None,
+            chunk: Chunk::default(),
+            next_start: ChunkStart::At(from),
+            initial_last_index: None,
             chunk_len: CHUNK_LEN,
-            at_end: false,
+            is_last_chunk: false,
         })
     }
 
-    /// Reads few entries at first, for those who want no more. Not for a whole log: between two chunks a running node may cut
-    /// entries that were not read yet.
+    /// Makes the first chunk small, for callers that need only a few entries.
+    ///
+    /// Do not use this to read a complete log, because a running server may remove unread entries
+    /// between two chunks.
     #[must_use]
-    pub fn few(mut self) -> Entries {
-        self.chunk_len = SHORT_CHUNK_LEN;
+    pub fn with_small_first_chunk(mut self) -> Entries {
+        self.chunk_len = SMALL_CHUNK_LEN;
         self
     }
 
-    /// Reads a single entry first, so that one beside a damaged page can be had.
+    /// Limits the first chunk to one entry, so that an entry next to a corrupt page can be read.
     #[must_use]
-    pub fn one(mut self) -> Entries {
+    pub fn with_single_entry_first_chunk(mut self) -> Entries {
         self.chunk_len = 1;
         self
     }
 
-    /// The log store that is read.
+    /// Returns the path of the log store.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// First and last index now. A running node may append more.
+    /// Returns the current first and last index. A running server may append more entries.
     pub fn bounds(&self) -> Result<Bounds, Error> {
-        self.committed(|reader, _| {
+        self.read_consistently(|reader, _| {
             let Some(bucket) = reader.bucket(LOGS_BUCKET)? else {
                 return Ok(None);
             };
-            let index = |key: &[u8]| Index::from_key(key).ok();
-            let first = bucket.cursor().first()?.and_then(|entry| index(entry.key));
-            let last = bucket.cursor().last()?.and_then(|entry| index(entry.key));
+            let first = bucket
+                .cursor()
+                .first()?
+                .and_then(|entry| Index::from_key(entry.key).ok());
+            let last = bucket
+                .cursor()
+                .last()?
+                .and_then(|entry| Index::from_key(entry.key).ok());
             Ok(first.zip(last))
         })
     }
 
-    /// An entry with block `number`, found without reading the whole log. `None` doesn't say that there is none: blocks rise
-    /// with the index, but for those that a new leader builds again.
+    /// Finds an entry with block `number` by binary search.
+    ///
+    /// `None` does not prove that there is no such entry, because block numbers do not rise with
+    /// the index where a new leader has rebuilt blocks.
     pub fn find_block(&self, number: u64) -> Result<Option<Index>, Error> {
         let Some((Index(mut low), Index(mut high))) = self.bounds()? else {
             return Ok(None);
         };
-        self.committed(|reader, _| {
+        self.read_consistently(|reader, _| {
             let Some(bucket) = reader.bucket(LOGS_BUCKET)? else {
                 return Ok(None);
             };
@@ -158,11 +189,11 @@ impl Entries {
         })
     }
 
-    /// The last block from here on.
+    /// Reads the remaining entries, and returns the last block among them.
     pub(crate) fn last_block(mut self) -> Result<Option<Head>, Error> {
         let mut last = None;
         while let Some(log) = self.next_log()? {
-            last = head(&log).or(last);
+            last = block_head(&log).or(last);
         }
         Ok(last)
     }
@@ -179,7 +210,7 @@ impl Entries {
         let Some(position) = self.advance()? else {
             return Ok(None);
         };
-        let index = self.chunk.ends[position].0;
+        let index = self.chunk.slots[position].index;
         if index > last {
             return Ok(None);
         }
@@ -191,153 +222,198 @@ impl Entries {
         })
     }
 
-    /// The next entry as it is stored.
+    /// Returns the index and the encoded value of the next entry.
     pub fn next_bytes(&mut self) -> Result<Option<(Index, &[u8])>, Error> {
-        let Some(at) = self.advance()? else {
+        let Some(position) = self.advance()? else {
             return Ok(None);
         };
-        Ok(Some((self.chunk.ends[at].0, self.chunk.entry(at))))
+        Ok(Some((
+            self.chunk.slots[position].index,
+            self.chunk.entry(position),
+        )))
     }
 
-    /// Moves to the next entry of the chunk, or of the next chunk.
+    /// Moves to the next entry, and returns its position in the chunk. Reads a new chunk if
+    /// necessary.
     fn advance(&mut self) -> Result<Option<usize>, Error> {
-        if self.chunk.given == self.chunk.ends.len() && !self.refill()? {
+        if self.chunk.next_position == self.chunk.slots.len() && !self.read_next_chunk()? {
             return Ok(None);
         }
-        let at = self.chunk.given;
-        self.chunk.given += 1;
-        Ok(Some(at))
+        let position = self.chunk.next_position;
+        self.chunk.next_position += 1;
+        Ok(Some(position))
     }
 
-    /// Reads the next chunk; false at the end of the log.
-    fn refill(&mut self) -> Result<bool, Error> {
-        if self.at_end {
+    /// Reads the next chunk. Returns `false` at the end of the log.
+    fn read_next_chunk(&mut self) -> Result<bool, Error> {
+        if self.is_last_chunk {
             return Ok(false);
         }
-        if let Some(at) = self.chunk.ends.len().checked_sub(1) {
-            // An entry that can't be decoded has no term to recognize it by; its bytes were returned anyway.
-            let term = decode_log(self.chunk.entry(at)).map_or(Term(0), |log| log.term);
-            let (index, end_now) = (self.chunk.ends[at].0, || Some(self.bounds().ok()??.1));
-            let end = self.end.or_else(end_now);
-            if end.is_some_and(|end| {
-                index >= end && end_now() > Some(Index(end.0.saturating_add(MOST_NEW)))
-            }) {
+        if let Some((index, term)) = self.chunk.last_entry() {
+            let initial_last_index = self
+                .initial_last_index
+                .or_else(|| self.current_last_index());
+            if initial_last_index
+                .is_some_and(|initial| index >= initial && self.has_grown_too_far(initial))
+            {
                 return Ok(false);
             }
-            (self.last, self.end) = (Some((index, term)), end);
+            self.next_start = ChunkStart::After(index, term);
+            self.initial_last_index = initial_last_index;
         }
+
         let mut chunk = std::mem::take(&mut self.chunk);
-        let (from, last) = (self.from, self.last);
-        let found = self.committed(|reader, most| chunk.fill(reader, from, last, most))?;
+        let outcome = self.read_consistently(|reader, target_len| {
+            chunk.fill(reader, self.next_start, target_len)
+        })?;
         self.chunk = chunk;
         self.chunk_len = CHUNK_LEN;
-        match found {
-            Found::Replaced(index) => Err(Error::Replaced {
+        match outcome {
+            FillOutcome::Replaced(index) => Err(Error::Replaced {
                 path: self.path.clone(),
                 index,
             }),
-            Found::Some => Ok(true),
-            Found::Last => {
-                self.at_end = true;
-                Ok(!self.chunk.ends.is_empty())
+            FillOutcome::ChunkFull => Ok(true),
+            FillOutcome::EndOfLog => {
+                self.is_last_chunk = true;
+                Ok(!self.chunk.slots.is_empty())
             }
         }
     }
 
-    /// Result of `read` within one committed state; it gets the maximum number of bytes to read.
-    fn committed<T>(
+    /// Returns the current last index, or `None` if the log is empty or cannot be read.
+    fn current_last_index(&self) -> Option<Index> {
+        let (_, last) = self.bounds().ok()??;
+        Some(last)
+    }
+
+    /// Returns whether more than [`MAX_FOLLOWED_ENTRIES`] have been appended after
+    /// `initial_last_index`.
+    fn has_grown_too_far(&self, initial_last_index: Index) -> bool {
+        let limit = Index(initial_last_index.0.saturating_add(MAX_FOLLOWED_ENTRIES));
+        self.current_last_index().is_some_and(|last| last > limit)
+    }
+
+    /// Calls `read`, and repeats the call if the server commits in the meantime. `read` receives
+    /// the target length of a chunk, which is halved for each retry.
+    fn read_consistently<T>(
         &self,
         mut read: impl FnMut(&LogStore<'_>, usize) -> Result<T, bolt::Error>,
     ) -> Result<T, Error> {
-        let open = || Ok(&self.file);
-        let result = read_committed(Limits::SHRINKING_PART, open, |reader, earlier| {
-            read(reader, self.chunk_len >> earlier)
-        });
-        let path = || self.path.clone();
+        let result = read_committed(
+            Limits::SHRINKING_PART,
+            || Ok(&self.file),
+            |reader, retry_count| read(reader, self.chunk_len >> retry_count),
+        );
         result.map_err(|error| match error {
             bolt::Error::Open(source) => IoError::when("opening", &self.path)(source).into(),
             bolt::Error::Moving { attempts } => Error::Moving {
-                path: path(),
+                path: self.path.clone(),
                 attempts,
             },
             source => Error::Bolt {
-                path: path(),
+                path: self.path.clone(),
                 source,
             },
         })
     }
 }
 
-/// A log that a node may write to.
+/// A reader of a log store that a running server may be writing to.
 type LogStore<'a> = Reader<LiveSource<&'a File>>;
 
-/// Outcome of filling a chunk.
-enum Found {
-    /// There may be more.
-    Some,
-    /// The log ends with it.
-    Last,
-    /// The entry at this index is not the one that was read before.
+/// The reason why filling a chunk stopped.
+enum FillOutcome {
+    /// The chunk has reached its target length, and more entries may follow.
+    ChunkFull,
+    EndOfLog,
+    /// The entry at this index differs from the one that was read before.
     Replaced(Index),
 }
 
 impl Chunk {
-    fn entry(&self, at: usize) -> &[u8] {
-        let start = at.checked_sub(1).map_or(0, |before| self.ends[before].1);
-        &self.bytes[start..self.ends[at].1]
+    /// Returns the encoded entry at `position`.
+    fn entry(&self, position: usize) -> &[u8] {
+        let start = position
+            .checked_sub(1)
+            .map_or(0, |previous| self.slots[previous].end);
+        &self.bytes[start..self.slots[position].end]
     }
 
-    /// Takes entries from `from`, or those after `last`, until there are `most` bytes.
+    /// Returns the index and term of the last entry in the chunk.
+    fn last_entry(&self) -> Option<(Index, Term)> {
+        let position = self.slots.len().checked_sub(1)?;
+        Some((
+            self.slots[position].index,
+            term_or_zero(self.entry(position)),
+        ))
+    }
+
+    /// Replaces the content with the entries from `start` on, until they reach `target_len` bytes.
     fn fill(
         &mut self,
         reader: &LogStore<'_>,
-        from: u64,
-        last: Option<(Index, Term)>,
-        most: usize,
-    ) -> Result<Found, bolt::Error> {
+        start: ChunkStart,
+        target_len: usize,
+    ) -> Result<FillOutcome, bolt::Error> {
         self.bytes.clear();
-        self.ends.clear();
-        self.given = 0;
+        self.slots.clear();
+        self.next_position = 0;
+
         let bucket = reader.needed(LOGS_BUCKET)?;
         let mut cursor = bucket.cursor();
-        let start = last.map_or(from, |(index, _)| index.0);
-        let mut next = cursor.seek(&start.to_be_bytes())?;
-        if let (Some((index, term)), Some(entry)) = (last, &next) {
-            let is_there = entry.key == index.0.to_be_bytes();
-            if is_there && decode_log(entry.value).map_or(Term(0), |log| log.term) != term {
-                return Ok(Found::Replaced(index));
+        let (ChunkStart::At(start_index) | ChunkStart::After(start_index, _)) = start;
+        let start_key = start_index.to_key();
+        let mut next = cursor.seek(&start_key)?;
+
+        // If the previous entry is gone, the server has compacted its log after a snapshot. The
+        // remaining entries still belong to the same log.
+        if let ChunkStart::After(index, term) = start
+            && let Some(entry) = &next
+            && entry.key == start_key
+        {
+            if term_or_zero(entry.value) != term {
+                return Ok(FillOutcome::Replaced(index));
             }
-            // When it is gone, a snapshot has cut the log up to a later entry, and what follows still follows.
-            if is_there {
-                next = cursor.next()?;
-            }
+            next = cursor.next()?;
         }
+
         while let Some(entry) = next {
-            // raft doesn't find other keys.
+            // Raft never reads a key that is not an index.
             if let Ok(index) = Index::from_key(entry.key) {
                 self.bytes.extend_from_slice(entry.value);
-                self.ends.push((index, self.bytes.len()));
-                if self.bytes.len() >= most {
-                    return Ok(Found::Some);
+                self.slots.push(EntrySlot {
+                    index,
+                    end: self.bytes.len(),
+                });
+                if self.bytes.len() >= target_len {
+                    return Ok(FillOutcome::ChunkFull);
                 }
             }
             next = cursor.next()?;
         }
-        Ok(Found::Last)
+        Ok(FillOutcome::EndOfLog)
     }
 }
 
-/// The first entry from index `from` on that has a block, and the block's number. Leaders add few others.
+/// Returns the term of an encoded entry. An entry that cannot be decoded gets term 0, so that
+/// reading can continue after it.
+fn term_or_zero(value: &[u8]) -> Term {
+    decode_log(value).map_or(Term(0), |log| log.term)
+}
+
+/// Returns the index and the block number of the first entry at or after `from` that contains a
+/// block. Leaders append few entries of other types.
 fn next_block<R: bolt::ReadAt>(
     cursor: &mut Cursor<'_, R>,
     from: u64,
 ) -> Result<Option<(Index, u64)>, bolt::Error> {
     let mut entry = cursor.seek(&from.to_be_bytes())?;
-    for _ in 0..MOST_OTHERS {
+    for _ in 0..MAX_ENTRIES_WITHOUT_BLOCK {
         let Some(found) = entry else { return Ok(None) };
         let head = decode_log(found.value)
             .ok()
-            .and_then(|log| filter::head(&log));
+            .and_then(|log| block_head(&log));
         if let (Ok(index), Some(head)) = (Index::from_key(found.key), head) {
             return Ok(Some((index, head.number)));
         }
@@ -354,8 +430,8 @@ mod tests {
     use crate::raft::codec::encode_log;
     use crate::raft::{AppendedAt, LogType};
 
-    /// Puts entries of `len` bytes each, in one transaction.
-    fn put(path: &Path, indexes: std::ops::Range<u64>, term: u64, len: usize) {
+    /// Stores entries with `len` bytes of data each, in one transaction.
+    fn put_entries(path: &Path, indexes: std::ops::Range<u64>, term: u64, len: usize) {
         let file = File::options()
             .read(true)
             .write(true)
@@ -384,7 +460,7 @@ mod tests {
         tx.commit().unwrap();
     }
 
-    fn indexes(entries: &mut Entries) -> Vec<u64> {
+    fn read_indexes(entries: &mut Entries) -> Vec<u64> {
         let mut found = Vec::new();
         while let Some(log) = entries.next_log().unwrap() {
             found.push(log.index.0);
@@ -392,28 +468,35 @@ mod tests {
         found
     }
 
+    fn next_index(entries: &mut Entries) -> Option<u64> {
+        entries.next_bytes().unwrap().map(|(index, _)| index.0)
+    }
+
     #[test]
-    fn a_log_that_grows_faster_than_it_is_read_has_an_end() {
+    fn reader_stops_following_a_log_that_grows_too_fast() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(LOG_FILE);
-        put(&path, 1..4, 1, CHUNK_LEN);
+        put_entries(&path, 1..4, 1, CHUNK_LEN);
         let mut entries = Entries::open(directory.path(), Index(0)).unwrap();
-        let mut next = || entries.next_bytes().unwrap().map(|(index, _)| index.0);
-        assert_eq!([next(), next()], [Some(1), Some(2)]);
-        put(&path, 4..5 + MOST_NEW, 1, 1);
-        assert_eq!([next(), next(), next()], [Some(3), None, None]);
+        assert_eq!(next_index(&mut entries), Some(1));
+        assert_eq!(next_index(&mut entries), Some(2));
+
+        put_entries(&path, 4..5 + MAX_FOLLOWED_ENTRIES, 1, 1);
+        assert_eq!(next_index(&mut entries), Some(3));
+        assert_eq!(next_index(&mut entries), None);
+        assert_eq!(next_index(&mut entries), None);
     }
 
     #[test]
     fn a_log_of_many_chunks_is_read_from_any_index() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(LOG_FILE);
-        put(&path, 5..205, 1, CHUNK_LEN / 50);
+        put_entries(&path, 5..205, 1, CHUNK_LEN / 50);
         for from in [0, 5, 100, 204, 205] {
             let mut entries = Entries::open(directory.path(), Index(from)).unwrap();
             assert_eq!(entries.bounds().unwrap(), Some((Index(5), Index(204))));
             assert_eq!(
-                indexes(&mut entries),
+                read_indexes(&mut entries),
                 (from.max(5)..205).collect::<Vec<_>>(),
                 "from {from}"
             );
@@ -424,55 +507,50 @@ mod tests {
     fn a_log_that_grows_is_read_to_its_new_end() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(LOG_FILE);
-        put(&path, 1..100, 1, CHUNK_LEN / 50);
+        put_entries(&path, 1..100, 1, CHUNK_LEN / 50);
         let mut entries = Entries::open(directory.path(), Index(0)).unwrap();
         assert_eq!(entries.next_log().unwrap().unwrap().index, Index(1));
-        put(&path, 100..103, 2, 10);
-        assert_eq!(indexes(&mut entries), (2..103).collect::<Vec<_>>());
+        put_entries(&path, 100..103, 2, 10);
+        assert_eq!(read_indexes(&mut entries), (2..103).collect::<Vec<_>>());
     }
 
     #[test]
-    fn an_entry_that_another_leader_replaced_is_told() {
+    fn entry_replaced_during_the_read_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(LOG_FILE);
-        put(&path, 1..100, 1, CHUNK_LEN / 50);
+        put_entries(&path, 1..100, 1, CHUNK_LEN / 50);
         let mut entries = Entries::open(directory.path(), Index(0)).unwrap();
         assert_eq!(entries.next_log().unwrap().unwrap().index, Index(1));
-        put(&path, 1..100, 2, CHUNK_LEN / 50);
+        put_entries(&path, 1..100, 2, CHUNK_LEN / 50);
         let error = loop {
             match entries.next_log() {
-                Ok(log) => assert_eq!(log.unwrap().term, Term(1), "what was read is of one log"),
+                Ok(log) => assert_eq!(log.unwrap().term, Term(1), "entries must come from one log"),
                 Err(error) => break error,
             }
         };
         assert!(matches!(error, Error::Replaced { .. }), "{error}");
     }
 
-    /// A log with block 1000 + n at index `first` + n; each seventh entry has none, and 1030 was built twice.
-    fn with_blocks(first: u64) -> (tempfile::TempDir, Entries) {
+    /// Creates a log with block 1000 + n at index `first` + n. Every seventh entry has no block,
+    /// and block 1030 appears twice.
+    fn log_with_blocks(first: u64) -> (tempfile::TempDir, Entries) {
         let directory = tempfile::tempdir().unwrap();
-        let mut db = Db::create(
-            File::create_new(directory.path().join(LOG_FILE)).unwrap(),
-            4096,
-        )
-        .unwrap();
+        let file = File::create_new(directory.path().join(LOG_FILE)).unwrap();
+        let mut db = Db::create(file, 4096).unwrap();
         let mut tx = db.begin().unwrap();
         tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
-        for number in 0..60_u64 {
+        for offset in 0..60_u64 {
             let mut payload = include_bytes!("../../../tests/vectors/payload/v3.ssz").to_vec();
-            let block = if number == 31 { 1030 } else { 1000 + number };
+            let block = if offset == 31 { 1030 } else { 1000 + offset };
             payload[BLOCK_NUMBER..BLOCK_NUMBER + 8].copy_from_slice(&block.to_le_bytes());
-            let (index, term, appended_at) = (Index(first + number), Term(1), AppendedAt::ZERO);
-            let log = match number % 7 {
-                0 => Log {
-                    appended_at,
-                    ..Log::new(index, term, LogType::Noop, None)
-                },
-                _ => Log {
-                    appended_at,
-                    ..Log::new(index, term, LogType::Command, Some(payload.into()))
-                },
+
+            let index = Index(first + offset);
+            let mut log = if offset.is_multiple_of(7) {
+                Log::new(index, Term(1), LogType::Noop, None)
+            } else {
+                Log::new(index, Term(1), LogType::Command, Some(payload.into()))
             };
+            log.appended_at = AppendedAt::ZERO;
             let mut bytes = Vec::new();
             encode_log(&log, &mut bytes);
             tx.put(LOGS_BUCKET, &index.to_key(), &bytes).unwrap();
@@ -484,9 +562,9 @@ mod tests {
 
     #[test]
     fn a_block_is_found_among_entries_of_other_kinds() {
-        // Raft's logs have no entry 0, but a damaged one may.
+        // A valid log has no entry 0, but a corrupt one may.
         for first in [0, 10] {
-            let (_directory, entries) = with_blocks(first);
+            let (_directory, entries) = log_with_blocks(first);
             for number in (0..60_u64).filter(|number| number % 7 != 0 && ![30, 31].contains(number))
             {
                 assert_eq!(
@@ -507,7 +585,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_log_store_is_an_error() {
+    fn missing_or_invalid_log_store_is_an_error() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join(LOG_FILE);
         assert!(matches!(

@@ -1,5 +1,5 @@
-//! Checks that need several files of one server: whether its log, its snapshots and its stable
-//! store fit together.
+//! Checks that the log, the snapshots and the stable store of one server are consistent with each
+//! other.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -7,300 +7,285 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Node;
-use crate::raft::{ConfigurationAt, Index, check_stable};
+use crate::raft::{Index, check_stable};
 use crate::report::{Finding, FindingId, Severity};
-use crate::state::corruption::ADD_AGAIN;
+use crate::state::corruption::REJOIN_HINT;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::snapshots::{self, Ignored, MOST_CHECKED};
-use crate::state::store::Store;
-use crate::state::{foreign_store, salvage_mark, swapped_databases};
+use crate::state::path_kind::readable_entries;
+use crate::state::snapshots::{self, Ignored, MAX_CHECKED_SNAPSHOTS};
+use crate::state::{CheckLevel, foreign_store, salvage_mark, swapped_databases};
 
-/// An unfinished snapshot that is older than this was abandoned.
-const LONGEST_SNAPSHOT: Duration = Duration::from_mins(10);
-/// Up to this number, each directory that raft ignores has its own finding.
-const MOST_NAMED: usize = 3;
-/// From this number of snapshots on, something prevents raft from removing old ones.
+/// An unfinished snapshot that is older than this has been abandoned.
+const MAX_SNAPSHOT_DURATION: Duration = Duration::from_mins(10);
+/// If Raft ignores more snapshot directories than this, they are reported in a single finding.
+const MAX_SEPARATE_IGNORED: usize = 3;
+/// This number of snapshots shows that Raft fails to remove old ones.
 const MANY_SNAPSHOTS: usize = 10;
 
-/// Adds the findings that need several files, and the server's id to all of its findings.
-pub(super) fn check(node: &mut Node, with_snapshots: bool) {
-    if with_snapshots {
-        node.findings.extend(snapshots::check_all(
-            &node.path.join(SNAPSHOTS_DIR),
-            &node.snapshots.listed,
-        ));
-        node.findings.extend(swapped_databases::check(node));
+/// Adds the findings that involve several files to `node`, and sets the server id on all of its
+/// findings.
+pub(super) fn add_findings(node: &mut Node, level: CheckLevel) {
+    if level != CheckLevel::Content {
+        let snapshots_dir = node.path.join(SNAPSHOTS_DIR);
+        node.findings
+            .extend(snapshots::check_all(&snapshots_dir, &node.snapshots.listed));
+        if let (Some(log), Some(stable)) = (node.known_log(), node.known_stable()) {
+            let findings = swapped_databases::check(&node.path, log, stable);
+            node.findings.extend(findings);
+        }
     }
     downgrade_gaps_before_snapshot(node);
-    let checks = [
-        misplaced,
-        missing_files,
-        terms_and_votes,
-        log_start,
-        lost_log,
-        ignored_snapshots,
-        many_snapshots,
-        directory_name,
-        salvage_mark::check,
-        |node: &Node| foreign_store::check(&node.path),
-    ];
-    for check in checks {
-        node.findings.extend(check(node));
+
+    // The order matters, because some checks consider the findings of earlier ones.
+    for name in [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR] {
+        node.findings.extend(check_path_usable(&node.path, name));
     }
-    node.findings
-        .iter_mut()
-        .for_each(|finding| finding.place.node = Some(node.id.clone()));
+    node.findings.extend(check_databases_exist(node));
+    node.findings.extend(check_term_and_vote(node));
+    node.findings.extend(check_log_start(node));
+    node.findings.extend(check_empty_log(node));
+    node.findings.extend(check_ignored_snapshots(node));
+    node.findings.extend(check_snapshot_count(node));
+    node.findings.extend(check_directory_name(node));
+    node.findings.extend(salvage_mark::check(&node.path));
+    node.findings.extend(foreign_store::check(&node.path));
+
+    for finding in &mut node.findings {
+        finding.place.node = Some(node.id.clone());
+    }
 }
 
-/// A follower that received its leader's snapshot keeps the end of its old log, and continues after
-/// the snapshot: raft reads nothing before that, and sends others the snapshot instead.
+/// Turns findings about log gaps into notes if the newest snapshot covers the gap.
+///
+/// A follower that receives a snapshot keeps the end of its old log and continues after the
+/// snapshot. Raft reads no entry before the snapshot, and sends the snapshot to others instead.
 /// (hashicorp/raft raft.go installSnapshot, snapshot.go compactLogsWithTrailing)
 fn downgrade_gaps_before_snapshot(node: &mut Node) {
-    let Some(Index(snapshot)) = node.snapshots.listed.first().map(|meta| meta.index) else {
+    let Some(Index(snapshot_index)) = node.newest_snapshot().map(|meta| meta.index) else {
         return;
     };
-    for finding in node
-        .findings
-        .iter_mut()
-        .filter(|finding| finding.is(FindingId::LogGap))
-    {
-        if finding
+    for finding in &mut node.findings {
+        let is_covered = finding
             .place
             .first_index
-            .is_some_and(|index| index <= snapshot.saturating_add(1))
-        {
+            .is_some_and(|index| index <= snapshot_index.saturating_add(1));
+        if finding.is(FindingId::LogGap) && is_covered {
             finding.severity = Severity::Note;
             finding.message = format!(
-                "the log has a gap before this entry, but the snapshot at index {snapshot} covers it. This is normal after a leader has sent a snapshot"
+                "the log has a gap before this entry, but the snapshot at index {snapshot_index} covers it. This is normal after a leader has sent a snapshot"
             );
         }
     }
 }
 
-/// Links that lead nowhere, and a file where the snapshots' directory should be: op-conductor can't
-/// make what is missing there.
-fn misplaced(node: &Node) -> Vec<Finding> {
-    let finding = |name: &str| {
-        let path = node.path.join(name);
-        let (id, message, hint) = match (path.metadata(), fs::read_link(&path)) {
-            (Err(error), Ok(target)) if error.kind() == io::ErrorKind::NotFound => {
-                // bbolt makes the file that a link leads to, but no directory.
-                if name != SNAPSHOTS_DIR
-                    && node.path.join(&target).parent().is_some_and(Path::is_dir)
-                {
-                    return None;
-                }
-                let message = format!(
-                    "the symbolic link points to {}, which does not exist",
-                    target.display()
-                );
-                (
-                    FindingId::DanglingSymlink,
-                    message,
-                    "mount the volume that the link points to",
-                )
+/// Reports a path that op-conductor can neither open nor create: a dangling symbolic link, or a
+/// file in place of the snapshots directory.
+fn check_path_usable(directory: &Path, name: &str) -> Option<Finding> {
+    let path = directory.join(name);
+    let finding = match path.metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            let target = fs::read_link(&path).ok()?;
+            // bbolt creates the file that a link points to, but not its parent directory.
+            if name != SNAPSHOTS_DIR && directory.join(&target).parent().is_some_and(Path::is_dir) {
+                return None;
             }
-            (Ok(metadata), _) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
-                let hint = "move the file away. If the server had a snapshots directory, put that directory back";
-                (
-                    FindingId::NotARegularFile,
-                    "the path is a file instead of a directory".to_owned(),
-                    hint,
-                )
-            }
-            _ => return None,
-        };
-        let message = format!("{message}, so op-conductor cannot start");
-        Some(Finding::error(id, message).in_file(name).hint(hint))
+            let message = format!(
+                "the symbolic link points to {}, which does not exist, so op-conductor cannot start",
+                target.display()
+            );
+            Finding::error(FindingId::DanglingSymlink, message)
+                .hint("mount the volume that the link points to")
+        }
+        Ok(metadata) if name == SNAPSHOTS_DIR && !metadata.is_dir() => {
+            let message = "the path is a file instead of a directory, so op-conductor cannot start";
+            let hint = "move the file away. If the server had a snapshots directory, put that directory back";
+            Finding::error(FindingId::NotARegularFile, message).hint(hint)
+        }
+        _ => return None,
     };
-    [LOG_FILE, STABLE_FILE, SNAPSHOTS_DIR]
-        .into_iter()
-        .filter_map(finding)
-        .collect()
+    Some(finding.in_file(name))
 }
 
-fn missing_files(node: &Node) -> Vec<Finding> {
-    let is_misplaced = |name: &str| {
-        node.findings.iter().any(|it| {
-            it.is_any(&[FindingId::NotARegularFile, FindingId::DanglingSymlink])
-                && it.place.file.as_deref() == Some(name)
-        })
+/// Reports a missing database, unless its path has already been reported as unusable.
+fn check_databases_exist(node: &Node) -> Option<Finding> {
+    let has_log = node.log_store.file_len.is_some() || has_unusable_path(node, LOG_FILE);
+    let has_stable = node.stable_store.file_len.is_some() || has_unusable_path(node, STABLE_FILE);
+    let consequence = match (has_log, has_stable) {
+        (true, true) => return None,
+        (true, false) => {
+            "the server would lose its term and its vote, and could vote twice in one term"
+        }
+        (false, true) => "the server would lose its log but keep its vote",
+        (false, false) => {
+            "the server would lose its term, its vote and its log, because only its snapshots are left"
+        }
     };
-    let exists = |name, store: &Store| store.file_len.is_some() || is_misplaced(name);
-    let (file, consequence) = match (
-        exists(LOG_FILE, &node.log_store),
-        exists(STABLE_FILE, &node.stable_store),
-    ) {
-        (true, true) => return Vec::new(),
-        (true, false) => (
-            STABLE_FILE,
-            "the server would lose its term and its vote, and could vote twice in one term",
-        ),
-        (false, true) => (LOG_FILE, "the server would lose its log but keep its vote"),
-        (false, false) => (
-            LOG_FILE,
-            "the server would lose its term, its vote and its log, because only its snapshots are left",
-        ),
-    };
+    let missing_file = if has_log { STABLE_FILE } else { LOG_FILE };
     let message = format!(
         "the file is missing. If op-conductor starts, it creates an empty database, and {consequence}"
     );
-    vec![
+    Some(
         Finding::error(FindingId::DatabaseMissing, message)
-            .in_file(file)
-            .hint(ADD_AGAIN),
-    ]
+            .in_file(missing_file)
+            .hint(REJOIN_HINT),
+    )
 }
 
-fn terms_and_votes(node: &Node) -> Vec<Finding> {
-    let snapshot = node
-        .snapshots
-        .listed
-        .first()
-        .map(|meta| (meta.index, meta.term));
+fn has_unusable_path(node: &Node, file: &str) -> bool {
+    node.findings_in(file)
+        .any(|finding| finding.is_any(&[FindingId::NotARegularFile, FindingId::DanglingSymlink]))
+}
+
+/// Checks the stored term and vote against the highest term in the log and the newest snapshot.
+fn check_term_and_vote(node: &Node) -> Vec<Finding> {
+    let Some(stable) = node.known_stable() else {
+        return Vec::new();
+    };
+    let snapshot = node.newest_snapshot().map(|meta| (meta.index, meta.term));
     let highest = snapshot
         .into_iter()
         .chain(node.log.last)
         .max_by_key(|(_, term)| *term);
-    let found = node
-        .known_stable()
-        .map(|stable| check_stable(stable, highest));
-    found
-        .unwrap_or_default()
+    check_stable(stable, highest)
         .into_iter()
         .map(|finding| finding.in_file(STABLE_FILE))
         .collect()
 }
 
-/// Whether what comes before the log's first entry is in a snapshot.
-fn log_start(node: &Node) -> Vec<Finding> {
-    let Some((Index(first), _)) = node.known_log().and_then(|log| log.first) else {
-        return Vec::new();
-    };
-    // op-conductor keeps one snapshot, and raft loads only the newest by term.
-    let newest = node.snapshots.listed.first().map(|meta| meta.index.0);
-    if first <= 1 || newest.is_some_and(|index| index.saturating_add(1) >= first) {
-        return Vec::new();
+/// Reports a log that neither starts at index 1 nor continues the newest snapshot.
+fn check_log_start(node: &Node) -> Option<Finding> {
+    let (Index(first), _) = node.known_log()?.first?;
+    // op-conductor keeps one snapshot, and Raft loads only the newest by term.
+    let snapshot_index = node.newest_snapshot().map_or(0, |meta| meta.index.0);
+    if first <= snapshot_index.saturating_add(1) {
+        return None;
     }
     let message = format!(
         "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft panics with \"log not found\"",
         first - 1
     );
-    let finding = Finding::error(FindingId::LogStartUncovered, message).in_file(LOG_FILE);
-    vec![
-        finding.hint(
-            "if you still have the snapshots directory that belongs to this log, put it back",
-        ),
-    ]
+    let hint = "if you still have the snapshots directory that belongs to this log, put it back";
+    Some(
+        Finding::error(FindingId::LogStartUncovered, message)
+            .in_file(LOG_FILE)
+            .hint(hint),
+    )
 }
 
-fn ignored_snapshots(node: &Node) -> Vec<Finding> {
-    let is_old = |name: &str| !is_being_made(&node.path.join(SNAPSHOTS_DIR).join(name));
-    let old: Vec<&(String, Ignored)> = node
+/// Reports a server that has no entry and no snapshot. Raft starts such a server without members,
+/// and it waits for a leader.
+///
+/// Raft stores a term before the first entry, so a server that has only a term has either just been
+/// added or lost its data.
+fn check_empty_log(node: &Node) -> Option<Finding> {
+    if !node.is_empty() {
+        return None;
+    }
+    let has_misplaced_content = node
+        .findings
+        .iter()
+        .any(|finding| finding.is_any(&[FindingId::DatabasesSwapped, FindingId::UnusedContent]));
+    let message = match node.known_stable()?.current_term {
+        Some(term) => format!(
+            "the server is in term {term}, but has no log entries and no snapshot. Either it has just been added to the cluster, or it has lost its data"
+        ),
+        // The data is in the other database, which has already been reported.
+        None if has_misplaced_content => return None,
+        None => "the server has no term, no log entries and no snapshot, because op-conductor was started on an empty directory".to_owned(),
+    };
+    Some(Finding::warning(FindingId::NoEntriesOrSnapshots, message).in_file(LOG_FILE))
+}
+
+/// Reports the snapshot directories that Raft ignores, except those that may still be in progress.
+fn check_ignored_snapshots(node: &Node) -> Vec<Finding> {
+    let snapshots_dir = node.path.join(SNAPSHOTS_DIR);
+    let ignored: Vec<&(String, Ignored)> = node
         .snapshots
         .ignored
         .iter()
-        .filter(|(name, _)| is_old(name))
+        .filter(|(name, _)| !is_snapshot_in_progress(&snapshots_dir.join(name)))
         .collect();
-    if let [(first, reason), .., (last, _)] = old.as_slice()
-        && old.len() > MOST_NAMED
+
+    if ignored.len() > MAX_SEPARATE_IGNORED
+        && let [(first, reason), .., (last, _)] = ignored.as_slice()
     {
-        let size: u64 = old
+        let count = ignored.len();
+        let size: u64 = ignored
             .iter()
-            .map(|(name, _)| dir_len(&node.path.join(SNAPSHOTS_DIR).join(name)))
+            .map(|(name, _)| total_file_len(&snapshots_dir.join(name)))
             .sum();
         let message = format!(
-            "Raft ignores {} snapshots ({size} bytes in total) in the directories {first} to {last}. Reason for the first one: {reason}",
-            old.len()
+            "Raft ignores {count} snapshots ({size} bytes in total) in the directories {first} to {last}. Reason for the first one: {reason}"
         );
-        let finding = Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);
-        return vec![Finding {
-            count: old.len() as u64,
-            ..finding
-        }];
+        let mut finding =
+            Finding::warning(FindingId::SnapshotIgnored, message).in_file(SNAPSHOTS_DIR);
+        finding.count = count as u64;
+        return vec![finding];
     }
-    old.into_iter()
+    ignored
+        .into_iter()
         .map(|(name, reason)| reason.finding(name))
         .collect()
 }
 
-/// op-conductor keeps one snapshot, and removes the one before when it has made the next.
-fn many_snapshots(node: &Node) -> Vec<Finding> {
-    let count = node.snapshots.listed.len();
-    if count < MANY_SNAPSHOTS {
-        return Vec::new();
+/// Returns whether a running server may still be writing the snapshot in `directory`: its name ends
+/// in `.tmp`, and it was modified recently.
+fn is_snapshot_in_progress(directory: &Path) -> bool {
+    if directory
+        .extension()
+        .is_none_or(|extension| extension != "tmp")
+    {
+        return false;
     }
-    let size: u64 = node.snapshots.listed.iter().map(|meta| meta.size).sum();
-    let message = format!(
-        "the server has {count} snapshots ({size} bytes in total) instead of one, so op-conductor is failing to delete old snapshots. At most the latest {MOST_CHECKED} were checked"
-    );
-    vec![Finding {
-        count: count as u64,
-        ..Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR)
-    }]
+    let Ok(modified) = directory
+        .metadata()
+        .and_then(|metadata| metadata.modified())
+    else {
+        return false;
+    };
+    modified
+        .elapsed()
+        .is_ok_and(|age| age < MAX_SNAPSHOT_DURATION)
 }
 
-/// Bytes of the files in a directory.
-fn dir_len(dir: &Path) -> u64 {
-    let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
-    entries
+/// Returns the total length of the regular files that are directly in `directory`.
+fn total_file_len(directory: &Path) -> u64 {
+    readable_entries(directory)
         .filter_map(|entry| entry.metadata().ok())
         .filter(Metadata::is_file)
-        .map(|it| it.len())
+        .map(|metadata| metadata.len())
         .sum()
 }
 
-/// A term is stored before the first entry of a log. Without any entry or snapshot, a server was
-/// added a moment ago, or it has lost both: raft starts it without members, and it waits for a
-/// leader.
-fn lost_log(node: &Node) -> Vec<Finding> {
-    let Some(stable) = node.known_stable().filter(|_| node.is_empty()) else {
-        return Vec::new();
-    };
-    let message = match stable.current_term {
-        Some(term) => format!(
-            "the server is in term {term}, but has no log entries and no snapshot. Either it has just been added to the cluster, or it has lost its data"
-        ),
-        // What belongs there is in the other file.
-        None if node
-            .findings
-            .iter()
-            .any(|finding| finding.is_any(&[FindingId::DatabasesSwapped, FindingId::UnusedContent])) =>
-        {
-            return Vec::new();
-        }
-        None => "the server has no term, no log entries and no snapshot, because op-conductor was started on an empty directory"
-            .to_owned(),
-    };
-    vec![Finding::warning(FindingId::NoEntriesOrSnapshots, message).in_file(LOG_FILE)]
+/// Reports accumulated snapshots. op-conductor normally deletes a snapshot after taking the next
+/// one.
+fn check_snapshot_count(node: &Node) -> Option<Finding> {
+    let count = node.snapshots.listed.len();
+    if count < MANY_SNAPSHOTS {
+        return None;
+    }
+    let size: u64 = node.snapshots.listed.iter().map(|meta| meta.size).sum();
+    let message = format!(
+        "the server has {count} snapshots ({size} bytes in total) instead of one, so op-conductor is failing to delete old snapshots. At most the latest {MAX_CHECKED_SNAPSHOTS} were checked"
+    );
+    let mut finding = Finding::note(FindingId::ManySnapshots, message).in_file(SNAPSHOTS_DIR);
+    finding.count = count as u64;
+    Some(finding)
 }
 
-fn directory_name(node: &Node) -> Vec<Finding> {
-    let latest = node
-        .latest_configuration()
-        .filter(|_| node.known_log().is_some());
-    let Some(ConfigurationAt { index, .. }) =
-        latest.filter(|latest| latest.server(&node.id).is_none())
-    else {
-        return Vec::new();
-    };
+/// Reports a directory whose name is not the id of a member of the latest configuration.
+fn check_directory_name(node: &Node) -> Option<Finding> {
+    let latest = node.latest_configuration()?;
+    if node.known_log().is_none() || latest.server(&node.id).is_some() {
+        return None;
+    }
     let message = format!(
-        "the directory is named {:?}, but no member of the latest configuration (index {index}) has that id",
-        node.id
+        "the directory is named {:?}, but no member of the latest configuration (index {}) has that id",
+        node.id, latest.index
     );
     let hint =
         "make sure that the directory name and --raft.server.id both equal the id of a member";
-    vec![Finding::warning(FindingId::DirectoryNotAMember, message).hint(hint)]
-}
-
-/// Whether a running node may still be writing this snapshot: its name says that it is unfinished,
-/// and it is new.
-fn is_being_made(directory: &Path) -> bool {
-    let age = || directory.metadata().ok()?.modified().ok()?.elapsed().ok();
-    directory
-        .extension()
-        .is_some_and(|extension| extension == "tmp")
-        && age().is_some_and(|age| age < LONGEST_SNAPSHOT)
+    Some(Finding::warning(FindingId::DirectoryNotAMember, message).hint(hint))
 }
 
 #[cfg(test)]
@@ -309,11 +294,11 @@ mod tests {
     use std::time::SystemTime;
 
     use super::*;
-    use crate::state::{Depth, StateDir};
+    use crate::state::StateDir;
 
-    /// Findings about these directories in `snapshots/`, each with a meta.json of two bytes, and
-    /// made `age` ago.
-    fn ignored(names: &[&str], age: Duration) -> Vec<Finding> {
+    /// Creates snapshot directories of the given `age`, each with an invalid meta.json of two
+    /// bytes, and returns the findings about them.
+    fn ignored_findings(names: &[&str], age: Duration) -> Vec<Finding> {
         let temp = tempfile::tempdir().unwrap();
         for name in names {
             let directory = temp.path().join(SNAPSHOTS_DIR).join(name);
@@ -324,7 +309,7 @@ mod tests {
                 .set_modified(SystemTime::now() - age)
                 .unwrap();
         }
-        let found = Node::look(&StateDir::new(temp.path()), Depth::Content)
+        let found = Node::load(&StateDir::new(temp.path()), CheckLevel::Content)
             .unwrap()
             .findings;
         found
@@ -334,9 +319,9 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_that_raft_ignores_are_named_up_to_three_and_counted_beyond() {
-        assert_eq!(ignored(&["1", "2", "3"], Duration::ZERO).len(), 3);
-        let all = ignored(&["1", "2", "3", "4"], Duration::ZERO);
+    fn more_than_three_ignored_snapshots_share_one_finding() {
+        assert_eq!(ignored_findings(&["1", "2", "3"], Duration::ZERO).len(), 3);
+        let all = ignored_findings(&["1", "2", "3", "4"], Duration::ZERO);
         let [
             Finding {
                 count: 4, message, ..
@@ -354,14 +339,10 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_may_still_be_written_is_no_finding() {
-        let old = LONGEST_SNAPSHOT + Duration::from_secs(1);
-        let found = [
-            ("1.tmp", Duration::ZERO),
-            ("1.tmp", old),
-            ("1", Duration::ZERO),
-        ]
-        .map(|(name, age)| ignored(&[name], age).len());
-        assert_eq!(found, [0, 1, 1]);
+    fn snapshot_in_progress_is_not_reported() {
+        let abandoned_age = MAX_SNAPSHOT_DURATION + Duration::from_secs(1);
+        assert_eq!(ignored_findings(&["1.tmp"], Duration::ZERO).len(), 0);
+        assert_eq!(ignored_findings(&["1.tmp"], abandoned_age).len(), 1);
+        assert_eq!(ignored_findings(&["1"], Duration::ZERO).len(), 1);
     }
 }

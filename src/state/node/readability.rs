@@ -1,5 +1,6 @@
-//! Known facts of a server's directory, and whether raft can start on it. What can't be read is
-//! unknown, not zero.
+//! Determines which parts of a server's state could be read, and whether Raft can start with it.
+//!
+//! A value that could not be read is unknown. It must not be treated as zero or empty.
 
 use std::fs::File;
 use std::io::Read;
@@ -8,29 +9,27 @@ use super::Node;
 use crate::bolt::is_packed;
 use crate::raft::{Index, LogSummary, StableState, Term};
 use crate::report::{Finding, FindingId};
+use crate::state::Validity;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::state::validity::Validity;
 
 impl Node {
-    /// The finding by which the content of `file`, one of the two databases, is not known, or not
-    /// to its end.
-    pub fn unreadable(&self, file: &str) -> Option<&Finding> {
-        self.findings.iter().find(|finding| {
-            finding.place.file.as_deref() == Some(file)
-                && finding.is_error_that(FindingId::hides_content)
-        })
+    /// Returns the finding that explains why the database `file` could not be read completely.
+    pub fn read_failure(&self, file: &str) -> Option<&Finding> {
+        self.findings_in(file)
+            .find(|finding| finding.is_error_that(FindingId::hides_content))
     }
 
-    /// The log, unless its database is missing or could not be read.
+    /// Returns the log summary, unless the log store is missing or unreadable.
     pub fn known_log(&self) -> Option<&LogSummary> {
-        (self.log_store.file_len.is_some() && self.unreadable(LOG_FILE).is_none())
-            .then_some(&self.log)
+        let is_known = self.log_store.file_len.is_some() && self.read_failure(LOG_FILE).is_none();
+        is_known.then_some(&self.log)
     }
 
-    /// Term and vote, unless their database is missing or could not be read.
+    /// Returns the term and vote, unless the stable store is missing or unreadable.
     pub fn known_stable(&self) -> Option<&StableState> {
-        (self.stable_store.file_len.is_some() && self.unreadable(STABLE_FILE).is_none())
-            .then_some(&self.stable)
+        let is_known =
+            self.stable_store.file_len.is_some() && self.read_failure(STABLE_FILE).is_none();
+        is_known.then_some(&self.stable)
     }
 
     /// Returns whether both databases exist and were read to their end. Otherwise a value that is
@@ -40,37 +39,48 @@ impl Node {
         were_opened && Validity::new(&self.findings).is_fully_read()
     }
 
-    /// Index and term of the last entry, when the log is known.
+    /// Returns [`Node::last`], unless the log store is missing or unreadable.
     pub fn known_last(&self) -> Option<(Index, Term)> {
-        self.known_log().map(|_| self.last())
+        self.known_log()?;
+        Some(self.last())
     }
 
-    /// The finding by which op-conductor ends at its start.
+    /// Returns the first finding that makes op-conductor exit at startup.
     pub(crate) fn start_failure(&self) -> Option<&Finding> {
-        // raft reads the entries after its snapshot when it starts.
-        let snapshot = self.snapshots.listed.first().map_or(0, |meta| meta.index.0);
-        let ends = |finding: &&Finding| {
-            let is_read = finding
+        // At startup, Raft reads only the entries after its snapshot.
+        let snapshot_index = self.newest_snapshot().map_or(0, |meta| meta.index.0);
+        self.findings.iter().find(|finding| {
+            let is_read_at_startup = finding
                 .place
                 .last_index
-                .is_none_or(|index| index > snapshot);
-            finding.is_error_that(FindingId::prevents_start) && is_read
-        };
-        self.findings.iter().find(ends)
+                .is_none_or(|index| index > snapshot_index);
+            finding.is_error_that(FindingId::prevents_start) && is_read_at_startup
+        })
     }
 
-    /// Whether one of its databases has the form of an archive.
+    /// Returns whether one of the databases is really a compressed file or an archive.
     pub(crate) fn is_compressed(&self) -> bool {
-        [LOG_FILE, STABLE_FILE].into_iter().any(|name| {
-            let is_none = |it: &Finding| {
-                it.is(FindingId::NoValidMeta) && it.place.file.as_deref() == Some(name)
-            };
-            let mut head = Vec::new();
-            let mut read = || {
-                File::open(self.path.join(name))
-                    .and_then(|file| file.take(512).read_to_end(&mut head))
-            };
-            self.findings.iter().any(is_none) && read().is_ok() && is_packed(&head)
-        })
+        self.is_file_compressed(LOG_FILE) || self.is_file_compressed(STABLE_FILE)
+    }
+
+    /// Returns whether the database `file` has no valid meta page and starts like an archive.
+    fn is_file_compressed(&self, file: &str) -> bool {
+        if !self
+            .findings_in(file)
+            .any(|finding| finding.is(FindingId::NoValidMeta))
+        {
+            return false;
+        }
+        let mut prefix = Vec::new();
+        let read = File::open(self.path.join(file))
+            .and_then(|file| file.take(512).read_to_end(&mut prefix));
+        read.is_ok() && is_packed(&prefix)
+    }
+
+    /// Returns the findings about `file`.
+    pub(super) fn findings_in(&self, file: &str) -> impl Iterator<Item = &Finding> {
+        self.findings
+            .iter()
+            .filter(move |finding| finding.place.file.as_deref() == Some(file))
     }
 }

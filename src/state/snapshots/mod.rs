@@ -1,4 +1,4 @@
-//! The directory `snapshots/` of a server, as raft's FileSnapshotStore lists it. (hashicorp/raft
+//! Lists the snapshots of a server in the same way as Raft's `FileSnapshotStore`. (hashicorp/raft
 //! file_snapshot.go)
 
 mod check;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
-pub(super) use check::MOST_CHECKED;
+pub(super) use check::MAX_CHECKED_SNAPSHOTS;
 pub(crate) use check::check_all;
 pub use check::{StateFile, check};
 
@@ -22,14 +22,16 @@ use crate::state::Error;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::path_kind::LOST_FOUND;
 
-/// Bytes of the longest meta.json that is read: one with 100,000 servers is shorter.
+/// Maximum length of meta.json. A file for 100,000 servers is shorter.
 const MAX_META_LEN: u64 = 16 << 20;
 
-/// Bytes of a state that are read at a time: the first say which block it is.
+/// The number of bytes that are read from state.bin at a time. The first read is enough to identify
+/// the block.
 const PEEK_LEN: u64 = 32 << 10;
 
-/// Before a directory without a meta.json is looked at again: removing it takes less.
-const PAUSES: [Duration; 4] = [
+/// The delays between attempts to list snapshots while a directory has no meta.json. Removing a
+/// snapshot takes less time than their sum.
+const RETRY_DELAYS: [Duration; 4] = [
     Duration::from_millis(1),
     Duration::from_millis(5),
     Duration::from_millis(20),
@@ -39,16 +41,16 @@ const PAUSES: [Duration; 4] = [
 /// The snapshots of a server.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshots {
-    /// Those that raft lists, newest first.
+    /// The snapshots that Raft lists, newest first.
     pub listed: Vec<SnapshotMeta>,
-    /// Directories that raft ignores, by name, and why.
+    /// The name of each directory that Raft ignores, with the reason.
     pub ignored: Vec<(String, Ignored)>,
 }
 
-/// Reasons why raft ignores a directory.
+/// A reason why Raft ignores a snapshot directory.
 #[derive(Debug, Clone, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum Ignored {
     #[error("the snapshot is still being written, or was never finished")]
     Unfinished,
@@ -61,91 +63,96 @@ pub enum Ignored {
 }
 
 impl Ignored {
-    /// That raft passes over the directory `name`.
+    /// Returns the finding that Raft ignores the snapshot directory `name` for this reason.
     pub fn finding(&self, name: &str) -> Finding {
         let message = format!("Raft ignores this snapshot: {self}");
         Finding::warning(FindingId::SnapshotIgnored, message)
             .in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
     }
 
-    /// Whether there is no meta.json.
-    fn is_gone(&self) -> bool {
+    fn is_meta_missing(&self) -> bool {
         matches!(self, Ignored::Unreadable(error) if error.source.kind() == io::ErrorKind::NotFound)
     }
 }
 
-/// Lists the snapshots in `directory`; none when it doesn't exist.
+/// Lists the snapshots in `directory`. A missing directory has none.
 ///
-/// raft ignores names that end in `.tmp`, metas that it can't read and versions but 0 and 1, and
-/// sorts by term, index and id, newest first. (List, getSnapshots)
+/// Raft ignores names that end in `.tmp`, unreadable meta.json files and versions other than 0 and
+/// 1. It sorts by term, index and id, newest first. (file_snapshot.go List, getSnapshots)
 pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
-    let mut found = list_once(directory)?;
-    // A running node removes a snapshot once it has made the next one, which the listing may have
-    // missed.
-    for pause in PAUSES {
-        if !found.ignored.iter().any(|(_, reason)| reason.is_gone()) {
+    let mut snapshots = list_once(directory)?;
+    // A running server removes a snapshot after it has taken the next one, which this listing may
+    // have missed.
+    for delay in RETRY_DELAYS {
+        if !snapshots
+            .ignored
+            .iter()
+            .any(|(_, reason)| reason.is_meta_missing())
+        {
             break;
         }
-        sleep(pause);
-        found = list_once(directory)?;
+        sleep(delay);
+        snapshots = list_once(directory)?;
     }
-    Ok(found)
+    Ok(snapshots)
 }
 
+/// Makes one attempt to list the snapshots in `directory`.
 fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
-    let reading = IoError::when("reading", directory);
+    let read_error = IoError::when("read_error", directory);
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Snapshots::default()),
-        entries => entries.map_err(&reading)?,
+        entries => entries.map_err(&read_error)?,
     };
-    let mut found = Snapshots::default();
+    let mut snapshots = Snapshots::default();
     for entry in entries {
-        let entry = entry.map_err(&reading)?;
-        if !entry.file_type().map_err(&reading)?.is_dir() {
+        let entry = entry.map_err(&read_error)?;
+        if !entry.file_type().map_err(&read_error)?.is_dir() {
             continue;
         }
         let name = entry.file_name().to_string_lossy().into_owned();
         match read_meta(&entry.path(), &name) {
-            Ok(meta) => found.listed.push(meta),
-            // A volume has these, often for root alone. raft passes over them, too.
+            Ok(meta) => snapshots.listed.push(meta),
+            // Volumes have such directories, which often only root can read. Raft skips them too.
             Err(Ignored::Unreadable(_)) if name == LOST_FOUND || name.starts_with('.') => {}
-            // Another user may read it, and for that one raft loads it.
+            // op-conductor may run as a user who can read this snapshot, so it must not be reported
+            // as ignored.
             Err(Ignored::Unreadable(error))
                 if error.source.kind() == io::ErrorKind::PermissionDenied
-                    && numbers_in(&name).is_some() =>
+                    && parse_snapshot_name(&name).is_some() =>
             {
-                return Err(IoError::when("reading", &error.path)(
+                return Err(IoError::when("read_error", &error.path)(
                     io::ErrorKind::PermissionDenied.into(),
                 ));
             }
-            Err(reason) => found.ignored.push((name, reason)),
+            Err(reason) => snapshots.ignored.push((name, reason)),
         }
     }
-    found
+    snapshots
         .listed
         .sort_by(|a, b| (b.term, b.index, &b.id).cmp(&(a.term, a.index, &a.id)));
-    found.ignored.sort_by(|a, b| a.0.cmp(&b.0));
-    Ok(found)
+    snapshots.ignored.sort_by(|a, b| a.0.cmp(&b.0));
+    Ok(snapshots)
 }
 
-/// The heads in the snapshots of the server's directory `path`, the newest first.
+/// Reads the unsafe heads of all snapshots in the server directory `path`, newest first.
 pub fn heads_of_snapshots(path: &Path) -> Result<Vec<StoredHead>, Error> {
     let snapshots = list(&path.join(SNAPSHOTS_DIR))?;
     Ok(snapshots
         .listed
         .iter()
-        .filter_map(|meta| head_in_snapshot(path, meta))
+        .filter_map(|meta| read_snapshot_head(path, meta))
         .collect())
 }
 
-/// The head in the newest snapshot.
-pub(super) fn head_of_snapshot(path: &Path, snapshots: &Snapshots) -> Option<StoredHead> {
-    head_in_snapshot(path, snapshots.listed.first()?)
+/// Reads the unsafe head of the newest snapshot in the server directory `path`.
+pub(super) fn newest_snapshot_head(path: &Path, snapshots: &Snapshots) -> Option<StoredHead> {
+    read_snapshot_head(path, snapshots.listed.first()?)
 }
 
-/// The head in a snapshot's state.bin, which is an envelope as in the log. (op-conductor
-/// raft_fsm.go Persist)
-fn head_in_snapshot(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
+/// Reads the unsafe head from a snapshot's state.bin, which holds a payload envelope like a log
+/// entry. (op-conductor raft_fsm.go Persist)
+fn read_snapshot_head(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
     let file = open_file(&path.join(SNAPSHOTS_DIR).join(&meta.id).join(STATE_FILE)).ok()?;
     let mut bytes = Vec::new();
     file.take(PEEK_LEN).read_to_end(&mut bytes).ok()?;
@@ -158,15 +165,19 @@ fn head_in_snapshot(path: &Path, meta: &SnapshotMeta) -> Option<StoredHead> {
     })
 }
 
-/// Term, index and time in a name that raft gives a snapshot. (snapshotName)
-pub(crate) fn numbers_in(name: &str) -> Option<[u64; 3]> {
-    name.split('-')
-        .map(|part| part.parse().ok())
-        .collect::<Option<Vec<u64>>>()?
-        .try_into()
-        .ok()
+/// Parses a snapshot name into its term, index and time in milliseconds. (file_snapshot.go
+/// snapshotName)
+pub(crate) fn parse_snapshot_name(name: &str) -> Option<[u64; 3]> {
+    let numbers: Option<Vec<u64>> = name.split('-').map(|part| part.parse().ok()).collect();
+    numbers?.try_into().ok()
 }
 
+#[deprecated(since = "TEMP", note = "renamed to `parse_snapshot_name`")]
+pub(crate) fn numbers_in(name: &str) -> Option<[u64; 3]> {
+    parse_snapshot_name(name)
+}
+
+/// Reads the meta.json of the snapshot in `directory`, or returns the reason why Raft ignores it.
 fn read_meta(directory: &Path, name: &str) -> Result<SnapshotMeta, Ignored> {
     if name.ends_with(".tmp") {
         return Err(Ignored::Unfinished);
@@ -186,53 +197,74 @@ mod tests {
     use super::*;
     use crate::raft::{Index, Suffrage, encode_meta};
 
-    /// One line that hashicorp/raft 1.7.3 wrote, with a snapshot of 9 bytes.
+    /// A meta.json that hashicorp/raft 1.7.3 wrote for a snapshot of 9 bytes.
     const GO_META: &str = r#"{"Version":1,"ID":"3-77-1795395401949","Index":77,"Term":3,"Peers":"kalhZGRyZXNzLTA=","Configuration":{"Servers":[{"Suffrage":0,"ID":"a","Address":"address-0"}]},"ConfigurationIndex":2,"Size":9,"CRC":"mV3Jux85Gfo="}"#;
 
-    fn add(directory: &Path, name: &str, meta: &str) {
+    fn add_snapshot(directory: &Path, name: &str, meta: &str) {
         fs::create_dir_all(directory.join(name)).unwrap();
         fs::write(directory.join(name).join("meta.json"), meta).unwrap();
+    }
+
+    /// Returns [`GO_META`] with another id and index.
+    fn meta_with(id: &str, index: u64) -> String {
+        GO_META
+            .replace("3-77-1795395401949", id)
+            .replace(":77,", &format!(":{index},"))
+    }
+
+    /// Returns the snapshot that is listed for the meta.json `text`, if any.
+    fn list_meta(text: &str) -> Option<SnapshotMeta> {
+        let directory = tempfile::tempdir().unwrap();
+        add_snapshot(directory.path(), "3-77-1", text);
+        list(directory.path()).unwrap().listed.into_iter().next()
+    }
+
+    /// Calls [`list_meta`] for [`GO_META`] with `from` replaced by `to`.
+    fn list_edited_meta(from: &str, to: &str) -> Option<SnapshotMeta> {
+        list_meta(&GO_META.replace(from, to))
     }
 
     #[test]
     fn snapshots_are_listed_as_raft_lists_them() {
         let directory = tempfile::tempdir().unwrap();
-        let named = |id: &str, index: u64| {
-            GO_META
-                .replace("3-77-1795395401949", id)
-                .replace(":77,", &format!(":{index},"))
-        };
-        add(directory.path(), "3-9-1", &named("3-9-1", 9));
-        add(directory.path(), "3-77-1", &named("3-77-1", 77));
-        add(directory.path(), "3-78-1.tmp", &named("3-78-1", 78));
-        add(directory.path(), "3-79-1", "{");
-        add(
+        add_snapshot(directory.path(), "3-9-1", &meta_with("3-9-1", 9));
+        add_snapshot(directory.path(), "3-77-1", &meta_with("3-77-1", 77));
+        add_snapshot(directory.path(), "3-78-1.tmp", &meta_with("3-78-1", 78));
+        add_snapshot(directory.path(), "3-79-1", "{");
+        add_snapshot(
             directory.path(),
             "3-80-1",
-            &named("3-80-1", 80).replace("\"Version\":1", "\"Version\":2"),
+            &meta_with("3-80-1", 80).replace("\"Version\":1", "\"Version\":2"),
         );
-        let found = list(directory.path()).unwrap();
-        let ids: Vec<&str> = found.listed.iter().map(|meta| meta.id.as_str()).collect();
+        let snapshots = list(directory.path()).unwrap();
+        let ids: Vec<&str> = snapshots
+            .listed
+            .iter()
+            .map(|meta| meta.id.as_str())
+            .collect();
         assert_eq!(ids, ["3-77-1", "3-9-1"]);
-        let ignored: Vec<&str> = found
+        let ignored: Vec<&str> = snapshots
             .ignored
             .iter()
             .map(|(name, _)| name.as_str())
             .collect();
         assert_eq!(ignored, ["3-78-1.tmp", "3-79-1", "3-80-1"]);
         assert_eq!(
-            found.listed[0].configuration.servers[0].address,
+            snapshots.listed[0].configuration.servers[0].address,
             "address-0"
         );
         assert_eq!(
-            (found.listed[0].size, found.listed[0].configuration_index),
+            (
+                snapshots.listed[0].size,
+                snapshots.listed[0].configuration_index
+            ),
             (9, Index(2))
         );
     }
 
-    /// Only root may look into the first, so that reading it would fail for others.
+    /// Only root can read `lost+found`, so reading it would fail for other users.
     #[test]
-    fn what_volumes_have_beside_snapshots_is_passed_over() {
+    fn system_directories_of_volumes_are_skipped() {
         let directory = tempfile::tempdir().unwrap();
         for name in [LOST_FOUND, ".Trash-0"] {
             fs::create_dir(directory.path().join(name)).unwrap();
@@ -242,10 +274,10 @@ mod tests {
             )
             .unwrap();
         }
-        let found = list(directory.path()).unwrap();
+        let snapshots = list(directory.path()).unwrap();
         assert!(
-            found.listed.is_empty() && found.ignored.is_empty(),
-            "{found:?}"
+            snapshots.listed.is_empty() && snapshots.ignored.is_empty(),
+            "{snapshots:?}"
         );
     }
 
@@ -255,10 +287,10 @@ mod tests {
         let lenient = GO_META
             .replace("Index\":77", "iNDEX\":77")
             .replace("\"Size\":9", "\"Size\":null,\"New\":{}");
-        add(directory.path(), "3-77-1", &lenient);
-        let found = list(directory.path()).unwrap();
-        let [meta] = found.listed.as_slice() else {
-            panic!("{found:?}")
+        add_snapshot(directory.path(), "3-77-1", &lenient);
+        let snapshots = list(directory.path()).unwrap();
+        let [meta] = snapshots.listed.as_slice() else {
+            panic!("{snapshots:?}")
         };
         assert_eq!(
             (meta.index, meta.configuration_index, meta.size),
@@ -270,55 +302,43 @@ mod tests {
     fn a_meta_is_encoded_as_go_does() {
         let directory = tempfile::tempdir().unwrap();
         let text = GO_META.replace("address-0", "a\\u003cb") + "\n";
-        add(directory.path(), "3-77-1795395401949", &text);
+        add_snapshot(directory.path(), "3-77-1795395401949", &text);
         let listed = list(directory.path()).unwrap().listed;
         assert_eq!(String::from_utf8(encode_meta(&listed[0])).unwrap(), text);
     }
 
-    /// Each of these was put before raft 1.8.0, which read all but the last two.
+    /// hashicorp/raft 1.8.0 was run on each of these files, and listed all except the last two.
     #[test]
-    fn what_go_reads_is_listed_and_what_it_passes_over_is_not() {
-        let listed = |change: &dyn Fn(&str) -> String| {
-            let directory = tempfile::tempdir().unwrap();
-            add(directory.path(), "3-77-1", &change(GO_META));
-            list(directory.path()).unwrap().listed.into_iter().next()
-        };
-        let same = listed(&str::to_owned);
-        assert_eq!(listed(&|meta| format!("{meta}\0garbage")), same);
-        assert_eq!(listed(&|meta| meta.replace("mV3J", "mV\\r\\n3J")), same);
-        assert_eq!(
-            listed(&|meta| meta.replace("\"Size\":9", "\"Size\":-1"))
-                .unwrap()
-                .size,
-            0
-        );
-        let last = listed(&|meta| meta.replace("\"Term\":3", "\"Term\":3,\"INDEX\":5")).unwrap();
-        assert_eq!(last.index, Index(5), "the last of two keys");
-        let suffrage = |text: &str| {
-            let meta =
-                listed(&|meta| meta.replace("\"Suffrage\":0", &format!("\"Suffrage\":{text}")));
-            meta.unwrap().configuration.servers[0].suffrage
-        };
-        assert_eq!(
-            [suffrage("300"), suffrage("-1")],
-            [Suffrage::Unknown(u8::MAX); 2]
-        );
-        let nobody = listed(&|meta| meta.replace("[{", "[null,{")).unwrap();
-        assert_eq!(nobody.configuration.servers.len(), 2);
-        assert_eq!(listed(&|_| "null".to_owned()).unwrap().id, "");
-        assert_eq!(
-            listed(&|meta| meta.replace("\"Version\":1", "\"Version\":-1")),
-            None
-        );
-        assert_eq!(listed(&|_| String::new()), None);
+    fn unusual_meta_is_listed_exactly_if_raft_lists_it() {
+        let original = list_meta(GO_META);
+        assert_eq!(list_meta(&format!("{GO_META}\0garbage")), original);
+        assert_eq!(list_edited_meta("mV3J", "mV\\r\\n3J"), original);
+
+        let negative_size = list_edited_meta("\"Size\":9", "\"Size\":-1").unwrap();
+        assert_eq!(negative_size.size, 0);
+        let repeated_key = list_edited_meta("\"Term\":3", "\"Term\":3,\"INDEX\":5").unwrap();
+        assert_eq!(repeated_key.index, Index(5), "the last of two keys wins");
+        for suffrage in ["\"Suffrage\":300", "\"Suffrage\":-1"] {
+            let meta = list_edited_meta("\"Suffrage\":0", suffrage).unwrap();
+            assert_eq!(
+                meta.configuration.servers[0].suffrage,
+                Suffrage::Unknown(u8::MAX)
+            );
+        }
+        let null_server = list_edited_meta("[{", "[null,{").unwrap();
+        assert_eq!(null_server.configuration.servers.len(), 2);
+        assert_eq!(list_meta("null").unwrap().id, "");
+
+        assert_eq!(list_edited_meta("\"Version\":1", "\"Version\":-1"), None);
+        assert_eq!(list_meta(""), None);
     }
 
-    /// Go's encoding/json refuses to take these for a number.
+    /// Go's encoding/json does not decode these values into an integer.
     #[test]
-    fn an_index_that_is_no_whole_number_is_not_read() {
+    fn non_integer_index_is_rejected() {
         for index in ["true", "7.5"] {
             let directory = tempfile::tempdir().unwrap();
-            add(
+            add_snapshot(
                 directory.path(),
                 "3-77-1",
                 &GO_META.replace("\"Index\":77", &format!("\"Index\":{index}")),
@@ -328,18 +348,16 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_that_is_removed_for_the_next_one_is_not_ignored() {
+    fn snapshot_removed_during_listing_is_not_reported() {
         let directory = tempfile::tempdir().unwrap();
-        let (old, new) = (
-            directory.path().join("3-9-1"),
-            directory.path().join("3-77-1"),
-        );
-        // Its meta.json is gone already.
+        let old = directory.path().join("3-9-1");
+        let new = directory.path().join("3-77-1");
+        // The old snapshot's meta.json has already been removed.
         fs::create_dir(&old).unwrap();
-        let found = std::thread::scope(|scope| {
+        let snapshots = std::thread::scope(|scope| {
             scope.spawn(|| {
                 sleep(Duration::from_millis(3));
-                add(
+                add_snapshot(
                     directory.path(),
                     "3-77-1.tmp",
                     &GO_META.replace("3-77-1795395401949", "3-77-1"),
@@ -350,15 +368,15 @@ mod tests {
             list(directory.path()).unwrap()
         });
         assert_eq!(
-            (found.listed.len(), found.ignored.len()),
+            (snapshots.listed.len(), snapshots.ignored.len()),
             (1, 0),
-            "{found:?}"
+            "{snapshots:?}"
         );
     }
 
     #[test]
-    fn no_directory_is_no_snapshot() {
-        let found = list(Path::new("/nonexistent/snapshots")).unwrap();
-        assert!(found.listed.is_empty() && found.ignored.is_empty());
+    fn missing_directory_has_no_snapshots() {
+        let snapshots = list(Path::new("/nonexistent/snapshots")).unwrap();
+        assert!(snapshots.listed.is_empty() && snapshots.ignored.is_empty());
     }
 }

@@ -1,4 +1,4 @@
-//! An entry as a line of JSON, both ways.
+//! The JSON line format of `log export` and `log import`.
 
 use std::borrow::Cow;
 use std::fs::File;
@@ -13,46 +13,47 @@ use crate::durable::{ReadError, read_file};
 use crate::raft::{self, AppendedAt, Index, Log, LogType, Term};
 use crate::report::{Newer, check_version};
 
-/// Bytes of the longest payload: bbolt takes no longer value.
+/// Maximum length of a payload file, which is the maximum length of a value in bbolt.
 const MAX_PAYLOAD_LEN: u64 = (1 << 31) - 2;
 
-/// An entry as a line.
+/// A log entry in its exported form.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Line<'a> {
-    /// [`Line::VERSION`]. Lines of the first exports have none.
+    /// The format version, which is [`Line::VERSION`]. The earliest exports omit it.
     #[serde(default = "first_version")]
     format_version: u32,
-    /// Position in the log.
+    /// The position of the entry in the log.
     pub index: u64,
-    /// Term of the leader that made it.
+    /// The term in which the entry was created.
     pub term: u64,
-    /// Number of the type: 0 command, 1 noop, 4 barrier, 5 configuration.
+    /// The entry type: 0 command, 1 noop, 4 barrier, 5 configuration.
     #[serde(rename = "type")]
     pub kind: u8,
-    /// Time at which it was appended; none for the zero time.
+    /// The time at which the leader appended the entry. Omitted for Go's zero time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub appended_at: Option<Time>,
-    /// Its data; absent for Go's nil.
+    /// The entry's data. Omitted if it is nil in Go or is stored in `data_file`.
     #[serde(borrow, default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Digits<'a>>,
-    /// Or the name of the file that holds it.
+    /// The name of the payload file that holds the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_file: Option<String>,
-    /// Bytes of that file: a copy can be cut off. Lines of the first exports don't say it.
+    /// The length of the payload file, to detect a truncated copy. The earliest exports omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_len: Option<u64>,
-    /// Bytes of middleware.
+    /// The entry's `Extensions` field, which Raft reserves for middleware.
     #[serde(borrow, default, skip_serializing_if = "Option::is_none")]
     pub extensions: Option<Digits<'a>>,
 }
 
-/// Bytes in hexadecimal digits.
+/// Bytes in hexadecimal notation, without a `0x` prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 pub struct Digits<'a>(#[serde(borrow)] Cow<'a, str>);
 
 impl Serialize for Digits<'_> {
-    /// As text of which nothing has to be escaped: to look for that takes longer than all else that an export does.
+    /// Writes the digits as raw JSON. They never need escaping, and scanning them for special
+    /// characters would dominate the time of an export.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         RawValue::from_string(format!("\"{}\"", self.0))
             .map_err(S::Error::custom)?
@@ -61,39 +62,42 @@ impl Serialize for Digits<'_> {
 }
 
 impl Digits<'_> {
-    fn of(bytes: &[u8]) -> Digits<'static> {
+    fn encode(bytes: &[u8]) -> Digits<'static> {
         Digits(const_hex::encode(bytes).into())
     }
 
-    /// The bytes; `field` has them.
+    /// Decodes the digits. `field` names the JSON field in the error.
     fn decode(&self, field: &'static str) -> Result<Vec<u8>, LineError> {
-        // const-hex ignores a prefix, which no export writes.
-        let digits = Some(&*self.0).filter(|text| !text.starts_with("0x"));
-        digits
-            .and_then(|text| const_hex::decode(text).ok())
-            .ok_or(LineError::Digits { field })
+        // const-hex would accept a prefix, which no export writes.
+        if self.0.starts_with("0x") {
+            return Err(LineError::Digits { field });
+        }
+        const_hex::decode(&*self.0).map_err(|_| LineError::Digits { field })
     }
 }
 
+/// Returns the format version of a line that states none.
 fn first_version() -> u32 {
     1
 }
 
-/// A time, as exact as raft has it.
+/// An append time with the full precision that Raft stores.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Time {
-    /// In UTC, as RFC 3339 writes it.
+    /// A time in UTC, written in RFC 3339 format.
     Utc(jiff::Timestamp),
-    /// A time that RFC 3339 can't express: seconds since the year 1, nanoseconds, minutes east of UTC (-1 is UTC itself).
+    /// A time that RFC 3339 cannot express: seconds since the year 1, nanoseconds, and minutes east
+    /// of UTC (-1 means UTC).
     Exact(i64, u32, i16),
 }
 
 impl From<AppendedAt> for Time {
-    fn from(at: AppendedAt) -> Time {
-        match at.timestamp().filter(|_| at.zone == AppendedAt::ZERO.zone) {
-            Some(time) => Time::Utc(time),
-            None => Time::Exact(at.seconds, at.nanos, at.zone),
+    fn from(appended_at: AppendedAt) -> Time {
+        let is_utc = appended_at.zone == AppendedAt::ZERO.zone;
+        match appended_at.timestamp() {
+            Some(time) if is_utc => Time::Utc(time),
+            _ => Time::Exact(appended_at.seconds, appended_at.nanos, appended_at.zone),
         }
     }
 }
@@ -107,7 +111,7 @@ impl From<Time> for AppendedAt {
                 zone,
             },
             Time::Utc(time) => {
-                // Before 1970 seconds and nanoseconds are both negative in jiff, never in Go.
+                // Before 1970, jiff has negative nanoseconds. Go's nanoseconds are never negative.
                 let nanos = time.subsec_nanosecond();
                 let (seconds, nanos) = if nanos < 0 {
                     (time.as_second() - 1, nanos + 1_000_000_000)
@@ -120,10 +124,10 @@ impl From<Time> for AppendedAt {
     }
 }
 
-/// Reasons why a line is not an entry, or not one of this log.
+/// A reason why a line is not a valid entry, or does not fit into the imported log.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum LineError {
     #[error("the line is not a valid JSON log entry: {}", without_position(cause))]
     Json { cause: serde_json::Error },
@@ -173,7 +177,8 @@ pub enum LineError {
     Decode(#[from] raft::Error),
 }
 
-/// Without the position within the line, which is no help.
+/// Returns the message of `error` without its position, which is relative to the entry and would be
+/// misleading.
 fn without_position(error: &serde_json::Error) -> String {
     error
         .to_string()
@@ -183,36 +188,41 @@ fn without_position(error: &serde_json::Error) -> String {
         .to_owned()
 }
 
+/// The fields that identify an entry in the output of `log --format json`.
+#[derive(Deserialize)]
+struct ListedEntry {
+    #[serde(rename = "type")]
+    _kind: String,
+    #[serde(rename = "data_len")]
+    _data_len: u64,
+}
+
 impl<'a> Line<'a> {
-    /// The version of its fields: they are only ever added while it is this.
+    /// The current format version. Within one version, fields are only ever added.
     pub const VERSION: u32 = 1;
 
-    /// Decodes a line; one of a later version has fields that mean nothing here.
+    /// Decodes a line. Input of a newer version or of a similar format gets a specific error.
     pub(super) fn decode(text: &'a str) -> Result<Line<'a>, LineError> {
-        #[derive(Deserialize)]
-        struct Listed {
-            #[serde(rename = "type")]
-            _kind: String,
-            #[serde(rename = "data_len")]
-            _data_len: u64,
-        }
-        let line = serde_json::from_str::<Line<'_>>(text);
         if text.trim_start().starts_with('[') {
             return Err(LineError::List);
         }
-        if line.is_err() && serde_json::from_str::<Listed>(text).is_ok() {
-            return Err(LineError::Listing);
+        match serde_json::from_str::<Line<'_>>(text) {
+            Ok(line) => {
+                if line.format_version > Line::VERSION {
+                    check_version(text.as_bytes(), Line::VERSION)?;
+                }
+                Ok(line)
+            }
+            Err(_) if serde_json::from_str::<ListedEntry>(text).is_ok() => Err(LineError::Listing),
+            Err(cause) => {
+                check_version(text.as_bytes(), Line::VERSION)?;
+                Err(LineError::Json { cause })
+            }
         }
-        if !line
-            .as_ref()
-            .is_ok_and(|line| line.format_version <= Line::VERSION)
-        {
-            check_version(text.as_bytes(), Line::VERSION)?;
-        }
-        line.map_err(|cause| LineError::Json { cause })
     }
 
-    /// The line of an entry. With `payloads`, data goes to a file of that directory.
+    /// Converts an entry to a line. If `payloads` is given, the data of a command is written to a
+    /// new file in that directory.
     pub fn new(log: &Log<'_>, payloads: Option<&Path>) -> io::Result<Line<'static>> {
         let mut line = Line {
             format_version: Line::VERSION,
@@ -223,32 +233,30 @@ impl<'a> Line<'a> {
             data: None,
             data_file: None,
             data_len: None,
-            extensions: log.extensions.as_deref().map(Digits::of),
+            extensions: log.extensions.as_deref().map(Digits::encode),
         };
-        match (
-            log.data.as_deref(),
-            payloads.filter(|_| log.kind == LogType::Command),
-        ) {
-            (Some(data), Some(directory)) => {
+        match (log.data.as_deref(), payloads) {
+            (Some(data), Some(directory)) if log.kind == LogType::Command => {
                 let name = format!("{}.ssz", log.index);
                 File::create_new(directory.join(&name))?.write_all(data)?;
-                (line.data_file, line.data_len) = (Some(name), Some(data.len() as u64));
+                line.data_file = Some(name);
+                line.data_len = Some(data.len() as u64);
             }
-            (data, _) => line.data = data.map(Digits::of),
+            (data, _) => line.data = data.map(Digits::encode),
         }
         Ok(line)
     }
 
-    /// The entry of a line; data in a file is read from the directory `payloads`.
-    pub(super) fn entry(self, payloads: Option<&Path>) -> Result<Log<'static>, LineError> {
+    /// Converts the line to an entry. A `data_file` is read from the directory `payloads`.
+    pub(super) fn into_log(self, payloads: Option<&Path>) -> Result<Log<'static>, LineError> {
         let data = match (self.data, self.data_file) {
             (Some(_), Some(_)) => return Err(LineError::TwiceData),
-            (data, None) => data.map(|it| it.decode("data")).transpose()?,
+            (data, None) => data.map(|digits| digits.decode("data")).transpose()?,
             (None, Some(name)) => Some(read_payload(name, self.data_len, payloads)?),
         };
         let extensions = self
             .extensions
-            .map(|it| it.decode("extensions"))
+            .map(|digits| digits.decode("extensions"))
             .transpose()?;
         Ok(Log {
             index: Index(self.index),
@@ -261,9 +269,11 @@ impl<'a> Line<'a> {
     }
 }
 
+/// Reads the payload file `name`, which must be directly in the directory `payloads` and have the
+/// `expected_len`, if one is given.
 fn read_payload(
     name: String,
-    len: Option<u64>,
+    expected_len: Option<u64>,
     payloads: Option<&Path>,
 ) -> Result<Vec<u8>, LineError> {
     let directory = payloads.ok_or(LineError::NoPayloads)?;
@@ -273,18 +283,19 @@ fn read_payload(
     let data = read_file(&directory.join(&name), MAX_PAYLOAD_LEN)
         .map_err(|source| LineError::Payload { source })?;
     let found = data.len() as u64;
-    match len.filter(|expected| *expected != found) {
-        Some(expected) => Err(LineError::PayloadLen {
+    match expected_len {
+        Some(expected) if expected != found => Err(LineError::PayloadLen {
             name,
             expected,
             found,
         }),
-        None => Ok(data),
+        _ => Ok(data),
     }
 }
 
-/// Makes the new directory that payloads are written to.
-pub fn payload_directory(path: &Path) -> io::Result<PathBuf> {
+/// Creates the directory for exported payload files, which must not exist yet, and returns its
+/// path.
+pub fn create_payload_directory(path: &Path) -> io::Result<PathBuf> {
     std::fs::create_dir(path)?;
     Ok(path.to_owned())
 }

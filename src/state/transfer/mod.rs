@@ -1,9 +1,8 @@
-//! A log as lines of JSON, one entry each: out of a server's log, and into a new server's
-//! directory.
+//! Exports a log as JSON lines with one entry each, and imports such lines into a new log store.
 //!
-//! Import takes the lines in any order. While they arrive in order they are written at once; from
-//! the first that doesn't, they go through the scratch store. Memory holds a few entries, however
-//! long the log.
+//! An import accepts the lines in any order. Entries that arrive in order are written directly, and
+//! the others are sorted in a scratch database. Memory use does not depend on the length of the
+//! log.
 
 mod line;
 mod line_reader;
@@ -14,24 +13,26 @@ use std::fs::File;
 use std::io::{self, BufRead};
 use std::path::{Path, PathBuf};
 
-pub use line::{Digits, Line, LineError, Time};
-// The second is its name up to 0.1.0.
 #[doc(hidden)]
-pub use line::{payload_directory, payload_directory as payload_folder};
-use line_reader::Lines;
+pub use line::create_payload_directory;
+pub use line::{Digits, Line, LineError, Time};
+use line_reader::LineReader;
 use serde::Serialize;
-use sorter::{Arrival, Order};
+use sorter::{EntrySorter, Placement};
 
 use crate::bolt::{self, BulkWriter};
 use crate::durable::IoError;
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, StableState, Term};
 use crate::report::Progress;
-use crate::state::write_stable;
+#[doc(hidden)]
+#[allow(deprecated)]
+pub use crate::state::compat::{payload_directory, payload_folder, stable};
+use crate::state::write_stable_store;
 
-/// Reasons why lines could not become a log. Nothing is left of it.
+/// A reason why an import failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum Error {
     #[error("cannot read line {line}")]
     Read { line: u64, source: io::Error },
@@ -50,20 +51,21 @@ pub enum Error {
     Bolt(#[from] bolt::Error),
 }
 
-/// Result of an import.
+/// The summary of a successful import.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Imported {
-    /// First index.
+    /// The index of the first entry.
     pub first_index: Index,
-    /// Last index.
+    /// The index of the last entry.
     pub last_index: Index,
-    /// Term of the last entry.
+    /// The term of the last entry.
     pub last_term: Term,
-    /// Number of lines that didn't come in order, and went through the scratch store.
+    /// The number of entries that had to be sorted in the scratch database.
     pub reordered: u64,
 }
 
-/// Reads lines in any order and writes them as a log store to `file`, which is empty.
+/// Reads JSON `lines` in any order, and writes their entries as a log store to the empty `file`.
+/// `payloads` is the directory of the payload files.
 pub fn import(
     lines: impl BufRead,
     payloads: Option<&Path>,
@@ -71,47 +73,49 @@ pub fn import(
     page_size: usize,
     progress: &dyn Progress,
 ) -> Result<Imported, Error> {
-    let (mut lines, mut order) = (Lines::new(lines, payloads, progress), Order::default());
-    // A second handle, to begin again if the first line is not the lowest.
-    let again = file.try_clone().map_err(bolt_io)?;
+    let mut reader = LineReader::new(lines, payloads, progress);
+    let mut sorter = EntrySorter::default();
+    // The writer owns the file, so a restart needs a second handle.
+    let restart_file = file.try_clone().map_err(bolt_io_error)?;
     let mut writer = BulkWriter::new(file, page_size)?;
     let mut logs = writer.bucket(LOGS_BUCKET, 0)?;
+
     let mut value = Vec::new();
-    while let Some(entry) = lines.next_entry(&mut value)? {
-        match order.arrival(entry)? {
-            Arrival::Next => logs.push(&entry.index.to_key(), &value)?,
-            Arrival::Later => order.set_aside(entry.index, entry.line, &value)?,
-            Arrival::Before => {
+    while let Some(entry) = reader.next_entry(&mut value)? {
+        match sorter.place(entry)? {
+            Placement::Append => logs.push(&entry.index.to_key(), &value)?,
+            Placement::Defer => sorter.defer(entry.index, entry.line, &value)?,
+            Placement::Restart => {
+                // Complete the file so that its entries can be read back, and then start over.
                 logs.finish()?;
                 writer.finish()?;
-                order.take_back(&again)?;
-                again.set_len(0).map_err(bolt_io)?;
-                order.set_aside(entry.index, entry.line, &value)?;
-                writer = BulkWriter::new(again.try_clone().map_err(bolt_io)?, page_size)?;
+                sorter.defer_written(&restart_file)?;
+                restart_file.set_len(0).map_err(bolt_io_error)?;
+                sorter.defer(entry.index, entry.line, &value)?;
+                let file = restart_file.try_clone().map_err(bolt_io_error)?;
+                writer = BulkWriter::new(file, page_size)?;
                 logs = writer.bucket(LOGS_BUCKET, 0)?;
             }
         }
     }
-    let imported = order.rest(|index, value| Ok(logs.push(&index.to_key(), value)?))?;
+
+    let imported = sorter.finish(|index, value| Ok(logs.push(&index.to_key(), value)?))?;
     logs.finish()?;
     writer.bucket(CONF_BUCKET, 0)?.finish()?;
     writer.finish()?;
     Ok(imported)
 }
 
-/// Writes a stable store with nothing but the term.
-pub fn stable(term: Term, file: File, page_size: usize) -> Result<(), bolt::Error> {
-    write_stable(
-        &StableState {
-            current_term: Some(term),
-            ..StableState::default()
-        },
-        file,
-        page_size,
-    )
+/// Writes a stable store that has the current `term` and no vote to the empty `file`.
+pub fn write_term_only_store(term: Term, file: File, page_size: usize) -> Result<(), bolt::Error> {
+    let state = StableState {
+        current_term: Some(term),
+        ..StableState::default()
+    };
+    write_stable_store(&state, file, page_size)
 }
 
-fn bolt_io(source: io::Error) -> Error {
+fn bolt_io_error(source: io::Error) -> Error {
     Error::Bolt(bolt::Error::Io {
         what: "I/O error",
         source,
@@ -126,12 +130,14 @@ mod tests {
     use crate::raft::{AppendedAt, CURRENT_TERM, Log, LogType};
     use crate::state::entries::Entries;
 
-    /// Less than `most` bytes, more or less than those of the entry before.
-    fn bytes(index: u64, most: u64) -> Vec<u8> {
-        vec![u8::try_from(index % 251).unwrap(); usize::try_from(index * 7 % most).unwrap()]
+    /// Returns fewer than `max_len` bytes. Their number and value vary with `index`.
+    fn sample_bytes(index: u64, max_len: u64) -> Vec<u8> {
+        let byte = u8::try_from(index % 251).unwrap();
+        vec![byte; usize::try_from(index * 7 % max_len).unwrap()]
     }
 
-    fn log(index: u64, term: u64) -> Log<'static> {
+    /// Returns an entry whose type, data, extensions and time vary with `index`.
+    fn sample_log(index: u64, term: u64) -> Log<'static> {
         Log {
             index: Index(index),
             term: Term(term),
@@ -140,8 +146,10 @@ mod tests {
             } else {
                 LogType::Command
             },
-            data: (!index.is_multiple_of(5)).then(|| bytes(index, 40).into()),
-            extensions: index.is_multiple_of(3).then(|| bytes(index, 4).into()),
+            data: (!index.is_multiple_of(5)).then(|| sample_bytes(index, 40).into()),
+            extensions: index
+                .is_multiple_of(3)
+                .then(|| sample_bytes(index, 4).into()),
             appended_at: match index % 4 {
                 0 => AppendedAt::ZERO,
                 1 => AppendedAt::from_unix(1_800_000_000, 123_456_789),
@@ -155,81 +163,83 @@ mod tests {
         }
     }
 
-    fn lines(logs: impl Iterator<Item = Log<'static>>) -> String {
+    fn export(logs: impl Iterator<Item = Log<'static>>) -> String {
         logs.map(|log| serde_json::to_string(&Line::new(&log, None).unwrap()).unwrap() + "\n")
             .collect()
     }
 
+    /// Imports `text` into a temporary file.
+    fn import_text(text: &str, payloads: Option<&Path>) -> Result<Imported, Error> {
+        import(
+            text.as_bytes(),
+            payloads,
+            tempfile::tempfile().unwrap(),
+            4096,
+            &(),
+        )
+    }
+
+    /// Imports `text`, checks the new database, and returns the summary and the stored entries.
     fn try_import(text: &str) -> Result<(Imported, Vec<Log<'static>>), String> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("raft-log.db");
-        let file = File::options()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .open(&path)
-            .unwrap();
-        let imported = import(text.as_bytes(), None, file, 4096, &());
-        let imported = imported.map_err(|error| format!("{:#}", anyhow::Error::new(error)))?;
+        let imported = import(
+            text.as_bytes(),
+            None,
+            File::create_new(&path).unwrap(),
+            4096,
+            &(),
+        )
+        .map_err(|error| format!("{:#}", anyhow::Error::new(error)))?;
+
         assert_eq!(
             bolt::check(File::open(&path).unwrap()).unwrap().problems,
             []
         );
-        assert!(
-            bolt::Reader::open(File::open(&path).unwrap())
-                .unwrap()
-                .bucket(CONF_BUCKET)
-                .unwrap()
-                .is_some()
-        );
+        let reader = bolt::Reader::open(File::open(&path).unwrap()).unwrap();
+        assert!(reader.bucket(CONF_BUCKET).unwrap().is_some());
+
         let mut entries = Entries::open(dir.path(), Index(0)).unwrap();
-        let mut found = Vec::new();
+        let mut stored = Vec::new();
         while let Some(log) = entries.next_log().unwrap() {
-            let owned =
-                |bytes: Option<Cow<'_, [u8]>>| bytes.map(|bytes| Cow::Owned(bytes.into_owned()));
-            found.push(Log {
-                data: owned(log.data),
-                extensions: owned(log.extensions),
-                ..Log {
-                    data: None,
-                    extensions: None,
-                    ..log
-                }
+            stored.push(Log {
+                index: log.index,
+                term: log.term,
+                kind: log.kind,
+                data: log.data.map(|data| Cow::Owned(data.into_owned())),
+                extensions: log.extensions.map(|data| Cow::Owned(data.into_owned())),
+                appended_at: log.appended_at,
             });
         }
-        Ok((imported, found))
+        Ok((imported, stored))
     }
 
     #[test]
     fn export_and_import_give_the_same_entries_in_any_order() {
-        let logs = || (7..1007).map(|index| log(index, index / 10));
-        let expected: Vec<_> = logs().collect();
-        let (imported, found) = try_import(&lines(logs())).unwrap();
-        assert_eq!(
-            (
-                imported.first_index,
-                imported.last_index,
-                imported.reordered
-            ),
-            (Index(7), Index(1006), 0)
-        );
-        assert_eq!(found, expected);
-        // Each once, far from its neighbours; the first line is not the lowest.
-        let shuffled = (0..1000)
-            .map(|number| 7 + number * 379 % 1000)
-            .map(|index| log(index, index / 10));
-        let (imported, found) = try_import(&lines(shuffled)).unwrap();
+        let expected: Vec<_> = (7..1007)
+            .map(|index| sample_log(index, index / 10))
+            .collect();
+        let (imported, stored) = try_import(&export(expected.iter().cloned())).unwrap();
+        assert_eq!(imported.first_index, Index(7));
+        assert_eq!(imported.last_index, Index(1006));
+        assert_eq!(imported.reordered, 0);
+        assert_eq!(stored, expected);
+
+        // 379 is coprime to 1000, so each entry occurs once and far from its neighbours.
+        let shuffled = (0..1000).map(|position| expected[position * 379 % 1000].clone());
+        let (imported, stored) = try_import(&export(shuffled)).unwrap();
         assert!(imported.reordered > 900, "{imported:?}");
-        assert_eq!(found, expected);
-        let (_, found) = try_import(&lines(logs().rev())).unwrap();
-        assert_eq!(found, expected);
+        assert_eq!(stored, expected);
+
+        let (_, stored) = try_import(&export(expected.iter().rev().cloned())).unwrap();
+        assert_eq!(stored, expected);
     }
 
-    /// raft-boltdb makes both buckets in either file.
+    /// raft-boltdb creates both buckets in either file.
     #[test]
     fn a_stable_store_has_the_term_and_both_buckets() {
         let file = tempfile::tempfile().unwrap();
-        stable(Term(7), file.try_clone().unwrap(), 4096).unwrap();
+        write_term_only_store(Term(7), file.try_clone().unwrap(), 4096).unwrap();
         let reader = bolt::Reader::open(file).unwrap();
         let [conf, logs] =
             [CONF_BUCKET, LOGS_BUCKET].map(|name| reader.bucket(name).unwrap().unwrap());
@@ -242,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_log_is_refused_with_its_line() {
+    fn invalid_entry_sequence_is_rejected_with_its_line() {
         assert!(matches!(
             reject_entries(&[(1, 1), (2, 1), (2, 1)]),
             (3, LineError::Repeated { index: Index(2) })
@@ -287,9 +297,16 @@ mod tests {
             import(&b"\n\n"[..], None, tempfile::tempfile().unwrap(), 4096, &()),
             Err(Error::Empty)
         ));
+    }
+
+    #[test]
+    fn malformed_line_is_rejected_with_its_number() {
         assert!(matches!(reject("{}", None), (1, LineError::Json { .. })));
-        let later = r#"{"format_version":2,"index":1,"kind":"command"}"#;
-        assert!(matches!(reject(later, None), (1, LineError::Newer(_))));
+        let newer_version = r#"{"format_version":2,"index":1,"kind":"command"}"#;
+        assert!(matches!(
+            reject(newer_version, None),
+            (1, LineError::Newer(_))
+        ));
         for wrong in ["abc", "0xab", "ag"] {
             let line = format!(r#"{{"index":1,"term":1,"type":0,"data":"{wrong}"}}"#);
             assert!(matches!(
@@ -297,19 +314,16 @@ mod tests {
                 (1, LineError::Digits { field: "data" })
             ));
         }
-        let apart = r#"{"index":1,"term":1,"type":0,"data_file":"x"}"#;
-        assert!(matches!(reject(apart, None), (1, LineError::NoPayloads)));
+        let with_data_file = r#"{"index":1,"term":1,"type":0,"data_file":"x"}"#;
+        assert!(matches!(
+            reject(with_data_file, None),
+            (1, LineError::NoPayloads)
+        ));
     }
 
     /// Imports `text`, and returns the number of the rejected line and the reason.
     fn reject(text: &str, payloads: Option<&Path>) -> (u64, LineError) {
-        match import(
-            text.as_bytes(),
-            payloads,
-            tempfile::tempfile().unwrap(),
-            4096,
-            &(),
-        ) {
+        match import_text(text, payloads) {
             Err(Error::Line { line, source }) => (line, source),
             other => panic!("expected a rejected line: {other:?}"),
         }
@@ -318,90 +332,86 @@ mod tests {
     /// Like [`reject`], for entries that are given as index and term.
     fn reject_entries(entries: &[(u64, u64)]) -> (u64, LineError) {
         reject(
-            &lines(entries.iter().map(|(index, term)| log(*index, *term))),
+            &export(
+                entries
+                    .iter()
+                    .map(|(index, term)| sample_log(*index, *term)),
+            ),
             None,
         )
     }
 
+    fn line_with_data_file(name: &str) -> String {
+        format!(r#"{{"index":1,"term":1,"type":0,"data_file":"{name}"}}"#)
+    }
+
     #[test]
-    fn a_payload_is_read_from_its_directory_and_from_nowhere_else() {
+    fn payload_is_read_only_from_the_payload_directory() {
         let dir = tempfile::tempdir().unwrap();
         let payloads = dir.path().join("payloads");
         std::fs::create_dir_all(payloads.join("in")).unwrap();
         for path in ["x", "payloads/x", "payloads/in/x"] {
             std::fs::write(dir.path().join(path), path).unwrap();
         }
-        let import_file = |name: &str| {
-            let line = format!(r#"{{"index":1,"term":1,"type":0,"data_file":"{name}"}}"#);
-            import(
-                io::Cursor::new(line),
-                Some(&payloads),
-                tempfile::tempfile().unwrap(),
-                4096,
-                &(),
-            )
-        };
-        assert_eq!(import_file("x").unwrap().last_index, Index(1));
+
+        let imported = import_text(&line_with_data_file("x"), Some(&payloads)).unwrap();
+        assert_eq!(imported.last_index, Index(1));
         for outside in ["../x", "in/x", "..", "", "/etc/hostname"] {
-            let error = import_file(outside).unwrap_err();
+            let (_, error) = reject(&line_with_data_file(outside), Some(&payloads));
             assert!(
-                matches!(&error, Error::Line { source: LineError::OutsidePayloads { name }, .. } if name == outside),
+                matches!(&error, LineError::OutsidePayloads { name } if name == outside),
                 "{outside:?}: {error:?}"
             );
         }
     }
 
     #[test]
-    fn a_payload_that_was_cut_off_is_refused_and_any_that_was_exported_is_taken() {
-        let payloads = tempfile::tempdir().unwrap();
-        // Not a block, which an export takes all the same.
-        let line =
-            serde_json::to_string(&Line::new(&log(6, 1), Some(payloads.path())).unwrap()).unwrap();
-        let import = |line: &str| {
-            import(
-                line.as_bytes(),
-                Some(payloads.path()),
-                tempfile::tempfile().unwrap(),
-                4096,
-                &(),
-            )
-            .map_err(|error| format!("{:#}", anyhow::Error::new(error)))
-        };
-        import(&line).unwrap();
-        File::options()
+    fn exported_payload_is_accepted_unless_it_is_truncated() {
+        let temp = tempfile::tempdir().unwrap();
+        let payloads = Some(temp.path());
+        // This payload is not a valid block, but it is exported all the same.
+        let line = serde_json::to_string(&Line::new(&sample_log(6, 1), payloads).unwrap()).unwrap();
+        import_text(&line, payloads).unwrap();
+
+        let payload_file = File::options()
             .write(true)
-            .open(payloads.path().join("6.ssz"))
-            .unwrap()
-            .set_len(1)
+            .open(temp.path().join("6.ssz"))
             .unwrap();
-        let rejected = reject(&line, Some(payloads.path()));
+        payload_file.set_len(1).unwrap();
+        let rejected = reject(&line, payloads);
         assert!(
             matches!(rejected, (1, LineError::PayloadLen { name, expected: 2, found: 1 }) if name == "6.ssz")
         );
-        import(&line.replace(r#","data_len":2"#, "")).expect("a line of an earlier release");
+
+        let without_len = line.replace(r#","data_len":2"#, "");
+        import_text(&without_len, payloads).expect("earlier releases wrote no length");
+    }
+
+    fn export_pretty(log: &Log<'_>) -> String {
+        serde_json::to_string_pretty(&Line::new(log, None).unwrap()).unwrap() + "\n"
     }
 
     #[test]
-    fn an_entry_may_have_several_lines() {
-        let pretty =
-            |log| serde_json::to_string_pretty(&Line::new(&log, None).unwrap()).unwrap() + "\n";
-        let text = pretty(log(1, 1)) + &lines([log(2, 1)].into_iter()) + &pretty(log(3, 1));
+    fn entry_may_span_several_lines() {
+        let text = export_pretty(&sample_log(1, 1))
+            + &export([sample_log(2, 1)].into_iter())
+            + &export_pretty(&sample_log(3, 1));
         assert_eq!(try_import(&text).unwrap().1.len(), 3);
         assert_eq!(try_import(&text.replace('\n', "\r\n")).unwrap().1.len(), 3);
         assert!(matches!(reject("{\n", None), (1, LineError::Json { .. })));
     }
 
     #[test]
-    fn what_log_shows_is_no_export() {
+    fn output_of_log_is_rejected_with_advice() {
         let error =
             try_import(r#"{"index":1,"term":1,"type":"Command","data_len":3}"#).unwrap_err();
         assert!(error.contains("`log export`"), "{error}");
     }
 
-    /// Editors put one there.
+    /// Some editors add a byte order mark.
     #[test]
-    fn a_mark_before_the_first_line_is_no_part_of_it() {
-        let text = lines([log(1, 1), log(2, 1)].into_iter());
+    fn byte_order_mark_is_accepted_only_at_the_start() {
+        let text = export([sample_log(1, 1), sample_log(2, 1)].into_iter());
         assert_eq!(try_import(&format!("\u{feff}{text}")).unwrap().1.len(), 2);
         assert!(
             try_import(&text.replace('\n', "\n\u{feff}"))

@@ -1,130 +1,197 @@
-//! Puts lines in order: they are written at once while they arrive in order, and go through the
-//! scratch store otherwise.
+//! Sorts imported entries by index, and checks that they form a valid log.
+//!
+//! An entry that continues the log is written directly. All others are deferred to a scratch
+//! database and written at the end.
 
 use std::fs::File;
 
 use super::line::LineError;
-use super::line_reader::Entry;
+use super::line_reader::LineEntry;
 use super::scratch::Scratch;
 use super::{Error, Imported};
 use crate::bolt::Reader;
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, LOGS_BUCKET, Term};
 
-/// Place of an entry in the log.
-pub(super) enum Arrival {
-    /// Right after what was written.
-    Next,
-    /// After that, with others between.
-    Later,
-    /// Before what was written.
-    Before,
+/// The action that an imported entry requires.
+pub(super) enum Placement {
+    /// The entry continues the log, and must be written now.
+    Append,
+    /// The entry cannot be written yet.
+    Defer,
+    /// The entry precedes those that were written, so the log must be started again.
+    Restart,
 }
 
-/// The order that lines are brought into.
-#[derive(Debug, Default)]
-pub(super) struct Order {
-    /// First and last index that were written, and the last one's term.
-    written: Option<(Index, Index, Term)>,
-    /// Lines of what was written: index and line where a run of neighbours begins.
-    lines: Vec<(u64, u64)>,
-    scratch: Option<Scratch>,
-    set_aside: u64,
+/// The range of entries that have been written.
+#[derive(Debug, Clone, Copy)]
+struct WrittenRange {
+    first_index: Index,
+    last_index: Index,
+    last_term: Term,
 }
 
-impl Order {
-    /// Place of an entry in the log, which is recorded as gone there.
-    pub(super) fn arrival(&mut self, Entry { line, index, term }: Entry) -> Result<Arrival, Error> {
-        let fail = |source| Error::Line { line, source };
-        let first = match self.written {
-            _ if index.0 == 0 => return Err(fail(LineError::IndexZero)),
-            None if self.scratch.is_some() => return Ok(Arrival::Later),
-            None => index,
-            Some((first, ..)) if index < first => return Ok(Arrival::Before),
-            Some((_, last, _)) if index.0 > last.0.saturating_add(1) => return Ok(Arrival::Later),
-            Some((first, last, before)) => {
-                check_next(index, term, last, before).map_err(fail)?;
-                first
-            }
-        };
-        self.written = Some((first, index, term));
-        if self.line_of(index.0) != line {
-            self.lines.push((index.0, line));
+impl WrittenRange {
+    /// Returns the range after `entry` is appended to `written`. Fails unless the entry has the
+    /// next index and its term does not decrease.
+    fn extend(written: Option<WrittenRange>, entry: LineEntry) -> Result<WrittenRange, Error> {
+        let LineEntry { line, index, term } = entry;
+        let mut first_index = index;
+        if let Some(written) = written {
+            written
+                .check_next(index, term)
+                .map_err(|source| Error::Line { line, source })?;
+            first_index = written.first_index;
         }
-        Ok(Arrival::Next)
+        Ok(WrittenRange {
+            first_index,
+            last_index: index,
+            last_term: term,
+        })
     }
 
-    /// The line of an index that was written.
-    fn line_of(&self, index: u64) -> u64 {
-        let run = self.lines.partition_point(|(first, _)| *first <= index);
-        let run = run.checked_sub(1).map(|run| self.lines[run]);
-        run.map_or(0, |(first, line)| line + (index - first))
+    fn next_index(&self) -> Index {
+        Index(self.last_index.0.saturating_add(1))
     }
 
-    /// Keeps an encoded entry for later, its line number before it.
-    pub(super) fn set_aside(&mut self, index: Index, line: u64, value: &[u8]) -> Result<(), Error> {
-        self.set_aside += 1;
+    /// Checks that an entry with `index` and `term` can follow this range.
+    fn check_next(&self, index: Index, term: Term) -> Result<(), LineError> {
+        if index <= self.last_index {
+            return Err(LineError::Repeated { index });
+        }
+        if index > self.next_index() {
+            return Err(LineError::Gap {
+                index,
+                missing: self.next_index().0,
+            });
+        }
+        if term < self.last_term {
+            return Err(LineError::Term {
+                index,
+                term,
+                before: self.last_term,
+            });
+        }
+        Ok(())
+    }
+}
+
+/// The start of a run of consecutive entries that came from consecutive lines.
+#[derive(Debug, Clone, Copy)]
+struct LineRun {
+    first_index: Index,
+    first_line: u64,
+}
+
+/// Tracks the written entries of an import, and holds the deferred ones.
+#[derive(Debug, Default)]
+pub(super) struct EntrySorter {
+    written: Option<WrittenRange>,
+    /// The line numbers of the written entries, for error messages.
+    line_runs: Vec<LineRun>,
+    /// The deferred entries by index. Each value is a little-endian line number followed by the
+    /// encoded entry.
+    scratch: Option<Scratch>,
+    deferred_count: u64,
+}
+
+impl EntrySorter {
+    /// Decides what to do with `entry`. For [`Placement::Append`], records the entry as written.
+    pub(super) fn place(&mut self, entry: LineEntry) -> Result<Placement, Error> {
+        if entry.index == Index(0) {
+            return Err(Error::Line {
+                line: entry.line,
+                source: LineError::IndexZero,
+            });
+        }
+        match self.written {
+            // After a restart, the first index is unknown until the input ends.
+            None if self.scratch.is_some() => return Ok(Placement::Defer),
+            Some(written) if entry.index < written.first_index => return Ok(Placement::Restart),
+            Some(written) if entry.index > written.next_index() => return Ok(Placement::Defer),
+            _ => {}
+        }
+
+        self.written = Some(WrittenRange::extend(self.written, entry)?);
+        if self.line_number(entry.index) != entry.line {
+            self.line_runs.push(LineRun {
+                first_index: entry.index,
+                first_line: entry.line,
+            });
+        }
+        Ok(Placement::Append)
+    }
+
+    /// Returns the line number of a written entry, or 0 if no run starts at or before `index`.
+    fn line_number(&self, index: Index) -> u64 {
+        let run_count = self
+            .line_runs
+            .partition_point(|run| run.first_index <= index);
+        match self.line_runs[..run_count].last() {
+            Some(run) => run.first_line + (index.0 - run.first_index.0),
+            None => 0,
+        }
+    }
+
+    /// Stores an encoded entry and its line number in the scratch database.
+    pub(super) fn defer(&mut self, index: Index, line: u64, value: &[u8]) -> Result<(), Error> {
+        self.deferred_count += 1;
         let scratch = match &mut self.scratch {
             Some(scratch) => scratch,
-            none => none.insert(Scratch::create()?),
+            empty => empty.insert(Scratch::create()?),
         };
         scratch.put(index.0, [&line.to_le_bytes(), value].concat())
     }
 
-    /// Sets aside all that was written: something comes before it.
-    pub(super) fn take_back(&mut self, file: &File) -> Result<(), Error> {
+    /// Defers all entries that were already written to the log store `file`.
+    pub(super) fn defer_written(&mut self, file: &File) -> Result<(), Error> {
         let reader = Reader::open(file)?;
         let bucket = reader.needed(LOGS_BUCKET)?;
         let mut cursor = bucket.cursor();
         while let Some(entry) = cursor.next()? {
             if let Ok(index) = Index::from_key(entry.key) {
-                self.set_aside(index, self.line_of(index.0), entry.value)?;
+                self.defer(index, self.line_number(index), entry.value)?;
             }
         }
         self.written = None;
         Ok(())
     }
 
-    /// Pushes what was set aside, in order, if it continues the log.
-    pub(super) fn rest(
+    /// Passes the deferred entries to `append` in index order, and returns the summary of the
+    /// import.
+    pub(super) fn finish(
         self,
-        mut push: impl FnMut(Index, &[u8]) -> Result<(), Error>,
+        mut append: impl FnMut(Index, &[u8]) -> Result<(), Error>,
     ) -> Result<Imported, Error> {
         let mut written = self.written;
-        let mut append = |index: Index, kept: &[u8]| {
-            let (number, value) = kept.split_at(8);
-            let line = u64::from_le_bytes(number.try_into().unwrap_or_default());
-            let fail = |source| Error::Line { line, source };
-            let term = decode_log(value).map_err(|error| fail(error.into()))?.term;
-            if let Some((_, last, before)) = written {
-                check_next(index, term, last, before).map_err(fail)?;
-            }
-            written = Some((written.map_or(index, |(first, ..)| first), index, term));
-            push(index, value)
-        };
         if let Some(scratch) = self.scratch {
-            scratch.each(|index, kept| append(Index(index), kept))?;
+            scratch.visit_sorted(|key, stored| {
+                let (line_bytes, value) = stored.split_at(size_of::<u64>());
+                let line = u64::from_le_bytes(line_bytes.try_into().unwrap_or_default());
+                let log = decode_log(value).map_err(|error| Error::Line {
+                    line,
+                    source: error.into(),
+                })?;
+                let entry = LineEntry {
+                    line,
+                    index: Index(key),
+                    term: log.term,
+                };
+                written = Some(WrittenRange::extend(written, entry)?);
+                append(entry.index, value)
+            })?;
         }
-        let (first_index, last_index, last_term) = written.ok_or(Error::Empty)?;
+
+        let WrittenRange {
+            first_index,
+            last_index,
+            last_term,
+        } = written.ok_or(Error::Empty)?;
         Ok(Imported {
             first_index,
             last_index,
             last_term,
-            reordered: self.set_aside,
+            reordered: self.deferred_count,
         })
-    }
-}
-
-/// Checks that an entry continues a log whose last one is `last`, of term `before`.
-fn check_next(index: Index, term: Term, last: Index, before: Term) -> Result<(), LineError> {
-    match last.0.saturating_add(1) {
-        _ if index <= last => Err(LineError::Repeated { index }),
-        missing if index.0 > missing => Err(LineError::Gap { index, missing }),
-        _ if term < before => Err(LineError::Term {
-            index,
-            term,
-            before,
-        }),
-        _ => Ok(()),
     }
 }

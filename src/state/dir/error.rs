@@ -1,0 +1,152 @@
+//! The errors of commands that lock or rewrite server directories.
+
+use std::io;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::bolt;
+use crate::durable::{self, IoError};
+use crate::raft::Index;
+use crate::state::ForeignStore;
+use crate::state::corruption::describe_corruption;
+
+/// A reason why a server directory cannot be used, or its databases cannot be rewritten.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
+pub enum Error {
+    #[error(transparent)]
+    Io(#[from] IoError),
+    #[error(
+        "{} is locked, probably by a running op-conductor (waited {lock_timeout:?}); stop the server first",
+        .path.display()
+    )]
+    Locked {
+        path: PathBuf,
+        lock_timeout: Duration,
+    },
+    #[error("{} {}", .path.display(), describe_use(by, *is_deleted))]
+    InUse {
+        path: PathBuf,
+        by: String,
+        is_deleted: bool,
+    },
+    #[error("cannot lock {} because its file system does not support locks", .path.display())]
+    NoLocks {
+        path: PathBuf,
+        #[source]
+        source: io::Error,
+    },
+    #[error("{} changed while this command was running", .path.display())]
+    Changed { path: PathBuf },
+    #[error(
+        "found a Raft log in {store}, which this tool cannot read. Nothing was changed, because the bolt databases may be outdated"
+    )]
+    OtherStore { store: ForeignStore },
+    #[error("cannot write to {}, because {} is the directory of an existing server", path.display(), server.display())]
+    Inside { path: PathBuf, server: PathBuf },
+    #[error("{} is a backup, and backups cannot be modified", path.display())]
+    Backup { path: PathBuf },
+    #[error("the name of {} is not valid UTF-8", path.display())]
+    Name { path: PathBuf },
+    #[error("{} already exists", path.display())]
+    Existing { path: PathBuf },
+    #[error(transparent)]
+    Durable(#[from] durable::Error),
+    #[error(transparent)]
+    Read(#[from] crate::state::Error),
+    #[error("{}", path.display())]
+    Bolt { path: PathBuf, source: bolt::Error },
+    #[error("{} is corrupt: {}", path.display(), describe_corruption(problem))]
+    Damaged {
+        path: PathBuf,
+        problem: Box<bolt::Problem>,
+    },
+    #[error("{} is not a Raft store, because its bucket {bucket:?} contains another bucket", path.display())]
+    Nested { path: PathBuf, bucket: String },
+    #[error("the rewritten copy of {} differs from the original, so nothing was replaced", path.display())]
+    Differs { path: PathBuf },
+    #[error("not enough disk space in {} ({needed} bytes required, {free} bytes free)", path.display())]
+    NoSpace {
+        path: PathBuf,
+        needed: u64,
+        free: u64,
+    },
+    #[error("{}: entries {first} to {last} are missing, and no snapshot covers them", path.display())]
+    MissingEntries {
+        path: PathBuf,
+        first: Index,
+        last: Index,
+    },
+}
+
+/// Returns the end of the message of [`Error::InUse`].
+fn describe_use(process: &str, is_deleted: bool) -> String {
+    if is_deleted {
+        format!("was deleted, but {process} is still writing to it")
+    } else {
+        format!("is in use by {process}")
+    }
+}
+
+impl Error {
+    /// Returns the next step for the user, if one is known.
+    pub fn hint(&self) -> Option<&'static str> {
+        Some(match self {
+            Error::Durable(error) => return error.hint(),
+            Error::NoLocks { .. } => {
+                "stop the server, copy the state to a local disk, change it there, and copy it back"
+            }
+            Error::Changed { .. } => {
+                "stop the server that uses the directory, and run the command again"
+            }
+            Error::Inside { .. } => {
+                "pass the directory that contains the server directories, or an empty directory outside them"
+            }
+            Error::Backup { .. } => {
+                "restore the backup to another directory, and run the command on that directory"
+            }
+            Error::Existing { .. } => "pass an empty or new directory as --output-dir",
+            Error::OtherStore { .. } => {
+                "use the tools of the op-conductor fork that wrote that log. If the log is no longer needed, move it out of the server's directory"
+            }
+            Error::Io(error) => return error.hint(),
+            Error::InUse {
+                is_deleted: true, ..
+            } => {
+                "copy the deleted files back from /proc before you stop the process, because it holds the only copy"
+            }
+            Error::InUse { .. } => "stop that process first",
+            Error::Bolt { .. } => {
+                "run `verify` to see what is wrong with the file and how to fix it"
+            }
+            Error::Damaged { .. } | Error::MissingEntries { .. } => {
+                "run `verify` to list all problems, and `salvage` to save the readable data"
+            }
+            Error::NoSpace { .. } => {
+                "free some disk space, or pass an --output-dir on another disk"
+            }
+            _ => return None,
+        })
+    }
+
+    /// Returns whether the operation was refused because of the existing state. All other errors
+    /// are failures.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Error::Durable(error) => error.is_refusal(),
+            Error::Locked { .. }
+            | Error::InUse { .. }
+            | Error::NoLocks { .. }
+            | Error::Changed { .. }
+            | Error::OtherStore { .. }
+            | Error::Inside { .. }
+            | Error::Backup { .. }
+            | Error::Existing { .. }
+            | Error::Damaged { .. }
+            | Error::MissingEntries { .. }
+            | Error::Nested { .. } => true,
+            _ => false,
+        }
+    }
+}
