@@ -7,12 +7,14 @@
 //! | `all_proxy`, else `ALL_PROXY` | for both, where the other isn't set |
 //! | `no_proxy`, else `NO_PROXY` | hosts, domains and networks that are asked directly |
 //!
-//! This machine is always asked directly, as by Go: what a proxy calls localhost is itself. tests/vectors/proxies.txt has what curl
-//! does with the same settings, and where it differs from Go. (curl lib/url.c detect_proxy and lib/noproxy.c Curl_check_noproxy;
-//! golang.org/x/net/http/httpproxy/proxy.go)
+//! This machine is always asked directly, as by Go: what a proxy calls localhost is itself.
+//! tests/vectors/proxies.txt has what curl does with the same settings, and where it differs from
+//! Go. (curl lib/url.c detect_proxy and lib/noproxy.c Curl_check_noproxy; golang.org/x/net/http/
+//! httpproxy/proxy.go)
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use ipnet::IpNet;
 use ureq::Proxy;
 use ureq::http::Uri;
 
@@ -125,28 +127,14 @@ fn is_excepted(host: &str, port: u16, list: &str) -> bool {
 
 /// `10.0.0.0/8`, `10.1.2.3` or `10.1.2.3:8545`.
 fn has_address(entry: &str, address: IpAddr, port: u16) -> bool {
-    if let Some((network, bits)) = entry.split_once('/') {
-        return match (network.parse(), bits.parse()) {
-            (Ok(network), Ok(bits)) => is_in_network(address, network, bits),
-            _ => false,
-        };
+    if let Ok(network) = entry.parse::<IpNet>() {
+        return network.contains(&address);
     }
     entry.parse() == Ok(address) || entry.parse() == Ok(std::net::SocketAddr::new(address, port))
 }
 
-fn is_in_network(address: IpAddr, network: IpAddr, bits: u32) -> bool {
-    // The bits that differ, first ones first.
-    let (differing, len) = match (address, network) {
-        (IpAddr::V4(address), IpAddr::V4(network)) => {
-            (u128::from(address.to_bits() ^ network.to_bits()) << 96, 32)
-        }
-        (IpAddr::V6(address), IpAddr::V6(network)) => (address.to_bits() ^ network.to_bits(), 128),
-        _ => return false,
-    };
-    bits <= len && differing.leading_zeros() >= bits
-}
-
-/// `example.org` and `.example.org` have that and all below it, `*.example.org` only what is below. A port may follow.
+/// `example.org` and `.example.org` have that and all below it, `*.example.org` only what is below.
+/// A port may follow.
 fn has_name(entry: &str, host: &str, port: u16) -> bool {
     let (name, of_port) = entry
         .split_once(':')
