@@ -1,7 +1,8 @@
 //! One question to an execution client: JSON-RPC over HTTP or HTTPS.
 //!
-//! URLs often hold a key in their path, query or password, and headers are there for secrets: no error and no `Debug`
-//! repeats them, and none is sent to another server than the one that was named.
+//! URLs often hold a key in their path, query or password, and headers are there for secrets: no
+//! error and no `Debug` repeats them, and none is sent to another server than the one that was
+//! named.
 
 #[cfg(test)]
 mod tests;
@@ -16,7 +17,6 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde_json::{Value, json};
 use ureq::http::header::LOCATION;
 use ureq::http::{HeaderName, HeaderValue, Response, Uri};
-use ureq::tls::TlsConfig;
 use ureq::typestate::WithBody;
 use ureq::{Agent, Body, Proxy, RequestBuilder, Timeout};
 
@@ -31,8 +31,8 @@ use crate::report::{REDACTED, redact_urls};
 
 /// For the whole exchange.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// What the C libraries of Linux (two) and macOS answer for a name that nobody has. Whatever else is wrong with a name is an error
-/// of the same kind. (getaddrinfo(3) EAI_NONAME)
+/// What the C libraries of Linux (two) and macOS answer for a name that nobody has. Whatever else
+/// is wrong with a name is an error of the same kind. (getaddrinfo(3) EAI_NONAME)
 const NO_SUCH_NAME: [&str; 3] = [
     "Name or service not known",
     "Name does not resolve",
@@ -51,8 +51,9 @@ impl PartialEq for Connection {
 
 impl Eq for Connection {}
 
-// `Agent` lacks these traits only because it holds trait objects. Its mutable state is a pool of idle connections behind a
-// mutex, and a connection that is in use during a panic is dropped instead of being returned to the pool.
+// `Agent` lacks these traits only because it holds trait objects. Its mutable state is a pool of
+// idle connections behind a mutex, and a connection that is in use during a panic is dropped
+// instead of being returned to the pool.
 impl UnwindSafe for Connection {}
 impl RefUnwindSafe for Connection {}
 
@@ -201,7 +202,8 @@ fn through(proxy: Option<&str>) -> String {
 }
 
 impl Endpoint {
-    /// `url` is of http or https, and may hold a name and a password; each header is a `Name: value`.
+    /// `url` is of http or https, and may hold a name and a password; each header is a `Name:
+    /// value`.
     pub fn new<'a>(
         url: &str,
         headers: impl IntoIterator<Item = &'a str>,
@@ -275,8 +277,9 @@ impl Endpoint {
         )
     }
 
-    /// Whether nothing runs there, as an error of a question shows it: the machine refuses the connection, or nobody has its
-    /// name. An answer of a proxy, a firewall or another server shows nothing, nor does a network or a name server that is down.
+    /// Whether nothing runs there, as an error of a question shows it: the machine refuses the
+    /// connection, or nobody has its name. An answer of a proxy, a firewall or another server
+    /// shows nothing, nor does a network or a name server that is down.
     pub(crate) fn is_nobody(error: &RpcError) -> bool {
         let RpcError::Exchange {
             cause: ExchangeError::Http(ureq::Error::Io(cause)),
@@ -430,7 +433,7 @@ impl Endpoint {
             let agent = self.connection.0.get_or_init(|| {
                 let config = config.proxy(proxy.cloned());
                 // Reading the certificates takes some milliseconds.
-                let tls = is_https.then(|| TlsConfig::builder().root_certs(trust::roots()).build());
+                let tls = is_https.then(|| trust::TrustStore::from_env().load_tls_config());
                 new_agent(config.tls_config(tls.unwrap_or_default()).build())
             });
             return Ok(agent.post(&self.uri));
@@ -447,7 +450,8 @@ impl Endpoint {
         ))
     }
 
-    /// Shorter than the whole, so that a server that can't be reached is told from one that doesn't answer.
+    /// Shorter than the whole, so that a server that can't be reached is told from one that doesn't
+    /// answer.
     fn connect_timeout(&self) -> Duration {
         self.timeout * 3 / 4
     }
@@ -506,7 +510,8 @@ fn header(text: &str) -> Option<(HeaderName, HeaderValue)> {
     Some((name.trim().parse().ok()?, value.trim().parse().ok()?))
 }
 
-/// Returns whether the URL may have a password with a slash in it, so that its apparent host and port are secret.
+/// Returns whether the URL may have a password with a slash in it, so that its apparent host and
+/// port are secret.
 fn path_has_at_sign(uri: &Uri) -> bool {
     uri.path_and_query()
         .is_some_and(|path| path.as_str().contains('@'))

@@ -1,41 +1,88 @@
-//! Certificates that HTTPS trusts: the built-in ones, and the machine's, where curl looks for them too.
+//! The root certificates that HTTPS requests trust.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::env;
+use std::ffi::OsString;
+use std::path::Path;
 
-use ureq::tls::{Certificate, PemItem, RootCerts, parse_pem};
+use rustls_native_certs::{CertificateResult, load_certs_from_paths, load_native_certs};
+use ureq::tls::{Certificate, TlsConfig};
 use webpki_root_certs::TLS_SERVER_ROOT_CERTS;
 
-/// Of Debian and Alpine, Fedora, openSUSE, and macOS. (Go crypto/x509/root_linux.go certFiles)
-const FILES: [&str; 4] = [
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-];
+/// OpenSSL's default certificate bundle on Alpine and macOS.
+const DEFAULT_CERT_FILE: &str = "/etc/ssl/cert.pem";
+/// OpenSSL's default certificate directory on Linux.
+const DEFAULT_CERT_DIR: &str = "/etc/ssl/certs";
 
-/// The built-in ones, and those of the file that `SSL_CERT_FILE` names, or else of the system's.
-pub(super) fn roots() -> RootCerts {
-    let named = std::env::var_os("SSL_CERT_FILE")
-        .filter(|name| !name.is_empty())
-        .map(PathBuf::from);
-    let file = named.or_else(|| {
-        FILES
-            .iter()
-            .map(PathBuf::from)
-            .find(|file| Path::exists(file))
-    });
-    // Whoever needs one of a file that can't be read hears that its issuer is unknown.
-    let text = file
-        .and_then(|file| fs::read(file).ok())
-        .unwrap_or_default();
-    let own = parse_pem(&text).filter_map(|item| match item {
-        Ok(PemItem::Certificate(certificate)) => Some(certificate),
-        _ => None,
-    });
-    TLS_SERVER_ROOT_CERTS
-        .iter()
-        .map(|certificate| Certificate::from_der(certificate))
-        .chain(own)
-        .into()
+/// The built-in root certificates, together with those in `SSL_CERT_FILE` or, if that variable is
+/// unset or empty, those of the system.
+#[derive(Debug)]
+pub(super) struct TrustStore {
+    /// The value of `SSL_CERT_FILE`.
+    pub(super) cert_file: Option<OsString>,
+}
+
+impl TrustStore {
+    /// Returns the trust store that the environment of this process selects.
+    pub(super) fn from_env() -> TrustStore {
+        TrustStore {
+            cert_file: env::var_os("SSL_CERT_FILE"),
+        }
+    }
+
+    /// Reads the certificates, which takes some milliseconds, and returns TLS settings that trust
+    /// them.
+    ///
+    /// Unreadable files are skipped. A request that needs one of their certificates then fails with
+    /// an unknown issuer.
+    pub(super) fn load_tls_config(&self) -> TlsConfig {
+        let mut roots = Vec::new();
+        for der in TLS_SERVER_ROOT_CERTS {
+            roots.push(Certificate::from_der(der));
+        }
+        for der in &self.load_host_certificates().certs {
+            roots.push(Certificate::from_der(der).to_owned());
+        }
+        TlsConfig::builder().root_certs(roots.into()).build()
+    }
+
+    /// Reads the certificates that this host adds to the built-in ones.
+    fn load_host_certificates(&self) -> CertificateResult {
+        match &self.cert_file {
+            None => load_native_certs(),
+            // `load_native_certs` would treat the empty value as a file name, and find nothing.
+            Some(file) if file.is_empty() => load_certs_from_paths(
+                Some(Path::new(DEFAULT_CERT_FILE)),
+                Some(Path::new(DEFAULT_CERT_DIR)),
+            ),
+            Some(file) => load_certs_from_paths(Some(Path::new(file)), None),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ureq::tls::RootCerts;
+
+    use super::*;
+
+    fn root_count(cert_file: &str) -> usize {
+        let trust_store = TrustStore {
+            cert_file: Some(cert_file.into()),
+        };
+        match trust_store.load_tls_config().root_certs() {
+            RootCerts::Specific(roots) => roots.len(),
+            other => panic!("expected a list of certificates, found {other:?}"),
+        }
+    }
+
+    #[test]
+    fn cert_file_adds_to_the_built_in_roots() {
+        let ca_file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/tls/ca.pem");
+        assert_eq!(root_count(ca_file), TLS_SERVER_ROOT_CERTS.len() + 1);
+    }
+
+    #[test]
+    fn missing_cert_file_leaves_the_built_in_roots() {
+        assert_eq!(root_count("/no/such/file.pem"), TLS_SERVER_ROOT_CERTS.len());
+    }
 }
