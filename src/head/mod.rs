@@ -1,31 +1,32 @@
 //! Sources of an unsafe head: a file, standard input, or an execution client.
 
 mod block_id;
+mod block_json;
 mod forward;
-mod json;
 mod proxy;
 mod resolver;
 mod rpc;
 mod secrets;
-mod transaction;
+mod transaction_json;
 mod trust;
 
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use json::first_words;
+pub use block_id::{BlockId, BlockIdError};
+pub use block_json::JsonError;
+use block_json::first_words;
+pub(crate) use resolver::new_agent;
+pub use rpc::{Endpoint, ExchangeError, RpcError};
 
 use crate::cluster::answer_in;
 use crate::durable::{ReadError, read_given};
 use crate::payload::{Envelope, EnvelopeError, Head, RightHash};
 use crate::report::{TextError, decode_text, plain};
-pub use block_id::{BlockId, BlockIdError};
-pub use json::JsonError;
-pub(crate) use resolver::new_agent;
-pub use rpc::{Endpoint, ExchangeError, RpcError};
 
-/// More bytes than this aren't read. The largest blocks have a few MiB, and as JSON ten times as many.
+/// More bytes than this aren't read. The largest blocks have a few MiB, and as JSON ten times as
+/// many.
 const MAX_LEN: u64 = 256 << 20;
 
 /// Source of a block.
@@ -95,7 +96,7 @@ fn decode(bytes: &[u8]) -> Result<Envelope, Error> {
     };
     match plain(answer_in(&text)) {
         text if text.starts_with(['{', '[']) => {
-            json::envelope(text.as_bytes()).map_err(|error| match error {
+            block_json::envelope(text.as_bytes()).map_err(|error| match error {
                 Error::Json(JsonError::Answer { code, message }) => JsonError::Answer {
                     code,
                     message: first_words(&message),
@@ -157,7 +158,8 @@ mod tests {
         load(&Source::File(vector(name)), true)
     }
 
-    /// The three forms of each block were made by op-service/eth and op-geth; see tests/vectors/payload/README.md.
+    /// The three forms of each block were made by op-service/eth and op-geth; see
+    /// tests/vectors/payload/README.md.
     #[test]
     fn every_form_of_a_block_gives_the_bytes_of_go() {
         for block in [

@@ -20,8 +20,8 @@ use ureq::http::{HeaderName, HeaderValue, Response, Uri};
 use ureq::typestate::WithBody;
 use ureq::{Agent, Body, Proxy, RequestBuilder, Timeout};
 
+use super::block_json::{self, JsonError, first_words};
 use super::forward::Forwarded;
-use super::json::{self, JsonError, first_words};
 use super::proxy::{Proxies, port_of};
 use super::resolver::new_agent;
 use super::secrets::Secrets;
@@ -308,7 +308,7 @@ impl Endpoint {
         method: &str,
         params: &Value,
     ) -> Result<T, RpcError> {
-        json::result(&self.ask(method, params)?).map_err(|error| self.answer(error))
+        block_json::result(&self.ask(method, params)?).map_err(|error| self.answer(error))
     }
 
     /// Asks for a block with its transactions.
@@ -319,12 +319,12 @@ impl Endpoint {
             BlockId::Hash(_) => ("eth_getBlockByHash", block.to_string()),
         };
         let envelope =
-            json::envelope(&self.ask(method, &json!([id, true]))?).map_err(
-                |error| match error {
+            block_json::envelope(&self.ask(method, &json!([id, true]))?).map_err(|error| {
+                match error {
                     Error::Json(error) => self.answer(error).into(),
                     other => other,
-                },
-            )?;
+                }
+            })?;
         let head = envelope.head();
         if !block.is(&head) {
             let (url, number, hash) = (self.to_string(), head.number, head.hash);
@@ -369,7 +369,7 @@ impl Endpoint {
         match response.status().as_u16() {
             200 => Ok(body),
             // Some servers send JSON-RPC errors with another status than 200.
-            status => Err(match json::refusal(&body) {
+            status => Err(match block_json::refusal(&body) {
                 Some(error) => self.answer(error),
                 None => {
                     let body = self.quote(&String::from_utf8_lossy(&body));

@@ -1,20 +1,21 @@
-//! Processes of this machine that have servers' databases open, and op-conductor among them. All of it comes from /proc, and
-//! nothing is changed or asked.
+//! Processes of this machine that have servers' databases open, and op-conductor among them. All of
+//! it comes from /proc, and nothing is changed or asked.
 
-mod conductor;
-mod settings;
-mod tell;
+mod conductor_flags;
+mod conductor_process;
+mod resolver;
+mod subprocess;
 pub(crate) mod threads;
 
-use std::fmt;
-use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf, absolute};
+use std::{fmt, fs};
 
-pub(crate) use conductor::{Conductor, Stage};
-pub(crate) use settings::Settings;
-pub(crate) use tell::{Mute, tell};
+pub(crate) use conductor_flags::Settings;
+pub(crate) use conductor_process::{Conductor, Stage};
+pub(crate) use resolver::Names;
+pub(crate) use subprocess::{Mute, tell};
 
 use crate::raft::{LOG_FILE, STABLE_FILE};
 
@@ -67,8 +68,8 @@ impl Processes {
         Processes { proc: proc.into() }
     }
 
-    /// A process that has databases of one of these servers' directories open for writing, whether they are still there or not.
-    /// Those of other users can't be seen, except by root.
+    /// A process that has databases of one of these servers' directories open for writing, whether
+    /// they are still there or not. Those of other users can't be seen, except by root.
     pub(crate) fn writer<'a>(&self, dirs: impl IntoIterator<Item = &'a Path>) -> Option<Writer> {
         self.with(dirs, |store| store.is_written)
     }
@@ -197,7 +198,8 @@ impl Processes {
     }
 }
 
-/// Identity of a directory, by whatever way it is reached: the nearest one above that is there, and the names that follow.
+/// Identity of a directory, by whatever way it is reached: the nearest one above that is there, and
+/// the names that follow.
 fn place(path: &Path) -> Option<(u64, u64, PathBuf)> {
     let path = absolute(path).ok()?;
     path.ancestors().find_map(|above| {

@@ -1,4 +1,5 @@
-//! Questions to op-conductors and op-nodes. None of them changes anything, and this client can send nothing else.
+//! Questions to op-conductors and op-nodes. None of them changes anything, and this client can send
+//! nothing else.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,8 +11,8 @@ use serde_json::{Value, json};
 use ureq::http::Uri;
 use ureq::{Agent, Error};
 
-use super::names::Names;
 use crate::head::new_agent;
+use crate::host::Names;
 
 /// All methods that are ever sent, by [`Questions`]. Each list goes in one exchange.
 pub(crate) const METHODS: [&[&str]; 3] = [
@@ -47,8 +48,9 @@ const MAX_LEN: u64 = 1 << 20;
 pub(crate) enum Questions {
     /// An op-conductor, which answers from its memory, at once.
     Conductor,
-    /// What it passes on to its op-node and its client. It looks only then whether it leads: so a refusal as a follower proves that both
-    /// answer it. In an exchange of its own, since a client that hangs holds up all of it.
+    /// What it passes on to its op-node and its client. It looks only then whether it leads: so a
+    /// refusal as a follower proves that both answer it. In an exchange of its own, since a
+    /// client that hangs holds up all of it.
     PassedOn,
     /// An op-node.
     Node,
@@ -76,7 +78,8 @@ pub(crate) enum Silence {
 pub(crate) struct Place {
     pub host: String,
     pub port: u16,
-    /// Name and password with the sign after them, and the path with its query: both can hold keys.
+    /// Name and password with the sign after them, and the path with its query: both can hold
+    /// keys.
     secrets: (String, String),
     is_https: bool,
 }
@@ -106,7 +109,8 @@ impl Place {
         let is_https = uri.scheme_str()? == "https";
         let authority = uri.authority()?.as_str();
         let user = authority.rfind('@').map_or("", |at| &authority[..=at]);
-        // The parser ignores an invalid port, which may also be the start of a password that contains a slash.
+        // The parser ignores an invalid port, which may also be the start of a password that
+        // contains a slash.
         let has_port = authority[user.len()..] != *uri.host()?;
         let default_port = if is_https { 443 } else { 80 };
         let port = if has_port {
@@ -256,8 +260,9 @@ pub(super) fn ask(
     Answers::decode(methods, &body, clock).ok_or(Silence::Unasked)
 }
 
-/// Whether something listens at a raft address, as op-conductor itself looks before it adds a server: it logs nothing of that. None if that
-/// isn't known: only a machine that refuses says no. (op-conductor/consensus/raft.go checkTCPPortOpen)
+/// Whether something listens at a raft address, as op-conductor itself looks before it adds a
+/// server: it logs nothing of that. None if that isn't known: only a machine that refuses says no.
+/// (op-conductor/consensus/raft.go checkTCPPortOpen)
 pub(super) fn is_open(names: &Names, (host, port): (&str, u16), limit: Duration) -> Option<bool> {
     match TcpStream::connect_timeout(&SocketAddr::new(names.find(host)?, port), limit) {
         Ok(_) => Some(true),

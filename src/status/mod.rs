@@ -1,11 +1,10 @@
 //! A cluster and its chain as they answer now: who runs, who leads, whether blocks are made.
 //!
-//! Silence proves nothing, and neither does one look: a chain is said to stand still only after it was watched for longer than one block
-//! takes, and than an election.
+//! Silence proves nothing, and neither does one look: a chain is said to stand still only after it
+//! was watched for longer than one block takes, and than an election.
 
 mod ask;
 mod member;
-mod names;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -19,16 +18,16 @@ pub(crate) use ask::METHODS;
 pub(crate) use ask::{Answers, Place, Silence};
 use ask::{Questions, ask, is_open};
 pub(crate) use member::{Listed, Member};
-use names::Names;
 use serde_json::Value;
 
-use crate::host::{Conductor, Mute, Stage, tell, threads};
+use crate::host::{Conductor, Mute, Names, Stage, tell, threads};
 use crate::report::Severity;
 use crate::verify::Report;
 
 /// The longest time between two blocks of any chain, where nobody says what it is.
 const BLOCK_SECONDS: u64 = 12;
-/// A block that is older, and has a successor, may just be old history that an op-node catches up with.
+/// A block that is older, and has a successor, may just be old history that an op-node catches up
+/// with.
 const OLD_SECONDS: i64 = 60;
 /// A chain that stood still for longer isn't waiting for an election.
 const RECENT_SECONDS: i64 = 10;
@@ -108,7 +107,8 @@ pub(crate) struct Live {
     pub nodes: BTreeMap<String, Answers>,
     names: Names,
     limits: Limits,
-    /// Whether a refused connection proves that nobody runs there: only where firewalls treat us as they treat op-conductor.
+    /// Whether a refused connection proves that nobody runs there: only where firewalls treat us
+    /// as they treat op-conductor.
     is_among_them: bool,
     /// The block that each op-node had when it was first heard.
     first: BTreeMap<String, u64>,
@@ -204,7 +204,8 @@ impl Local {
     }
 }
 
-/// What `info` says of a server's directory. Another process reads it, since a dead disk holds up who does.
+/// What `info` says of a server's directory. Another process reads it, since a dead disk holds up
+/// who does.
 pub(crate) fn info(dir: &Path, limits: Limits) -> Result<Value, Mute> {
     let words = ["info", "--format", "json", "--state-dir"].map(OsStr::new);
     let text = tell(
@@ -311,7 +312,8 @@ impl Live {
         Names::of(&it.root, limits.each).find(member.place().0)
     }
 
-    /// The op-conductor of this machine that is this server. Another one may wait for the same databases.
+    /// The op-conductor of this machine that is this server. Another one may wait for the same
+    /// databases.
     pub(crate) fn at(&self, id: &str) -> Option<&Local> {
         at(&self.here, id)
     }
@@ -478,7 +480,8 @@ impl Live {
         let is_other =
             |it: &&Value| it.pointer("/genesis/l2/hash").and_then(Value::as_str) != chain;
         self.is_foreign = chain.is_some() && configs.iter().any(is_other);
-        // An op-node that answers for the first time may just be ahead of the others: that is no newer block.
+        // An op-node that answers for the first time may just be ahead of the others: that is no
+        // newer block.
         for (id, head) in &heads {
             if !self.first.contains_key(*id) {
                 if self.first.values().all(|first| head.number > *first) {
@@ -503,7 +506,8 @@ impl Live {
                 || u64::try_from(age).is_ok_and(|age| age <= self.block_seconds.saturating_add(1))
         };
         self.is_young = self.sequences == Some(true) && made.is_some_and(is_young);
-        // If the leader's op-node was never heard, or those who are silent could have a leader, blocks may be made that don't arrive here.
+        // If the leader's op-node was never heard, or those who are silent could have a leader,
+        // blocks may be made that don't arrive here.
         let is_seen = match &self.leader {
             Some(leader) => self.first.contains_key(leader),
             None => self.voters().filter(|it| it.is_silent()).count() < self.quorum(),
@@ -515,7 +519,8 @@ impl Live {
         self.head = newest;
     }
 
-    /// Looks until a newer block comes and somebody leads; else for longer than a block and a takeover need.
+    /// Looks until a newer block comes and somebody leads; else for longer than a block and a
+    /// takeover need.
     fn watch(&mut self) {
         loop {
             let block = self

@@ -1,7 +1,8 @@
-//! Blocks as JSON: the answers of engine_getPayloadV3/V4 and of eth_getBlockByNumber, with or without their
-//! JSON-RPC wrapper.
+//! Blocks as JSON: the answers of engine_getPayloadV3/V4 and of eth_getBlockByNumber, with or
+//! without their JSON-RPC wrapper.
 //!
-//! Only what is asked for is kept while reading, so that a long answer of something else takes no memory.
+//! Only what is asked for is kept while reading, so that a long answer of something else takes no
+//! memory.
 
 use const_hex::FromHexError;
 use serde::de::DeserializeOwned;
@@ -10,7 +11,7 @@ use serde_json::error::Category;
 use serde_json::value::RawValue;
 
 use super::Error;
-use super::transaction::Transactions;
+use super::transaction_json::Transactions;
 use crate::payload::{
     self, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root,
 };
@@ -86,8 +87,8 @@ struct Refusal {
     message: String,
 }
 
-/// The lists of a block, which are no fields of its [`Header`]. Both are read apart: then what else a node sends is skipped, and not
-/// kept.
+/// The lists of a block, which are no fields of its [`Header`]. Both are read apart: then what else
+/// a node sends is skipped, and not kept.
 #[derive(Deserialize)]
 struct Lists {
     transactions: Transactions,
@@ -130,7 +131,8 @@ pub(super) fn refusal(json: &[u8]) -> Option<JsonError> {
     Document::parse(json).ok()?.error.map(answer_of)
 }
 
-/// Decodes a JSON-RPC error. The message is complete: the caller removes secrets from it, and then shortens it.
+/// Decodes a JSON-RPC error. The message is complete: the caller removes secrets from it, and then
+/// shortens it.
 fn answer_of(error: &RawValue) -> JsonError {
     let Refusal { code, message } = serde_json::from_str(error.get()).unwrap_or_else(|_| Refusal {
         code: 0,
@@ -195,7 +197,8 @@ impl<'a> Document<'a> {
     }
 }
 
-/// Here only blocks of Isthmus have a withdrawals root. (op-geth beacon/engine/types.go BlockToExecutableData)
+/// Here only blocks of Isthmus have a withdrawals root. (op-geth beacon/engine/types.go
+/// BlockToExecutableData)
 fn envelope_of_payload(payload: &[u8], root: Option<&RawValue>) -> Result<Envelope, Error> {
     let document = Document::parse(payload)?;
     let Some(root) = root else {

@@ -1,5 +1,5 @@
-//! The addresses of names, as an op-conductor of this machine finds them: by its own hosts file and name server. What this process
-//! would find may be another machine.
+//! The addresses of names, as an op-conductor of this machine finds them: by its own hosts file and
+//! name server. What this process would find may be another machine.
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -18,7 +18,7 @@ const HEADER_LEN: usize = 12;
 
 /// What an op-conductor knows names by.
 #[derive(Debug, Default)]
-pub(super) struct Names {
+pub(crate) struct Names {
     hosts: String,
     resolv: String,
     limit: Duration,
@@ -27,7 +27,7 @@ pub(super) struct Names {
 
 impl Names {
     /// Those of a process whose file system begins at `root`.
-    pub(super) fn of(root: &Path, limit: Duration) -> Names {
+    pub(crate) fn of(root: &Path, limit: Duration) -> Names {
         // It may be on a disk that hangs.
         let read = |name: &str| {
             tell("cat", &[OsStr::new(&root.join("etc").join(name))], limit).unwrap_or_default()
@@ -41,7 +41,7 @@ impl Names {
     }
 
     /// The address of a name; none if it has none, or if that isn't known in time.
-    pub(super) fn find(&self, name: &str) -> Option<IpAddr> {
+    pub(crate) fn find(&self, name: &str) -> Option<IpAddr> {
         if let Ok(address) = name.trim_matches(['[', ']']).parse() {
             return Some(address);
         }
@@ -71,7 +71,8 @@ impl Names {
         })
     }
 
-    /// Asks the first name server for the name, with the domains of `search` after it and without. (resolv.conf(5))
+    /// Asks the first name server for the name, with the domains of `search` after it and without.
+    /// (resolv.conf(5))
     fn asked(&self, name: &str) -> Option<IpAddr> {
         let lines = || self.resolv.lines().map(str::trim);
         let server: IpAddr = lines()

@@ -1,5 +1,5 @@
-//! Questions to other programs, which may hang: a dead disk or a dead systemd holds up whoever asks it, and even a signal doesn't end
-//! that. So another process asks, and isn't waited for.
+//! Questions to other programs, which may hang: a dead disk or a dead systemd holds up whoever asks
+//! it, and even a signal doesn't end that. So another process asks, and isn't waited for.
 
 use std::ffi::OsStr;
 use std::io::Read;

@@ -21,7 +21,8 @@ const FLAGS: [(&str, &str); 9] = [
 pub(crate) struct Settings(BTreeMap<&'static str, String>);
 
 impl Settings {
-    /// A flag counts more than its variable, and an empty variable is unset. `-x` is `--x`. (urfave/cli)
+    /// A flag counts more than its variable, and an empty variable is unset. `-x` is `--x`.
+    /// (urfave/cli)
     pub(crate) fn new<'a>(
         words: impl IntoIterator<Item = &'a str>,
         variables: impl IntoIterator<Item = (&'a str, &'a str)>,

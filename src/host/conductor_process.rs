@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::tell::tell;
+use super::subprocess::tell;
 use super::{OpenStore, Processes, Settings, place};
 
 /// Programs of other projects whose names begin as its own does, and this one.
@@ -190,7 +190,8 @@ impl Processes {
         }
     }
 
-    /// It opens its databases first, then asks its op-node, and listens in the end. (op-conductor/conductor/service.go)
+    /// It opens its databases first, then asks its op-node, and listens in the end.
+    /// (op-conductor/conductor/service.go)
     fn stage(&self, pid: u32, port: u16, stores: &[OpenStore]) -> Stage {
         let sockets = fs::read_dir(self.path(pid, "fd"))
             .into_iter()
@@ -256,7 +257,8 @@ impl Conductor {
                 .any(|dir| place(dir) == asked)
     }
 
-    /// Moves this thread, and those that it starts from now on, into the network of this op-conductor: root can.
+    /// Moves this thread, and those that it starts from now on, into the network of this
+    /// op-conductor: root can.
     #[cfg(target_os = "linux")]
     pub(crate) fn enter(&self) -> bool {
         let network = nix::sched::CloneFlags::CLONE_NEWNET;

@@ -1,9 +1,10 @@
 //! A transaction of `eth_getBlockByNumber`, encoded again as the block holds it.
 //!
-//! Clients differ in what they print beside the fields that are encoded, and in whether they leave out what is zero or
-//! false: op-geth and op-erigon print `isSystemTx` only if it is true, op-reth and Nethermind always; op-reth and
-//! Nethermind print a `mint` of zero, op-erigon no `yParity`. So nothing is required that has a value by default, null
-//! is the same as absent, and other fields are not looked at. A wrong guess would show in the block's hash.
+//! Clients differ in what they print beside the fields that are encoded, and in whether they leave
+//! out what is zero or false: op-geth and op-erigon print `isSystemTx` only if it is true, op-reth
+//! and Nethermind always; op-reth and Nethermind print a `mint` of zero, op-erigon no `yParity`. So
+//! nothing is required that has a value by default, null is the same as absent, and other fields
+//! are not looked at. A wrong guess would show in the block's hash.
 
 use std::fmt;
 
@@ -23,7 +24,8 @@ type U256 = Number<32>;
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
     pub(super) encoded: Vec<Vec<u8>>,
-    /// They came as text and not as objects: in a payload they are so encoded, in a block these are only hashes.
+    /// They came as text and not as objects: in a payload they are so encoded, in a block these
+    /// are only hashes.
     pub(super) are_text: bool,
 }
 
