@@ -1,10 +1,10 @@
-//! The flags of op-conductor that say where it is and whom it asks.
+//! Parses the flags of an op-conductor that identify its server, its storage and its endpoints.
 
 use std::collections::BTreeMap;
 
-/// Each flag that is kept, with what a release takes when it isn't given. Others may hold secrets.
-/// (op-conductor/flags/flags.go, op-service/rpc/cli.go)
-const FLAGS: [(&str, &str); 9] = [
+/// The flags that are retained, each with op-conductor's default value. All other flags are
+/// discarded, because they may hold secrets. (op-conductor/flags/flags.go, op-service/rpc/cli.go)
+const RETAINED_FLAGS: [(&str, &str); 9] = [
     ("raft.server.id", ""),
     ("raft.storage.dir", ""),
     ("rpc.addr", "0.0.0.0"),
@@ -16,53 +16,42 @@ const FLAGS: [(&str, &str); 9] = [
     ("healthcheck.min-peer-count", "0"),
 ];
 
-/// Values of these flags.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Settings(BTreeMap<&'static str, String>);
+/// The prefix of the environment variables that op-conductor reads.
+pub(super) const ENV_PREFIX: &str = "OP_CONDUCTOR_";
 
-impl Settings {
-    /// A flag counts more than its variable, and an empty variable is unset. `-x` is `--x`.
-    /// (urfave/cli)
-    pub(crate) fn new<'a>(
-        words: impl IntoIterator<Item = &'a str>,
-        variables: impl IntoIterator<Item = (&'a str, &'a str)>,
-    ) -> Settings {
-        let variables: Vec<(&str, &str)> = variables
-            .into_iter()
-            .filter(|(_, value)| !value.is_empty())
-            .collect();
-        let mut given = BTreeMap::new();
-        let mut words = words.into_iter().peekable();
-        while let Some(flag) = words.next().and_then(|word| word.strip_prefix('-')) {
-            let flag = flag.strip_prefix('-').unwrap_or(flag);
-            let (name, value) = flag
-                .split_once('=')
-                .map_or((flag, None), |(name, value)| (name, Some(value)));
-            let is_kept = FLAGS.iter().any(|(known, _)| *known == name);
-            // Of the others some take no word after them.
-            let value = value.or_else(|| words.next_if(|word| is_kept || !word.starts_with('-')));
-            given.insert(name, value.unwrap_or_default());
+/// The effective values of the [`RETAINED_FLAGS`] of one op-conductor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ConductorFlags(BTreeMap<&'static str, String>);
+
+impl ConductorFlags {
+    /// Resolves the flags from command-line arguments (without the program name) and environment
+    /// variables.
+    ///
+    /// As in urfave/cli, an argument overrides its environment variable, and an empty variable
+    /// counts as unset.
+    pub(super) fn parse<'a>(
+        args: impl IntoIterator<Item = &'a str>,
+        env_vars: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> ConductorFlags {
+        let from_args = parse_args(args);
+        let mut from_env = BTreeMap::new();
+        for (name, value) in env_vars {
+            if !value.is_empty() {
+                from_env.entry(name).or_insert(value);
+            }
         }
-        let of_variable = |name: &str| {
-            let variable = format!(
-                "OP_CONDUCTOR_{}",
-                name.replace(['.', '-'], "_").to_ascii_uppercase()
-            );
-            variables
-                .iter()
-                .find(|(name, _)| *name == variable)
-                .map(|(_, it)| *it)
-        };
-        let value = |name| given.get(name).copied().or_else(|| of_variable(name));
-        Settings(
-            FLAGS
-                .iter()
-                .map(|(name, default)| (*name, value(name).unwrap_or(default).to_owned()))
-                .collect(),
-        )
+
+        let mut values = BTreeMap::new();
+        for (flag, default) in RETAINED_FLAGS {
+            let value = from_args
+                .get(flag)
+                .or_else(|| from_env.get(env_var_name(flag).as_str()));
+            values.insert(flag, value.copied().unwrap_or(default).to_owned());
+        }
+        ConductorFlags(values)
     }
 
-    /// The value of a flag that is kept; nothing for an empty one.
+    /// Returns the value of a flag, or `None` if the value is empty or the flag is not retained.
     pub(crate) fn get(&self, flag: &str) -> Option<&str> {
         self.0
             .get(flag)
@@ -71,49 +60,60 @@ impl Settings {
     }
 }
 
+/// Returns the value of each flag by its name. As in urfave/cli, `-x` is the same as `--x`, and
+/// parsing stops at the first positional argument.
+fn parse_args<'a>(args: impl IntoIterator<Item = &'a str>) -> BTreeMap<&'a str, &'a str> {
+    let mut values = BTreeMap::new();
+    let mut args = args.into_iter().peekable();
+    while let Some(flag) = args.next().and_then(|arg| arg.strip_prefix('-')) {
+        let flag = flag.strip_prefix('-').unwrap_or(flag);
+        if let Some((name, value)) = flag.split_once('=') {
+            values.insert(name, value);
+            continue;
+        }
+        // Every retained flag takes a value. Any other flag may be a switch that takes none.
+        let is_retained = RETAINED_FLAGS.iter().any(|(name, _)| *name == flag);
+        let value = args.next_if(|next| is_retained || !next.starts_with('-'));
+        values.insert(flag, value.unwrap_or_default());
+    }
+    values
+}
+
+/// Returns the environment variable of a flag, such as `OP_CONDUCTOR_RPC_PORT` for `rpc.port`.
+fn env_var_name(flag: &str) -> String {
+    let suffix = flag.replace(['.', '-'], "_").to_ascii_uppercase();
+    format!("{ENV_PREFIX}{suffix}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn flags_are_read_as_op_conductor_reads_them() {
-        let words = [
-            "--paused",
-            "--raft.bootstrap",
-            "-raft.server.id",
-            "-n1",
-            "--rpc.port=8547",
-            "--x",
-            "y",
-            "--network",
-            "op",
-        ];
-        let variables = [
+    fn flags_are_parsed_as_op_conductor_parses_them() {
+        let args =
+            "--paused --raft.bootstrap -raft.server.id -n1 --rpc.port=8547 --x y --network op";
+        let env_vars = [
             ("OP_CONDUCTOR_NODE_RPC", ""),
             ("OP_CONDUCTOR_RPC_PORT", "1"),
             ("OP_CONDUCTOR_RAFT_STORAGE_DIR", "/d"),
         ];
-        let found = Settings::new(words, variables);
-        let value = |name| found.get(name).unwrap_or_default();
-        assert_eq!(
-            [
-                "raft.server.id",
-                "rpc.port",
-                "raft.storage.dir",
-                "network",
-                "node.rpc",
-                "rpc.addr"
-            ]
-            .map(value),
-            ["-n1", "8547", "/d", "op", "", "0.0.0.0"]
-        );
-        let other = Settings::new(
+        let flags = ConductorFlags::parse(args.split(' '), env_vars);
+
+        assert_eq!(flags.get("raft.server.id"), Some("-n1"));
+        assert_eq!(flags.get("rpc.port"), Some("8547"));
+        assert_eq!(flags.get("raft.storage.dir"), Some("/d"));
+        assert_eq!(flags.get("network"), Some("op"));
+        assert_eq!(flags.get("node.rpc"), None);
+        assert_eq!(flags.get("rpc.addr"), Some("0.0.0.0"));
+    }
+
+    #[test]
+    fn flags_that_may_hold_secrets_are_discarded() {
+        let flags = ConductorFlags::parse(
             ["--execution.rpc=http://key"],
             [("OP_CONDUCTOR_SUPERVISOR_RPC", "http://key")],
         );
-        assert!(
-            !format!("{other:?}").contains("key"),
-            "only what is needed is kept"
-        );
+        assert!(!format!("{flags:?}").contains("key"));
     }
 }

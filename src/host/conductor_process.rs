@@ -1,350 +1,358 @@
-//! An op-conductor of this machine: how it was started, and how far its start got.
+//! Finds the op-conductors of this host, with their flags and the stage of their startup.
 
-use std::collections::BTreeSet;
-use std::ffi::OsStr;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::env;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value;
 
-use super::subprocess::tell;
-use super::{OpenStore, Processes, Settings, place};
+use super::conductor_flags::{ConductorFlags, ENV_PREFIX};
+use super::directory_id::DirectoryId;
+use super::open_stores::OpenStore;
+use super::processes::{ProcessDir, Processes};
+use super::subprocess::read_file_with_timeout;
+use super::systemd::conductor_services;
 
-/// Programs of other projects whose names begin as its own does, and this one.
-const OTHERS: [&str; 3] = ["op-conductor-init", "op-conductor-ops", "op-conductor-mon"];
-/// For systemd, and for small files.
-const LIMIT: Duration = Duration::from_secs(1);
+/// Programs whose names start with `op-conductor`, but which are not op-conductor.
+const SIMILARLY_NAMED_PROGRAMS: [&str; 3] =
+    ["op-conductor-init", "op-conductor-ops", "op-conductor-mon"];
+/// Timeout for reading the rollup configuration.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An op-conductor of this machine, running or not.
+/// An op-conductor on this host, which is either running or configured to run.
 #[derive(Debug, Clone)]
-pub(crate) struct Conductor {
-    /// Its process; none when it doesn't run.
+pub(crate) struct ConductorProcess {
+    /// The process id, or `None` if op-conductor is not running.
     pub pid: Option<u32>,
-    /// Name of the service of systemd that would start it, when it doesn't run.
+    /// The systemd service that would start op-conductor, if it is not running.
     pub service: Option<String>,
-    /// The user of that service.
+    /// The user that `service` runs as.
     pub user: Option<String>,
-    pub settings: Settings,
+    pub settings: ConductorFlags,
+    /// The Raft server id.
     pub id: String,
-    /// Its server's directory, as it is reached from here.
+    /// The server's state directory, as a path that this process can open.
     pub dir: Option<PathBuf>,
-    /// Where its RPC listens.
+    /// The host and port at which the RPC server can be reached.
     pub rpc: (String, u16),
-    pub stage: Stage,
+    pub stage: StartupStage,
+    /// The Raft databases that the process has open.
     pub stores: Vec<OpenStore>,
-    /// Name of its chain, or the hash of its first block.
+    /// The name of the chain, or else the hash of its genesis block.
     pub chain: Option<String>,
-    /// Identity of its network: equal for all processes that share it, and known without rights.
+    /// The identity of the network namespace, which is equal for all processes in it.
     pub network: Option<u64>,
-    /// Where its file system begins.
+    /// The root of op-conductor's file system, as a path that this process can open.
     pub root: PathBuf,
-    /// What /proc has of it, or of this process.
-    process: PathBuf,
+    /// The /proc directory of op-conductor, or of this process if op-conductor is not running.
+    #[cfg_attr(
+        not(target_os = "linux"),
+        allow(dead_code, reason = "only Linux has namespaces")
+    )]
+    proc_dir: ProcessDir,
 }
 
-/// How far the start of an op-conductor got.
+/// How far an op-conductor has got in its startup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Stage {
-    /// It doesn't run.
+pub(crate) enum StartupStage {
+    /// op-conductor is not running.
     Stopped,
-    /// Another user's: that can't be seen.
+    /// The stage is unknown, because the process belongs to another user.
     Hidden,
-    /// It waits for its op-node.
+    /// op-conductor is waiting for its op-node.
     Starts,
-    /// Another process has its databases.
+    /// op-conductor is waiting for a database lock. The field is the pid of the holder, if known.
     Waits(Option<u32>),
-    /// Its RPC listens.
+    /// The RPC server is listening.
     Runs,
 }
 
 impl Processes {
-    /// The op-conductors that run.
-    pub(crate) fn running(&self) -> Vec<Conductor> {
+    /// Returns the op-conductors that are running.
+    pub(crate) fn running_conductors(&self) -> Vec<ConductorProcess> {
         self.pids()
             .into_iter()
-            .filter_map(|pid| self.conductor(pid))
+            .filter_map(|pid| self.inspect_conductor(pid))
             .collect()
     }
 
-    /// The same, and those that would be started by this environment or by systemd.
-    pub(crate) fn conductors(&self) -> Vec<Conductor> {
-        let mut found = self.running();
-        let own: Vec<(String, String)> = std::env::vars_os()
-            .map(|(name, value)| {
-                (
-                    name.to_string_lossy().into_owned(),
-                    value.to_string_lossy().into_owned(),
-                )
-            })
-            .filter(|(name, _)| name.starts_with("OP_CONDUCTOR_"))
-            .collect();
-        let own = Settings::new(
-            [],
-            own.iter()
-                .map(|(name, value)| (name.as_str(), value.as_str())),
-        );
-        let stopped = |settings| self.of_settings(settings, None, Some(Path::new("/")));
-        let services = services().into_iter().map(|(name, user, it)| Conductor {
-            service: Some(name),
-            user,
-            ..stopped(it)
-        });
-        for it in services.chain([stopped(own)]) {
-            if it.dir.is_some() && found.iter().all(|known| known.dir != it.dir) {
-                found.push(it);
+    /// Returns the running op-conductors, followed by those that a systemd service or the
+    /// environment of this process would start on another state directory.
+    pub(crate) fn conductors(&self) -> Vec<ConductorProcess> {
+        let mut conductors = self.running_conductors();
+
+        let mut configured = Vec::new();
+        for service in conductor_services() {
+            configured.push(ConductorProcess {
+                service: Some(service.name),
+                user: service.user,
+                ..self.stopped_conductor(service.flags)
+            });
+        }
+        configured.push(self.stopped_conductor(flags_from_own_environment()));
+
+        for conductor in configured {
+            if conductor.dir.is_some() && conductors.iter().all(|known| known.dir != conductor.dir)
+            {
+                conductors.push(conductor);
             }
         }
-        found
+        conductors
     }
 
-    /// Identity of this process's network.
-    pub(crate) fn network(&self) -> Option<u64> {
-        fs::metadata(self.proc.join("self/net/tcp"))
-            .ok()
-            .map(|tcp| tcp.ino())
-    }
-
-    fn conductor(&self, pid: u32) -> Option<Conductor> {
-        if !self.name(pid).starts_with("op-conductor") {
-            return None;
-        }
-        let (words, variables) = (self.text(pid, "cmdline"), self.text(pid, "environ"));
-        let mut words = words.strip_suffix('\0')?.split('\0');
-        let program = Path::new(words.next()?).file_name()?.to_str()?;
-        if OTHERS.iter().any(|other| program.starts_with(other)) {
-            return None;
-        }
-        let settings = Settings::new(
-            words,
-            variables
-                .split('\0')
-                .filter_map(|item| item.split_once('=')),
-        );
-        let cwd = fs::read_link(self.path(pid, "cwd")).ok();
-        let mut it = self.of_settings(settings, Some(pid), cwd.as_deref());
-        let stores = self.stores(pid);
-        it.stage = stores
-            .as_ref()
-            .map_or(Stage::Hidden, |stores| self.stage(pid, it.rpc.1, stores));
-        it.stores = stores.unwrap_or_default();
-        Some(it)
-    }
-
-    /// `cwd` is where its relative paths begin.
-    fn of_settings(&self, settings: Settings, pid: Option<u32>, cwd: Option<&Path>) -> Conductor {
-        let seen =
-            |path: &Path| pid.map_or_else(|| path.to_owned(), |pid| self.seen_from_here(pid, path));
-        let inside = |path: &str| {
-            let path = Path::new(path);
-            if path.is_absolute() {
-                Some(seen(path))
-            } else {
-                cwd.map(|cwd| seen(&cwd.join(path)))
-            }
-        };
-        let id = settings
-            .get("raft.server.id")
-            .unwrap_or_default()
-            .to_owned();
-        let dir = settings
-            .get("raft.storage.dir")
-            .and_then(inside)
-            .map(|dir| dir.join(&id))
-            .filter(|_| !id.is_empty());
-        let first_block = |config: &str| {
-            let config = tell("cat", &[inside(config)?.as_os_str()], LIMIT).ok()?;
-            let config: Value = serde_json::from_str(&config).ok()?;
-            Some(config.pointer("/genesis/l2/hash")?.as_str()?.to_owned())
-        };
-        let chain = settings.get("network").map(str::to_owned);
-        let chain = chain.or_else(|| first_block(settings.get("rollup.config")?));
-        let host = settings
-            .get("rpc.addr")
-            .filter(|host| !["0.0.0.0", "::"].contains(host))
-            .unwrap_or("127.0.0.1");
-        let port = settings
-            .get("rpc.port")
-            .and_then(|port| port.parse().ok())
-            .unwrap_or_default();
-        let process = self
-            .proc
-            .join(pid.map_or_else(|| "self".to_owned(), |pid| pid.to_string()));
-        Conductor {
-            rpc: (host.to_owned(), port),
-            network: fs::metadata(process.join("net/tcp"))
-                .ok()
-                .map(|tcp| tcp.ino()),
-            process,
-            root: seen(Path::new("/")),
-            stage: Stage::Stopped,
-            stores: Vec::new(),
-            service: None,
-            user: None,
-            pid,
-            settings,
-            id,
-            dir,
-            chain,
-        }
-    }
-
-    /// It opens its databases first, then asks its op-node, and listens in the end.
-    /// (op-conductor/conductor/service.go)
-    fn stage(&self, pid: u32, port: u16, stores: &[OpenStore]) -> Stage {
-        let sockets = fs::read_dir(self.path(pid, "fd"))
-            .into_iter()
-            .flatten()
-            .flatten();
-        let sockets: BTreeSet<PathBuf> = sockets
-            .filter_map(|entry| fs::read_link(entry.path()).ok())
-            .collect();
-        let listens = |line: &str| {
-            let parts: Vec<&str> = line.split_whitespace().collect();
-            let [_, local, _, "0A", _, _, _, _, _, inode, ..] = parts.as_slice() else {
-                return false;
-            };
-            let at = local
-                .rsplit_once(':')
-                .and_then(|(_, port)| u16::from_str_radix(port, 16).ok());
-            at == Some(port) && sockets.contains(Path::new(&format!("socket:[{inode}]")))
-        };
-        if ["net/tcp", "net/tcp6"]
+    /// Returns a warning if this user cannot inspect all processes that may write to a database.
+    pub(crate) fn visibility_warning(&self) -> Option<String> {
+        let conductors = self.running_conductors();
+        let hidden = conductors
             .iter()
-            .any(|name| self.text(pid, name).lines().any(listens))
-        {
-            return Stage::Runs;
+            .find(|conductor| conductor.stage == StartupStage::Hidden);
+        if let Some(pid) = hidden.and_then(|conductor| conductor.pid) {
+            return Some(format!(
+                "cannot inspect op-conductor process {pid}, because it belongs to another user"
+            ));
         }
+        if self.hides_other_users() {
+            return Some("cannot inspect the processes of other users".to_owned());
+        }
+        None
+    }
+
+    /// Describes the process `pid`, or returns `None` if it is not an op-conductor.
+    fn inspect_conductor(&self, pid: u32) -> Option<ConductorProcess> {
+        let process = self.process(pid);
+        if !process.command_name().starts_with("op-conductor") {
+            return None;
+        }
+        let cmdline = process.read_text("cmdline");
+        let environ = process.read_text("environ");
+        let mut args = cmdline.strip_suffix('\0')?.split('\0');
+        let program = Path::new(args.next()?).file_name()?.to_str()?;
+        if SIMILARLY_NAMED_PROGRAMS
+            .iter()
+            .any(|name| program.starts_with(name))
+        {
+            return None;
+        }
+
+        let env_vars = environ
+            .split('\0')
+            .filter_map(|entry| entry.split_once('='));
+        let flags = ConductorFlags::parse(args, env_vars);
+        let file_system = FileSystemView {
+            processes: self,
+            pid: Some(pid),
+            working_dir: process.read_link("cwd"),
+        };
+        let mut conductor = ConductorProcess::from_flags(flags, &file_system, process);
+
+        if let Some(stores) = self.open_stores(pid) {
+            let (_, rpc_port) = conductor.rpc;
+            conductor.stage = self.startup_stage(pid, rpc_port, &stores);
+            conductor.stores = stores;
+        } else {
+            conductor.stage = StartupStage::Hidden;
+        }
+        Some(conductor)
+    }
+
+    /// Describes an op-conductor that would start with `flags` in the root directory.
+    fn stopped_conductor(&self, flags: ConductorFlags) -> ConductorProcess {
+        let file_system = FileSystemView {
+            processes: self,
+            pid: None,
+            working_dir: Some(PathBuf::from("/")),
+        };
+        ConductorProcess::from_flags(flags, &file_system, self.own_process())
+    }
+
+    /// Infers the startup stage of a running op-conductor, which first opens its databases, then
+    /// queries its op-node, and finally starts its RPC server. (op-conductor/conductor/service.go)
+    fn startup_stage(&self, pid: u32, rpc_port: u16, stores: &[OpenStore]) -> StartupStage {
+        if self.process(pid).is_listening_on(rpc_port) {
+            return StartupStage::Runs;
+        }
+        let holds_lock = stores.iter().any(|store| store.is_locked);
         match stores.first() {
-            Some(first) if !stores.iter().any(|it| it.is_locked) => {
-                Stage::Waits(self.waited_for(pid, first))
-            }
-            _ => Stage::Starts,
+            Some(store) if !holds_lock => StartupStage::Waits(self.flock_owner(pid, store.fd)),
+            _ => StartupStage::Starts,
         }
     }
 
-    /// The process that has the lock on the database. `fdinfo` has its inode since Linux 5.14.
-    fn waited_for(&self, pid: u32, store: &OpenStore) -> Option<u32> {
-        let info = self.text(pid, &format!("fdinfo/{}", store.fd));
-        let inode = info
-            .lines()
-            .find_map(|line| line.strip_prefix("ino:"))?
-            .trim();
-        let locks = fs::read_to_string(self.proc.join("locks")).ok()?;
-        locks.lines().find_map(|line| {
-            match line.split_whitespace().collect::<Vec<_>>().as_slice() {
-                // One with an arrow after its number waits too.
-                [_, "FLOCK", _, _, pid, file, ..] if file.rsplit(':').next() == Some(inode) => {
-                    pid.parse().ok()
-                }
-                _ => None,
-            }
-        })
+    #[cfg(test)]
+    #[deprecated(since = "TEMP", note = "renamed to `running_conductors`")]
+    pub(crate) fn running(&self) -> Vec<ConductorProcess> {
+        self.running_conductors()
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `visibility_warning`")]
+    pub(crate) fn unseen(&self) -> Option<String> {
+        self.visibility_warning()
     }
 }
 
-impl Conductor {
-    /// Whether it uses the server's directory `path`, or one in it.
-    pub(crate) fn uses(&self, path: &Path) -> bool {
-        let own = self.dir.as_deref();
-        let asked = place(path);
-        asked.is_some()
-            && own
-                .into_iter()
-                .flat_map(|dir| [Some(dir), dir.parent()])
-                .flatten()
-                .any(|dir| place(dir) == asked)
+impl ConductorProcess {
+    /// Derives everything that follows from the flags. The stage is left as `Stopped`.
+    fn from_flags(
+        flags: ConductorFlags,
+        file_system: &FileSystemView<'_>,
+        proc_dir: ProcessDir,
+    ) -> ConductorProcess {
+        ConductorProcess {
+            pid: file_system.pid,
+            service: None,
+            user: None,
+            id: flags.get("raft.server.id").unwrap_or_default().to_owned(),
+            dir: server_dir(&flags, file_system),
+            rpc: rpc_address(&flags),
+            stage: StartupStage::Stopped,
+            stores: Vec::new(),
+            chain: chain_name_or_genesis_hash(&flags, file_system),
+            network: proc_dir.netns_id(),
+            root: file_system.to_local_path(Path::new("/")),
+            settings: flags,
+            proc_dir,
+        }
     }
 
-    /// Moves this thread, and those that it starts from now on, into the network of this
-    /// op-conductor: root can.
+    /// Returns whether `path` is this server's state directory or the parent of that directory.
+    pub(crate) fn uses_directory(&self, path: &Path) -> bool {
+        let (Some(server_dir), Some(wanted)) = (&self.dir, DirectoryId::from_path(path)) else {
+            return false;
+        };
+        let dir_and_parent = server_dir.ancestors().take(2);
+        dir_and_parent
+            .filter_map(DirectoryId::from_path)
+            .any(|id| id == wanted)
+    }
+
+    /// Moves the calling thread, and all threads that it starts later, into op-conductor's network
+    /// namespace. Returns whether that succeeded, which requires root.
     #[cfg(target_os = "linux")]
-    pub(crate) fn enter(&self) -> bool {
-        let network = nix::sched::CloneFlags::CLONE_NEWNET;
-        fs::File::open(self.process.join("ns/net"))
-            .is_ok_and(|file| nix::sched::setns(file, network).is_ok())
+    pub(crate) fn enter_netns(&self) -> bool {
+        let Ok(namespace) = std::fs::File::open(self.proc_dir.join("ns/net")) else {
+            return false;
+        };
+        nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET).is_ok()
     }
 
+    /// Returns `false`, because only Linux has network namespaces.
     #[cfg(not(target_os = "linux"))]
-    pub(crate) fn enter(&self) -> bool {
+    pub(crate) fn enter_netns(&self) -> bool {
         false
     }
 
-    /// Its databases that were deleted while it runs.
-    pub(crate) fn deleted(&self) -> impl Iterator<Item = &OpenStore> {
+    /// Returns the open databases that were deleted while op-conductor was running.
+    pub(crate) fn deleted_stores(&self) -> impl Iterator<Item = &OpenStore> {
         self.stores.iter().filter(|store| store.is_deleted)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `uses_directory`")]
+    pub(crate) fn uses(&self, path: &Path) -> bool {
+        self.uses_directory(path)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `enter_netns`")]
+    pub(crate) fn enter(&self) -> bool {
+        self.enter_netns()
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `deleted_stores`")]
+    pub(crate) fn deleted(&self) -> impl Iterator<Item = &OpenStore> {
+        self.deleted_stores()
     }
 }
 
-/// What systemd would start as op-conductor, with the name and the user of each service.
-fn services() -> Vec<(String, Option<String>, Settings)> {
-    let properties = "--property=Id,LoadState,ExecStart,Environment,EnvironmentFiles,User";
-    let shown = tell(
-        "systemctl",
-        &["show", properties, "op-conductor.service", "op-conductor*"].map(OsStr::new),
-        LIMIT,
-    );
-    shown
-        .unwrap_or_default()
-        .split("\n\n")
-        .filter_map(service)
-        .collect()
+/// The file system as an op-conductor sees it.
+struct FileSystemView<'a> {
+    processes: &'a Processes,
+    /// The op-conductor process. If there is none, the view is that of this process.
+    pid: Option<u32>,
+    /// The base of relative paths, if it is known.
+    working_dir: Option<PathBuf>,
 }
 
-fn service(shown: &str) -> Option<(String, Option<String>, Settings)> {
-    let property = |name: &str| {
-        shown
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix('='))
+impl FileSystemView<'_> {
+    /// Translates the value of a flag into a path that this process can open. Returns `None` for a
+    /// relative path if the working directory is unknown.
+    fn resolve(&self, path: &str) -> Option<PathBuf> {
+        let path = Path::new(path);
+        if path.is_absolute() {
+            return Some(self.to_local_path(path));
+        }
+        Some(self.to_local_path(&self.working_dir.as_ref()?.join(path)))
+    }
+
+    /// Translates an absolute path into one that this process can open.
+    fn to_local_path(&self, path: &Path) -> PathBuf {
+        match self.pid {
+            Some(pid) => self.processes.to_local_path(pid, path),
+            None => path.to_owned(),
+        }
+    }
+}
+
+/// Returns the flags that op-conductor would read from the environment of this process.
+fn flags_from_own_environment() -> ConductorFlags {
+    let mut env_vars = Vec::new();
+    for (name, value) in env::vars_os() {
+        let name = name.to_string_lossy();
+        if name.starts_with(ENV_PREFIX) {
+            env_vars.push((name.into_owned(), value.to_string_lossy().into_owned()));
+        }
+    }
+    ConductorFlags::parse(
+        [],
+        env_vars
+            .iter()
+            .map(|(name, value)| (name.as_str(), value.as_str())),
+    )
+}
+
+/// Returns the server's state directory, which is named after its id.
+fn server_dir(flags: &ConductorFlags, file_system: &FileSystemView<'_>) -> Option<PathBuf> {
+    let storage_dir = file_system.resolve(flags.get("raft.storage.dir")?)?;
+    Some(storage_dir.join(flags.get("raft.server.id")?))
+}
+
+/// Returns the host and port of the RPC server, with a wildcard address replaced by loopback.
+fn rpc_address(flags: &ConductorFlags) -> (String, u16) {
+    let host = match flags.get("rpc.addr") {
+        None | Some("0.0.0.0" | "::") => "127.0.0.1",
+        Some(host) => host,
     };
-    let name = property("Id")?
-        .strip_suffix(".service")
-        .filter(|_| property("LoadState") == Some("loaded"))?;
-    // As `{ path=/usr/bin/op-conductor ; argv[]=/usr/bin/op-conductor --flag value ; ... }`.
-    let (_, command) = property("ExecStart")?.split_once("argv[]=")?;
-    let words = command.split(" ; ").next()?.split_whitespace().skip(1);
-    let file = property("EnvironmentFiles").and_then(|files| files.split(" (").next());
-    let file = file
-        .and_then(|file| tell("cat", &[OsStr::new(file)], LIMIT).ok())
-        .unwrap_or_default();
-    let variables = property("Environment")
-        .unwrap_or_default()
-        .split_whitespace()
-        .chain(file.lines());
-    let variables: Vec<(&str, &str)> = variables.filter_map(|item| item.split_once('=')).collect();
-    let variables = variables
-        .into_iter()
-        .map(|(name, value)| (name.trim_matches('"'), value.trim_matches('"')));
-    let settings = Settings::new(words, variables);
-    // A value with a variable in it isn't known here.
-    let is_known = ["raft.server.id", "raft.storage.dir"]
-        .iter()
-        .all(|flag| settings.get(flag).is_some_and(|it| !it.contains('$')));
-    is_known.then(|| {
-        (
-            name.to_owned(),
-            property("User")
-                .filter(|it| !it.is_empty())
-                .map(str::to_owned),
-            settings,
-        )
-    })
+    let port = flags.get("rpc.port").and_then(|port| port.parse().ok());
+    (host.to_owned(), port.unwrap_or_default())
+}
+
+/// Returns the value of `--network`, or else the L2 genesis hash in the rollup configuration.
+fn chain_name_or_genesis_hash(
+    flags: &ConductorFlags,
+    file_system: &FileSystemView<'_>,
+) -> Option<String> {
+    if let Some(name) = flags.get("network") {
+        return Some(name.to_owned());
+    }
+    let path = file_system.resolve(flags.get("rollup.config")?)?;
+    let text = read_file_with_timeout(&path, READ_TIMEOUT).ok()?;
+    let config: Value = serde_json::from_str(&text).ok()?;
+    Some(config.pointer("/genesis/l2/hash")?.as_str()?.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::host::tests::Made;
+    use std::fs;
 
-    #[test]
-    fn the_stage_of_a_start_is_seen_from_its_files_and_ports() {
-        let made = Made::new();
-        let state = made.0.path().join("state");
-        fs::create_dir_all(state.join("n1")).unwrap();
-        let store = state.join("n1/raft-log.db");
-        fs::write(&store, "").unwrap();
-        let words = [
+    use super::*;
+    use crate::host::fake_proc::{FakeDescriptor, FakeProc};
+
+    /// Adds the op-conductor of server `n1`. In its namespace, socket 55 listens on its RPC port.
+    fn add_conductor(
+        proc: &FakeProc,
+        pid: u32,
+        descriptors: &[FakeDescriptor<'_>],
+    ) -> ConductorProcess {
+        let state = proc.path().join("state");
+        let args = [
             "op-conductor",
             "--raft.server.id=n1",
             "--rpc.port",
@@ -352,59 +360,68 @@ mod tests {
             "--raft.storage.dir",
             state.to_str().unwrap(),
         ];
-        let file = (
-            store.to_str().unwrap(),
-            "0100002\nino:\t99\nlock:\t1: FLOCK",
-        );
-        let stage = |pid: u32, files: &[(&str, &str)]| {
-            made.process(pid, &words, files);
-            fs::create_dir_all(made.0.path().join(format!("{pid}/net"))).unwrap();
-            let listens = "  0: 0100007F:2163 00000000:0000 0A 0:0 00:0 0 0 0 55 1";
-            fs::write(
-                made.0.path().join(format!("{pid}/net/tcp")),
-                format!("sl\n{listens}\n"),
-            )
-            .unwrap();
-            made.processes().conductor(pid).unwrap()
+        proc.add_process(pid, &args, descriptors);
+
+        let net_dir = proc.path().join(format!("{pid}/net"));
+        fs::create_dir_all(&net_dir).unwrap();
+        let tcp_table = "sl\n  0: 0100007F:2163 00000000:0000 0A 0:0 00:0 0 0 0 55 1\n";
+        fs::write(net_dir.join("tcp"), tcp_table).unwrap();
+        proc.processes().inspect_conductor(pid).unwrap()
+    }
+
+    #[test]
+    fn startup_stage_follows_from_open_files_and_sockets() {
+        let proc = FakeProc::new();
+        let state = proc.path().join("state");
+        fs::create_dir_all(state.join("n1")).unwrap();
+        let log_path = state.join("n1/raft-log.db");
+        fs::write(&log_path, "").unwrap();
+        let locked_log = FakeDescriptor {
+            target: log_path.to_str().unwrap(),
+            fdinfo: "flags:\t0100002\nino:\t99\nlock:\t1: FLOCK",
         };
-        let runs = stage(1, &[file, ("socket:[55]", "02")]);
-        assert!(runs.uses(&state) && runs.uses(&state.join("n1")) && !runs.uses(made.0.path()));
-        assert_eq!((runs.stage, runs.rpc.1), (Stage::Runs, 8547));
-        assert_eq!(stage(2, &[file]).stage, Stage::Starts);
-        fs::write(
-            made.0.path().join("locks"),
-            "1: FLOCK  ADVISORY  WRITE 77 fe:00:99 0 EOF\n",
-        )
-        .unwrap();
-        assert_eq!(
-            stage(3, &[(file.0, "0100002\nino:\t99")]).stage,
-            Stage::Waits(Some(77))
-        );
+        let unlocked_log = FakeDescriptor {
+            fdinfo: "flags:\t0100002\nino:\t99",
+            ..locked_log
+        };
+        let rpc_socket = FakeDescriptor {
+            target: "socket:[55]",
+            fdinfo: "flags:\t02",
+        };
+
+        let listening = add_conductor(&proc, 1, &[locked_log, rpc_socket]);
+        assert_eq!(listening.stage, StartupStage::Runs);
+        assert_eq!(listening.rpc.1, 8547);
+        assert!(listening.uses_directory(&state));
+        assert!(listening.uses_directory(&state.join("n1")));
+        assert!(!listening.uses_directory(proc.path()));
+
+        let starting = add_conductor(&proc, 2, &[locked_log]);
+        assert_eq!(starting.stage, StartupStage::Starts);
+
+        let locks = "1: FLOCK  ADVISORY  WRITE 77 fe:00:99 0 EOF\n";
+        fs::write(proc.path().join("locks"), locks).unwrap();
+        let waiting = add_conductor(&proc, 3, &[unlocked_log]);
+        assert_eq!(waiting.stage, StartupStage::Waits(Some(77)));
     }
 
     #[test]
-    fn other_programs_with_its_name_are_not_taken_for_it() {
-        let made = Made::new();
-        made.process(1, &["/bin/op-conductor-ops", "status"], &[]);
-        made.process(2, &["sh", "op-conductor"], &[]);
-        assert!(
-            [1, 2]
-                .iter()
-                .all(|pid| made.processes().conductor(*pid).is_none())
-        );
+    fn similarly_named_programs_are_ignored() {
+        let proc = FakeProc::new();
+        proc.add_process(1, &["/bin/op-conductor-ops", "status"], &[]);
+        proc.add_process(2, &["sh", "op-conductor"], &[]);
+        assert!(proc.processes().running_conductors().is_empty());
     }
 
     #[test]
-    fn a_service_that_does_not_run_is_known_by_what_systemd_would_start() {
-        let shown = "Id=op-conductor.service\nLoadState=loaded\nUser=op\nEnvironment=OP_CONDUCTOR_RAFT_SERVER_ID=n1\n\
-            ExecStart={ path=/bin/op-conductor ; argv[]=/bin/op-conductor --raft.storage.dir /data ; ignore_errors=no }";
-        let (name, user, settings) = service(shown).unwrap();
-        assert_eq!(user.as_deref(), Some("op"));
-        assert_eq!(
-            (name.as_str(), settings.get("raft.storage.dir")),
-            ("op-conductor", Some("/data"))
-        );
-        assert!(service(&shown.replace("/data", "$DATA")).is_none());
-        assert!(service(&shown.replace("=loaded", "=not-found")).is_none());
+    fn hidden_processes_cause_a_warning() {
+        let proc = FakeProc::new();
+        assert_eq!(proc.processes().visibility_warning(), None);
+
+        fs::create_dir(proc.path().join("self")).unwrap();
+        assert!(proc.processes().visibility_warning().is_some());
+
+        proc.add_process(1, &["init"], &[]);
+        assert_eq!(proc.processes().visibility_warning(), None);
     }
 }

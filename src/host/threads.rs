@@ -1,4 +1,5 @@
-//! Concurrent work that tolerates a host on which no more threads can be started, such as a container at its process limit.
+//! Concurrent work that tolerates a host on which no more threads can be started, such as a
+//! container at its process limit.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread::{self, Builder};
@@ -32,7 +33,8 @@ pub(crate) fn map_concurrently<T: Sync, R: Send>(
     })
 }
 
-/// Runs `background` on another thread, if one can be started, while the calling thread runs `foreground`.
+/// Runs `background` on another thread, if one can be started, while the calling thread runs
+/// `foreground`.
 pub(crate) fn join<B: Send, F>(
     background: impl Fn() -> B + Sync,
     foreground: impl FnOnce() -> F,
@@ -48,7 +50,8 @@ pub(crate) fn join<B: Send, F>(
     })
 }
 
-/// Checks that `count` more threads can run at the same time. Call it before using a library that panics if they cannot.
+/// Checks that `count` more threads can run at the same time. Call it before using a library that
+/// panics if they cannot.
 #[cfg(feature = "gate")]
 pub(crate) fn check_available(count: usize) -> std::io::Result<()> {
     let barrier = std::sync::RwLock::new(());
@@ -67,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_item_that_panics_keeps_its_place_in_the_results() {
+    fn panicking_item_keeps_its_position_in_the_results() {
         let results = map_concurrently(&[1_u32, 0, 2], |divisor| 10 / divisor);
         assert_eq!(results, [Ok(10), Err(Panicked), Ok(5)]);
     }

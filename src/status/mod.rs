@@ -20,7 +20,9 @@ use ask::{Questions, ask, is_open};
 pub(crate) use member::{Listed, Member};
 use serde_json::Value;
 
-use crate::host::{Conductor, Mute, Names, Stage, tell, threads};
+use crate::host::{
+    ConductorProcess, Names, StartupStage, SubprocessError, run_with_timeout, threads,
+};
 use crate::report::Severity;
 use crate::verify::Report;
 
@@ -64,7 +66,7 @@ impl Default for Limits {
 /// An op-conductor of this machine, with what it or its files say.
 #[derive(Debug, Clone)]
 pub(crate) struct Local {
-    pub it: Conductor,
+    pub it: ConductorProcess,
     /// The members that it knows.
     pub servers: Vec<Listed>,
     /// Whether its files can be read at all: a dead disk answers nothing.
@@ -137,7 +139,7 @@ impl Probe {
 
 impl Local {
     /// Asks an op-conductor of this machine for the members, else its files.
-    pub(crate) fn new(it: Conductor, limits: Limits) -> Local {
+    pub(crate) fn new(it: ConductorProcess, limits: Limits) -> Local {
         let mut local = Local {
             it,
             servers: Vec::new(),
@@ -145,7 +147,7 @@ impl Local {
             is_full: false,
             newest: None,
         };
-        if matches!(local.it.stage, Stage::Runs | Stage::Hidden) {
+        if matches!(local.it.stage, StartupStage::Runs | StartupStage::Hidden) {
             let names = Names::of(&local.it.root, limits.each);
             let (host, port) = &local.it.rpc;
             if let Ok(told) = ask(
@@ -161,14 +163,14 @@ impl Local {
             .it
             .dir
             .as_deref()
-            .filter(|_| local.it.stage == Stage::Runs)
+            .filter(|_| local.it.stage == StartupStage::Runs)
         {
-            let free = tell(
+            let free = run_with_timeout(
                 "stat",
                 &[OsStr::new("-fc%a"), dir.as_os_str()],
                 limits.files,
             );
-            local.has_volume = free != Err(Mute::Hangs);
+            local.has_volume = free != Err(SubprocessError::TimedOut);
             local.is_full = free.is_ok_and(|blocks| {
                 blocks
                     .trim()
@@ -188,8 +190,8 @@ impl Local {
             return;
         };
         match info(dir, limits) {
-            Err(Mute::Hangs) => self.has_volume = false,
-            Err(Mute::Failed) => {}
+            Err(SubprocessError::TimedOut) => self.has_volume = false,
+            Err(SubprocessError::Failed) => {}
             Ok(state) => {
                 // The log of one that is down lacks what the others confirmed since.
                 self.newest = self
@@ -206,18 +208,18 @@ impl Local {
 
 /// What `info` says of a server's directory. Another process reads it, since a dead disk holds up
 /// who does.
-pub(crate) fn info(dir: &Path, limits: Limits) -> Result<Value, Mute> {
+pub(crate) fn info(dir: &Path, limits: Limits) -> Result<Value, SubprocessError> {
     let words = ["info", "--format", "json", "--state-dir"].map(OsStr::new);
-    let text = tell(
+    let text = run_with_timeout(
         "/proc/self/exe",
         &[&words[..], &[dir.as_os_str()]].concat(),
         limits.files,
     )?;
-    let mut state: Value = serde_json::from_str(&text).map_err(|_| Mute::Failed)?;
+    let mut state: Value = serde_json::from_str(&text).map_err(|_| SubprocessError::Failed)?;
     state
         .pointer_mut("/nodes/0")
         .map(Value::take)
-        .ok_or(Mute::Failed)
+        .ok_or(SubprocessError::Failed)
 }
 
 impl Live {
@@ -308,7 +310,11 @@ impl Live {
     }
 
     /// The address of a member's machine, as the op-conductor `it` finds it.
-    pub(crate) fn address(it: &Conductor, member: &Listed, limits: Limits) -> Option<IpAddr> {
+    pub(crate) fn address(
+        it: &ConductorProcess,
+        member: &Listed,
+        limits: Limits,
+    ) -> Option<IpAddr> {
         Names::of(&it.root, limits.each).find(member.place().0)
     }
 
@@ -571,5 +577,5 @@ impl Live {
 fn at<'a>(here: &'a [Local], id: &str) -> Option<&'a Local> {
     here.iter()
         .filter(|local| local.it.id == id)
-        .min_by_key(|local| local.it.stage != Stage::Runs)
+        .min_by_key(|local| local.it.stage != StartupStage::Runs)
 }
