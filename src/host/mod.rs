@@ -16,7 +16,7 @@ pub(crate) mod threads;
 pub(crate) use conductor_process::{ConductorProcess, StartupStage};
 pub(crate) use open_stores::StoreUser;
 pub(crate) use processes::Processes;
-pub(crate) use resolver::Names;
+pub(crate) use resolver::NameResolver;
 pub(crate) use subprocess::{SubprocessError, run_with_timeout};
 
 #[deprecated(since = "TEMP", note = "renamed to `ConductorProcess`")]

@@ -12,7 +12,7 @@ use ureq::http::Uri;
 use ureq::{Agent, Error};
 
 use crate::head::new_agent;
-use crate::host::Names;
+use crate::host::NameResolver;
 
 /// All methods that are ever sent, by [`Questions`]. Each list goes in one exchange.
 pub(crate) const METHODS: [&[&str]; 3] = [
@@ -202,7 +202,7 @@ impl Answers {
 
 /// Asks all questions in one exchange. No proxy is used, and no redirection followed.
 pub(super) fn ask(
-    names: &Names,
+    names: &NameResolver,
     place: &Place,
     questions: Questions,
     limit: Duration,
@@ -222,7 +222,10 @@ pub(super) fn ask(
         // Its certificate has the name.
         format!("https://{user}{}:{}{path}", place.host, place.port)
     } else {
-        let address = SocketAddr::new(names.find(&place.host).ok_or(Silence::Unseen)?, place.port);
+        let address = SocketAddr::new(
+            names.resolve(&place.host).ok_or(Silence::Unseen)?,
+            place.port,
+        );
         format!("http://{user}{address}{path}")
     };
     let config = Agent::config_builder()
@@ -263,8 +266,12 @@ pub(super) fn ask(
 /// Whether something listens at a raft address, as op-conductor itself looks before it adds a
 /// server: it logs nothing of that. None if that isn't known: only a machine that refuses says no.
 /// (op-conductor/consensus/raft.go checkTCPPortOpen)
-pub(super) fn is_open(names: &Names, (host, port): (&str, u16), limit: Duration) -> Option<bool> {
-    match TcpStream::connect_timeout(&SocketAddr::new(names.find(host)?, port), limit) {
+pub(super) fn is_open(
+    names: &NameResolver,
+    (host, port): (&str, u16),
+    limit: Duration,
+) -> Option<bool> {
+    match TcpStream::connect_timeout(&SocketAddr::new(names.resolve(host)?, port), limit) {
         Ok(_) => Some(true),
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Some(false),
         Err(_) => None,

@@ -21,7 +21,7 @@ pub(crate) use member::{Listed, Member};
 use serde_json::Value;
 
 use crate::host::{
-    ConductorProcess, Names, StartupStage, SubprocessError, run_with_timeout, threads,
+    ConductorProcess, NameResolver, StartupStage, SubprocessError, run_with_timeout, threads,
 };
 use crate::report::Severity;
 use crate::verify::Report;
@@ -107,7 +107,7 @@ pub(crate) struct Live {
     pub block_seconds: u64,
     /// What op-nodes say, by the ids of their servers.
     pub nodes: BTreeMap<String, Answers>,
-    names: Names,
+    names: NameResolver,
     limits: Limits,
     /// Whether a refused connection proves that nobody runs there: only where firewalls treat us
     /// as they treat op-conductor.
@@ -148,7 +148,7 @@ impl Local {
             newest: None,
         };
         if matches!(local.it.stage, StartupStage::Runs | StartupStage::Hidden) {
-            let names = Names::of(&local.it.root, limits.each);
+            let names = NameResolver::from_root(&local.it.root, limits.each);
             let (host, port) = &local.it.rpc;
             if let Ok(told) = ask(
                 &names,
@@ -227,7 +227,7 @@ impl Live {
     pub(crate) fn of_machine(here: Vec<Local>, limits: Limits) -> Live {
         let names = here
             .first()
-            .map(|first| Names::of(&first.it.root, limits.each))
+            .map(|first| NameResolver::from_root(&first.it.root, limits.each))
             .unwrap_or_default();
         let servers = here
             .iter()
@@ -250,7 +250,7 @@ impl Live {
 
     /// Looks from elsewhere at the cluster of the op-conductor at `url`.
     pub(crate) fn of_url(url: &Place, limits: Limits) -> Result<Live, Silence> {
-        let names = Names::of(Path::new("/"), limits.each);
+        let names = NameResolver::from_root(Path::new("/"), limits.each);
         let told = ask(&names, url, Questions::Conductor, limits.patient)?;
         let servers = Listed::all(told.get("conductor_clusterMembership"));
         if servers.is_empty() {
@@ -260,10 +260,10 @@ impl Live {
         let leader = told
             .leader()
             .filter(|_| told.is("conductor_leader") == Some(true));
-        let machine = names.find(&url.host);
+        let machine = names.resolve(&url.host);
         let there: Vec<&Listed> = servers
             .iter()
-            .filter(|it| machine.is_some() && names.find(it.place().0) == machine)
+            .filter(|it| machine.is_some() && names.resolve(it.place().0) == machine)
             .collect();
         let asked = match there.as_slice() {
             [one] => Some(*one),
@@ -315,7 +315,7 @@ impl Live {
         member: &Listed,
         limits: Limits,
     ) -> Option<IpAddr> {
-        Names::of(&it.root, limits.each).find(member.place().0)
+        NameResolver::from_root(&it.root, limits.each).resolve(member.place().0)
     }
 
     /// The op-conductor of this machine that is this server. Another one may wait for the same
