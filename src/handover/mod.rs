@@ -1,27 +1,28 @@
 //! Moves sequencing from one op-node to another while the chain goes on.
 //!
-//! The old sequencer is stopped, and the new one started on its last block, within the time of one block. Until the new one
-//! has made a block that others get, the old one is started again whatever fails, and never unless the new one is known not to
-//! sequence.
+//! The old sequencer is stopped, and the new one started on its last block, within the time of one
+//! block. Until the new one has made a block that others get, the old one is started again whatever
+//! fails, and never unless the new one is known not to sequence.
 //!
-//! [`nodes`] has the calls, `survey` decides what is left to do, `switch` does it, and `now` says who does what.
+//! [`nodes`] has the calls, `survey` decides what is left to do, `switch` does it, and `now` says
+//! who does what.
 
 mod error;
+mod execution;
+mod initial_state;
 pub mod nodes;
-mod now;
-mod survey;
-mod switch;
+mod status;
 
 use std::time::{Duration, Instant};
 
 pub(crate) use error::stop_hint;
 pub use error::{Cause, Error};
-pub use now::Now;
-pub(crate) use survey::Survey;
+pub(crate) use initial_state::Survey;
+pub use status::Now;
 
+use self::execution::Switch;
+use self::initial_state::Task;
 use self::nodes::{Block, Conductor, OpNode};
-use self::survey::Task;
-use self::switch::Switch;
 
 /// The op-nodes and op-conductors that take part.
 #[derive(Debug, Clone)]
@@ -30,8 +31,9 @@ pub struct Nodes {
     pub from: OpNode,
     /// The one that is to go on.
     pub to: OpNode,
-    /// The op-conductors that run: first the one of the op-node that has one. If both have, and are in clusters of their own, first
-    /// the new one's, then the others of its cluster and all of the old one's.
+    /// The op-conductors that run: first the one of the op-node that has one. If both have, and
+    /// are in clusters of their own, first the new one's, then the others of its cluster and
+    /// all of the old one's.
     pub conductors: Vec<Conductor>,
 }
 

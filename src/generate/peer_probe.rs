@@ -1,8 +1,10 @@
-//! Answers of a cluster's other servers before one is generated alone: whether the cluster runs, and which server leads it.
+//! Answers of a cluster's other servers before one is generated alone: whether the cluster runs,
+//! and which server leads it.
 //!
-//! A server that has lost its state and gets a generated one has forgotten its votes and entries, and still votes: blocks
-//! can be lost. One that starts on an empty directory has forgotten them too, but when another server leads, a quorum
-//! without it has every committed entry, and the leader sends it the log.
+//! A server that has lost its state and gets a generated one has forgotten its votes and entries,
+//! and still votes: blocks can be lost. One that starts on an empty directory has forgotten them
+//! too, but when another server leads, a quorum without it has every committed entry, and the
+//! leader sends it the log.
 
 use std::time::{Duration, Instant};
 
@@ -60,7 +62,8 @@ pub(crate) struct Join {
 }
 
 impl Peers {
-    /// Asks op-conductors, all at a time. Those that answer without a leader are asked again while an election may go on.
+    /// Asks op-conductors, all at a time. Those that answer without a leader are asked again while
+    /// an election may go on.
     pub(crate) fn ask(endpoints: &[Endpoint], may_wait: bool) -> Peers {
         let end = Instant::now() + ELECTION;
         loop {
@@ -89,8 +92,9 @@ impl Peers {
             .find_map(|answer| Some((answer, answer.leader.clone().ok()??)))
     }
 
-    /// How the server `id`, which has no state, joins the cluster that the flags name; none if it is to be generated, as nothing says that
-    /// the cluster has run. `is_first_start`: the operator says that it never has, or it has no other server that could know.
+    /// How the server `id`, which has no state, joins the cluster that the flags name; none if it
+    /// is to be generated, as nothing says that the cluster has run. `is_first_start`: the
+    /// operator says that it never has, or it has no other server that could know.
     ///
     /// # Errors
     /// Neither can be done yet: wait, or let the operator decide.
@@ -237,8 +241,8 @@ fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
     let leader = leader
         .map_err(|panicked| panicked.to_string())
         .and_then(|it| it.map_err(|error| error.to_string()));
-    // The id is empty while nobody leads. While leadership is overridden, it is some words. (op-conductor conductor/service.go
-    // LeaderWithID)
+    // The id is empty while nobody leads. While leadership is overridden, it is some words.
+    // (op-conductor conductor/service.go LeaderWithID)
     let leader = leader.map(|leader| {
         leader
             .map(|leader| leader.id)
@@ -256,8 +260,8 @@ struct Leader {
     id: String,
 }
 
-/// Whether an op-conductor answers that waits on an empty directory: a list in Go that has nothing is null. (op-conductor
-/// consensus/raft.go ClusterMembership)
+/// Whether an op-conductor answers that waits on an empty directory: a list in Go that has nothing
+/// is null. (op-conductor consensus/raft.go ClusterMembership)
 fn is_without_members(answer: &[u8]) -> bool {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
     answer

@@ -4,8 +4,8 @@ use std::fmt::Display;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use super::initial_state::{Survey, Task};
 use super::nodes::{ALREADY_RUNNING, Block, Conductor, NOT_ENABLED, OpNode, POLL};
-use super::survey::{Survey, Task};
 use super::{Cause, Done, Error, Limits, Nodes, Step, Watcher};
 use crate::head::RpcError;
 use crate::payload::Hash;
@@ -110,7 +110,8 @@ impl<'a> Switch<'a> {
         Ok((last, self.first_block(last)?))
     }
 
-    /// Waits until both have a block that has just come: then almost the whole time of a block is left.
+    /// Waits until both have a block that has just come: then almost the whole time of a block is
+    /// left.
     fn fresh_block(&self) -> Result<Seen, Cause> {
         let Nodes { from, to, .. } = self.nodes;
         let end = Instant::now() + self.limits.takeover + self.block_time();
@@ -160,7 +161,8 @@ impl<'a> Switch<'a> {
             return Err(match self.settled(from, Some(&error), false) {
                 Some(true) if error.is_later() && Instant::now() < end => continue,
                 Some(true) => self.kept(error.into()),
-                // It was stopped between the last question and this call, by somebody who may be starting another one.
+                // It was stopped between the last question and this call, by somebody who may be
+                // starting another one.
                 Some(false) if error.refusal().is_some() => Error::StoppedElsewhere {
                     url: from.to_string(),
                 },
@@ -170,7 +172,8 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// The last block of a chain on which neither side sequences, once it is certain that nobody else does.
+    /// The last block of a chain on which neither side sequences, once it is certain that nobody
+    /// else does.
     fn left_at(&self) -> Result<Seen, Error> {
         let Nodes { from, to, .. } = self.nodes;
         sleep(self.block_time() * 2);
@@ -220,8 +223,8 @@ impl<'a> Switch<'a> {
             if is_new && self.watcher.is_interrupted() {
                 return Err(NotStarted::No(Cause::Interrupted));
             }
-            // A block may be on its way, or a gateway be busy. What else the new one says is repeated only briefly, because the
-            // old one can go on.
+            // A block may be on its way, or a gateway be busy. What else the new one says is
+            // repeated only briefly, because the old one can go on.
             let is_brief = match &cause {
                 Cause::Rpc(error) => is_new && !error.is_later(),
                 cause => is_new && matches!(cause, Cause::NotEnabled { .. }),
@@ -267,8 +270,9 @@ impl<'a> Switch<'a> {
         self.limits.takeover / if error.is_refused() { 4 } else { 2 }
     }
 
-    /// Whether a node sequences, perhaps after a call that failed and wanted this; none when it doesn't say. A call that was cut
-    /// off can still take effect, so another answer counts only after a while.
+    /// Whether a node sequences, perhaps after a call that failed and wanted this; none when it
+    /// doesn't say. A call that was cut off can still take effect, so another answer counts
+    /// only after a while.
     fn settled(&self, node: &OpNode, failed: Option<&RpcError>, wanted: bool) -> Option<bool> {
         let begin = Instant::now();
         let is_settled = failed.is_none_or(RpcError::is_without_effect);
@@ -288,7 +292,8 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// Waits for the first block of the new sequencer, and until the old one has it: a block that nobody gets is worth nothing.
+    /// Waits for the first block of the new sequencer, and until the old one has it: a block that
+    /// nobody gets is worth nothing.
     fn first_block(&self, last: Seen) -> Result<Seen, Error> {
         let Nodes { from, to, .. } = self.nodes;
         to.wake();
@@ -371,7 +376,8 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// Starts the old sequencer if the new one, which can't be stopped by a call, can't make a block that counts.
+    /// Starts the old sequencer if the new one, which can't be stopped by a call, can't make a
+    /// block that counts.
     fn fence(&self, last: Block, cause: Cause, is_active: Option<bool>) -> Error {
         let Nodes { from, to, .. } = self.nodes;
         if self.loses_lead() {
@@ -394,8 +400,9 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// Moves the lead away from the op-conductor of the new sequencer: op-node publishes no block that its op-conductor doesn't
-    /// accept. (op-node/rollup/sequencing/sequencer.go `onBuildSealed`)
+    /// Moves the lead away from the op-conductor of the new sequencer: op-node publishes no block
+    /// that its op-conductor doesn't accept. (op-node/rollup/sequencing/sequencer.go
+    /// `onBuildSealed`)
     fn loses_lead(&self) -> bool {
         let Some(leader) = self.conductors(false).next() else {
             return false;
@@ -405,7 +412,8 @@ impl<'a> Switch<'a> {
             "leadership transferred".to_owned()
         });
         self.step(leader, "conductor_transferLeader", result);
-        // It answers when it has stepped down: the other one may not have won yet. (hashicorp/raft raft.go leaderLoop)
+        // It answers when it has stepped down: the other one may not have won yet. (hashicorp/raft
+        // raft.go leaderLoop)
         let end = Instant::now() + self.limits.takeover;
         while !self
             .conductors(false)
@@ -420,7 +428,8 @@ impl<'a> Switch<'a> {
         leader.leads().is_ok_and(|leads| !leads)
     }
 
-    /// Whether the new op-node has ended. It closes its RPC before it stops sequencing, so it is asked again two blocks later.
+    /// Whether the new op-node has ended. It closes its RPC before it stops sequencing, so it is
+    /// asked again two blocks later.
     fn is_gone(&self) -> bool {
         let Nodes { from, to, .. } = self.nodes;
         let is_refused =
@@ -432,7 +441,8 @@ impl<'a> Switch<'a> {
         })
     }
 
-    /// Starts the old sequencer again, on this block or on its newest. The new one is known not to sequence.
+    /// Starts the old sequencer again, on this block or on its newest. The new one is known not to
+    /// sequence.
     fn go_back(&self, last: Option<Hash>, cause: Cause) -> Error {
         let from = &self.nodes.from;
         // A block that it doesn't get is on the new one's client alone.
@@ -472,7 +482,8 @@ impl<'a> Switch<'a> {
             .map(|(conductor, _)| conductor)
     }
 
-    /// Pauses op-conductors, so that they start and stop nothing meanwhile; adds those that were not paused.
+    /// Pauses op-conductors, so that they start and stop nothing meanwhile; adds those that were
+    /// not paused.
     fn pause(&self, is_left: bool, paused: &mut Vec<&'a Conductor>) -> Result<(), RpcError> {
         for conductor in self.conductors(is_left) {
             if !conductor.is_paused()? {
@@ -485,8 +496,8 @@ impl<'a> Switch<'a> {
         Ok(())
     }
 
-    /// Resumes those that were paused here, if they are the old sequencer's: others would start a second one. One that
-    /// doesn't answer is mentioned.
+    /// Resumes those that were paused here, if they are the old sequencer's: others would start a
+    /// second one. One that doesn't answer is mentioned.
     fn resume(&self, paused: &[&Conductor]) {
         for conductor in self
             .conductors(true)
@@ -499,7 +510,8 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// Lets op-conductors decide who sequences. One that finds its sequencer unhealthy would stop it.
+    /// Lets op-conductors decide who sequences. One that finds its sequencer unhealthy would stop
+    /// it.
     fn resume_healthy(&self) -> Result<(), Cause> {
         let end = Instant::now() + self.limits.health;
         for conductor in self.conductors(false) {

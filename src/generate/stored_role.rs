@@ -3,7 +3,8 @@
 use crate::raft::{Configuration, Suffrage};
 use crate::state::Node;
 
-/// The role of a server, as far as its files show it. Files cannot prove which server is the leader now.
+/// The role of a server, as far as its files show it. Files cannot prove which server is the leader
+/// now.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum StoredRole {
     /// The state is unused, and only this server can win the first election.
@@ -43,7 +44,8 @@ pub(crate) fn stored_role(node: &Node) -> StoredRole {
             initial_leader: voted_for,
         };
     }
-    // The initial leader is the only voter whose log ends in a later term without demoting a server.
+    // The initial leader is the only voter whose log ends in a later term without demoting a
+    // server.
     let demotes_no_server = latest.configuration == members.configuration;
     let ends_in_later_term = node
         .log

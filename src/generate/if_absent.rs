@@ -1,7 +1,7 @@
 //! Present state of a server that is to be generated only if it has none.
 //!
-//! An init container asks at each start of its pod, so that what is there is mostly a server that has run. It is never
-//! changed here, and nothing is made beside it.
+//! An init container asks at each start of its pod, so that what is there is mostly a server that
+//! has run. It is never changed here, and nothing is made beside it.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -24,17 +24,18 @@ const OWN_VOLUME: &str = "mount this server's own volume. If the server's state 
 pub(crate) enum Place {
     /// No state.
     Free,
-    /// Databases without a single entry: op-conductor was started on an empty directory, and waits for a leader.
+    /// Databases without a single entry: op-conductor was started on an empty directory, and waits
+    /// for a leader.
     Waiting(Box<Node>),
-    /// Sound state of this very server, and whether it was generated for other members or another leader than the flags name, and has
-    /// not run yet.
+    /// Sound state of this very server, and whether it was generated for other members or another
+    /// leader than the flags name, and has not run yet.
     Own { node: Box<Node>, is_outdated: bool },
     /// A first generation that was interrupted: [`settle`](super::settle) finishes it.
     Unfinished,
 }
 
-/// Looks at the place of server `id` in `root`, and judges it by `spec`, which may be without it: a server that is added
-/// later. Reads only.
+/// Looks at the place of server `id` in `root`, and judges it by `spec`, which may be without it: a
+/// server that is added later. Reads only.
 ///
 /// # Errors
 /// [`Error::Unfit`] when there is something, but not the server's own sound state.
@@ -90,7 +91,8 @@ pub(crate) fn look_at_place(id: &str, spec: &ClusterSpec, root: &Path) -> Result
 /// The other servers whose state is in `root`, when all share one directory.
 ///
 /// # Errors
-/// When there is only one, which has run in a larger cluster, and server `id` has no directory: that is another one's volume.
+/// When there is only one, which has run in a larger cluster, and server `id` has no directory:
+/// that is another one's volume.
 pub(crate) fn servers_beside(id: &str, root: &Path) -> Result<Vec<Node>, Error> {
     let servers = match Servers::find_any(root) {
         Err(state::Error::Io(error)) if error.is_not_found() => return Ok(Vec::new()),
@@ -121,7 +123,8 @@ pub(crate) fn servers_beside(id: &str, root: &Path) -> Result<Vec<Node>, Error> 
     }
 }
 
-/// Whether an interrupted call of this tool left the server's place unfinished, where nothing was before: finishing that loses nothing.
+/// Whether an interrupted call of this tool left the server's place unfinished, where nothing was
+/// before: finishing that loses nothing.
 fn is_unfinished(id: &str, root: &Path) -> Result<bool, Error> {
     let mut pending = durable::pending(root)?;
     // Of a directory that isn't one, or isn't there, more is said later.
@@ -184,7 +187,8 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
             OWN_VOLUME,
         );
     }
-    // All entries that had a server may be gone, and so may all servers that the cluster began with.
+    // All entries that had a server may be gone, and so may all servers that the cluster began
+    // with.
     let first = node
         .log
         .first_configuration
@@ -248,7 +252,8 @@ fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
     })
 }
 
-/// Whether a plan for `spec` has these members and this leader. An open election names the leader on its own server alone.
+/// Whether a plan for `spec` has these members and this leader. An open election names the leader
+/// on its own server alone.
 fn is_planned_by(spec: &ClusterSpec, node: &Node, members: &Configuration) -> bool {
     let leader = node
         .stable
@@ -271,8 +276,9 @@ fn is_planned_by(spec: &ClusterSpec, node: &Node, members: &Configuration) -> bo
         && leader.is_none_or(|address| address == canonical_address(&spec.leader().address))
 }
 
-/// Id of the server that the state belongs to, as far as a plan shows it: each follower is a nonvoter in its own last
-/// entry, and only the leader has another entry of a later term than the first.
+/// Id of the server that the state belongs to, as far as a plan shows it: each follower is a
+/// nonvoter in its own last entry, and only the leader has another entry of a later term than the
+/// first.
 fn owner(node: &Node) -> Option<String> {
     if !node.is_planned() {
         return None;

@@ -220,7 +220,8 @@ impl Survey {
         self.from.has_conductor
     }
 
-    /// Which of two sequencers should stop, if that is known: others have the blocks of the one whose op-conductor leads.
+    /// Which of two sequencers should stop, if that is known: others have the blocks of the one
+    /// whose op-conductor leads.
     pub(crate) fn surplus(&self) -> Option<&String> {
         let Survey { from, to, .. } = self;
         let is_led = self.conductors.first().is_some_and(|it| it.leads);

@@ -1,8 +1,8 @@
-//! Outcome that a call would have: the servers that it would write, replace and leave alone in the output directory.
+//! Outcome that a call would have: the servers that it would write, replace and leave alone in the
+//! output directory.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use super::{
     Change, Error, HasRun, WriteOptions, check_new, check_only, files, planned_cluster_file, stays,
@@ -11,9 +11,9 @@ use crate::cluster::{CLUSTER_FILE, ClusterFile};
 use crate::durable::{self, IoError, Root};
 use crate::plan::{Plan, StateFiles};
 use crate::state::dir::{self, StateDir};
-use crate::state::{Depth, Node, Part};
 use crate::state::{
-    has_state, is_empty, is_state, others_in, read_cluster_file, refuse_inside_server,
+    Depth, Node, Part, has_state, is_empty, is_state, others_in, read_cluster_file,
+    refuse_inside_server,
 };
 
 /// Outcome that a call would have.
@@ -226,7 +226,8 @@ fn find_cluster_file(planned: &[ClusterFile], path: &Path) -> Result<Found, Erro
     }
 }
 
-/// Whether the file at `path` has exactly these bytes. A store of a cluster that has run may be large: it isn't read.
+/// Whether the file at `path` has exactly these bytes. A store of a cluster that has run may be
+/// large: it isn't read.
 fn holds(path: &Path, bytes: &[u8]) -> Result<bool, dir::Error> {
     let fail = IoError::when("reading", path);
     let metadata = fs::symlink_metadata(path).map_err(&fail)?;
