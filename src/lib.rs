@@ -74,6 +74,7 @@ pub mod raft;
 pub mod recover;
 pub mod report;
 pub mod restore;
+mod rpc;
 pub mod salvage;
 pub mod state;
 mod status;

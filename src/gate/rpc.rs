@@ -1,22 +1,25 @@
-//! Calls to the program in a container: JSON-RPC, or the control of raft alone.
+//! Calls the program in a container, through JSON-RPC or through the REST API of the Raft-only
+//! node.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use ureq::http::Request;
 
 use super::container::Container;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait_for};
+use crate::rpc::{encode_request, send_to_container};
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+/// Timeout for each HTTP request.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Container {
-    /// URL at which others on the network reach it.
+    /// Returns the URL at which other containers on the network reach this one.
     pub(super) fn url(&self) -> String {
         format!("http://{}:{RPC_PORT}", self.host)
     }
 
-    /// Calls `method path`; the JSON of the answer. An error has `node` as its name.
+    /// Sends an HTTP request, and returns the JSON in the response. Errors name the container
+    /// `node`.
     pub(super) async fn http(
         &self,
         node: &str,
@@ -24,87 +27,95 @@ impl Container {
         path: &str,
         body: &str,
     ) -> Result<Value, Error> {
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("http://{}{path}", self.address().await?));
-        let request = request
-            .header("Content-Type", "application/json")
-            .body(body.to_owned());
-        let answer = tokio::task::spawn_blocking(|| exchange(request))
+        let request = HttpRequest {
+            method: method.to_owned(),
+            url: format!("http://{}{path}", self.address().await?),
+            body: body.to_owned(),
+        };
+        let response = tokio::task::spawn_blocking(move || request.send())
             .await
             .unwrap_or_else(|error| Err(error.into()));
-        answer.map_err(|source| Error::Call {
+        response.map_err(|source| Error::Call {
             node: node.to_owned(),
             call: format!("{method} {path}"),
             source,
         })
     }
 
-    /// Calls a method of JSON-RPC; its result.
+    /// Calls a JSON-RPC method, and returns its result. Errors name the container `node`.
     pub(super) async fn rpc(
         &self,
         node: &str,
         method: &str,
         params: &Value,
     ) -> Result<Value, Error> {
-        let request = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": params});
-        let mut answer = self.http(node, "POST", "/", &request.to_string()).await?;
-        let Some(error) = answer.get("error") else {
-            return Ok(answer.get_mut("result").map(Value::take).into());
-        };
-        let source = Cause::Refused {
-            message: error.to_string(),
-        };
-        Err(Error::Call {
-            node: node.to_owned(),
-            call: method.to_owned(),
-            source,
-        })
+        let request = encode_request(method, params);
+        let mut response = self.http(node, "POST", "/", &request).await?;
+        if let Some(error) = response.get("error") {
+            return Err(Error::Call {
+                node: node.to_owned(),
+                call: method.to_owned(),
+                source: Cause::Refused {
+                    message: error.to_string(),
+                },
+            });
+        }
+        Ok(response
+            .get_mut("result")
+            .map(Value::take)
+            .unwrap_or_default())
     }
 
-    /// The same for a program that is known by its host name.
+    /// Calls a JSON-RPC method, and returns its result. Errors name the container by its host name.
     pub(super) async fn call(&self, method: &str, params: &Value) -> Result<Value, Error> {
         self.rpc(&self.host, method, params).await
     }
 
-    /// Waits until it answers this method.
+    /// Waits until a call of `method` succeeds.
+    ///
+    /// # Errors
+    /// Fails with the container's last log line if the container exits or the timeout expires.
     pub(super) async fn answers(&self, method: &str) -> Result<(), Error> {
-        let look = || async {
-            match self.call(method, &json!([])).await {
-                Err(error) if !self.is_running().await? => Err(error),
-                answer => Ok(answer.ok()),
-            }
-        };
-        let Err(cause) = wait_for(method, START_TIMEOUT, look).await else {
+        let Err(cause) = wait_for(method, START_TIMEOUT, || self.poll_method(method)).await else {
             return Ok(());
         };
-        let last = self.lines().await?.pop().unwrap_or_default().text;
+        let last_line = self.lines().await?.pop().unwrap_or_default().text;
         Err(Error::NoStart {
             program: self.host.clone(),
-            last,
+            last: last_line,
             cause: cause.into(),
         })
     }
+
+    /// Calls `method` once. Returns `None` if the call fails while the container is still running.
+    async fn poll_method(&self, method: &str) -> Result<Option<Value>, Error> {
+        match self.call(method, &json!([])).await {
+            Ok(result) => Ok(Some(result)),
+            Err(_) if self.is_running().await? => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
 }
 
-fn exchange(request: ureq::http::Result<Request<String>>) -> Result<Value, Cause> {
-    // A proxy from the environment leads nowhere near the node.
-    let config = ureq::Agent::config_builder()
-        .timeout_global(Some(TIMEOUT))
-        .proxy(None)
-        .http_status_as_error(false)
-        .allow_non_standard_methods(true);
-    let mut answer =
-        crate::head::new_agent(config.build()).run(request.map_err(ureq::Error::Http)?)?;
-    let status = answer.status();
-    let text = answer.body_mut().read_to_string()?;
-    if !status.is_success() {
-        return Err(Cause::Refused {
-            message: text.trim().to_owned(),
-        });
+/// An HTTP request that owns its data, so that it can be sent from a blocking thread.
+struct HttpRequest {
+    method: String,
+    url: String,
+    body: String,
+}
+
+impl HttpRequest {
+    /// Sends the request, and parses the body of a successful response as JSON.
+    fn send(&self) -> Result<Value, Cause> {
+        let response = send_to_container(&self.method, &self.url, &self.body, REQUEST_TIMEOUT)?;
+        if !response.is_success {
+            return Err(Cause::Refused {
+                message: response.body.trim().to_owned(),
+            });
+        }
+        serde_json::from_str(&response.body).map_err(|_| Cause::Unexpected {
+            expected: "JSON",
+            found: response.body,
+        })
     }
-    serde_json::from_str(&text).map_err(|_| Cause::Unexpected {
-        expected: "JSON",
-        found: text,
-    })
 }

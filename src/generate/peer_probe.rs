@@ -8,13 +8,11 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
-
 use super::{Error, indented, unfit};
-use crate::cluster::{MembersFile, canonical_address, have_common_member};
-use crate::head::Endpoint;
+use crate::cluster::{canonical_address, have_common_member};
 use crate::host::threads;
 use crate::raft::Configuration;
+use crate::rpc::{ConductorClient, Endpoint, MembershipError};
 use crate::state::Node;
 
 /// For each question.
@@ -212,61 +210,30 @@ impl Peers {
 /// # Errors
 /// The reason for a missing answer, and whether it is that nothing runs there.
 fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
-    let endpoint = &endpoint.clone().with_timeout(TIMEOUT);
-    let (leader, members) = threads::join(
-        || endpoint.result::<Option<Leader>>("conductor_leaderWithID", &json!([])),
-        || endpoint.call("conductor_clusterMembership"),
-    );
-    let members = members.map_err(|error| (error.to_string(), Endpoint::is_nobody(&error)))?;
-    if is_without_members(&members) {
-        return Err((
+    let client = ConductorClient::new(endpoint.clone(), TIMEOUT);
+    let (leader, members) = threads::join(|| client.leader_id(), || client.members());
+    let members = members.map_err(|error| match error {
+        MembershipError::Request(error) => (error.to_string(), error.proves_server_is_down()),
+        MembershipError::NoConfiguration => (
             format!("{endpoint} is running, but has no cluster configuration"),
             true,
-        ));
-    }
-    let members = MembersFile::parse(&String::from_utf8_lossy(&members))
-        .and_then(|file| file.list_of(&[]).cloned());
-    let members = members.map_err(|error| {
-        (
-            format!(
-                "cannot read the cluster membership from {endpoint}: {}",
-                endpoint.redact(&error.to_string())
-            ),
+        ),
+        MembershipError::InvalidResponse { reason } => (
+            format!("cannot read the cluster membership from {endpoint}: {reason}"),
             false,
-        )
+        ),
     })?;
-    let members = Configuration {
-        servers: members.servers,
-    };
     let leader = leader
         .map_err(|panicked| panicked.to_string())
         .and_then(|it| it.map_err(|error| error.to_string()));
     // The id is empty while nobody leads. While leadership is overridden, it is some words.
     // (op-conductor conductor/service.go LeaderWithID)
-    let leader = leader.map(|leader| {
-        leader
-            .map(|leader| leader.id)
-            .filter(|id| members.server(id).is_some())
-    });
+    let leader = leader.map(|leader| leader.filter(|id| members.server(id).is_some()));
     Ok(Answer {
         url: endpoint.to_string(),
         members,
         leader,
     })
-}
-
-#[derive(serde::Deserialize)]
-struct Leader {
-    id: String,
-}
-
-/// Whether an op-conductor answers that waits on an empty directory: a list in Go that has nothing
-/// is null. (op-conductor consensus/raft.go ClusterMembership)
-fn is_without_members(answer: &[u8]) -> bool {
-    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
-    answer
-        .pointer("/result/servers")
-        .is_some_and(|servers| servers.is_null() || *servers == json!([]))
 }
 
 #[cfg(test)]
@@ -392,21 +359,5 @@ mod tests {
         );
         peers.unasked.clear();
         assert_eq!(decide(&peers).unwrap(), None);
-    }
-
-    #[test]
-    fn an_op_conductor_without_state_knows_of_no_cluster() {
-        assert!(is_without_members(
-            br#"{"jsonrpc":"2.0","id":1,"result":{"servers":null,"version":0}}"#
-        ));
-        assert!(is_without_members(br#"{"result":{"servers":[]}}"#));
-        for other in [
-            &br#"{"result":{"servers":[{"id":"a"}]}}"#[..],
-            br#"{"result":null}"#,
-            b"<html>",
-            br#"{"result":{}}"#,
-        ] {
-            assert!(!is_without_members(other));
-        }
     }
 }

@@ -1,14 +1,13 @@
-//! Reasons why a handover didn't happen, or not all of it, with the next step.
+//! The errors of a handover, each with a message and with the operator's next step.
 
 use std::fmt;
 
 use serde_json::json;
 
-use super::nodes::StartObstacleKind;
-use crate::head::RpcError;
 use crate::payload::Hash;
+use crate::rpc::{RpcError, StartRejection, encode_request};
 
-/// Reasons why the new sequencer doesn't take over.
+/// The failure that ended a handover after its preconditions had been checked.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
@@ -27,12 +26,13 @@ pub enum Cause {
     Unhealthy { url: String },
     #[error("sequencing is not enabled on {url}")]
     NotEnabled { url: String },
-    /// The new op-node may still run, and makes no block that counts.
+    /// The new sequencer may still be active, but it cannot publish blocks.
     #[error("{cause} (leadership was transferred away from the new op-node's op-conductor)")]
     Fenced { cause: Box<Cause> },
 }
 
 impl Cause {
+    /// Returns the next step after this failure, when the old sequencer is active.
     fn hint(&self) -> &'static str {
         match self {
             Cause::Behind { .. } => {
@@ -41,11 +41,11 @@ impl Cause {
             Cause::Unpublished { .. } => {
                 "restart the new op-node with the same --p2p.sequencer.key as the old op-node, and run `handover` again. If the key is wrong, the other op-nodes log \"invalid block signature\""
             }
-            Cause::NotEnabled { .. } => start_hint(StartObstacleKind::NotEnabled),
+            Cause::NotEnabled { .. } => start_hint(Some(StartRejection::NotEnabled)),
             Cause::Fenced { .. } => {
                 "restart the new op-node to stop its sequencer, which would otherwise resume as soon as its op-conductor becomes the leader. Then transfer leadership back to that op-conductor, and run `handover` again"
             }
-            Cause::Rpc(error) if !error.is_without_effect() => {
+            Cause::Rpc(error) if !error.had_no_effect() => {
                 "watch the chain for a minute, because the failed RPC call may still take effect. Run `handover` again after you have fixed the cause, or if the chain halts"
             }
             _ => "fix the cause, and run `handover` again",
@@ -53,127 +53,94 @@ impl Cause {
     }
 }
 
-/// Reasons why a handover didn't happen, or not all of it. The line after the message begins with `hint: `, and has the next step.
+/// The reason why a handover was refused, rolled back or left incomplete.
+///
+/// It is displayed as a message, followed by a line that starts with `hint: ` and has the next
+/// step. All URLs are redacted.
 #[derive(Debug)]
 #[non_exhaustive]
 #[expect(missing_docs, reason = "the messages say what the fields are")]
 pub enum Error {
-    Node {
-        cause: RpcError,
-    },
-    Conductor {
-        cause: RpcError,
-    },
-    NoMethod {
-        cause: String,
-        hint: &'static str,
-    },
+    /// An op-node cannot be queried.
+    Node { cause: RpcError },
+    /// An op-conductor cannot be queried.
+    Conductor { cause: RpcError },
+    /// An op-node lacks a required RPC method.
+    NoMethod { cause: String, hint: &'static str },
+    /// A URL leads to another kind of server than expected.
     OtherProgram {
         url: String,
         expected: &'static str,
         found: &'static str,
     },
-    OneNode {
-        url: String,
-    },
-    /// Their URLs differ, and they have one p2p key.
-    OnePeer {
-        from: String,
-        to: String,
-    },
-    OneConductor {
-        url: String,
-    },
-    OtherChain {
-        from: String,
-        to: String,
-    },
-    BothActive {
-        from: String,
-        to: String,
-    },
+    /// Both op-node URLs lead to the same server.
+    OneNode { url: String },
+    /// The op-node URLs differ, but both op-nodes are active and have the same p2p key.
+    OnePeer { from: String, to: String },
+    /// An op-conductor is listed twice.
+    OneConductor { url: String },
+    /// Two of the servers follow different chains.
+    OtherChain { from: String, to: String },
+    /// Two sequencers are active.
+    BothActive { from: String, to: String },
+    /// Neither op-node is the active sequencer, but the chain is producing blocks.
     OtherSequencer,
+    /// Both op-nodes use an op-conductor, and only one cluster is listed.
     BothHaveConductor,
-    BothWait {
-        from: String,
-    },
+    /// As `BothHaveConductor`, and neither op-node is sequencing.
+    BothWait { from: String },
+    /// op-conductors are listed, but neither op-node uses one.
     NoneHasConductor,
-    ConductorNeeded {
-        node: String,
-    },
-    NoLeader {
-        url: String,
-    },
-    NotLeader {
-        url: String,
-        leader: String,
-    },
-    OtherLeader {
-        url: String,
-        leader: String,
-    },
-    NoQuorum {
-        quorum: usize,
-        given: usize,
-    },
-    NotAll {
-        all: usize,
-        given: usize,
-    },
-    Unhealthy {
-        url: String,
-    },
-    /// It would lead, and could not start its sequencer.
-    NoClient {
-        cause: String,
-    },
-    /// The answer to a start that has no effect.
-    NoStart {
-        url: String,
-        cause: String,
-    },
-    /// It failed before the old sequencer was stopped.
-    Kept {
-        url: String,
-        cause: Box<Cause>,
-    },
-    StoppedElsewhere {
-        url: String,
-    },
-    /// It failed later, and the old sequencer was started again.
-    Returned {
-        url: String,
-        cause: Box<Cause>,
-    },
-    /// One side doesn't say whether it sequences, and can't be kept from it, so the other one was not started.
+    /// An op-node uses an op-conductor, but none is listed.
+    ConductorNeeded { node: String },
+    /// A cluster has no leader.
+    NoLeader { url: String },
+    /// The first op-conductor of a cluster is not its leader.
+    NotLeader { url: String, leader: String },
+    /// An op-conductor does not follow the leader.
+    OtherLeader { url: String, leader: String },
+    /// Fewer op-conductors are listed than a quorum.
+    NoQuorum { quorum: usize, given: usize },
+    /// Not all op-conductors of the old cluster are listed.
+    NotAll { all: usize, given: usize },
+    /// An op-conductor reports its sequencer as unhealthy.
+    Unhealthy { url: String },
+    /// An op-conductor cannot query its execution client, so as the leader it could not start its
+    /// sequencer.
+    NoClient { cause: String },
+    /// The new op-node rejected a trial start, which has no effect.
+    NoStart { url: String, cause: String },
+    /// The handover was aborted before the old sequencer was stopped.
+    Kept { url: String, cause: Box<Cause> },
+    /// Another process stopped the old sequencer during the handover.
+    StoppedElsewhere { url: String },
+    /// The handover was rolled back, and the old sequencer is active again.
+    Returned { url: String, cause: Box<Cause> },
+    /// The sequencer at `url` does not report its state and cannot be fenced, so `other` was not
+    /// started. It can be started manually on `block`.
     Unclear {
         url: String,
         other: String,
         block: Hash,
         cause: Box<Cause>,
     },
-    /// The new sequencer was started, and can be neither used nor stopped: op-node waits for a block before it stops.
-    Stuck {
-        url: String,
-        cause: Box<Cause>,
-    },
-    /// Neither side sequences, and the old one can't be started.
+    /// The new sequencer was started, but produces no blocks and cannot be stopped, because op-node
+    /// completes a block before it stops.
+    Stuck { url: String, cause: Box<Cause> },
+    /// No sequencer is active. The handover failed with `cause`, and restarting the old sequencer
+    /// on `block` failed with `last`.
     Halted {
         url: String,
         block: Hash,
         last: Box<Cause>,
         cause: Box<Cause>,
     },
-    /// The new one sequences, and its op-conductor, which is awake, would start it again if it were stopped.
-    Silent {
-        url: String,
-        cause: Box<Cause>,
-    },
-    /// The new sequencer works, and its op-conductor doesn't watch it yet, or that of the old one may be awake.
-    Paused {
-        url: String,
-        cause: Box<Cause>,
-    },
+    /// The new sequencer's blocks could not be confirmed. It was left active, because its
+    /// op-conductor is not paused and would restart it.
+    Silent { url: String, cause: Box<Cause> },
+    /// The new sequencer is active, but its op-conductors may still be paused, or those of the old
+    /// sequencer may not be.
+    Paused { url: String, cause: Box<Cause> },
 }
 
 impl fmt::Display for Error {
@@ -191,22 +158,8 @@ impl From<RpcError> for Error {
 }
 
 impl Error {
-    /// The error of a server that answers, and is another program: none if `found` is what was expected, or unknown.
-    pub(super) fn of_program(
-        url: String,
-        expected: &'static str,
-        found: Option<&'static str>,
-    ) -> Option<Error> {
-        found
-            .filter(|found| *found != expected)
-            .map(|found| Error::OtherProgram {
-                url,
-                expected,
-                found,
-            })
-    }
-
-    /// Whether the old sequencer goes on, and somebody has to decide something else.
+    /// Returns whether the handover was refused or undone cleanly. Otherwise a server could not be
+    /// used, or the sequencers need the operator's attention.
     pub fn is_refusal(&self) -> bool {
         !matches!(
             self,
@@ -224,7 +177,8 @@ impl Error {
         )
     }
 
-    /// Whether a signal ended it, and the sequencer that was active goes on.
+    /// Returns whether the watcher interrupted the handover, and the sequencer that was active
+    /// before is still active.
     pub fn is_interrupted(&self) -> bool {
         let (Error::Kept { cause, .. }
         | Error::Returned { cause, .. }
@@ -235,7 +189,7 @@ impl Error {
         matches!(**cause, Cause::Interrupted)
     }
 
-    /// The user's next step.
+    /// Returns the operator's next step. The result is never `None`.
     pub fn hint(&self) -> Option<String> {
         Some(self.next_step())
     }
@@ -381,7 +335,8 @@ impl Error {
             Error::NoClient { .. } => {
                 "restart op-conductor with --execution.rpc set to the URL of its execution client. Otherwise it can become the leader but cannot start its sequencer"
             }
-            // This variant does not record the kind of obstacle. `Survey::start_hint` has the specific fix.
+            // This variant does not record the kind of obstacle. `InitialState::start_hint` has the
+            // specific fix.
             Error::NoStart { .. } => {
                 "check that the new op-node runs with --sequencer.enabled, that it is in sync with the chain, and that its --conductor.rpc points to the leader's op-conductor"
             }
@@ -392,7 +347,7 @@ impl Error {
             Error::Unclear {
                 url, other, block, ..
             } => {
-                let start = curl(other, "admin_startSequencer", Some(block));
+                let start = curl_command(other, "admin_startSequencer", Some(block));
                 return format!(
                     "if {url} responds again, run `handover` again to complete the handover. Otherwise, shut down that op-node first, because two active sequencers fork the chain. Then start the other sequencer:\n{start}"
                 );
@@ -401,7 +356,7 @@ impl Error {
                 "restart that op-node with --sequencer.stopped, and run `handover` again to resume the handover"
             }
             Error::Halted { url, block, .. } => {
-                let start = curl(url, "admin_startSequencer", Some(block));
+                let start = curl_command(url, "admin_startSequencer", Some(block));
                 return format!(
                     "run `handover` again to resume the handover, or start the old sequencer manually:\n{start}"
                 );
@@ -416,20 +371,18 @@ impl Error {
 }
 
 /// Returns the fix for an op-node that rejects `admin_startSequencer`.
-pub(super) fn start_hint(obstacle: StartObstacleKind) -> &'static str {
-    match obstacle {
-        StartObstacleKind::NotEnabled => {
+pub(super) fn start_hint(rejection: Option<StartRejection>) -> &'static str {
+    match rejection {
+        Some(StartRejection::NotEnabled) => {
             "restart the new op-node with --sequencer.enabled and --sequencer.stopped, and run `handover` again"
         }
-        StartObstacleKind::NotLeader => {
+        Some(StartRejection::NotLeader) => {
             "set --conductor to the op-conductor that the new op-node uses in its --conductor.rpc"
         }
-        StartObstacleKind::NoUnsafeHead => {
+        Some(StartRejection::NoUnsafeHead) => {
             "the new op-node has only just started, so wait until it is in sync with the chain"
         }
-        StartObstacleKind::Other => {
-            "check that the new op-node can reach its op-conductor at the URL in --conductor.rpc"
-        }
+        _ => "check that the new op-node can reach its op-conductor at the URL in --conductor.rpc",
     }
 }
 
@@ -439,7 +392,7 @@ pub(super) fn start_hint(obstacle: StartObstacleKind) -> &'static str {
 pub(crate) fn stop_hint(candidates: &[&String]) -> String {
     let commands: Vec<String> = candidates
         .iter()
-        .map(|url| curl(url, "admin_stopSequencer", None))
+        .map(|url| curl_command(url, "admin_stopSequencer", None))
         .collect();
     let instruction = if candidates.len() == 1 {
         "Stop this sequencer"
@@ -452,8 +405,13 @@ pub(crate) fn stop_hint(candidates: &[&String]) -> String {
     )
 }
 
-/// The call as somebody types it.
-fn curl(url: &str, method: &str, block: Option<&Hash>) -> String {
-    let question = json!({"jsonrpc": "2.0", "id": 1, "method": method, "params": block.into_iter().collect::<Vec<_>>()});
-    format!("  curl -sS -H 'content-type: application/json' -d '{question}' {url}")
+/// Returns an indented `curl` command that calls `method`, with `block` as its parameter if it is
+/// given.
+fn curl_command(url: &str, method: &str, block: Option<&Hash>) -> String {
+    let params = match block {
+        Some(hash) => json!([hash]),
+        None => json!([]),
+    };
+    let request = encode_request(method, &params);
+    format!("  curl -sS -H 'content-type: application/json' -d '{request}' {url}")
 }

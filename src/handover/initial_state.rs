@@ -1,555 +1,290 @@
-//! Answers of both sides before anything changes, and what follows from them.
+//! Queries the op-nodes and op-conductors before a handover changes anything.
 
-use super::error::start_hint;
-use super::nodes::{Block, Chain, Conductor, OpNode, Peer, StartObstacle, StartObstacleKind};
+use std::net::{Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+
+use super::nodes::{Block, Chain, Conductor, OpNode};
 use super::{Error, Nodes};
-use crate::head::RpcError;
+use crate::payload::Hash;
 use crate::raft::Configuration;
+use crate::rpc::{Endpoint, PeerInfo, Program, RpcError, StartRejection};
 
-/// An op-node, as it answers.
+const ENABLE_ADMIN_HINT: &str = "restart op-node with --rpc.enable-admin. If it is the active sequencer, do not add --conductor.* flags, because op-node would then start with sequencing stopped";
+const UPGRADE_HINT: &str = "upgrade op-node to v1.9.4 or later";
+
+/// The state of all servers before a handover.
 #[derive(Debug)]
-pub(super) struct Side {
-    pub url: String,
-    /// Whether it sequences.
-    pub is_active: bool,
-    /// Whether it asks an op-conductor.
-    pub has_conductor: bool,
-    pub head: Block,
-    pub chain: Chain,
-    pub peer: Option<Peer>,
-    /// Whether its machine can say that it has ended.
-    pub is_direct: bool,
-    /// Why it would not start: asked of one that is to, and of both if both sequence.
-    pub obstacle: Option<StartObstacle>,
+pub(crate) struct InitialState {
+    pub(super) from: OpNodeState,
+    pub(super) to: OpNodeState,
+    /// The op-conductors, in the order of [`Nodes::conductors`].
+    pub(super) conductors: Vec<ConductorState>,
 }
 
-/// An op-conductor, as it answers.
-#[derive(Debug)]
-pub(super) struct Member {
-    pub url: String,
-    pub leads: bool,
-    /// Id of the leader that it follows, or is.
-    pub leader: String,
-    pub is_paused: bool,
-    pub is_healthy: bool,
-    pub members: Option<Configuration>,
-    /// The chain of its op-node, and whether that sequences: known of a leader.
-    pub chain: Option<Chain>,
-    pub sequences: bool,
-    /// Why it can't ask its execution client.
-    pub client_error: Option<String>,
-}
-
-/// Everything that was asked.
-#[derive(Debug)]
-pub(crate) struct Survey {
-    pub(super) from: Side,
-    pub(super) to: Side,
-    /// The first is beside the op-node that has one, and beside the new one if both have.
-    pub(super) conductors: Vec<Member>,
-}
-
-/// The part of a handover that is left to do.
+/// One of the two sides of a handover: an op-node, and its cluster of op-conductors if it has one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Task {
-    /// All of it: the old one sequences.
-    Switch,
-    /// Neither sequences: an earlier call ended between stop and start.
-    TakeUp,
-    /// The new one sequences already.
-    Finish,
+pub(super) enum Side {
+    /// The side that gives up sequencing.
+    Old,
+    /// The side that takes over sequencing.
+    New,
 }
 
-impl Survey {
-    pub(crate) fn of(nodes: &Nodes) -> Result<Survey, Error> {
-        check_urls(nodes)?;
-        let conductors = nodes
-            .conductors
-            .iter()
-            .map(Member::of)
-            .collect::<Result<_, _>>()?;
-        let (mut from, mut to) = (Side::of(&nodes.from)?, Side::of(&nodes.to)?);
+/// The state that an op-node reports.
+#[derive(Debug)]
+pub(super) struct OpNodeState {
+    pub(super) url: String,
+    /// Whether the op-node is an active sequencer.
+    pub(super) is_active: bool,
+    /// Whether the op-node uses an op-conductor.
+    pub(super) has_conductor: bool,
+    pub(super) unsafe_head: Block,
+    pub(super) chain: Chain,
+    /// The p2p identity, or `None` if p2p is disabled.
+    pub(super) peer_id: Option<String>,
+    /// Whether the URL leads to the op-node's own host. Only then does a refused connection prove
+    /// that the op-node has exited.
+    pub(super) is_reached_directly: bool,
+    /// Why the op-node would reject a start. This is probed on the new op-node if it has to be
+    /// started, and on both op-nodes if both are active.
+    pub(super) start_obstacle: Option<StartObstacle>,
+}
+
+/// The reason why an op-node would not start its sequencer.
+#[derive(Debug, Clone)]
+pub(super) struct StartObstacle {
+    /// The error of the attempt, for messages.
+    pub(super) message: String,
+    /// The kind of error. It is `None` for an unknown one, which typically means that op-node
+    /// cannot reach its op-conductor.
+    pub(super) rejection: Option<StartRejection>,
+}
+
+/// The state that an op-conductor reports.
+#[derive(Debug)]
+pub(super) struct ConductorState {
+    pub(super) url: String,
+    pub(super) is_leader: bool,
+    /// The id of the server that this op-conductor considers the leader. It is empty if there is
+    /// none.
+    pub(super) leader_id: String,
+    pub(super) is_paused: bool,
+    pub(super) is_healthy: bool,
+    /// The members of its cluster, or `None` if the response has an unknown format.
+    pub(super) members: Option<Configuration>,
+    /// The chain of its op-node. Only a leader reports it.
+    pub(super) chain: Option<Chain>,
+    /// Whether its op-node is known to be an active sequencer. Only a leader reports it.
+    pub(super) has_active_sequencer: bool,
+    /// The error that op-conductor gets from its execution client, if any.
+    pub(super) execution_client_error: Option<String>,
+}
+
+impl InitialState {
+    /// Queries all servers. Nothing is changed.
+    pub(crate) fn query(nodes: &Nodes) -> Result<InitialState, Error> {
+        check_distinct_servers(nodes)?;
+
+        let mut conductors = Vec::new();
+        for conductor in &nodes.conductors {
+            conductors.push(
+                query_conductor(conductor).map_err(|cause| conductor_error(conductor, cause))?,
+            );
+        }
+        let mut from = query_op_node(&nodes.from)?;
+        let mut to = query_op_node(&nodes.to)?;
+
         if from.is_active || !to.is_active {
-            to.obstacle = nodes.to.obstacle();
+            to.start_obstacle = probe_start(&nodes.to);
         }
         if from.is_active && to.is_active {
-            from.obstacle = nodes.from.obstacle();
+            from.start_obstacle = probe_start(&nodes.from);
         }
-        Ok(Survey {
+        Ok(InitialState {
             from,
             to,
             conductors,
         })
     }
 
-    /// Whether an op-conductor is of the old sequencer's cluster.
-    pub(super) fn is_left(&self, member: &Member) -> bool {
-        let is_of_first = self
+    /// Returns the side whose cluster an op-conductor belongs to.
+    ///
+    /// If both op-nodes have an op-conductor, the new cluster is that of the first op-conductor.
+    pub(super) fn side_of(&self, conductor: &ConductorState) -> Side {
+        let is_in_first_cluster = self
             .conductors
             .first()
-            .is_some_and(|first| first.members == member.members);
-        self.from.has_conductor && !(self.to.has_conductor && is_of_first)
+            .is_some_and(|first| first.members == conductor.members);
+        if !self.from.has_conductor || (self.to.has_conductor && is_in_first_cluster) {
+            Side::New
+        } else {
+            Side::Old
+        }
     }
 
-    /// Whether an op-conductor of the new sequencer starts and stops it already.
-    pub(super) fn is_awake(&self) -> bool {
+    /// Returns the op-conductors of one side.
+    pub(super) fn cluster(&self, side: Side) -> Vec<&ConductorState> {
         self.conductors
             .iter()
-            .any(|member| !self.is_left(member) && !member.is_paused)
+            .filter(|conductor| self.side_of(conductor) == side)
+            .collect()
     }
 
-    /// The part of a handover that is left to do, or the reason why nothing can be done.
-    pub(super) fn task(&self) -> Result<Task, Error> {
-        let Survey { from, to, .. } = self;
-        let leader = self.conductors.iter().find(|member| member.leads);
-        let chains = [
-            Some((&to.url, &to.chain)),
-            leader.and_then(|it| Some((&it.url, it.chain.as_ref()?))),
-        ];
-        if let Some((other, _)) = chains
-            .into_iter()
-            .flatten()
-            .find(|(_, chain)| **chain != from.chain)
-        {
-            return Err(Error::OtherChain {
-                from: from.url.clone(),
-                to: other.clone(),
-            });
-        }
-        let task = match (from.is_active, to.is_active) {
-            (true, false) => Task::Switch,
-            (false, false) => Task::TakeUp,
-            (false, true) => Task::Finish,
-            (true, true)
-                if from
-                    .peer
-                    .as_ref()
-                    .zip(to.peer.as_ref())
-                    .is_some_and(|(from, to)| from.id == to.id) =>
-            {
-                return Err(Error::OnePeer {
-                    from: from.url.clone(),
-                    to: to.url.clone(),
-                });
-            }
-            (true, true) => {
-                return Err(Error::BothActive {
-                    from: from.url.clone(),
-                    to: to.url.clone(),
-                });
-            }
-        };
-        let (left, joined): (Vec<&Member>, Vec<&Member>) =
-            self.conductors.iter().partition(|it| self.is_left(it));
-        // One cluster has one leader.
-        for cluster in [&left, &joined] {
-            if let Some(second) = cluster.iter().filter(|member| member.leads).nth(1) {
-                return Err(Error::OneConductor {
-                    url: second.url.clone(),
-                });
-            }
-        }
-        match (
-            from.has_conductor,
-            to.has_conductor,
-            self.conductors.as_slice(),
-        ) {
-            (true, true, _) if !left.is_empty() => {}
-            (true, true, _) if task == Task::TakeUp => {
-                return Err(Error::BothWait {
-                    from: from.url.clone(),
-                });
-            }
-            (true, true, _) => return Err(Error::BothHaveConductor),
-            (false, false, []) => {}
-            (false, false, _) => return Err(Error::NoneHasConductor),
-            (_, _, []) => {
-                let node = if to.has_conductor { to } else { from };
-                return Err(Error::ConductorNeeded {
-                    node: node.url.clone(),
-                });
-            }
-            _ => {}
-        }
-        if let Some(third) = joined
+    /// Returns whether an op-conductor that is not paused already manages the new sequencer.
+    pub(super) fn is_new_cluster_resumed(&self) -> bool {
+        self.cluster(Side::New)
             .iter()
-            .find(|it| it.sequences && task == Task::Switch)
-        {
-            return Err(Error::BothActive {
-                from: from.url.clone(),
-                to: third.url.clone(),
-            });
-        }
-        if task != Task::Finish {
-            // Each that is awake could start a second sequencer.
-            let all = left
-                .first()
-                .and_then(|it| it.members.as_ref())
-                .map_or(0, |members| members.servers.len());
-            if to.has_conductor && left.len() < all {
-                return Err(Error::NotAll {
-                    all,
-                    given: left.len(),
-                });
-            }
-            check_cluster(&left, task)?;
-        }
-        check_cluster(&joined, task)?;
-        if let Some(cause) = joined.iter().find_map(|it| it.client_error.clone()) {
-            return Err(Error::NoClient { cause });
-        }
-        match &to.obstacle {
-            Some(obstacle) if task != Task::Finish => Err(Error::NoStart {
-                url: to.url.clone(),
-                cause: obstacle.reason.clone(),
-            }),
-            _ => Ok(task),
-        }
+            .any(|conductor| !conductor.is_paused)
     }
 
-    /// Returns the fix for the reason why the new op-node rejects a start, if it does.
-    pub(crate) fn start_hint(&self) -> Option<&'static str> {
-        self.to
-            .obstacle
-            .as_ref()
-            .map(|obstacle| start_hint(obstacle.kind))
-    }
-
-    /// Whether the old sequencer has op-conductors.
+    /// Returns whether the old sequencer has op-conductors.
     pub(crate) fn leaves_cluster(&self) -> bool {
         self.from.has_conductor
     }
 
-    /// Which of two sequencers should stop, if that is known: others have the blocks of the one
-    /// whose op-conductor leads.
-    pub(crate) fn surplus(&self) -> Option<&String> {
-        let Survey { from, to, .. } = self;
-        let is_led = self.conductors.first().is_some_and(|it| it.leads);
-        let is_idle = |side: &Side, other: &Side| {
-            let is_refused = side
-                .obstacle
-                .as_ref()
-                .is_some_and(|obstacle| obstacle.kind == StartObstacleKind::NotLeader);
-            is_refused || is_led && other.has_conductor && !side.has_conductor
-        };
-        match (is_idle(from, to), is_idle(to, from)) {
-            (is_from, is_to) if is_from == is_to && to.is_active => None,
-            (false, true) if to.is_active => Some(&to.url),
-            _ => Some(&from.url),
-        }
+    #[deprecated(since = "TEMP", note = "renamed to `query`")]
+    pub(crate) fn of(nodes: &Nodes) -> Result<InitialState, Error> {
+        InitialState::query(nodes)
     }
 }
 
-/// Without a quorum that follows the leader, op-node can't commit its blocks.
-fn check_cluster(cluster: &[&Member], task: Task) -> Result<(), Error> {
-    let [first, followers @ ..] = cluster else {
-        return Ok(());
-    };
-    if !first.leads {
-        let (url, leader) = (first.url.clone(), first.leader.clone());
-        return Err(if leader.is_empty() {
-            Error::NoLeader { url }
-        } else {
-            Error::NotLeader { url, leader }
-        });
-    }
-    if let Some(other) = followers
-        .iter()
-        .find(|member| member.leader != first.leader)
-    {
-        return Err(Error::OtherLeader {
-            url: other.url.clone(),
-            leader: first.leader.clone(),
-        });
-    }
-    let quorum = first.members.as_ref().map_or(1, Configuration::quorum);
-    if cluster.len() < quorum {
-        return Err(Error::NoQuorum {
-            quorum,
-            given: cluster.len(),
-        });
-    }
-    // After a halt the head is too old for op-conductor, until there are blocks again.
-    match cluster.iter().find(|member| !member.is_healthy) {
-        Some(member) if task == Task::Switch => Err(Error::Unhealthy {
-            url: member.url.clone(),
-        }),
-        _ => Ok(()),
-    }
-}
-
-/// Two URLs of one server would count it twice, and leave out the one that was meant.
-fn check_urls(nodes: &Nodes) -> Result<(), Error> {
-    if nodes.from.is_same_server(&nodes.to) {
+/// Rejects two URLs of the same server. That server would count twice, and the intended one would
+/// be left out.
+fn check_distinct_servers(nodes: &Nodes) -> Result<(), Error> {
+    if nodes.from.endpoint().is_same_server(nodes.to.endpoint()) {
         return Err(Error::OneNode {
             url: nodes.to.to_string(),
         });
     }
-    let is_known = |(at, it): &(usize, &Conductor)| {
-        nodes.conductors[..*at]
+    for (index, conductor) in nodes.conductors.iter().enumerate() {
+        if nodes.conductors[..index]
             .iter()
-            .any(|other| it.is_same_server(other))
-    };
-    match nodes.conductors.iter().enumerate().find(is_known) {
-        Some((_, again)) => Err(Error::OneConductor {
-            url: again.to_string(),
-        }),
-        None => Ok(()),
-    }
-}
-
-impl Side {
-    fn of(node: &OpNode) -> Result<Side, Error> {
-        let failed = |hint: &'static str| {
-            move |cause: RpcError| {
-                let found = cause.refusal().and_then(|_| node.program());
-                let is_refused = cause.refusal().is_some();
-                let other = Error::of_program(node.to_string(), "an op-node", found);
-                other.unwrap_or(if is_refused {
-                    Error::NoMethod {
-                        cause: cause.to_string(),
-                        hint,
-                    }
-                } else {
-                    cause.into()
-                })
-            }
-        };
-        // First, because admin calls are those that may not be allowed.
-        let is_active = node.is_active().map_err(failed(
-            "restart op-node with --rpc.enable-admin. If it is the active sequencer, do not add --conductor.* flags, because op-node would then start with sequencing stopped",
-        ))?;
-        let has_conductor = node
-            .has_conductor()
-            .map_err(failed("upgrade op-node to v1.9.4 or later"))?;
-        let peer = node.peer();
-        let is_direct = peer.as_ref().is_some_and(|peer| node.is_direct(peer));
-        let (url, head, chain, obstacle) = (node.to_string(), node.head()?, node.chain()?, None);
-        Ok(Side {
-            url,
-            is_active,
-            has_conductor,
-            head,
-            chain,
-            peer,
-            is_direct,
-            obstacle,
-        })
-    }
-}
-
-impl Member {
-    fn of(conductor: &Conductor) -> Result<Member, Error> {
-        let ask = || -> Result<Member, RpcError> {
-            let leads = conductor.leads()?;
-            Ok(Member {
+            .any(|earlier| conductor.is_same_server(earlier))
+        {
+            return Err(Error::OneConductor {
                 url: conductor.to_string(),
-                leads,
-                leader: conductor.leader()?,
-                is_paused: conductor.is_paused()?,
-                is_healthy: conductor.is_healthy()?,
-                members: conductor.members()?,
-                chain: conductor.chain().filter(|_| leads),
-                sequences: leads && conductor.sequences(),
-                client_error: conductor.client_error(),
-            })
-        };
-        ask().map_err(|cause| {
-            let found = cause.refusal().and_then(|_| conductor.program());
-            Error::of_program(conductor.to_string(), "an op-conductor", found)
-                .unwrap_or(Error::Conductor { cause })
-        })
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::payload::Hash;
-    use crate::raft::{Server, Suffrage};
-
-    fn side(url: &str, is_active: bool, has_conductor: bool) -> Side {
-        let chain = Chain {
-            genesis: Hash([1; 32]),
-            block_seconds: 1,
-        };
-        let (url, head) = (
-            url.to_owned(),
-            Block {
-                number: 7,
-                hash: Hash([7; 32]),
-            },
-        );
-        Side {
-            url,
-            is_active,
-            has_conductor,
-            head,
-            chain,
-            peer: None,
-            is_direct: false,
-            obstacle: None,
-        }
-    }
-
-    fn member() -> Member {
-        Member {
-            url: String::new(),
-            leads: false,
-            leader: "b".to_owned(),
-            is_paused: true,
-            is_healthy: true,
-            members: None,
-            chain: None,
-            sequences: false,
-            client_error: None,
-        }
-    }
-
-    /// The old one sequences alone, and two of three op-conductors run.
-    fn survey() -> Survey {
-        let server = |id: &str| Server {
-            suffrage: Suffrage::Voter,
-            id: id.to_owned(),
-            address: format!("{id}:1"),
-        };
-        let members: Configuration = ["a", "b", "c"].map(server).into_iter().collect();
-        let member = |url: &str, leads| Member {
-            url: url.to_owned(),
-            leads,
-            members: Some(members.clone()),
-            ..member()
-        };
-        let conductors = vec![member("b", true), member("c", false)];
-        Survey {
-            from: side("old", true, false),
-            to: side("new", false, true),
-            conductors,
-        }
-    }
-
-    #[test]
-    fn the_task_follows_from_who_sequences() {
-        for (from, to, task) in [
-            (true, false, Task::Switch),
-            (false, false, Task::TakeUp),
-            (false, true, Task::Finish),
-        ] {
-            let mut it = survey();
-            (it.from.is_active, it.to.is_active) = (from, to);
-            assert_eq!(it.task().unwrap(), task);
-            std::mem::swap(&mut it.from.has_conductor, &mut it.to.has_conductor);
-            assert_eq!(it.task().unwrap(), task, "and back");
-            it.from.has_conductor = false;
-            it.conductors.clear();
-            assert_eq!(it.task().unwrap(), task, "without op-conductor");
-        }
-        let mut it = survey();
-        it.to.is_active = true;
-        assert!(matches!(it.task(), Err(Error::BothActive { .. })));
-    }
-
-    #[test]
-    fn whatever_could_fail_later_is_refused_with_its_reason() {
-        let refused = |change: &dyn Fn(&mut Survey)| {
-            let mut it = survey();
-            change(&mut it);
-            it.task().unwrap_err()
-        };
-        assert!(matches!(
-            refused(&|it| it.to.chain.genesis = Hash([2; 32])),
-            Error::OtherChain { .. }
-        ));
-        assert!(matches!(
-            refused(&|it| it.from.has_conductor = true),
-            Error::BothHaveConductor
-        ));
-        let both_wait =
-            |it: &mut Survey| (it.from.has_conductor, it.from.is_active) = (true, false);
-        assert!(matches!(refused(&both_wait), Error::BothWait { from } if from == "old"));
-        assert!(matches!(
-            refused(&|it| it.to.has_conductor = false),
-            Error::NoneHasConductor
-        ));
-        assert!(
-            matches!(refused(&|it| it.conductors.clear()), Error::ConductorNeeded { node } if node == "new")
-        );
-        assert!(
-            matches!(refused(&|it| it.conductors.reverse()), Error::NotLeader { leader, .. } if leader == "b")
-        );
-        assert!(matches!(
-            refused(&|it| it.conductors[1].leader.clear()),
-            Error::OtherLeader { .. }
-        ));
-        // By another name of its machine.
-        assert!(
-            matches!(refused(&|it| it.conductors[1].leads = true), Error::OneConductor { url } if url == "c")
-        );
-        let one_peer = |it: &mut Survey| {
-            let peer: Peer = serde_json::from_str(r#"{"peerID": "a", "addresses": null}"#).unwrap();
-            (it.to.is_active, it.from.peer, it.to.peer) = (true, Some(peer.clone()), Some(peer));
-        };
-        assert!(matches!(refused(&one_peer), Error::OnePeer { .. }));
-        let mut third = survey();
-        third.conductors[0].sequences = true;
-        assert!(matches!(third.task(), Err(Error::BothActive { from, .. }) if from == "old"));
-        assert_eq!(third.surplus().unwrap(), "old");
-        assert!(matches!(
-            refused(&|it| drop(it.conductors.pop())),
-            Error::NoQuorum {
-                quorum: 2,
-                given: 1
-            }
-        ));
-        assert!(matches!(
-            refused(&|it| it.conductors[1].is_healthy = false),
-            Error::Unhealthy { .. }
-        ));
-        let leaderless = |it: &mut Survey| {
-            it.conductors[0].leads = false;
-            it.conductors[0].leader.clear();
-        };
-        assert!(matches!(refused(&leaderless), Error::NoLeader { .. }));
-    }
-
-    #[test]
-    fn after_a_halt_op_conductor_need_not_be_healthy() {
-        let mut it = survey();
-        it.from.is_active = false;
-        it.conductors[0].is_healthy = false;
-        assert_eq!(it.task().unwrap(), Task::TakeUp);
-    }
-
-    /// From a cluster of two to one of three.
-    #[test]
-    fn an_old_cluster_is_left_whole() {
-        let mut it = survey();
-        it.from.has_conductor = true;
-        for url in ["x", "y"] {
-            let server = |id: &str| Server {
-                suffrage: Suffrage::Voter,
-                id: id.to_owned(),
-                address: format!("{id}:1"),
-            };
-            let members = Some(["x", "y"].map(server).into_iter().collect());
-            let (url, leader) = (url.to_owned(), "x".to_owned());
-            let leads = url == "x";
-            it.conductors.push(Member {
-                url,
-                leads,
-                leader,
-                members,
-                ..member()
             });
         }
-        assert_eq!(it.task().unwrap(), Task::Switch);
-        let left = it
-            .conductors
-            .iter()
-            .filter(|member| it.is_left(member))
-            .map(|it| it.url.as_str());
-        assert_eq!(left.collect::<Vec<_>>(), ["x", "y"]);
-        it.conductors.pop();
-        assert!(matches!(it.task(), Err(Error::NotAll { all: 2, given: 1 })));
     }
+    Ok(())
+}
+
+/// Queries an op-node for everything but its start obstacle.
+fn query_op_node(node: &OpNode) -> Result<OpNodeState, Error> {
+    let client = node.client();
+    // The admin methods come first, because they are the ones that may be disabled.
+    let is_active = client
+        .is_sequencer_active()
+        .map_err(|cause| admin_method_error(node, cause, ENABLE_ADMIN_HINT))?;
+    let has_conductor = client
+        .is_conductor_enabled()
+        .map_err(|cause| admin_method_error(node, cause, UPGRADE_HINT))?;
+    let peer = client.peer_info().ok();
+    let is_reached_directly = peer
+        .as_ref()
+        .is_some_and(|peer| leads_to_own_host(node.endpoint(), peer));
+
+    Ok(OpNodeState {
+        url: node.to_string(),
+        is_active,
+        has_conductor,
+        unsafe_head: client.unsafe_head()?,
+        chain: client.chain()?,
+        peer_id: peer.map(|peer| peer.id),
+        is_reached_directly,
+        start_obstacle: None,
+    })
+}
+
+/// Returns whether `endpoint` resolves only to addresses that the op-node advertises as its own.
+///
+/// A gateway or a tunnel refuses connections for reasons of its own. Loopback addresses do not
+/// count, because tunnels often end there.
+fn leads_to_own_host(endpoint: &Endpoint, peer: &PeerInfo) -> bool {
+    let Ok(mut addresses) = endpoint.host_and_port().to_socket_addrs() else {
+        return false;
+    };
+    addresses.all(|address| {
+        let ip = address.ip();
+        let is_localhost = ip == Ipv4Addr::LOCALHOST || ip == Ipv6Addr::LOCALHOST;
+        !is_localhost && peer.hosts().any(|host| host == ip.to_string())
+    })
+}
+
+/// Returns why the sequencer would not start, by requesting a start on a hash that no block has.
+///
+/// Returns `None` if it would start. Servers other than op-node are not probed, because some
+/// releases of kona-node start on any hash.
+fn probe_start(node: &OpNode) -> Option<StartObstacle> {
+    if !node.client().lists_admin_namespace() {
+        return None;
+    }
+    let error = node.control.start_sequencer(Hash([0; 32])).err()?;
+    let rejection = StartRejection::from_error(&error);
+    if rejection == Some(StartRejection::HashMismatch) {
+        return None;
+    }
+    Some(StartObstacle {
+        message: error.to_string(),
+        rejection,
+    })
+}
+
+/// Queries an op-conductor, and through it its op-node and its execution client.
+fn query_conductor(conductor: &Conductor) -> Result<ConductorState, RpcError> {
+    let client = conductor.client();
+    let is_leader = client.is_leader()?;
+    let leader_id = client.leader_id()?.unwrap_or_default();
+    let is_paused = client.is_paused()?;
+    let is_healthy = client.is_sequencer_healthy()?;
+    let members = client.members_if_listed()?;
+    let proxied_chain = client.proxied_chain().ok();
+
+    Ok(ConductorState {
+        url: conductor.to_string(),
+        is_leader,
+        leader_id,
+        is_paused,
+        is_healthy,
+        members,
+        chain: if is_leader { proxied_chain } else { None },
+        has_active_sequencer: is_leader && client.is_proxied_sequencer_active().unwrap_or(false),
+        execution_client_error: client
+            .check_execution_client()
+            .err()
+            .map(|error| error.to_string()),
+    })
+}
+
+/// Explains a failed call of an admin method. `hint` is the fix for an op-node that lacks the
+/// method.
+fn admin_method_error(node: &OpNode, cause: RpcError, hint: &'static str) -> Error {
+    if cause.rpc_error_message().is_none() {
+        return Error::Node { cause };
+    }
+    detect_wrong_program(node.endpoint(), Program::OpNode).unwrap_or_else(|| Error::NoMethod {
+        cause: cause.to_string(),
+        hint,
+    })
+}
+
+/// Explains a failed query of an op-conductor.
+fn conductor_error(conductor: &Conductor, cause: RpcError) -> Error {
+    if cause.rpc_error_message().is_none() {
+        return Error::Conductor { cause };
+    }
+    detect_wrong_program(conductor.endpoint(), Program::OpConductor)
+        .unwrap_or(Error::Conductor { cause })
+}
+
+/// Returns an error if `endpoint` is served by a known program other than `expected`.
+fn detect_wrong_program(endpoint: &Endpoint, expected: Program) -> Option<Error> {
+    let found = Program::detect(endpoint)?;
+    if found == expected {
+        return None;
+    }
+    Some(Error::OtherProgram {
+        url: endpoint.to_string(),
+        expected: expected.description(),
+        found: found.description(),
+    })
 }

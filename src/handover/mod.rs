@@ -1,141 +1,154 @@
-//! Moves sequencing from one op-node to another while the chain goes on.
+//! Moves sequencing from one op-node to another without halting the chain.
 //!
-//! The old sequencer is stopped, and the new one started on its last block, within the time of one
-//! block. Until the new one has made a block that others get, the old one is started again whatever
-//! fails, and never unless the new one is known not to sequence.
+//! The old sequencer is stopped, and the new one is started on the old one's last block, within one
+//! block time. If anything fails before the new sequencer has produced a block that others receive,
+//! the old sequencer is restarted, but only if the new one is known not to be sequencing.
 //!
-//! [`nodes`] has the calls, `survey` decides what is left to do, `switch` does it, and `now` says
-//! who does what.
+//! `initial_state` queries the servers, `preconditions` decides what remains to be done, and
+//! `execution` does it. `status` reports what each server is doing.
 
+mod compat;
 mod error;
 mod execution;
 mod initial_state;
 pub mod nodes;
+mod preconditions;
 mod status;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+#[allow(deprecated)]
+pub use compat::{Calls, Done, Limits, Now, look};
 pub(crate) use error::stop_hint;
 pub use error::{Cause, Error};
-pub(crate) use initial_state::Survey;
-pub use status::Now;
+pub(crate) use execution::execute;
+pub(crate) use initial_state::InitialState;
+use initial_state::Side;
+use nodes::{Block, Conductor, OpNode};
+use preconditions::RemainingWork;
+pub use status::SequencingStatus;
 
-use self::execution::Switch;
-use self::initial_state::Task;
-use self::nodes::{Block, Conductor, OpNode};
+/// The pause between two queries while waiting. Gateways limit the number of requests per second.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The op-nodes and op-conductors that take part.
+/// The op-nodes and op-conductors that take part in a handover.
 #[derive(Debug, Clone)]
 pub struct Nodes {
-    /// The op-node that sequences now.
+    /// The op-node that is the active sequencer.
     pub from: OpNode,
-    /// The one that is to go on.
+    /// The op-node that is to become the active sequencer.
     pub to: OpNode,
-    /// The op-conductors that run: first the one of the op-node that has one. If both have, and
-    /// are in clusters of their own, first the new one's, then the others of its cluster and
-    /// all of the old one's.
+    /// The running op-conductors, starting with that of the op-node that has one.
+    ///
+    /// If the two op-nodes belong to different clusters, the new op-node's op-conductor comes
+    /// first, followed by the others of its cluster and by all of the old cluster.
     pub conductors: Vec<Conductor>,
 }
 
-/// Time limits of a handover.
+/// The timeouts of a handover.
 #[derive(Debug, Clone, Copy)]
-pub struct Limits {
-    /// For the new sequencer, before the old one goes on.
+pub struct Timeouts {
+    /// How long to wait for the new sequencer before rolling back to the old one.
     pub takeover: Duration,
-    /// For op-conductors to find their sequencers healthy afterwards.
+    /// How long to wait, after the switch, for the op-conductors to report healthy sequencers.
     pub health: Duration,
 }
 
-/// Something that was done or seen.
+/// A call that a handover made, or an event that it observed.
 #[derive(Debug, Clone)]
 pub struct Step {
-    /// Time since the beginning.
+    /// The time since the handover began.
     pub elapsed: Duration,
-    /// URL of the server that was called.
+    /// The redacted URL of the server.
     pub url: String,
-    /// The call, or what was seen.
+    /// The RPC method, or a description of the event.
     pub what: &'static str,
-    /// Result of the call.
+    /// The result of the call, or details of the event.
     pub result: String,
 }
 
-/// Hears of each step, and may end it.
+/// Receives the progress of a handover, and can interrupt it.
 pub trait Watcher {
-    /// Something was done or seen.
+    /// Is called after each step.
     fn step(&self, step: &Step);
 
-    /// Whether the old sequencer shall go on after all.
+    /// Returns whether the handover should be cancelled, so that the old sequencer continues.
     fn is_interrupted(&self) -> bool;
 }
 
-/// Result of a handover.
+/// The result of a successful handover.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Done {
-    /// The first block that was seen of the new sequencer.
+pub struct HandoverOutcome {
+    /// The first block that was observed from the new sequencer.
     pub block: Block,
-    /// Time since the block before it.
+    /// The time between that block and the previous one.
     pub gap: Duration,
-    /// Whether op-conductors decide from now on who sequences.
+    /// Whether op-conductors select the active sequencer from now on.
     pub is_cluster: bool,
-    /// Whether this call moved it: not if the new one sequenced already.
+    /// Whether this handover changed the active sequencer. It is `false` if the new one was active
+    /// already.
     pub is_moved: bool,
 }
 
-/// Calls that would be made, in order: to whom, and which.
-pub type Calls = Vec<(String, &'static str)>;
+/// The calls that a handover would make, in order. Each is a redacted URL and an RPC method.
+pub type PlannedCalls = Vec<(String, &'static str)>;
 
-/// Checks everything, and returns what would be called. Nothing is changed.
-pub fn look(nodes: &Nodes) -> Result<Calls, Error> {
-    calls(nodes, &Survey::of(nodes)?)
+/// Hands sequencing over, or completes a handover that was interrupted.
+pub fn hand_over(
+    nodes: &Nodes,
+    timeouts: Timeouts,
+    watcher: &dyn Watcher,
+) -> Result<HandoverOutcome, Error> {
+    execute(nodes, &InitialState::query(nodes)?, timeouts, watcher)
 }
 
-/// As [`look`], when the servers have answered.
-pub(crate) fn calls(nodes: &Nodes, survey: &Survey) -> Result<Calls, Error> {
-    let task = survey.task()?;
-    let is_cluster = survey.to.has_conductor;
-    let conductors = || {
-        nodes
-            .conductors
-            .iter()
-            .map(ToString::to_string)
-            .zip(&survey.conductors)
-    };
-    let mut calls = Calls::new();
-    if task != Task::Finish || !is_cluster {
-        let mut awake: Vec<_> = conductors().filter(|(_, it)| !it.is_paused).collect();
-        awake.sort_by_key(|(_, it)| !survey.is_left(it));
-        calls.extend(awake.into_iter().map(|(url, _)| (url, "conductor_pause")));
+/// Checks all preconditions, and returns the calls that [`hand_over`] would make. Nothing is
+/// changed.
+pub fn dry_run(nodes: &Nodes) -> Result<PlannedCalls, Error> {
+    plan_calls(nodes, &InitialState::query(nodes)?)
+}
+
+/// Does the same as [`dry_run`] for servers that have been queried already.
+pub(crate) fn plan_calls(nodes: &Nodes, initial: &InitialState) -> Result<PlannedCalls, Error> {
+    let work = initial.check_preconditions()?;
+    let mut calls = PlannedCalls::new();
+
+    if initial.must_pause_conductors(work) {
+        for side in [Side::Old, Side::New] {
+            for conductor in initial.cluster(side) {
+                if !conductor.is_paused {
+                    calls.push((conductor.url.clone(), "conductor_pause"));
+                }
+            }
+        }
     }
-    if task == Task::Switch {
+    if work == RemainingWork::StopAndStart {
         calls.push((nodes.from.to_string(), "admin_stopSequencer"));
     }
-    if task != Task::Finish {
+    if work != RemainingWork::Confirm {
         calls.push((nodes.to.to_string(), "admin_startSequencer"));
     }
     calls.push((nodes.to.to_string(), "optimism_outputAtBlock"));
-    let joined = conductors().filter(|(_, it)| !survey.is_left(it));
-    calls.extend(joined.map(|(url, _)| (url, "conductor_resume")));
+    for conductor in initial.cluster(Side::New) {
+        calls.push((conductor.url.clone(), "conductor_resume"));
+    }
     Ok(calls)
 }
 
-/// Hands sequencing over, or finishes a handover that was interrupted.
-pub fn hand_over(nodes: &Nodes, limits: Limits, watcher: &dyn Watcher) -> Result<Done, Error> {
-    run(nodes, &Survey::of(nodes)?, limits, watcher)
+#[deprecated(since = "TEMP", note = "renamed to `InitialState`")]
+pub(crate) type Survey = InitialState;
+
+#[deprecated(since = "TEMP", note = "renamed to `plan_calls`")]
+pub(crate) fn calls(nodes: &Nodes, initial: &InitialState) -> Result<PlannedCalls, Error> {
+    plan_calls(nodes, initial)
 }
 
-/// As [`hand_over`], when the servers have answered.
+#[deprecated(since = "TEMP", note = "renamed to `execute`")]
 pub(crate) fn run(
     nodes: &Nodes,
-    survey: &Survey,
-    limits: Limits,
+    initial: &InitialState,
+    timeouts: Timeouts,
     watcher: &dyn Watcher,
-) -> Result<Done, Error> {
-    Switch {
-        nodes,
-        survey,
-        limits,
-        watcher,
-        start: Instant::now(),
-    }
-    .run(survey.task()?)
+) -> Result<HandoverOutcome, Error> {
+    execute(nodes, initial, timeouts, watcher)
 }

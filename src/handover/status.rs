@@ -1,54 +1,46 @@
-//! Who does what, as the servers answer now.
+//! Reports what each server of a handover is doing, and whether the chain is producing blocks.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::Nodes;
-use super::nodes::{Conductor, OpNode, POLL};
+use super::nodes::{Conductor, OpNode};
+use super::{Nodes, POLL_INTERVAL};
 
-/// What each server does, and whether the chain goes on.
+/// The current status of the servers and of the chain.
 #[derive(Debug, Clone)]
-pub struct Now {
-    /// URLs of the op-nodes and op-conductors, and what they do.
+pub struct SequencingStatus {
+    /// The redacted URL of each op-node and op-conductor, with a description of its status.
     pub servers: Vec<(String, String)>,
-    /// The newest block, and whether newer ones come; none when neither op-node answers.
+    /// The number of the unsafe head, and whether the chain is producing blocks. It is `None` if
+    /// both op-nodes are unreachable.
     pub chain: Option<(u64, bool)>,
 }
 
-impl Now {
-    /// Asks all of them, and waits for a new block.
-    pub fn of(nodes: &Nodes) -> Now {
-        let sides = [&nodes.from, &nodes.to];
-        let newest = || {
-            sides
-                .iter()
-                .filter_map(|node| Some(node.head().ok()?.number))
-                .max()
-        };
-        let block = newest();
-        let servers = sides
-            .map(node)
-            .into_iter()
-            .chain(nodes.conductors.iter().map(conductor))
-            .collect();
-        let seconds = sides
+impl SequencingStatus {
+    /// Queries all servers, and waits up to two block times for a new block.
+    pub fn query(nodes: &Nodes) -> SequencingStatus {
+        let unsafe_head = highest_unsafe_head(nodes);
+
+        let op_nodes = [&nodes.from, &nodes.to];
+        let mut servers = Vec::new();
+        for node in op_nodes {
+            servers.push((node.to_string(), describe_op_node(node)));
+        }
+        for conductor in &nodes.conductors {
+            servers.push((conductor.to_string(), describe_conductor(conductor)));
+        }
+
+        let block_seconds = op_nodes
             .iter()
-            .find_map(|node| Some(node.chain().ok()?.block_seconds))
-            .unwrap_or_default();
-        let end = Instant::now() + Duration::from_secs(seconds) * 2;
-        let chain = block.map(|block| {
-            while newest() <= Some(block) {
-                if Instant::now() > end {
-                    return (block, false);
-                }
-                sleep(POLL);
-            }
-            (block, true)
-        });
-        Now { servers, chain }
+            .find_map(|node| node.client().chain().ok())
+            .map_or(0, |chain| chain.block_seconds);
+        let timeout = Duration::from_secs(block_seconds) * 2;
+        let chain =
+            unsafe_head.map(|number| (number, wait_for_block_after(nodes, number, timeout)));
+        SequencingStatus { servers, chain }
     }
 
-    /// Whether the chain goes on, in a sentence.
+    /// Returns a sentence that says whether the chain is producing blocks.
     pub fn summary(&self) -> String {
         match self.chain {
             Some((block, true)) => format!("The chain is producing blocks (unsafe head {block})."),
@@ -60,35 +52,54 @@ impl Now {
     }
 }
 
-fn node(node: &OpNode) -> (String, String) {
-    let what = match (node.is_active(), node.head()) {
+/// Returns the highest block number that either op-node reports.
+fn highest_unsafe_head(nodes: &Nodes) -> Option<u64> {
+    [&nodes.from, &nodes.to]
+        .iter()
+        .filter_map(|node| node.client().unsafe_head().ok())
+        .map(|block| block.number)
+        .max()
+}
+
+/// Returns whether either op-node reports a block above `number` within `timeout`.
+fn wait_for_block_after(nodes: &Nodes, number: u64, timeout: Duration) -> bool {
+    let deadline = Instant::now() + timeout;
+    while highest_unsafe_head(nodes).is_none_or(|highest| highest <= number) {
+        if Instant::now() > deadline {
+            return false;
+        }
+        sleep(POLL_INTERVAL);
+    }
+    true
+}
+
+/// Queries an op-node, and describes its status.
+fn describe_op_node(node: &OpNode) -> String {
+    let client = node.client();
+    match (client.is_sequencer_active(), client.unsafe_head()) {
         (Ok(true), Ok(block)) => format!("active sequencer, unsafe head {}", block.number),
         (Ok(false), Ok(block)) => format!("not sequencing, unsafe head {}", block.number),
         _ => "unreachable".to_owned(),
-    };
-    (node.to_string(), what)
+    }
 }
 
-fn conductor(conductor: &Conductor) -> (String, String) {
-    let what = match (
-        conductor.leads(),
-        conductor.is_paused(),
-        conductor.is_healthy(),
-    ) {
-        (Ok(leads), Ok(is_paused), Ok(is_healthy)) => {
-            let words = [
-                (true, if leads { "leader" } else { "follower" }),
-                (is_paused, "paused"),
-                (!is_healthy, "unhealthy"),
-            ];
-            words
-                .into_iter()
-                .filter(|(is_so, _)| *is_so)
-                .map(|(_, word)| word)
-                .collect::<Vec<_>>()
-                .join(", ")
-        }
-        _ => "unreachable".to_owned(),
+/// Queries an op-conductor, and describes its status.
+fn describe_conductor(conductor: &Conductor) -> String {
+    let client = conductor.client();
+    let (Ok(is_leader), Ok(is_paused), Ok(is_healthy)) = (
+        client.is_leader(),
+        client.is_paused(),
+        client.is_sequencer_healthy(),
+    ) else {
+        return "unreachable".to_owned();
     };
-    (conductor.to_string(), what)
+
+    let mut description = String::from(if is_leader { "leader" } else { "follower" });
+    if is_paused {
+        description += ", paused";
+    }
+    if !is_healthy {
+        description += ", unhealthy";
+    }
+    description
 }

@@ -1,68 +1,27 @@
-//! Blocks as JSON: the answers of engine_getPayloadV3/V4 and of eth_getBlockByNumber, with or
-//! without their JSON-RPC wrapper.
+//! Decodes a block from JSON: the result of `engine_getPayloadV3`, `engine_getPayloadV4` or
+//! `eth_getBlockByNumber`, with or without the JSON-RPC response around it.
 //!
-//! Only what is asked for is kept while reading, so that a long answer of something else takes no
+//! Unneeded fields are skipped while parsing, so a large document of another kind uses no extra
 //! memory.
 
-use const_hex::FromHexError;
-use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
-use serde_json::error::Category;
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
 use super::Error;
-use super::transaction_json::Transactions;
+use super::transaction_json::TransactionList;
 use crate::payload::{
-    self, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root,
+    Block, Envelope, EnvelopeError, Header, Version, Withdrawal, withdrawals_root,
 };
+use crate::rpc::{JsonError, decode_error, decode_object, decode_part, keep_null};
 
-/// Characters of a node's own words that are repeated.
-const MAX_MESSAGE_CHARS: usize = 200;
-
-/// Reasons why JSON is not a block.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
-pub enum JsonError {
-    #[error("invalid JSON: {0}")]
-    Syntax(serde_json::Error),
-    #[error("expected an execution payload, found text that starts with {first:?}")]
-    Text { first: String },
-    #[error("invalid hexadecimal data: {0}")]
-    Hex(FromHexError),
-    #[error(
-        "unrecognized JSON. Expected a response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber"
-    )]
-    Unknown,
-    #[error("the node returned error {code}: {message}")]
-    Answer { code: i64, message: String },
-    #[error("the node does not have this block (the result is null)")]
-    NoBlock,
-    #[error(
-        "the block contains only transaction hashes. To get full transactions, call eth_getBlockByNumber with true as the second parameter"
-    )]
-    HashesOnly,
-    #[error("{part}: {cause}")]
-    Part {
-        part: &'static str,
-        cause: serde_json::Error,
-    },
-    /// Not returned any more: [`JsonError::Part`] names a field that is missing.
-    #[error("the field {field} is missing")]
-    Missing { field: &'static str },
-    #[error(
-        "the field parentBeaconBlockRoot is missing. Copy it from the response of eth_getBlockByHash, or pass that response instead"
-    )]
-    NoBeaconRoot,
-}
-
-/// The fields that identify the form. The rest stays text.
+/// The fields that show whether a JSON object is a JSON-RPC response, the result of
+/// `engine_getPayload`, an execution payload or a block. Their values stay undecoded.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Document<'a> {
+struct Outline<'a> {
     #[serde(borrow)]
     error: Option<&'a RawValue>,
-    #[serde(borrow, default, deserialize_with = "some")]
+    #[serde(borrow, default, deserialize_with = "keep_null")]
     result: Option<&'a RawValue>,
     #[serde(borrow)]
     execution_payload: Option<&'a RawValue>,
@@ -70,171 +29,116 @@ struct Document<'a> {
     parent_beacon_block_root: Option<&'a RawValue>,
     #[serde(borrow)]
     transactions: Option<&'a RawValue>,
-    #[serde(borrow, default, deserialize_with = "some")]
+    #[serde(borrow, default, deserialize_with = "keep_null")]
     hash: Option<&'a RawValue>,
-    /// Since Canyon.
+    /// Present since Canyon.
     #[serde(borrow)]
     withdrawals: Option<&'a RawValue>,
-    /// Since Ecotone.
+    /// Present since Ecotone.
     #[serde(borrow)]
     blob_gas_used: Option<&'a RawValue>,
 }
 
-/// JSON-RPC's error.
+/// The fields of a block that are not in its [`Header`]. The two are decoded in separate passes,
+/// because `#[serde(flatten)]` would keep all unknown fields in memory.
 #[derive(Deserialize)]
-struct Refusal {
-    code: i64,
-    message: String,
-}
-
-/// The lists of a block, which are no fields of its [`Header`]. Both are read apart: then what else
-/// a node sends is skipped, and not kept.
-#[derive(Deserialize)]
-struct Lists {
-    transactions: Transactions,
+struct BlockBody {
+    transactions: TransactionList,
     withdrawals: Option<Vec<Withdrawal>>,
 }
 
-/// An envelope from either answer; a batch may have one.
-pub(super) fn envelope(json: &[u8]) -> Result<Envelope, Error> {
-    if let Ok([only]) = serde_json::from_slice::<[&RawValue; 1]>(json) {
-        return envelope(only.get().as_bytes());
+/// Decodes any of the supported JSON documents, or a batch response that contains exactly one.
+pub(super) fn decode_envelope(json: &[u8]) -> Result<Envelope, Error> {
+    if let Ok([response]) = serde_json::from_slice::<[&RawValue; 1]>(json) {
+        return decode_envelope(response.get().as_bytes());
     }
-    let document = Document::parse(json)?;
-    if let Some(refusal) = document.error {
-        return Err(answer_of(refusal).into());
+
+    let outline: Outline<'_> = decode_object(json)?;
+    if let Some(error) = outline.error {
+        return Err(decode_error(error).into());
     }
-    let Some(result) = document.result else {
-        return document.envelope(json);
+    match outline.result.map(|result| result.get().as_bytes()) {
+        None => decode_result(json, &outline),
+        Some(b"null") => Err(JsonError::NoBlock.into()),
+        Some(result) => decode_result(result, &decode_object(result)?),
+    }
+}
+
+/// Decodes the result of `engine_getPayload` or `eth_getBlockByNumber`. `outline` describes `json`.
+fn decode_result(json: &[u8], outline: &Outline<'_>) -> Result<Envelope, Error> {
+    if let Some(payload) = outline.execution_payload {
+        decode_execution_payload(payload.get().as_bytes(), outline.parent_beacon_block_root)
+    } else if outline.transactions.is_some() && outline.hash.is_some() {
+        decode_block(json, outline)
+    } else {
+        Err(JsonError::Unknown.into())
+    }
+}
+
+/// Decodes the result of `eth_getBlockByNumber`. `outline` describes `json`.
+fn decode_block(json: &[u8], outline: &Outline<'_>) -> Result<Envelope, Error> {
+    let Some(beacon_root) = outline.parent_beacon_block_root else {
+        return Err(before_ecotone_error(outline));
     };
-    let result = result.get().as_bytes();
-    match result {
-        b"null" => Err(JsonError::NoBlock.into()),
-        _ => Document::parse(result)?.envelope(result),
-    }
-}
-
-/// The result in the answer of a JSON-RPC server; null where it has none.
-pub(super) fn result<T: DeserializeOwned>(json: &[u8]) -> Result<T, JsonError> {
-    let document = Document::parse(json)?;
-    match document.error {
-        Some(refusal) => Err(answer_of(refusal)),
-        None => part(
-            "the result",
-            document.result.map_or("null", RawValue::get).as_bytes(),
-        ),
-    }
-}
-
-/// The error in the answer of a JSON-RPC server, when it has one.
-pub(super) fn refusal(json: &[u8]) -> Option<JsonError> {
-    Document::parse(json).ok()?.error.map(answer_of)
-}
-
-/// Decodes a JSON-RPC error. The message is complete: the caller removes secrets from it, and then
-/// shortens it.
-fn answer_of(error: &RawValue) -> JsonError {
-    let Refusal { code, message } = serde_json::from_str(error.get()).unwrap_or_else(|_| Refusal {
-        code: 0,
-        message: error.get().to_owned(),
-    });
-    JsonError::Answer { code, message }
-}
-
-/// The first line, cut when it is long.
-pub(super) fn first_words(text: &str) -> String {
-    text.lines()
-        .next()
-        .unwrap_or_default()
-        .chars()
-        .take(MAX_MESSAGE_CHARS)
-        .collect()
-}
-
-impl<'a> Document<'a> {
-    fn parse(json: &'a [u8]) -> Result<Document<'a>, JsonError> {
-        let document: Result<Document<'_>, _> = serde_json::from_slice(json);
-        // A list would do for serde, each element for a field.
-        let is_list = json.trim_ascii_start().starts_with(b"[");
-        document.map_err(|error| match error.classify() {
-            Category::Syntax | Category::Eof if !is_list => JsonError::Syntax(error),
-            _ => JsonError::Unknown,
-        })
+    let mut header: Header = decode_part("the block", json)?;
+    let body: BlockBody = decode_part("the block", json)?;
+    if body.transactions.has_hex_strings {
+        return Err(JsonError::HashesOnly.into());
     }
 
-    /// `json` is the whole of it.
-    fn envelope(&self, json: &[u8]) -> Result<Envelope, Error> {
-        match (self.execution_payload, self.transactions, self.hash) {
-            (Some(payload), ..) => {
-                envelope_of_payload(payload.get().as_bytes(), self.parent_beacon_block_root)
-            }
-            (None, Some(_), Some(_)) => self.envelope_of_block(json),
-            _ => Err(JsonError::Unknown.into()),
+    // Headers have a withdrawals root since Canyon, but payloads only since Isthmus. Before
+    // Isthmus, it is the root of the listed withdrawals.
+    let root_of_list = withdrawals_root(body.withdrawals.as_deref().unwrap_or_default());
+    if header.withdrawals_root == Some(root_of_list) {
+        header.withdrawals_root = None;
+    }
+    build_envelope(header, body, beacon_root)
+}
+
+/// Decodes the `executionPayload` of `engine_getPayload`. It has a withdrawals root only since
+/// Isthmus. (op-geth beacon/engine/types.go BlockToExecutableData)
+fn decode_execution_payload(
+    json: &[u8],
+    beacon_root: Option<&RawValue>,
+) -> Result<Envelope, Error> {
+    let outline: Outline<'_> = decode_object(json)?;
+    let Some(beacon_root) = beacon_root else {
+        if outline.blob_gas_used.is_none() {
+            return Err(before_ecotone_error(&outline));
         }
-    }
-
-    fn envelope_of_block(&self, json: &[u8]) -> Result<Envelope, Error> {
-        let root = self
-            .parent_beacon_block_root
-            .ok_or_else(|| self.before_ecotone())?;
-        let (mut header, lists): (Header, Lists) =
-            (part("the block", json)?, part("the block", json)?);
-        if lists.transactions.are_text {
-            return Err(JsonError::HashesOnly.into());
-        }
-        // A header has one since Canyon: before Isthmus it is made of the withdrawals.
-        let listed = withdrawals_root(lists.withdrawals.as_deref().unwrap_or_default());
-        header.withdrawals_root = header.withdrawals_root.filter(|root| *root != listed);
-        lists.envelope(header, root)
-    }
-
-    fn before_ecotone(&self) -> EnvelopeError {
-        EnvelopeError::BeforeEcotone(if self.withdrawals.is_some() {
-            Version::V2
-        } else {
-            Version::V1
-        })
-    }
-}
-
-/// Here only blocks of Isthmus have a withdrawals root. (op-geth beacon/engine/types.go
-/// BlockToExecutableData)
-fn envelope_of_payload(payload: &[u8], root: Option<&RawValue>) -> Result<Envelope, Error> {
-    let document = Document::parse(payload)?;
-    let Some(root) = root else {
-        let is_old = document.blob_gas_used.is_none();
-        return Err(if is_old {
-            document.before_ecotone().into()
-        } else {
-            JsonError::NoBeaconRoot.into()
-        });
+        return Err(JsonError::NoBeaconRoot.into());
     };
-    part::<Lists>("executionPayload", payload)?.envelope(part("executionPayload", payload)?, root)
+    let body = decode_part("executionPayload", json)?;
+    let header = decode_part("executionPayload", json)?;
+    build_envelope(header, body, beacon_root)
 }
 
-impl Lists {
-    fn envelope(self, mut header: Header, beacon_root: &RawValue) -> Result<Envelope, Error> {
-        header.beacon_root = part("parentBeaconBlockRoot", beacon_root.get().as_bytes())?;
-        let transactions = self
+/// Assembles an envelope from the parts of a block.
+fn build_envelope(
+    mut header: Header,
+    body: BlockBody,
+    beacon_root: &RawValue,
+) -> Result<Envelope, Error> {
+    header.beacon_root = decode_part("parentBeaconBlockRoot", beacon_root.get().as_bytes())?;
+    let block = Block {
+        header,
+        transactions: body
             .transactions
             .encoded
             .iter()
             .map(Vec::as_slice)
-            .collect();
-        let withdrawals = self.withdrawals.unwrap_or_default();
-        Ok(Envelope::new(&payload::Block {
-            header,
-            transactions,
-            withdrawals,
-        })?)
-    }
+            .collect(),
+        withdrawals: body.withdrawals.unwrap_or_default(),
+    };
+    Ok(Envelope::new(&block)?)
 }
 
-fn part<'a, T: Deserialize<'a>>(part: &'static str, json: &'a [u8]) -> Result<T, JsonError> {
-    serde_json::from_slice(json).map_err(|cause| JsonError::Part { part, cause })
-}
-
-/// Keeps null apart from what isn't there.
-fn some<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<&'de RawValue>, D::Error> {
-    <&RawValue>::deserialize(deserializer).map(Some)
+/// Returns the error for a block from before Ecotone, with the payload version of that block.
+fn before_ecotone_error(outline: &Outline<'_>) -> Error {
+    let version = if outline.withdrawals.is_some() {
+        Version::V2
+    } else {
+        Version::V1
+    };
+    EnvelopeError::BeforeEcotone(version).into()
 }

@@ -1,167 +1,142 @@
-//! Sources of an unsafe head: a file, standard input, or an execution client.
+//! Loads an unsafe head from a file, from standard input, or from an execution client.
 
-mod block_id;
 mod block_json;
-mod forward;
-mod proxy;
-mod resolver;
-mod rpc;
-mod secrets;
+mod compat;
+mod file_format;
 mod transaction_json;
-mod trust;
 
-use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 
-use base64::prelude::{BASE64_STANDARD, Engine};
-pub use block_id::{BlockId, BlockIdError};
-pub use block_json::JsonError;
-use block_json::first_words;
-pub(crate) use resolver::new_agent;
-pub use rpc::{Endpoint, ExchangeError, RpcError};
+#[allow(deprecated)]
+pub use compat::ExchangeError;
+use file_format::decode_file;
 
-use crate::cluster::answer_in;
 use crate::durable::{ReadError, read_given};
 use crate::payload::{Envelope, EnvelopeError, Head, RightHash};
-use crate::report::{TextError, decode_text, plain};
+use crate::report::TextError;
+pub use crate::rpc::{BlockId, BlockIdError, Endpoint, JsonError, RpcError, TransportError};
+use crate::rpc::{ExecutionClient, MAX_RESPONSE_LEN};
 
-/// More bytes than this aren't read. The largest blocks have a few MiB, and as JSON ten times as
-/// many.
-const MAX_LEN: u64 = 256 << 20;
+/// The most bytes that are read from a file, which may be a saved response.
+const MAX_FILE_LEN: u64 = MAX_RESPONSE_LEN;
 
-/// Source of a block.
+/// The place from which a block is loaded.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "a command has one or two")]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a command has at most two sources"
+)]
 pub enum Source {
-    /// A file in one of the known forms.
+    /// A file with the block as SSZ, as hexadecimal SSZ or as JSON, or with one of these in base64.
     File(PathBuf),
-    /// The same from standard input.
+    /// Standard input, in any format that a file can have.
     Stdin,
-    /// An execution client's JSON-RPC.
+    /// A block of the execution client at this endpoint.
     Rpc(Endpoint, BlockId),
 }
 
-/// Reasons why the head can't be loaded. The caller adds the name of the file.
+/// The reason why an unsafe head cannot be loaded. The message does not name the file.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
 pub enum Error {
+    /// The file cannot be read.
     #[error(transparent)]
     Read(#[from] ReadError),
+    /// The file does not contain a block in a supported format.
     #[error(transparent)]
     Json(#[from] JsonError),
+    /// The file cannot be decoded as text.
     #[error(transparent)]
     Text(#[from] TextError),
+    /// The execution client did not return the block.
     #[error(transparent)]
     Rpc(#[from] RpcError),
+    /// The block is not a valid payload envelope, or its hash is wrong.
     #[error(transparent)]
     Envelope(#[from] EnvelopeError),
 }
 
-/// An unsafe head, encoded as op-conductor's log holds it.
+/// An unsafe head, encoded as op-conductor stores it in its log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnsafeHead {
-    /// The envelope's bytes.
+    /// The SSZ encoding of the payload envelope.
     pub bytes: Vec<u8>,
-    /// Identity of the block.
+    /// The identity of the block.
     pub head: Head,
-    /// Result of recomputing its hash, unless that was not wanted.
+    /// The result of recomputing the block hash, or `None` if the hash was not checked.
     pub hash: Option<RightHash>,
 }
 
-/// Loads the block, once, and checks its hash if `check_hash` is set.
+/// Loads a block, and verifies its hash if `check_hash` is set. The source is read only once.
 pub fn load(source: &Source, check_hash: bool) -> Result<UnsafeHead, Error> {
     let envelope = match source {
-        Source::File(path) => decode(&read_given(path, MAX_LEN)?)?,
-        Source::Stdin => decode(&read_given(Path::new("-"), MAX_LEN)?)?,
-        Source::Rpc(endpoint, block) => endpoint.block(*block)?,
+        Source::File(path) => decode_file(&read_given(path, MAX_FILE_LEN)?)?,
+        Source::Stdin => decode_file(&read_given(Path::new("-"), MAX_FILE_LEN)?)?,
+        Source::Rpc(endpoint, block) => fetch_block(endpoint, *block)?,
     };
     let hash = if check_hash {
         Some(envelope.check_hash()?)
     } else {
         None
     };
+
     let bytes = envelope.encode();
-    // Encoding can change the form.
+    // Encoding can change the form of the envelope, so the head is read from the encoded bytes.
     let head = Head::peek(&bytes).map_err(EnvelopeError::from)?;
     Ok(UnsafeHead { bytes, head, hash })
 }
 
-/// SSZ, SSZ as hexadecimal text, JSON, or one of these in base64.
-fn decode(bytes: &[u8]) -> Result<Envelope, Error> {
-    let text = match decode_text(bytes) {
-        // A block's first bytes can be anything.
-        Err(TextError::Encoding { .. }) => Cow::default(),
-        text => text?,
+/// Requests a block from an execution client, and checks that the response has that block.
+fn fetch_block(endpoint: &Endpoint, requested: BlockId) -> Result<Envelope, Error> {
+    let response = ExecutionClient::new(endpoint).block_with_transactions(requested)?;
+    let envelope = match block_json::decode_envelope(&response.json) {
+        Err(Error::Json(error)) => return Err(endpoint.response_error(error).into()),
+        result => result?,
     };
-    match plain(answer_in(&text)) {
-        text if text.starts_with(['{', '[']) => {
-            block_json::envelope(text.as_bytes()).map_err(|error| match error {
-                Error::Json(JsonError::Answer { code, message }) => JsonError::Answer {
-                    code,
-                    message: first_words(&message),
-                }
-                .into(),
-                other => other,
-            })
-        }
-        text if text.starts_with("0x") || text.starts_with("0X") || is_hex(text) => {
-            Ok(Envelope::decode(
-                &const_hex::decode(joined(text).to_ascii_lowercase()).map_err(JsonError::Hex)?,
-            )?)
-        }
-        "" => Ok(Envelope::decode(bytes)?),
-        // As a Secret has it, and as Go writes bytes in JSON.
-        text if let Some(envelope) = BASE64_STANDARD
-            .decode(joined(text))
-            .ok()
-            .and_then(|bytes| decode(&bytes).ok()) =>
-        {
-            Ok(envelope)
-        }
-        text => Envelope::decode(bytes).map_err(|error| {
-            match text.contains(|letter: char| letter.is_control() && !letter.is_whitespace()) {
-                true => error.into(),
-                false => JsonError::Text {
-                    first: first_words(text),
-                }
-                .into(),
-            }
-        }),
+
+    let head = envelope.head();
+    if !requested.matches(&head) {
+        return Err(Error::Rpc(RpcError::OtherBlock {
+            url: endpoint.to_string(),
+            asked: requested,
+            number: head.number,
+            hash: head.hash,
+        }));
     }
-}
-
-/// xxd and base64 break their lines.
-fn joined(text: &str) -> String {
-    text.split_whitespace().collect()
-}
-
-fn is_hex(text: &str) -> bool {
-    !text.is_empty()
-        && text
-            .bytes()
-            .all(|byte| byte.is_ascii_hexdigit() || byte.is_ascii_whitespace())
+    Ok(envelope)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
+    use serde_json::{Value, json};
+
     use super::*;
     use crate::payload::Version;
 
-    fn vector(name: &str) -> PathBuf {
-        PathBuf::from(env!("CARGO_MANIFEST_DIR"))
+    /// Returns the path of a file that op-service/eth or op-geth wrote. See
+    /// tests/vectors/payload/README.md.
+    fn vector_path(name: &str) -> PathBuf {
+        Path::new(env!("CARGO_MANIFEST_DIR"))
             .join("tests/vectors/payload")
             .join(name)
     }
 
-    fn from_file(name: &str) -> Result<UnsafeHead, Error> {
-        load(&Source::File(vector(name)), true)
+    fn read_vector(name: &str) -> String {
+        fs::read_to_string(vector_path(name)).unwrap()
     }
 
-    /// The three forms of each block were made by op-service/eth and op-geth; see
-    /// tests/vectors/payload/README.md.
+    fn load_vector(name: &str) -> Result<UnsafeHead, Error> {
+        load(&Source::File(vector_path(name)), true)
+    }
+
+    fn decode_json(block: &Value) -> Result<Envelope, Error> {
+        decode_file(block.to_string().as_bytes())
+    }
+
     #[test]
-    fn every_form_of_a_block_gives_the_bytes_of_go() {
+    fn every_format_yields_the_bytes_that_go_encodes() {
         for block in [
             "v3",
             "v4",
@@ -171,74 +146,78 @@ mod tests {
             "v4-tx-types",
             "v4-base-fee",
         ] {
-            let ssz = std::fs::read(vector(&format!("{block}.ssz"))).unwrap();
-            for form in ["ssz", "engine.json", "block.json"] {
-                let head = from_file(&format!("{block}.{form}"))
-                    .unwrap_or_else(|error| panic!("{block}.{form}: {error}"));
-                assert_eq!(head.bytes, ssz, "{block}.{form}");
+            let ssz = fs::read(vector_path(&format!("{block}.ssz"))).unwrap();
+            for extension in ["ssz", "engine.json", "block.json"] {
+                let name = format!("{block}.{extension}");
+                let unsafe_head =
+                    load_vector(&name).unwrap_or_else(|error| panic!("{name}: {error}"));
+                assert_eq!(unsafe_head.bytes, ssz, "{name}");
             }
+
             let digits = const_hex::encode(&ssz);
-            let lines: Vec<&str> = digits
-                .as_bytes()
-                .chunks(60)
-                .map(|line| str::from_utf8(line).unwrap())
-                .collect();
+            let lines: Vec<String> = ssz.chunks(30).map(const_hex::encode).collect();
             for hex in [
                 format!("0x{digits}\n"),
                 format!("\"0x{digits}\""),
                 lines.join("\n"),
             ] {
                 assert_eq!(
-                    decode(hex.as_bytes()).unwrap().encode(),
+                    decode_file(hex.as_bytes()).unwrap().encode(),
                     ssz,
                     "{block} as hex"
                 );
             }
-            let json = std::fs::read_to_string(vector(&format!("{block}.block.json"))).unwrap();
+
+            let json = read_vector(&format!("{block}.block.json"));
             let utf16: Vec<u8> = format!("\u{feff}{json}")
                 .encode_utf16()
                 .flat_map(u16::to_le_bytes)
                 .collect();
-            assert_eq!(decode(&utf16).unwrap().encode(), ssz, "{block} in UTF-16");
+            assert_eq!(
+                decode_file(&utf16).unwrap().encode(),
+                ssz,
+                "{block} in UTF-16"
+            );
         }
     }
 
     #[test]
-    fn blocks_before_ecotone_are_refused_with_the_reason() {
-        for form in ["engine.json", "block.json"] {
-            let error = from_file(&format!("v2.{form}")).unwrap_err();
+    fn block_before_ecotone_is_rejected_with_its_version() {
+        for name in ["v2.engine.json", "v2.block.json"] {
+            let error = load_vector(name).unwrap_err();
             assert!(
                 matches!(error, Error::Envelope(EnvelopeError::BeforeEcotone(_))),
-                "{form}: {error}"
+                "{name}: {error}"
             );
         }
-        let mut block: serde_json::Value =
-            serde_json::from_slice(&std::fs::read(vector("v2.block.json")).unwrap()).unwrap();
-        let version = |block: &serde_json::Value| match decode(block.to_string().as_bytes()) {
-            Err(Error::Envelope(EnvelopeError::BeforeEcotone(version))) => version,
-            other => panic!("{other:?}"),
-        };
-        assert_eq!(version(&block), Version::V2);
+
+        let mut block: Value = serde_json::from_str(&read_vector("v2.block.json")).unwrap();
+        assert!(matches!(
+            decode_json(&block),
+            Err(Error::Envelope(EnvelopeError::BeforeEcotone(Version::V2)))
+        ));
+
         block
             .as_object_mut()
             .unwrap()
             .retain(|name, _| !name.starts_with("withdrawals"));
-        assert_eq!(
-            version(&block),
-            Version::V1,
-            "without withdrawals it is older"
-        );
+        assert!(matches!(
+            decode_json(&block),
+            Err(Error::Envelope(EnvelopeError::BeforeEcotone(Version::V1)))
+        ));
     }
 
     #[test]
-    fn a_block_with_another_hash_is_refused_unless_told_otherwise() {
-        let text = std::fs::read_to_string(vector("v3.block.json")).unwrap();
-        let changed = text.replace("\"gasUsed\": \"0xb741\"", "\"gasUsed\": \"0xb742\"");
-        assert_ne!(text, changed);
+    fn wrong_block_hash_is_rejected_unless_the_check_is_disabled() {
+        let original = read_vector("v3.block.json");
+        let modified = original.replace("\"gasUsed\": \"0xb741\"", "\"gasUsed\": \"0xb742\"");
+        assert_ne!(original, modified);
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("block.json");
-        std::fs::write(&path, changed).unwrap();
-        let error = load(&Source::File(path.clone()), true).unwrap_err();
+        fs::write(&path, modified).unwrap();
+
+        let source = Source::File(path);
+        let error = load(&source, true).unwrap_err();
         assert!(
             matches!(
                 error,
@@ -246,11 +225,11 @@ mod tests {
             ),
             "{error}"
         );
-        assert!(load(&Source::File(path), false).is_ok());
+        assert!(load(&source, false).is_ok());
     }
 
     #[test]
-    fn what_is_no_block_is_named() {
+    fn input_without_a_block_is_described() {
         let inputs = [
             "hello",
             "{",
@@ -259,19 +238,15 @@ mod tests {
             r#"{"jsonrpc":"2.0","id":1,"result":null}"#,
             r#"{"jsonrpc":"2.0","id":1,"error":{"code":-32000,"message":"boom"}}"#,
         ];
-        insta::assert_snapshot!(
-            inputs
-                .map(|text| decode(text.as_bytes()).unwrap_err().to_string())
-                .join("\n")
-        );
+        let messages = inputs.map(|input| decode_file(input.as_bytes()).unwrap_err().to_string());
+        insta::assert_snapshot!(messages.join("\n"));
     }
 
     #[test]
-    fn a_block_with_hashes_only_says_what_to_ask_for() {
-        let text = std::fs::read_to_string(vector("v3.block.json")).unwrap();
-        let mut block: serde_json::Value = serde_json::from_str(&text).unwrap();
-        block["transactions"] = serde_json::json!([block["transactions"][0]["hash"]]);
-        let error = decode(block.to_string().as_bytes()).unwrap_err();
+    fn block_with_only_transaction_hashes_is_rejected() {
+        let mut block: Value = serde_json::from_str(&read_vector("v3.block.json")).unwrap();
+        block["transactions"] = json!([block["transactions"][0]["hash"]]);
+        let error = decode_json(&block).unwrap_err();
         assert!(
             matches!(error, Error::Json(JsonError::HashesOnly)),
             "{error}"

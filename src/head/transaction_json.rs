@@ -1,10 +1,10 @@
-//! A transaction of `eth_getBlockByNumber`, encoded again as the block holds it.
+//! Converts the transactions in a JSON block back to their consensus encoding.
 //!
-//! Clients differ in what they print beside the fields that are encoded, and in whether they leave
-//! out what is zero or false: op-geth and op-erigon print `isSystemTx` only if it is true, op-reth
-//! and Nethermind always; op-reth and Nethermind print a `mint` of zero, op-erigon no `yParity`. So
-//! nothing is required that has a value by default, null is the same as absent, and other fields
-//! are not looked at. A wrong guess would show in the block's hash.
+//! Execution clients differ in which extra fields they print, and in whether they omit fields that
+//! are zero or false. op-geth and op-erigon print `isSystemTx` only if it is true, and op-reth and
+//! Nethermind always print it. op-reth and Nethermind print a `mint` of zero, and op-erigon prints
+//! no `yParity`. Therefore a field with a default value is optional, `null` is the same as absent,
+//! and unknown fields are ignored. A wrong assumption would change the block hash, and be detected.
 
 use std::fmt;
 
@@ -20,16 +20,24 @@ type Bytes = Hex<Vec<u8>>;
 type U64 = Number<8>;
 type U256 = Number<32>;
 
-/// The transactions of a block or of a payload, encoded as the block has them. (EIP-2718)
+// The transaction types of an OP Stack chain.
+const LEGACY: u8 = 0;
+const ACCESS_LIST: u8 = 1;
+const DYNAMIC_FEE: u8 = 2;
+const SET_CODE: u8 = 4;
+const POST_EXEC: u8 = 0x7d;
+const DEPOSIT: u8 = 0x7e;
+
+/// The transactions of a block or an execution payload, in their consensus encoding. (EIP-2718)
 #[derive(Debug, Default)]
-pub(super) struct Transactions {
+pub(super) struct TransactionList {
     pub(super) encoded: Vec<Vec<u8>>,
-    /// They came as text and not as objects: in a payload they are so encoded, in a block these
-    /// are only hashes.
-    pub(super) are_text: bool,
+    /// Whether the list has strings instead of objects. In an execution payload, the strings are
+    /// encoded transactions. In a block, they are only hashes.
+    pub(super) has_hex_strings: bool,
 }
 
-/// Numbers are quantities of up to 256 bits: as many as Go's encoder takes.
+/// The fields of all transaction types. Each number has as many bits as Go's encoder accepts.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Transaction {
@@ -43,26 +51,28 @@ struct Transaction {
     to: Option<Address>,
     value: Option<U256>,
     input: Option<Bytes>,
-    access_list: Option<Vec<Access>>,
+    access_list: Option<Vec<AccessListItem>>,
     authorization_list: Option<Vec<Authorization>>,
     y_parity: Option<U256>,
     v: Option<U256>,
     r: Option<U256>,
     s: Option<U256>,
-    // Of deposits.
+    // Only deposits encode the remaining fields.
     source_hash: Option<Hash>,
     from: Option<Address>,
     mint: Option<U256>,
     is_system_tx: Option<Box<RawValue>>,
 }
 
+/// An entry of an access list. (EIP-2930)
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Access {
+struct AccessListItem {
     address: Address,
     storage_keys: Option<Vec<Hash>>,
 }
 
+/// An entry of an authorization list. (EIP-7702)
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Authorization {
@@ -74,134 +84,155 @@ struct Authorization {
     s: U256,
 }
 
+/// The reason why an element of a transaction list cannot be encoded.
+#[derive(Debug, thiserror::Error)]
+enum TransactionError {
+    #[error("expected a transaction")]
+    NotATransaction,
+    #[error("not hexadecimal: {0}")]
+    InvalidHex(#[from] const_hex::FromHexError),
+    #[error(transparent)]
+    InvalidField(#[from] serde_json::Error),
+    #[error("missing field `{0}`")]
+    MissingField(&'static str),
+    #[error("isSystemTx: expected true or false")]
+    InvalidSystemFlag,
+    #[error(
+        "type {0:#x} is not supported. To work around this, pass the block as an SSZ envelope or as a response of engine_getPayload, because both contain encoded transactions"
+    )]
+    UnsupportedType(u64),
+}
+
+/// The fields that have a value whatever the transaction type is.
+struct CommonFields<'a> {
+    /// The recipient, which is empty if the transaction creates a contract.
+    to: &'a [u8],
+    value: U256,
+    input: &'a Bytes,
+    is_system_tx: bool,
+}
+
 impl Transaction {
-    /// (op-geth core/types: tx_legacy.go and its siblings, deposit_tx.go, post_exec_tx.go)
-    fn encode(&self) -> Result<Vec<u8>, String> {
-        let (zero, no_list) = (U256::ZERO, Vec::new());
-        // A transaction that creates a contract has an empty string there.
-        let to = self.to.as_ref().map_or(&[][..], |to| &to.0);
-        let is_system = match self.is_system_tx.as_deref().map_or("false", RawValue::get) {
-            "false" | "\"0x0\"" => false,
-            "true" | "\"0x1\"" => true,
-            _ => return Err("isSystemTx: expected true or false".to_owned()),
+    /// Returns the consensus encoding. (op-geth core/types: tx_legacy.go and its siblings,
+    /// deposit_tx.go, post_exec_tx.go)
+    fn encode(&self) -> Result<Vec<u8>, TransactionError> {
+        let common = CommonFields {
+            is_system_tx: self.parse_system_flag()?,
+            input: required(self.input.as_ref(), "input")?,
+            to: self.to.as_ref().map_or(&[][..], |address| &address.0),
+            value: self.value.unwrap_or(U256::ZERO),
         };
-        let data = self.input.as_ref().ok_or("missing field `input`")?;
-        let [value, mint] =
-            [&self.value, &self.mint].map(|number| number.as_ref().unwrap_or(&zero));
-        let access_list = self.access_list.as_ref().unwrap_or(&no_list);
-        let given: [&dyn Encode; 6] = [&to, data, &is_system, value, mint, access_list];
-        let [to, input, is_system, value, mint, access_list] = given.map(Ok);
-        let (chain, nonce, gas) = (
-            need(&self.chain_id, "chainId"),
-            need(&self.nonce, "nonce"),
-            need(&self.gas, "gas"),
-        );
-        let (price, most) = (
-            need(&self.gas_price, "gasPrice"),
-            need(&self.max_fee_per_gas, "maxFeePerGas"),
-        );
-        let tip = need(&self.max_priority_fee_per_gas, "maxPriorityFeePerGas");
-        let (v, r, s) = (need(&self.v, "v"), need(&self.r, "r"), need(&self.s, "s"));
-        let parity = need(&self.y_parity, "yParity").or_else(|name| v.or(Err(name)));
-        let authorizations = need(&self.authorization_list, "authorizationList");
-        let (source, from) = (
-            need(&self.source_hash, "sourceHash"),
-            need(&self.from, "from"),
-        );
-        let (kind, fields) = match u64::from(self.r#type.unwrap_or(U64::ZERO)) {
-            0 => (None, vec![nonce, price, gas, to, value, input, v, r, s]),
-            1 => (
-                Some(1),
-                vec![
-                    chain,
-                    nonce,
-                    price,
-                    gas,
-                    to,
-                    value,
-                    input,
-                    access_list,
-                    parity,
-                    r,
-                    s,
-                ],
-            ),
-            2 => (
-                Some(2),
-                vec![
-                    chain,
-                    nonce,
-                    tip,
-                    most,
-                    gas,
-                    to,
-                    value,
-                    input,
-                    access_list,
-                    parity,
-                    r,
-                    s,
-                ],
-            ),
-            4 => (
-                Some(4),
-                vec![
-                    chain,
-                    nonce,
-                    tip,
-                    most,
-                    gas,
-                    to,
-                    value,
-                    input,
-                    access_list,
-                    authorizations,
-                    parity,
-                    r,
-                    s,
-                ],
-            ),
-            0x7e => (
-                Some(0x7e),
-                vec![source, from, to, mint, value, gas, is_system, input],
-            ),
-            0x7d => return Ok([&[0x7d], &data.0[..]].concat()),
-            other => {
-                let way = "pass the block as an SSZ envelope or as a response of engine_getPayload, because both contain encoded transactions";
-                return Err(format!(
-                    "type {other:#x} is not supported. To work around this, {way}"
-                ));
+        let tx_type = u64::from(self.r#type.unwrap_or(U64::ZERO));
+        match u8::try_from(tx_type) {
+            Ok(LEGACY) => self.encode_legacy(&common),
+            Ok(tx_type @ (ACCESS_LIST | DYNAMIC_FEE | SET_CODE)) => {
+                self.encode_typed(tx_type, &common)
             }
-        };
-        let fields: Result<Vec<_>, _> = fields.into_iter().collect();
-        let mut bytes = Vec::from_iter(kind);
-        encode_list(
-            &fields.map_err(|name| format!("missing field `{name}`"))?,
-            &mut bytes,
-        );
-        Ok(bytes)
+            Ok(DEPOSIT) => self.encode_deposit(&common),
+            Ok(POST_EXEC) => Ok([&[POST_EXEC], &common.input.0[..]].concat()),
+            _ => Err(TransactionError::UnsupportedType(tx_type)),
+        }
+    }
+
+    /// Parses `isSystemTx`, which clients print as a boolean or as a quantity.
+    fn parse_system_flag(&self) -> Result<bool, TransactionError> {
+        match self.is_system_tx.as_deref().map(RawValue::get) {
+            None | Some("false" | "\"0x0\"") => Ok(false),
+            Some("true" | "\"0x1\"") => Ok(true),
+            Some(_) => Err(TransactionError::InvalidSystemFlag),
+        }
+    }
+
+    /// Encodes a legacy transaction, which has no type byte.
+    fn encode_legacy(&self, common: &CommonFields<'_>) -> Result<Vec<u8>, TransactionError> {
+        let fields: [&dyn Encode; 9] = [
+            required(self.nonce.as_ref(), "nonce")?,
+            required(self.gas_price.as_ref(), "gasPrice")?,
+            required(self.gas.as_ref(), "gas")?,
+            &common.to,
+            &common.value,
+            common.input,
+            required(self.v.as_ref(), "v")?,
+            required(self.r.as_ref(), "r")?,
+            required(self.s.as_ref(), "s")?,
+        ];
+        let mut encoded = Vec::new();
+        encode_list(&fields, &mut encoded);
+        Ok(encoded)
+    }
+
+    /// Encodes an access list, dynamic fee or set code transaction. These share most of their
+    /// fields.
+    fn encode_typed(
+        &self,
+        tx_type: u8,
+        common: &CommonFields<'_>,
+    ) -> Result<Vec<u8>, TransactionError> {
+        let empty_access_list = Vec::new();
+        let mut fields: Vec<&dyn Encode> = Vec::with_capacity(13);
+        fields.push(required(self.chain_id.as_ref(), "chainId")?);
+        fields.push(required(self.nonce.as_ref(), "nonce")?);
+        if tx_type == ACCESS_LIST {
+            fields.push(required(self.gas_price.as_ref(), "gasPrice")?);
+        } else {
+            fields.push(required(
+                self.max_priority_fee_per_gas.as_ref(),
+                "maxPriorityFeePerGas",
+            )?);
+            fields.push(required(self.max_fee_per_gas.as_ref(), "maxFeePerGas")?);
+        }
+        fields.push(required(self.gas.as_ref(), "gas")?);
+        fields.push(&common.to);
+        fields.push(&common.value);
+        fields.push(common.input);
+        fields.push(self.access_list.as_ref().unwrap_or(&empty_access_list));
+        if tx_type == SET_CODE {
+            fields.push(required(
+                self.authorization_list.as_ref(),
+                "authorizationList",
+            )?);
+        }
+        fields.push(required(
+            self.y_parity.as_ref().or(self.v.as_ref()),
+            "yParity",
+        )?);
+        fields.push(required(self.r.as_ref(), "r")?);
+        fields.push(required(self.s.as_ref(), "s")?);
+
+        let mut encoded = vec![tx_type];
+        encode_list(&fields, &mut encoded);
+        Ok(encoded)
+    }
+
+    /// Encodes a deposit transaction, which has no signature.
+    fn encode_deposit(&self, common: &CommonFields<'_>) -> Result<Vec<u8>, TransactionError> {
+        let mint = self.mint.unwrap_or(U256::ZERO);
+        let fields: [&dyn Encode; 8] = [
+            required(self.source_hash.as_ref(), "sourceHash")?,
+            required(self.from.as_ref(), "from")?,
+            &common.to,
+            &mint,
+            &common.value,
+            required(self.gas.as_ref(), "gas")?,
+            &common.is_system_tx,
+            common.input,
+        ];
+        let mut encoded = vec![DEPOSIT];
+        encode_list(&fields, &mut encoded);
+        Ok(encoded)
     }
 }
 
-/// A field, or the name of the one that is missing.
-#[expect(clippy::ref_option, reason = "it takes fields")]
-fn need<'a>(
-    field: &'a Option<impl Encode>,
-    name: &'static str,
-) -> Result<&'a dyn Encode, &'static str> {
-    field.as_ref().map(|field| field as _).ok_or(name)
+/// Returns the value of a field, or an error with the field's JSON name if it is missing.
+fn required<T>(field: Option<T>, name: &'static str) -> Result<T, TransactionError> {
+    field.ok_or(TransactionError::MissingField(name))
 }
 
-impl Encode for Access {
+impl Encode for AccessListItem {
     fn encode(&self, out: &mut Vec<u8>) {
         let no_keys = Vec::new();
-        encode_list(
-            &[
-                &self.address,
-                self.storage_keys.as_ref().unwrap_or(&no_keys),
-            ],
-            out,
-        );
+        let storage_keys = self.storage_keys.as_ref().unwrap_or(&no_keys);
+        encode_list(&[&self.address, storage_keys], out);
     }
 }
 
@@ -219,134 +250,155 @@ impl Encode for Authorization {
     }
 }
 
-/// Each is encoded as soon as it is read: the JSON of a block is many times as long as the block.
-impl<'de> Deserialize<'de> for Transactions {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Transactions, D::Error> {
-        deserializer.deserialize_seq(Transactions::default())
+/// Returns the bytes of one element of a transaction list, which is a hex string or an object.
+fn encode_element(json: &str) -> Result<Vec<u8>, TransactionError> {
+    if let Some(hex) = json
+        .strip_prefix('"')
+        .and_then(|rest| rest.strip_suffix('"'))
+    {
+        Ok(const_hex::decode(hex)?)
+    } else if json.starts_with('{') {
+        serde_json::from_str::<Transaction>(json)?.encode()
+    } else {
+        Err(TransactionError::NotATransaction)
     }
 }
 
-impl<'de> Visitor<'de> for Transactions {
-    type Value = Transactions;
+impl<'de> Deserialize<'de> for TransactionList {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TransactionList, D::Error> {
+        deserializer.deserialize_seq(TransactionListVisitor)
+    }
+}
+
+/// Encodes each transaction as soon as it is parsed, because the JSON is many times larger than the
+/// encoding.
+struct TransactionListVisitor;
+
+impl<'de> Visitor<'de> for TransactionListVisitor {
+    type Value = TransactionList;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a list of transactions")
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Transactions, A::Error> {
-        while let Some(json) = list.next_element::<&RawValue>()?.map(RawValue::get) {
-            let number = self.encoded.len();
-            if number == MAX_TRANSACTIONS {
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<TransactionList, A::Error> {
+        let mut list = TransactionList::default();
+        while let Some(element) = elements.next_element::<&RawValue>()? {
+            let index = list.encoded.len();
+            if index == MAX_TRANSACTIONS {
                 return Err(A::Error::custom(format_args!(
                     "expected at most {MAX_TRANSACTIONS} transactions"
                 )));
             }
-            let encoded = match json
-                .strip_prefix('"')
-                .and_then(|text| text.strip_suffix('"'))
-            {
-                Some(text) => {
-                    const_hex::decode(text).map_err(|error| format!("not hexadecimal: {error}"))
-                }
-                None if !json.starts_with('{') => Err("expected a transaction".to_owned()),
-                None => serde_json::from_str::<Transaction>(json)
-                    .map_err(|it| it.to_string())
-                    .and_then(|it| it.encode()),
-            };
-            self.encoded.push(encoded.map_err(|error| {
-                A::Error::custom(format_args!("transaction {number}: {error}"))
-            })?);
-            self.are_text |= json.starts_with('"');
+            let encoded = encode_element(element.get())
+                .map_err(|error| A::Error::custom(format_args!("transaction {index}: {error}")))?;
+            list.encoded.push(encoded);
+            list.has_hex_strings |= element.get().starts_with('"');
         }
-        Ok(self)
+        Ok(list)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::{Map, Value, json};
 
     use super::*;
 
-    /// One transaction of each type, by op-geth; see tests/vectors/payload/README.md.
+    /// A block from op-geth with one transaction of each type. See tests/vectors/payload/README.md.
     const BLOCK: &str = include_str!("../../tests/vectors/payload/v4-tx-types.block.json");
+    /// The same block as an execution payload, which has the encoded transactions.
     const PAYLOAD: &str = include_str!("../../tests/vectors/payload/v4-tx-types.engine.json");
 
-    fn set(transaction: &mut Value, fields: &Value) {
-        transaction
-            .as_object_mut()
-            .unwrap()
-            .extend(fields.as_object().unwrap().clone());
+    type TransactionObject = Map<String, Value>;
+
+    fn is_deposit(transaction: &TransactionObject) -> bool {
+        transaction["type"] == "0x7e"
     }
 
-    fn remove(transaction: &mut Value, fields: &[&str]) {
-        transaction
-            .as_object_mut()
-            .unwrap()
-            .retain(|name, _| !fields.contains(&name.as_str()));
-    }
-
-    /// The transactions as `print` changes what op-geth prints, encoded.
-    fn encoded(print: impl Fn(&mut Value, bool)) -> Vec<Value> {
+    /// Applies `restyle` to each transaction as op-geth prints it, and asserts that the encodings
+    /// still match the payload.
+    #[track_caller]
+    fn assert_encoding_is_unchanged(restyle: impl Fn(&mut TransactionObject)) {
         let mut block: Value = serde_json::from_str(BLOCK).unwrap();
-        let list = &mut block["transactions"];
-        for transaction in list.as_array_mut().unwrap() {
-            let is_deposit = transaction["type"] == "0x7e";
-            print(transaction, is_deposit);
+        for transaction in block["transactions"].as_array_mut().unwrap() {
+            restyle(transaction.as_object_mut().unwrap());
         }
-        let transactions: Transactions = serde_json::from_str(&list.to_string()).unwrap();
-        assert!(!transactions.are_text);
-        transactions
+        let list: TransactionList =
+            serde_json::from_str(&block["transactions"].to_string()).unwrap();
+        assert!(!list.has_hex_strings);
+
+        let encoded: Vec<String> = list
             .encoded
             .iter()
-            .map(|bytes| json!(const_hex::encode_prefixed(bytes)))
-            .collect()
+            .map(const_hex::encode_prefixed)
+            .collect();
+        let payload: Value = serde_json::from_str(PAYLOAD).unwrap();
+        assert_eq!(json!(encoded), payload["executionPayload"]["transactions"]);
+    }
+
+    fn decoding_error(list: &Value) -> String {
+        serde_json::from_str::<TransactionList>(&list.to_string())
+            .unwrap_err()
+            .to_string()
     }
 
     #[test]
-    fn what_each_client_prints_is_encoded_as_the_payload_has_it() {
-        let payload: Value = serde_json::from_str(PAYLOAD).unwrap();
-        let go = payload["executionPayload"]["transactions"]
-            .as_array()
-            .unwrap();
-        let is_system = |transaction: &Value| transaction["isSystemTx"] == true;
-        let geth =
-            encoded(|transaction, _| set(transaction, &json!({"blockTimestamp": "0x6553f100"})));
-        assert_eq!(&geth, go);
-        // alloy: op-alloy rpc-types transaction.rs, as op-reth prints it.
-        let reth = encoded(|transaction, is_deposit| {
-            if is_deposit {
-                let mint = transaction.get("mint").cloned().unwrap_or(json!("0x0"));
-                let flag = is_system(transaction);
-                set(
-                    transaction,
-                    &json!({"mint": mint, "isSystemTx": flag, "yParity": "0x0", "accessList": null}),
-                );
+    fn op_geth_transactions_are_encoded() {
+        assert_encoding_is_unchanged(|transaction| {
+            transaction.insert("blockTimestamp".into(), json!("0x6553f100"));
+        });
+    }
+
+    /// (op-alloy rpc-types transaction.rs)
+    #[test]
+    fn op_reth_transactions_are_encoded() {
+        assert_encoding_is_unchanged(|transaction| {
+            if is_deposit(transaction) {
+                transaction.entry("mint").or_insert(json!("0x0"));
+                transaction.entry("isSystemTx").or_insert(json!(false));
+                transaction.insert("yParity".into(), json!("0x0"));
+                transaction.insert("accessList".into(), Value::Null);
             }
         });
-        assert_eq!(&reth, go);
-        // op-erigon: turbo/jsonrpc/eth_api.go newRPCTransaction.
-        let erigon =
-            encoded(|transaction, _| remove(transaction, &["yParity", "depositReceiptVersion"]));
-        assert_eq!(&erigon, go);
-        // execution-apis has no v of typed transactions any more.
-        let without_v = encoded(|transaction, is_deposit| {
-            if transaction.get("yParity").is_some() && !is_deposit {
-                remove(transaction, &["v"]);
+    }
+
+    /// (op-erigon turbo/jsonrpc/eth_api.go newRPCTransaction)
+    #[test]
+    fn op_erigon_transactions_are_encoded() {
+        assert_encoding_is_unchanged(|transaction| {
+            transaction.remove("yParity");
+            transaction.remove("depositReceiptVersion");
+        });
+    }
+
+    /// (Nethermind.Optimism DepositTransactionForRpc)
+    #[test]
+    fn nethermind_transactions_are_encoded() {
+        assert_encoding_is_unchanged(|transaction| {
+            if is_deposit(transaction) {
+                for field in ["v", "r", "s", "gasPrice"] {
+                    transaction.remove(field);
+                }
+                transaction.entry("to").or_insert(Value::Null);
+                transaction.entry("isSystemTx").or_insert(json!(false));
             }
         });
-        assert_eq!(&without_v, go);
-        // Nethermind: Nethermind.Optimism DepositTransactionForRpc.
-        let nethermind = encoded(|transaction, is_deposit| {
-            if is_deposit {
-                let to = transaction["to"].clone();
-                let flag = is_system(transaction);
-                remove(transaction, &["v", "r", "s", "gasPrice"]);
-                set(transaction, &json!({"to": to, "isSystemTx": flag}));
+    }
+
+    /// The execution-apis specification does not require `v` for typed transactions.
+    #[test]
+    fn typed_transactions_need_no_v() {
+        assert_encoding_is_unchanged(|transaction| {
+            if transaction.contains_key("yParity") && !is_deposit(transaction) {
+                transaction.remove("v");
             }
         });
-        assert_eq!(&nethermind, go);
-        let with_nulls = encoded(|transaction, _| {
+    }
+
+    #[test]
+    fn null_and_unknown_fields_are_ignored() {
+        assert_encoding_is_unchanged(|transaction| {
             for field in [
                 "to",
                 "mint",
@@ -356,38 +408,32 @@ mod tests {
                 "authorizationList",
                 "blobVersionedHashes",
             ] {
-                if transaction.get(field).is_none() {
-                    transaction[field] = Value::Null;
-                }
+                transaction.entry(field).or_insert(Value::Null);
             }
-            set(transaction, &json!({"unknown": {"a": [1, "b"]}}));
+            transaction.insert("unknown".into(), json!({"a": [1, "b"]}));
         });
-        assert_eq!(&with_nulls, go);
     }
 
     #[test]
-    fn a_transaction_that_no_block_of_an_op_stack_chain_has_is_named() {
-        let error = |json: Value| {
-            serde_json::from_str::<Transactions>(&json.to_string())
-                .unwrap_err()
-                .to_string()
-        };
-        let blob = error(
-            json!([{"type": "0x7e", "sourceHash": "00".repeat(32), "from": "00".repeat(20), "gas": "0x0", "input": "0x"},
-            {"type": "0x3", "input": "0x"}]),
-        );
-        assert!(blob.starts_with("transaction 1: type 0x3"), "{blob}");
+    fn invalid_transaction_is_reported_with_its_index() {
+        let deposit = json!({"type": "0x7e", "sourceHash": "00".repeat(32), "from": "00".repeat(20), "gas": "0x0", "input": "0x"});
+        let blob_error = decoding_error(&json!([deposit, {"type": "0x3", "input": "0x"}]));
         assert!(
-            error(json!([{"input": "0x"}])).starts_with("transaction 0: missing field `nonce`")
+            blob_error.starts_with("transaction 1: type 0x3"),
+            "{blob_error}"
         );
-        assert!(error(json!([{"isSystemTx": "0x2"}])).contains("expected true or false"));
-        assert!(error(json!([7])).contains("expected a transaction"));
+        assert!(
+            decoding_error(&json!([{"input": "0x"}]))
+                .starts_with("transaction 0: missing field `nonce`")
+        );
+        assert!(decoding_error(&json!([{"isSystemTx": "0x2"}])).contains("expected true or false"));
+        assert!(decoding_error(&json!([7])).contains("expected a transaction"));
     }
 
     #[test]
-    fn more_transactions_than_go_decodes_are_refused() {
+    fn more_transactions_than_go_decodes_are_rejected() {
         let json = format!("[{}\"0x\"]", "\"0x\",".repeat(MAX_TRANSACTIONS));
-        let error = serde_json::from_str::<Transactions>(&json)
+        let error = serde_json::from_str::<TransactionList>(&json)
             .unwrap_err()
             .to_string();
         assert!(
@@ -396,11 +442,11 @@ mod tests {
         );
     }
 
-    /// Its data is its encoding. (op-geth core/types/post_exec_tx.go)
+    /// (op-geth core/types/post_exec_tx.go)
     #[test]
-    fn a_post_exec_transaction_is_its_input_behind_its_type() {
-        let transactions: Transactions =
+    fn post_exec_transaction_is_its_type_followed_by_its_input() {
+        let list: TransactionList =
             serde_json::from_str(r#"[{"type": "0x7d", "input": "0xc20101"}]"#).unwrap();
-        assert_eq!(transactions.encoded, [vec![0x7d, 0xc2, 1, 1]]);
+        assert_eq!(list.encoded, [vec![0x7d, 0xc2, 1, 1]]);
     }
 }

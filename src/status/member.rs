@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::ask::{Answers, Place, Silence};
+use super::probe::ProbeError;
+use crate::rpc::{BatchResponse, RpcAddress};
 
 /// A server as a configuration of raft names it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,13 +48,13 @@ impl Listed {
 pub(crate) struct Member {
     pub listed: Listed,
     /// Where its op-conductor should be asked.
-    pub rpc: Place,
+    pub rpc: RpcAddress,
     /// Its op-conductor's answers; none without any.
-    pub answer: Option<Answers>,
+    pub answer: Option<BatchResponse>,
     /// Those of its op-node and its client, by way of its op-conductor.
-    pub passed: Option<Answers>,
+    pub passed: Option<BatchResponse>,
     /// Why an answer is missing.
-    pub reason: Option<Silence>,
+    pub reason: Option<ProbeError>,
     /// Whether its machine refuses connections to raft: only that proves that it doesn't run.
     pub is_down: bool,
     /// What its op-conductor can't reach.
@@ -63,16 +64,20 @@ pub(crate) struct Member {
 }
 
 impl Member {
-    /// The servers, of which some have a `known` RPC. Each other one is deployed like the first of these: its two ports have the same
-    /// distance. An answer proves that, and silence proves nothing.
-    pub(super) fn all(servers: &[Listed], known: impl Fn(&str) -> Option<Place>) -> Vec<Member> {
+    /// The servers, of which some have a `known` RPC. Each other one is deployed like the first of
+    /// these: its two ports have the same distance. An answer proves that, and silence proves
+    /// nothing.
+    pub(super) fn all(
+        servers: &[Listed],
+        known: impl Fn(&str) -> Option<RpcAddress>,
+    ) -> Vec<Member> {
         let distance = servers
             .iter()
             .find_map(|it| Some(known(&it.id)?.port.wrapping_sub(it.place().1)));
         let member = |it: &Listed| {
             let (host, port) = it.place();
             let rpc = known(&it.id).unwrap_or_else(|| {
-                Place::new(host, port.wrapping_add(distance.unwrap_or_default()))
+                RpcAddress::new(host, port.wrapping_add(distance.unwrap_or_default()))
             });
             let (answer, passed, reason, lacks, could_lead) = (None, None, None, None, None);
             Member {
@@ -98,7 +103,7 @@ impl Member {
     }
 
     pub(crate) fn is(&self, method: &str) -> Option<bool> {
-        self.answer.as_ref()?.is(method)
+        self.answer.as_ref()?.get_bool(method)
     }
 
     /// Whether it may run, though it doesn't answer.
@@ -106,16 +111,17 @@ impl Member {
         self.answer.is_none() && !self.is_down
     }
 
-    /// Takes what came back: whether its raft port is open, and its two answers. An answer counts if it has the same members: while one is
-    /// added or removed, two answers may differ by that.
+    /// Takes what came back: whether its raft port is open, and its two answers. An answer counts
+    /// if it has the same members: while one is added or removed, two answers may differ by
+    /// that.
     pub(super) fn hear(
         &mut self,
         is_open: Option<bool>,
-        answer: Result<Answers, Silence>,
-        passed: Result<Answers, Silence>,
+        answer: Result<BatchResponse, ProbeError>,
+        passed: Result<BatchResponse, ProbeError>,
         members: &[Listed],
     ) {
-        let is_ours = |answer: &Answers| {
+        let is_ours = |answer: &BatchResponse| {
             let theirs = Listed::all(answer.get("conductor_clusterMembership"));
             let [one, other] = [&theirs, members]
                 .map(|all| BTreeSet::from_iter(all.iter().map(|it| (&it.id, &it.address))));
@@ -124,21 +130,21 @@ impl Member {
                 .map(|(id, _)| *id)
                 .collect();
             // A leader knows who it is.
-            let is_other = answer.is("conductor_leader") == Some(true)
-                && answer.leader().is_some_and(|id| id != self.id());
+            let is_other = answer.get_bool("conductor_leader") == Some(true)
+                && answer.leader_id().is_some_and(|id| id != self.id());
             !theirs.is_empty() && differing.len() < 2 && !is_other
         };
         let answer = answer.and_then(|it| {
             if is_ours(&it) {
                 Ok(it)
             } else {
-                Err(Silence::Stranger)
+                Err(ProbeError::Stranger)
             }
         });
         let passed = if answer.is_ok() {
             passed
         } else {
-            Err(Silence::Stranger)
+            Err(ProbeError::Stranger)
         };
         self.reason = answer.as_ref().err().or(passed.as_ref().err()).copied();
         (self.answer, self.passed) = (answer.ok(), passed.ok());
@@ -146,7 +152,7 @@ impl Member {
         let lacks = |method| {
             self.passed
                 .as_ref()
-                .is_some_and(|passed| passed.lacks(method))
+                .is_some_and(|passed| passed.has_backend_error(method))
         };
         self.lacks = match () {
             () if lacks("optimism_syncStatus") => Some("op-node"),

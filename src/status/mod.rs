@@ -3,8 +3,8 @@
 //! Silence proves nothing, and neither does one look: a chain is said to stand still only after it
 //! was watched for longer than one block takes, and than an election.
 
-mod ask;
 mod member;
+mod probe;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -13,18 +13,32 @@ use std::path::Path;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-#[cfg(test)]
-pub(crate) use ask::METHODS;
-pub(crate) use ask::{Answers, Place, Silence};
-use ask::{Questions, ask, is_open};
 pub(crate) use member::{Listed, Member};
+pub(crate) use probe::ProbeError;
+use probe::{is_port_open, query};
 use serde_json::Value;
 
 use crate::host::{
     ConductorProcess, NameResolver, StartupStage, SubprocessError, run_with_timeout, threads,
 };
 use crate::report::Severity;
+pub(crate) use crate::rpc::RpcAddress;
+use crate::rpc::{Batch, BatchResponse};
 use crate::verify::Report;
+
+#[deprecated(since = "TEMP", note = "renamed to `ProbeError`")]
+pub(crate) type Silence = ProbeError;
+
+#[deprecated(since = "TEMP", note = "renamed to `RpcAddress`")]
+pub(crate) type Place = RpcAddress;
+
+/// The methods of each batch that a status check sends.
+#[cfg(test)]
+pub(crate) const METHODS: [&[&str]; 3] = [
+    Batch::Conductor.methods(),
+    Batch::Proxied.methods(),
+    Batch::OpNode.methods(),
+];
 
 /// The longest time between two blocks of any chain, where nobody says what it is.
 const BLOCK_SECONDS: u64 = 12;
@@ -106,7 +120,7 @@ pub(crate) struct Live {
     pub age: i64,
     pub block_seconds: u64,
     /// What op-nodes say, by the ids of their servers.
-    pub nodes: BTreeMap<String, Answers>,
+    pub nodes: BTreeMap<String, BatchResponse>,
     names: NameResolver,
     limits: Limits,
     /// Whether a refused connection proves that nobody runs there: only where firewalls treat us
@@ -124,16 +138,16 @@ pub(crate) struct Live {
 /// The results of one round of requests to a member.
 struct Probe {
     is_raft_port_open: Option<bool>,
-    conductor: Result<Answers, Silence>,
+    conductor: Result<BatchResponse, ProbeError>,
     /// The responses of its op-node and its execution client, through op-conductor.
-    proxied: Result<Answers, Silence>,
+    proxied: Result<BatchResponse, ProbeError>,
 }
 
 impl Probe {
     const UNKNOWN: Probe = Probe {
         is_raft_port_open: None,
-        conductor: Err(Silence::Unasked),
-        proxied: Err(Silence::Unasked),
+        conductor: Err(ProbeError::Unasked),
+        proxied: Err(ProbeError::Unasked),
     };
 }
 
@@ -150,10 +164,10 @@ impl Local {
         if matches!(local.it.stage, StartupStage::Runs | StartupStage::Hidden) {
             let names = NameResolver::from_root(&local.it.root, limits.each);
             let (host, port) = &local.it.rpc;
-            if let Ok(told) = ask(
+            if let Ok(told) = query(
                 &names,
-                &Place::new(host, *port),
-                Questions::Conductor,
+                &RpcAddress::new(host, *port),
+                Batch::Conductor,
                 limits.patient,
             ) {
                 local.servers = Listed::all(told.get("conductor_clusterMembership"));
@@ -235,7 +249,8 @@ impl Live {
             .find(|servers| !servers.is_empty())
             .cloned()
             .unwrap_or_default();
-        let own = |id: &str| at(&here, id).map(|local| Place::new(&local.it.rpc.0, local.it.rpc.1));
+        let own =
+            |id: &str| at(&here, id).map(|local| RpcAddress::new(&local.it.rpc.0, local.it.rpc.1));
         let members = Member::all(&servers, own);
         Live {
             here,
@@ -249,17 +264,17 @@ impl Live {
     }
 
     /// Looks from elsewhere at the cluster of the op-conductor at `url`.
-    pub(crate) fn of_url(url: &Place, limits: Limits) -> Result<Live, Silence> {
+    pub(crate) fn of_url(url: &RpcAddress, limits: Limits) -> Result<Live, ProbeError> {
         let names = NameResolver::from_root(Path::new("/"), limits.each);
-        let told = ask(&names, url, Questions::Conductor, limits.patient)?;
+        let told = query(&names, url, Batch::Conductor, limits.patient)?;
         let servers = Listed::all(told.get("conductor_clusterMembership"));
         if servers.is_empty() {
-            return Err(Silence::Unasked);
+            return Err(ProbeError::Unasked);
         }
         // No answer says whose it is, except the leader's: who was asked is known by its machine.
         let leader = told
-            .leader()
-            .filter(|_| told.is("conductor_leader") == Some(true));
+            .leader_id()
+            .filter(|_| told.get_bool("conductor_leader") == Some(true));
         let machine = names.resolve(&url.host);
         let there: Vec<&Listed> = servers
             .iter()
@@ -270,7 +285,7 @@ impl Live {
             _ => servers.iter().find(|it| Some(it.id.as_str()) == leader),
         };
         // Behind another name, ports may be other ones too.
-        let asked = asked.ok_or(Silence::Unknown)?;
+        let asked = asked.ok_or(ProbeError::Unknown)?;
         let members = Member::all(&servers, |id| (id == asked.id).then(|| url.clone()));
         Ok(Live {
             members,
@@ -375,7 +390,7 @@ impl Live {
                 self.nodes
                     .entry(member.id().to_owned())
                     .or_default()
-                    .extend(passed);
+                    .merge(passed);
             }
         }
         self.find_leader();
@@ -384,10 +399,10 @@ impl Live {
     }
 
     /// Returns the responses of the op-nodes that local op-conductors use, by server id.
-    fn query_local_nodes(&self, limit: Duration) -> BTreeMap<String, Answers> {
+    fn query_local_nodes(&self, limit: Duration) -> BTreeMap<String, BatchResponse> {
         let responses = threads::map_concurrently(&self.here, |local| {
-            let url = Place::of_url(local.it.settings.get("node.rpc")?)?;
-            let answers = ask(&self.names, &url, Questions::Node, limit).ok()?;
+            let url = RpcAddress::from_url(local.it.settings.get("node.rpc")?)?;
+            let answers = query(&self.names, &url, Batch::OpNode, limit).ok()?;
             Some((local.it.id.clone(), answers))
         });
         responses
@@ -399,11 +414,11 @@ impl Live {
     /// Checks the Raft port of a member and queries its op-conductor, concurrently.
     fn probe(&self, member: &Member, limit: Duration) -> Probe {
         let (is_open, (conductor, proxied)) = threads::join(
-            || is_open(&self.names, member.listed.place(), limit),
+            || is_port_open(&self.names, member.listed.place(), limit),
             || {
                 threads::join(
-                    || ask(&self.names, &member.rpc, Questions::Conductor, limit),
-                    || ask(&self.names, &member.rpc, Questions::PassedOn, limit),
+                    || query(&self.names, &member.rpc, Batch::Conductor, limit),
+                    || query(&self.names, &member.rpc, Batch::Proxied, limit),
                 )
             },
         );
@@ -413,7 +428,7 @@ impl Live {
             } else {
                 None
             },
-            conductor: conductor.unwrap_or(Err(Silence::Unasked)),
+            conductor: conductor.unwrap_or(Err(ProbeError::Unasked)),
             proxied,
         }
     }
@@ -427,7 +442,7 @@ impl Live {
         let is_alive = |id: &&str| self.members.iter().any(|it| it.id() == *id && !it.is_down);
         let named: Vec<&str> = self
             .answers()
-            .filter_map(|it| it.answer.as_ref()?.leader())
+            .filter_map(|it| it.answer.as_ref()?.leader_id())
             .filter(is_alive)
             .collect();
         let leader = match self.answers().filter(leads).collect::<Vec<_>>()[..] {
@@ -442,11 +457,11 @@ impl Live {
         self.sequences = self
             .leader
             .as_ref()
-            .and_then(|id| self.nodes.get(id)?.is("admin_sequencerActive"));
+            .and_then(|id| self.nodes.get(id)?.get_bool("admin_sequencerActive"));
     }
 
     fn find_head(&mut self) {
-        let head = |node: &Answers| {
+        let head = |node: &BatchResponse| {
             let block = node.get("optimism_syncStatus")?.get("unsafe_l2")?;
             let timestamp = block.get("timestamp")?.as_i64()?;
             let (number, hash) = (

@@ -1,583 +1,309 @@
-//! The calls that change who sequences, and the way back from each of them.
+//! Executes a handover: pauses the op-conductors, switches the sequencer, and resumes them.
+//!
+//! This file has the successful path. The other files add methods to [`Handover`] for controlling
+//! the op-conductors, for controlling one sequencer, and for rolling back.
+
+mod conductors;
+mod rollback;
+mod sequencer;
 
 use std::fmt::Display;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use super::initial_state::{Survey, Task};
-use super::nodes::{ALREADY_RUNNING, Block, Conductor, NOT_ENABLED, OpNode, POLL};
-use super::{Cause, Done, Error, Limits, Nodes, Step, Watcher};
-use crate::head::RpcError;
+use sequencer::{SequencerState, StartError};
+
+use super::initial_state::{InitialState, Side};
+use super::nodes::Block;
+use super::preconditions::RemainingWork;
+use super::{Cause, Error, HandoverOutcome, Nodes, POLL_INTERVAL, Step, Timeouts, Watcher};
 use crate::payload::Hash;
 
-/// A block, and when a client had it.
+/// A handover in progress.
+struct Handover<'a> {
+    nodes: &'a Nodes,
+    initial: &'a InitialState,
+    timeouts: Timeouts,
+    watcher: &'a dyn Watcher,
+    started_at: Instant,
+}
+
+/// A block, and the time at which an op-node was seen to have it.
 #[derive(Debug, Clone, Copy)]
-struct Seen {
+struct ObservedBlock {
     block: Block,
-    at: Instant,
+    observed_at: Instant,
 }
 
-/// Reasons why a sequencer was not started.
-enum NotStarted {
-    /// It is known not to sequence.
-    No(Cause),
-    /// It was called, and doesn't say what came of it.
-    Unclear(Cause),
+impl ObservedBlock {
+    fn now(block: Block) -> ObservedBlock {
+        ObservedBlock {
+            block,
+            observed_at: Instant::now(),
+        }
+    }
 }
 
-pub(super) struct Switch<'a> {
-    pub nodes: &'a Nodes,
-    pub survey: &'a Survey,
-    pub limits: Limits,
-    pub watcher: &'a dyn Watcher,
-    pub start: Instant,
+/// The blocks on either side of the switch.
+struct SwitchPoint {
+    last_old_block: ObservedBlock,
+    first_new_block: ObservedBlock,
 }
 
-/// Waits between two questions: briefly around the time when the answer is due.
-fn wait(due: Instant) {
-    let now = Instant::now();
-    let is_due = now + POLL > due && now < due + POLL * 3;
-    sleep(if is_due { POLL / 8 } else { POLL });
+/// Checks the preconditions, and performs the part of the handover that remains to be done.
+pub(crate) fn execute(
+    nodes: &Nodes,
+    initial: &InitialState,
+    timeouts: Timeouts,
+    watcher: &dyn Watcher,
+) -> Result<HandoverOutcome, Error> {
+    let handover = Handover {
+        nodes,
+        initial,
+        timeouts,
+        watcher,
+        started_at: Instant::now(),
+    };
+    handover.run(initial.check_preconditions()?)
 }
 
-impl<'a> Switch<'a> {
-    pub(super) fn run(&self, task: Task) -> Result<Done, Error> {
-        let is_cluster = self.survey.to.has_conductor;
+impl Handover<'_> {
+    /// Performs `work` with the op-conductors paused, and then resumes those of the new sequencer.
+    fn run(&self, work: RemainingWork) -> Result<HandoverOutcome, Error> {
         let mut paused = Vec::new();
-        if task != Task::Finish || !is_cluster {
-            // The old sequencer's first: they would start it again.
-            for is_left in [true, false] {
-                if let Err(cause) = self.pause(is_left, &mut paused) {
-                    self.resume(&paused);
-                    return Err(self.kept(cause.into()));
+        if self.initial.must_pause_conductors(work) {
+            // The old cluster comes first, because it would restart the old sequencer.
+            for side in [Side::Old, Side::New] {
+                if let Err(cause) = self.pause_cluster(side, &mut paused) {
+                    self.resume_old_cluster(&paused);
+                    return Err(self.abort(cause.into()));
                 }
             }
         }
-        let (last, first) = self.take_over(task).inspect_err(|error| {
-            // Where somebody has to look first, op-conductor must not start a sequencer.
-            if matches!(error, Error::Kept { .. } | Error::Returned { .. }) {
-                self.resume(&paused);
+
+        let switch = match self.switch_sequencer(work) {
+            Ok(switch) => switch,
+            Err(error @ (Error::Kept { .. } | Error::Returned { .. })) => {
+                self.resume_old_cluster(&paused);
+                return Err(error);
             }
-        })?;
-        // One that was restarted meanwhile has forgotten it.
-        self.pause(true, &mut paused)
-            .map_err(|cause| self.unfinished(cause.into()))?;
+            // The operator must inspect the sequencers first, so op-conductor must not start one.
+            Err(error) => return Err(error),
+        };
+
+        // An op-conductor that was restarted in the meantime is no longer paused.
+        self.pause_cluster(Side::Old, &mut paused)
+            .map_err(|cause| self.incomplete_error(cause.into()))?;
+        let is_cluster = self.initial.to.has_conductor;
         if is_cluster {
-            self.resume_healthy()
-                .map_err(|cause| self.unfinished(cause))?;
+            self.resume_new_cluster()
+                .map_err(|cause| self.incomplete_error(cause))?;
         }
-        let (block, gap) = (first.block, first.at - last.at);
-        Ok(Done {
-            block,
-            gap,
+
+        Ok(HandoverOutcome {
+            block: switch.first_new_block.block,
+            gap: switch.first_new_block.observed_at - switch.last_old_block.observed_at,
             is_cluster,
-            is_moved: task != Task::Finish,
+            is_moved: work != RemainingWork::Confirm,
         })
     }
 
-    fn block_time(&self) -> Duration {
-        Duration::from_secs(self.survey.to.chain.block_seconds)
-    }
-
-    /// The last block of the old sequencer, and the first one of the new.
-    fn take_over(&self, task: Task) -> Result<(Seen, Seen), Error> {
-        let to = &self.nodes.to;
-        let (last, newest) = match task {
-            Task::Switch => {
-                let newest = self.fresh_block().map_err(|cause| self.kept(cause))?;
-                (self.stop(newest.block)?, newest)
+    /// Makes the new op-node the active sequencer, and waits for its first block.
+    fn switch_sequencer(&self, work: RemainingWork) -> Result<SwitchPoint, Error> {
+        let last_old_block = match work {
+            RemainingWork::StopAndStart => {
+                let latest = self
+                    .wait_for_fresh_block()
+                    .map_err(|cause| self.abort(cause))?;
+                let last_hash = self.stop_old_sequencer(latest.block)?;
+                self.start_new_sequencer(last_hash, latest)?
             }
-            Task::TakeUp => self.left_at().map(|seen| (seen.block.hash, seen))?,
-            Task::Finish => {
-                self.step(
-                    to,
+            RemainingWork::Start => {
+                let latest = self.confirm_chain_is_halted()?;
+                self.start_new_sequencer(latest.block.hash, latest)?
+            }
+            RemainingWork::Confirm => {
+                self.report(
+                    &self.nodes.to,
                     "already the active sequencer",
-                    "no switch is needed".to_owned(),
+                    "no switch is needed",
                 );
-                let seen = Seen {
-                    block: self.survey.to.head,
-                    at: Instant::now(),
-                };
-                return Ok((seen, self.first_block(seen)?));
+                ObservedBlock::now(self.initial.to.unsafe_head)
             }
         };
-        let last = match self.begin(to, Some(last), true) {
-            Ok(seen) if seen.block == newest.block => newest,
-            Ok(seen) => seen,
-            Err(NotStarted::No(cause)) => return Err(self.go_back(Some(last), cause)),
-            Err(NotStarted::Unclear(cause)) => return Err(self.fence(newest.block, cause, None)),
-        };
-        Ok((last, self.first_block(last)?))
+        let first_new_block = self.confirm_first_block(last_old_block)?;
+        Ok(SwitchPoint {
+            last_old_block,
+            first_new_block,
+        })
     }
 
-    /// Waits until both have a block that has just come: then almost the whole time of a block is
-    /// left.
-    fn fresh_block(&self) -> Result<Seen, Cause> {
+    /// Waits until both op-nodes have a block that was just produced, so that almost an entire
+    /// block time remains for the switch.
+    fn wait_for_fresh_block(&self) -> Result<ObservedBlock, Cause> {
         let Nodes { from, to, .. } = self.nodes;
-        let end = Instant::now() + self.limits.takeover + self.block_time();
-        let first = from.head()?;
+        let deadline = Instant::now() + self.timeouts.takeover + self.block_time();
+        let starting_head = from.client().unsafe_head()?;
         loop {
-            let block = to.head()?;
-            let at = Instant::now();
-            let newest = from.head()?;
-            if block.number > first.number && block == newest {
-                return Ok(Seen { block, at });
+            let new_head = ObservedBlock::now(to.client().unsafe_head()?);
+            let old_head = from.client().unsafe_head()?;
+            if new_head.block.number > starting_head.number && new_head.block == old_head {
+                return Ok(new_head);
             }
             if self.watcher.is_interrupted() {
                 return Err(Cause::Interrupted);
             }
-            if at > end {
-                return Err(match newest == first {
-                    true => Cause::NoBlock {
+            if new_head.observed_at > deadline {
+                if old_head == starting_head {
+                    return Err(Cause::NoBlock {
                         url: from.to_string(),
-                    },
-                    false => Cause::Behind {
-                        url: to.to_string(),
-                        block: newest.hash,
-                    },
+                    });
+                }
+                return Err(Cause::Behind {
+                    url: to.to_string(),
+                    block: old_head.hash,
                 });
             }
-            sleep(POLL);
+            sleep(POLL_INTERVAL);
         }
     }
 
-    /// Stops the old sequencer; its last block.
-    fn stop(&self, newest: Block) -> Result<Hash, Error> {
-        let Nodes { from, to, .. } = self.nodes;
-        let end = Instant::now() + self.limits.takeover;
+    /// Stops the old sequencer, and returns the hash of its last block. `latest` is the latest
+    /// block that was observed.
+    fn stop_old_sequencer(&self, latest: Block) -> Result<Hash, Error> {
+        let from = &self.nodes.from;
+        let deadline = Instant::now() + self.timeouts.takeover;
         loop {
-            let error = match from.stop() {
-                Ok(last) => {
-                    self.step(
-                        from,
-                        "admin_stopSequencer",
-                        format!("stopped at block {last}"),
-                    );
-                    return Ok(last);
-                }
+            let error = match self.try_stop(from) {
+                Ok(last_hash) => return Ok(last_hash),
                 Err(error) => error,
             };
-            self.step(from, "admin_stopSequencer", error.to_string());
-            return Err(match self.settled(from, Some(&error), false) {
-                Some(true) if error.is_later() && Instant::now() < end => continue,
-                Some(true) => self.kept(error.into()),
-                // It was stopped between the last question and this call, by somebody who may be
+            match self.state_after_failed_call(from, &error, SequencerState::Stopped) {
+                SequencerState::Active if error.is_retryable() && Instant::now() < deadline => {}
+                SequencerState::Active => return Err(self.abort(error.into())),
+                // Another process has stopped the sequencer since the last query, and may be
                 // starting another one.
-                Some(false) if error.refusal().is_some() => Error::StoppedElsewhere {
-                    url: from.to_string(),
-                },
-                Some(false) => self.go_back(None, error.into()),
-                None => unclear(from, to, newest.hash, error.into()),
-            });
+                SequencerState::Stopped if error.rpc_error_message().is_some() => {
+                    return Err(Error::StoppedElsewhere {
+                        url: from.to_string(),
+                    });
+                }
+                SequencerState::Stopped => {
+                    return Err(self.restart_old_sequencer(None, error.into()));
+                }
+                SequencerState::Unknown => {
+                    return Err(self.unknown_state_error(Side::Old, latest.hash, error.into()));
+                }
+            }
         }
     }
 
-    /// The last block of a chain on which neither side sequences, once it is certain that nobody
-    /// else does.
-    fn left_at(&self) -> Result<Seen, Error> {
+    /// Waits two block times to make sure that no third sequencer is active, and returns the last
+    /// block of the chain.
+    fn confirm_chain_is_halted(&self) -> Result<ObservedBlock, Error> {
         let Nodes { from, to, .. } = self.nodes;
         sleep(self.block_time() * 2);
-        let (one, other) = (from.aged_head()?, to.aged_head()?);
-        let (block, age) = if other.0.number > one.0.number {
-            other
+        let old_head = from.client().sync_status()?.unsafe_l2;
+        let new_head = to.client().sync_status()?.unsafe_l2;
+        let head = if new_head.number > old_head.number {
+            new_head
         } else {
-            one
+            old_head
         };
-        if block.number > self.survey.from.head.number.max(self.survey.to.head.number) {
+
+        let initial_number = self
+            .initial
+            .from
+            .unsafe_head
+            .number
+            .max(self.initial.to.unsafe_head.number);
+        if head.number > initial_number {
             return Err(Error::OtherSequencer);
         }
-        self.step(
+        self.report(
             to,
             "no active sequencer",
-            format!("the chain is halted at block {}", block.number),
+            format!("the chain is halted at block {}", head.number),
         );
+
+        // The block is dated by its timestamp, so that the reported gap includes the entire halt.
+        let unix_time = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let age = unix_time.saturating_sub(Duration::from_secs(head.timestamp));
         let now = Instant::now();
-        Ok(Seen {
-            block,
-            at: now.checked_sub(age).unwrap_or(now),
+        Ok(ObservedBlock {
+            block: head.into(),
+            observed_at: now.checked_sub(age).unwrap_or(now),
         })
     }
 
-    /// Starts a sequencer as soon as its client has this block, or on its newest one.
-    fn begin(&self, node: &OpNode, last: Option<Hash>, is_new: bool) -> Result<Seen, NotStarted> {
-        let begin = Instant::now();
-        loop {
-            let cause = match (node.head(), last) {
-                (Ok(block), Some(last)) if block.hash != last => Cause::Behind {
-                    url: node.to_string(),
-                    block: last,
-                },
-                (Ok(block), _) => {
-                    let seen = Seen {
-                        block,
-                        at: Instant::now(),
-                    };
-                    match self.start(node, block.hash) {
-                        Ok(()) => return Ok(seen),
-                        Err(NotStarted::No(cause)) => cause,
-                        Err(unclear) => return Err(unclear),
-                    }
-                }
-                (Err(error), _) => error.into(),
-            };
-            if is_new && self.watcher.is_interrupted() {
-                return Err(NotStarted::No(Cause::Interrupted));
+    /// Starts the new sequencer on the block `last_hash`, and returns that block. Rolls back if the
+    /// start fails.
+    ///
+    /// `latest` is the latest block that was observed. The old sequencer may have produced another
+    /// before it stopped.
+    fn start_new_sequencer(
+        &self,
+        last_hash: Hash,
+        latest: ObservedBlock,
+    ) -> Result<ObservedBlock, Error> {
+        match self.start_when_synced(Side::New, Some(last_hash)) {
+            Ok(parent) if parent.block == latest.block => Ok(latest),
+            Ok(parent) => Ok(parent),
+            Err(StartError::NotStarted(cause)) => {
+                Err(self.restart_old_sequencer(Some(last_hash), cause))
             }
-            // A block may be on its way, or a gateway be busy. What else the new one says is
-            // repeated only briefly, because the old one can go on.
-            let is_brief = match &cause {
-                Cause::Rpc(error) => is_new && !error.is_later(),
-                cause => is_new && matches!(cause, Cause::NotEnabled { .. }),
-            };
-            if begin.elapsed()
-                > if is_brief {
-                    self.limits.takeover / 8
-                } else {
-                    self.limits.takeover
-                }
-            {
-                return Err(NotStarted::No(cause));
-            }
-            wait(begin);
-        }
-    }
-
-    fn start(&self, node: &OpNode, last: Hash) -> Result<(), NotStarted> {
-        let Err(error) = node.start(last) else {
-            self.step(node, "admin_startSequencer", "started".to_owned());
-            return Ok(());
-        };
-        self.step(node, "admin_startSequencer", error.to_string());
-        match error.refusal().unwrap_or_default() {
-            reason if reason.contains(ALREADY_RUNNING) => return Ok(()),
-            reason if reason.contains(NOT_ENABLED) => {
-                return Err(NotStarted::No(Cause::NotEnabled {
-                    url: node.to_string(),
-                }));
-            }
-            _ if error.is_without_effect() => return Err(NotStarted::No(error.into())),
-            _ => {}
-        }
-        match self.settled(node, Some(&error), true) {
-            Some(true) => Ok(()),
-            Some(false) => Err(NotStarted::No(error.into())),
-            None => Err(NotStarted::Unclear(error.into())),
-        }
-    }
-
-    /// How long an op-node may not answer. Where nothing listens, nothing will soon.
-    fn patience(&self, error: &RpcError) -> Duration {
-        self.limits.takeover / if error.is_refused() { 4 } else { 2 }
-    }
-
-    /// Whether a node sequences, perhaps after a call that failed and wanted this; none when it
-    /// doesn't say. A call that was cut off can still take effect, so another answer counts
-    /// only after a while.
-    fn settled(&self, node: &OpNode, failed: Option<&RpcError>, wanted: bool) -> Option<bool> {
-        let begin = Instant::now();
-        let is_settled = failed.is_none_or(RpcError::is_without_effect);
-        let delay = if is_settled {
-            Duration::ZERO
-        } else {
-            self.limits.takeover / 4
-        };
-        loop {
-            match node.is_active() {
-                Ok(is_active) if is_active == wanted || begin.elapsed() >= delay => {
-                    return Some(is_active);
-                }
-                Err(error) if begin.elapsed() > self.patience(&error) => return None,
-                _ => sleep(POLL),
+            Err(StartError::StateUnknown(cause)) => {
+                Err(self.fence_and_roll_back(latest.block, cause, SequencerState::Unknown))
             }
         }
     }
 
-    /// Waits for the first block of the new sequencer, and until the old one has it: a block that
-    /// nobody gets is worth nothing.
-    fn first_block(&self, last: Seen) -> Result<Seen, Error> {
+    /// Waits until the new sequencer has produced a block and the old op-node has received it.
+    /// Rolls back if there is no block, or if it is not published.
+    fn confirm_first_block(&self, last_old: ObservedBlock) -> Result<ObservedBlock, Error> {
         let Nodes { from, to, .. } = self.nodes;
-        to.wake();
-        let first = self.block(to, last.block.number + 1, last.at + self.block_time());
-        let first = first.map_err(|cause| self.take_back(last.block, cause))?;
-        self.step(to, "first block", format!("block {}", first.block.number));
-        match self.block(from, first.block.number, first.at) {
-            Ok(_) => Ok(first),
-            Err(Cause::NoBlock { .. }) => Err(self.take_back(
-                last.block,
+        to.control.trigger_event_loop();
+        let expected_at = last_old.observed_at + self.block_time();
+        let first_new = self
+            .wait_for_block(to, last_old.block.number + 1, expected_at)
+            .map_err(|cause| self.roll_back(last_old.block, cause))?;
+        self.report(
+            to,
+            "first block",
+            format!("block {}", first_new.block.number),
+        );
+
+        match self.wait_for_block(from, first_new.block.number, first_new.observed_at) {
+            Ok(_) => Ok(first_new),
+            Err(Cause::NoBlock { .. }) => Err(self.roll_back(
+                last_old.block,
                 Cause::Unpublished {
                     url: to.to_string(),
                 },
             )),
-            Err(cause) => Err(self.unfinished(cause)),
+            Err(cause) => Err(self.incomplete_error(cause)),
         }
     }
 
-    /// Waits until a node has a block with this number or a higher one.
-    fn block(&self, node: &OpNode, number: u64, due: Instant) -> Result<Seen, Cause> {
-        let begin = Instant::now();
-        loop {
-            if self.watcher.is_interrupted() {
-                return Err(Cause::Interrupted);
-            }
-            let (cause, limit) = match node.head() {
-                Ok(block) if block.number >= number => {
-                    return Ok(Seen {
-                        block,
-                        at: Instant::now(),
-                    });
-                }
-                Ok(_) => (
-                    Cause::NoBlock {
-                        url: node.to_string(),
-                    },
-                    self.limits.takeover,
-                ),
-                Err(error) => {
-                    let patience = self.patience(&error);
-                    (error.into(), patience)
-                }
-            };
-            if begin.elapsed() > limit + self.block_time() {
-                return Err(cause);
-            }
-            wait(due);
-        }
+    fn block_time(&self) -> Duration {
+        Duration::from_secs(self.initial.to.chain.block_seconds)
     }
 
-    /// Stops the new sequencer, and starts the old one.
-    fn take_back(&self, last: Block, cause: Cause) -> Error {
-        let to = &self.nodes.to;
-        if self.survey.is_awake() && self.survey.to.is_active {
-            return Error::Silent {
-                url: to.to_string(),
-                cause: cause.into(),
-            };
-        }
-        let end = Instant::now() + self.limits.takeover;
-        loop {
-            // It waits for the block that is being made.
-            let error = match to.stop() {
-                Ok(last) => {
-                    self.step(
-                        to,
-                        "admin_stopSequencer",
-                        format!("stopped at block {last}"),
-                    );
-                    return self.go_back(Some(last), cause);
-                }
-                Err(error) => error,
-            };
-            self.step(to, "admin_stopSequencer", error.to_string());
-            match self.settled(to, Some(&error), false) {
-                Some(false) => return self.go_back(to.head().ok().map(|block| block.hash), cause),
-                Some(true) if Instant::now() < end => sleep(POLL),
-                is_active => return self.fence(last, cause, is_active),
-            }
-        }
-    }
-
-    /// Starts the old sequencer if the new one, which can't be stopped by a call, can't make a
-    /// block that counts.
-    fn fence(&self, last: Block, cause: Cause, is_active: Option<bool>) -> Error {
-        let Nodes { from, to, .. } = self.nodes;
-        if self.loses_lead() {
-            return self.go_back(
-                None,
-                Cause::Fenced {
-                    cause: cause.into(),
-                },
-            );
-        }
-        if self.is_gone() {
-            return self.go_back(None, cause);
-        }
-        match is_active {
-            Some(_) => Error::Stuck {
-                url: to.to_string(),
-                cause: cause.into(),
-            },
-            None => unclear(to, from, from.head().unwrap_or(last).hash, cause),
-        }
-    }
-
-    /// Moves the lead away from the op-conductor of the new sequencer: op-node publishes no block
-    /// that its op-conductor doesn't accept. (op-node/rollup/sequencing/sequencer.go
-    /// `onBuildSealed`)
-    fn loses_lead(&self) -> bool {
-        let Some(leader) = self.conductors(false).next() else {
-            return false;
-        };
-        let moved = leader.transfer();
-        let result = moved.as_ref().map_or_else(ToString::to_string, |()| {
-            "leadership transferred".to_owned()
-        });
-        self.step(leader, "conductor_transferLeader", result);
-        // It answers when it has stepped down: the other one may not have won yet. (hashicorp/raft
-        // raft.go leaderLoop)
-        let end = Instant::now() + self.limits.takeover;
-        while !self
-            .conductors(false)
-            .skip(1)
-            .any(|other| other.leads().unwrap_or(false))
-        {
-            if moved.is_err() || Instant::now() >= end {
-                return false;
-            }
-            sleep(POLL);
-        }
-        leader.leads().is_ok_and(|leads| !leads)
-    }
-
-    /// Whether the new op-node has ended. It closes its RPC before it stops sequencing, so it is
-    /// asked again two blocks later.
-    fn is_gone(&self) -> bool {
-        let Nodes { from, to, .. } = self.nodes;
-        let is_refused =
-            || self.survey.to.is_direct && to.is_active().is_err_and(|error| error.is_refused());
-        let look = || from.head().ok().filter(|_| is_refused());
-        look().is_some_and(|before| {
-            sleep(self.block_time() * 2);
-            look() == Some(before)
-        })
-    }
-
-    /// Starts the old sequencer again, on this block or on its newest. The new one is known not to
-    /// sequence.
-    fn go_back(&self, last: Option<Hash>, cause: Cause) -> Error {
-        let from = &self.nodes.from;
-        // A block that it doesn't get is on the new one's client alone.
-        let last = last.filter(|_| !matches!(cause, Cause::Unpublished { .. }));
-        let begun = match self.begin(from, last, false) {
-            Err(NotStarted::No(Cause::Behind { .. })) => self.begin(from, None, false),
-            begun => begun,
-        };
-        let block = || {
-            last.or_else(|| Some(from.head().ok()?.hash))
-                .unwrap_or(self.survey.from.head.hash)
-        };
-        match begun {
-            Ok(_) => {
-                from.wake();
-                Error::Returned {
-                    url: from.to_string(),
-                    cause: cause.into(),
-                }
-            }
-            Err(NotStarted::No(last)) => Error::Halted {
-                url: from.to_string(),
-                block: block(),
-                last: last.into(),
-                cause: cause.into(),
-            },
-            Err(NotStarted::Unclear(cause)) => unclear(from, &self.nodes.to, block(), cause),
-        }
-    }
-
-    /// Op-conductors of the old sequencer's cluster, or those of the new one's.
-    fn conductors(&self, is_left: bool) -> impl Iterator<Item = &'a Conductor> {
-        let Switch { nodes, survey, .. } = *self;
-        let known = nodes.conductors.iter().zip(&survey.conductors);
-        known
-            .filter(move |(_, member)| survey.is_left(member) == is_left)
-            .map(|(conductor, _)| conductor)
-    }
-
-    /// Pauses op-conductors, so that they start and stop nothing meanwhile; adds those that were
-    /// not paused.
-    fn pause(&self, is_left: bool, paused: &mut Vec<&'a Conductor>) -> Result<(), RpcError> {
-        for conductor in self.conductors(is_left) {
-            if !conductor.is_paused()? {
-                // Before the call: it may be heard, and the answer be lost.
-                paused.push(conductor);
-                conductor.pause()?;
-                self.step(conductor, "conductor_pause", "paused".to_owned());
-            }
-        }
-        Ok(())
-    }
-
-    /// Resumes those that were paused here, if they are the old sequencer's: others would start a
-    /// second one. One that doesn't answer is mentioned.
-    fn resume(&self, paused: &[&Conductor]) {
-        for conductor in self
-            .conductors(true)
-            .filter(|it| paused.iter().any(|paused| paused.is_same_server(it)))
-        {
-            let result = conductor
-                .resume()
-                .map_or_else(|error| error.to_string(), |()| "resumed".to_owned());
-            self.step(conductor, "conductor_resume", result);
-        }
-    }
-
-    /// Lets op-conductors decide who sequences. One that finds its sequencer unhealthy would stop
-    /// it.
-    fn resume_healthy(&self) -> Result<(), Cause> {
-        let end = Instant::now() + self.limits.health;
-        for conductor in self.conductors(false) {
-            loop {
-                let cause = match conductor.is_healthy() {
-                    Ok(true) => break,
-                    Ok(false) => Cause::Unhealthy {
-                        url: conductor.to_string(),
-                    },
-                    Err(error) => error.into(),
-                };
-                if self.watcher.is_interrupted() {
-                    return Err(Cause::Interrupted);
-                }
-                if Instant::now() > end {
-                    return Err(cause);
-                }
-                sleep(POLL);
-            }
-        }
-        for conductor in self.conductors(false) {
-            if conductor.is_paused()? {
-                conductor.resume()?;
-                self.step(conductor, "conductor_resume", "resumed".to_owned());
-            }
-        }
-        Ok(())
-    }
-
-    /// The old sequencer was not stopped here.
-    fn kept(&self, cause: Cause) -> Error {
-        let Nodes { from, to, .. } = self.nodes;
-        match self.settled(from, None, true) {
-            Some(true) => Error::Kept {
-                url: from.to_string(),
-                cause: cause.into(),
-            },
-            Some(false) => Error::StoppedElsewhere {
-                url: from.to_string(),
-            },
-            None => unclear(from, to, self.survey.from.head.hash, cause),
-        }
-    }
-
-    fn unfinished(&self, cause: Cause) -> Error {
+    /// Returns the error for a failure after the new sequencer has become active.
+    fn incomplete_error(&self, cause: Cause) -> Error {
         Error::Paused {
             url: self.nodes.to.to_string(),
             cause: cause.into(),
         }
     }
 
-    fn step(&self, url: &dyn Display, what: &'static str, result: String) {
+    /// Reports a call or an event to the watcher.
+    fn report(&self, server: &dyn Display, what: &'static str, result: impl Display) {
         self.watcher.step(&Step {
-            elapsed: self.start.elapsed(),
-            url: url.to_string(),
+            elapsed: self.started_at.elapsed(),
+            url: server.to_string(),
             what,
-            result,
+            result: result.to_string(),
         });
-    }
-}
-
-fn unclear(node: &OpNode, other: &OpNode, block: Hash, cause: Cause) -> Error {
-    Error::Unclear {
-        url: node.to_string(),
-        other: other.to_string(),
-        block,
-        cause: cause.into(),
     }
 }

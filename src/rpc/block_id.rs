@@ -1,25 +1,25 @@
-//! The block that is asked for.
+//! Identifies the block to request from an execution client.
 
 use std::fmt;
 use std::str::FromStr;
 
 use crate::payload::{Hash, Head};
 
-/// A block of an execution client.
+/// Selects a block of an execution client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BlockId {
-    /// The newest.
+    /// The latest block, which is the unsafe head.
     Latest,
-    /// That of this number.
+    /// The block with this number.
     Number(u64),
-    /// That of this hash.
+    /// The block with this hash.
     Hash(Hash),
 }
 
-/// Reasons why a text doesn't name a block.
+/// The reason why a text is not a valid [`BlockId`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the messages say what the variants are")]
 pub enum BlockIdError {
     #[error(
         "expected latest, a block number (decimal, or hexadecimal with 0x) or a block hash (0x and 64 digits)"
@@ -34,8 +34,8 @@ pub enum BlockIdError {
 }
 
 impl BlockId {
-    /// Whether the answer is what was asked for.
-    pub(super) fn is(&self, head: &Head) -> bool {
+    /// Returns whether `head` can be the block that this id selects.
+    pub(crate) fn matches(&self, head: &Head) -> bool {
         match self {
             BlockId::Latest => true,
             BlockId::Number(number) => *number == head.number,
@@ -67,9 +67,11 @@ impl FromStr for BlockId {
             "pending" => return Err(BlockIdError::Pending),
             _ => {}
         }
-        let (digits, radix) = text
-            .strip_prefix("0x")
-            .map_or((text.as_str(), 10), |digits| (digits, 16));
+
+        let (digits, radix) = match text.strip_prefix("0x") {
+            Some(digits) => (digits, 16),
+            None => (text.as_str(), 10),
+        };
         if digits.is_empty() || !digits.chars().all(|digit| digit.is_digit(radix)) {
             return Err(BlockIdError::Unknown);
         }
@@ -88,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_block_is_latest_a_number_or_a_hash() {
+    fn latest_numbers_and_hashes_are_accepted() {
         assert_eq!("latest".parse(), Ok(BlockId::Latest));
         assert_eq!("17".parse(), Ok(BlockId::Number(17)));
         assert_eq!("0x11".parse(), Ok(BlockId::Number(17)));
@@ -100,8 +102,8 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_block_is_refused_with_the_reason() {
-        let cut_hash = format!("0x{}", "ab".repeat(31));
+    fn other_text_is_rejected_with_its_reason() {
+        let truncated_hash = format!("0x{}", "ab".repeat(31));
         for text in [
             "newest",
             "",
@@ -111,7 +113,7 @@ mod tests {
             "0x+1",
             "1_000",
             "18446744073709551616",
-            &cut_hash,
+            &truncated_hash,
         ] {
             assert_eq!(
                 text.parse::<BlockId>(),

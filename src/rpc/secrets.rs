@@ -1,38 +1,40 @@
-//! Removes a request's secrets from the response: a server may repeat the key that it rejects.
+//! Removes a request's secrets from the response, because a server may repeat a key that it
+//! rejects.
 
 use std::cmp::Reverse;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ureq::http::{HeaderName, HeaderValue, Uri};
 
+use super::url::user_info;
 use crate::report::{REDACTED, percent_decode};
 
-/// Shorter parts of URLs and headers are taken to be ordinary words, such as `Bearer`, unless their position says otherwise.
+/// Shorter parts of URLs and headers are taken to be ordinary words, such as `Bearer`, unless their
+/// position says otherwise.
 const MIN_KEY_LEN: usize = 8;
-/// Parts of the names of headers and query parameters whose values are secret, however short they are.
+/// Parts of the names of headers and query parameters whose values are secret, however short they
+/// are.
 const SECRET_NAMES: [&str; 6] = ["auth", "key", "token", "secret", "pass", "cookie"];
+/// The characters that separate the parts of a URL or of a header value.
 const SEPARATORS: [char; 8] = [' ', ':', '/', '?', '&', '=', ';', ','];
 
 /// The parts of a request that no message may show.
 #[derive(Default)]
 pub(super) struct Secrets {
-    /// Removed wherever they appear.
+    /// Secrets that are removed wherever they appear.
     long: Vec<String>,
-    /// Removed where they appear as a whole word.
+    /// Secrets that are removed only where they are not part of a longer word.
     short: Vec<String>,
 }
 
 impl Secrets {
     /// Adds the user information, the path and the query of a URL.
     pub(super) fn add_url(&mut self, uri: &Uri) {
-        if let Some((user_info, _)) = uri
-            .authority()
-            .and_then(|authority| authority.as_str().rsplit_once('@'))
-        {
+        if let Some(user_info) = user_info(uri) {
             let (user, password) = user_info.split_once(':').unwrap_or((user_info, ""));
             self.add_long_parts(user_info);
             self.add(if password.is_empty() { user } else { password });
-            // This is the form in which they are sent.
+            // Basic authentication sends the credentials in this form.
             self.add(
                 BASE64_STANDARD
                     .encode(format!("{user}:{password}"))
@@ -64,6 +66,7 @@ impl Secrets {
         }
     }
 
+    /// Adds the parts of `text` that are long enough to be keys.
     fn add_long_parts(&mut self, text: &str) {
         self.long.extend(
             text.split(SEPARATORS)
@@ -72,6 +75,7 @@ impl Secrets {
         );
     }
 
+    /// Adds text that is known to be secret, however short it is.
     fn add(&mut self, secret: &str) {
         if secret.len() >= MIN_KEY_LEN {
             self.long.push(secret.to_owned());
@@ -80,7 +84,8 @@ impl Secrets {
         }
     }
 
-    /// Returns `text` without the secrets. Call this before truncating the text: the start of a secret is not recognised.
+    /// Returns `text` without the secrets. Call this before truncating the text: the start of a
+    /// secret is not recognised.
     pub(super) fn redact(mut self, text: &str) -> String {
         // One secret may contain another.
         self.long.sort_by_key(|secret| Reverse(secret.len()));
@@ -89,23 +94,24 @@ impl Secrets {
             text = text.replace(secret, REDACTED);
         }
         for secret in &self.short {
-            text = redact_word(&text, secret);
+            text = redact_standalone(&text, secret);
         }
         text
     }
 }
 
+/// Returns whether a header or query parameter with this name holds a secret.
 fn is_secret_name(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     SECRET_NAMES.iter().any(|part| name.contains(part))
 }
 
-/// Redacts the occurrences of `word` that are not part of a longer word.
-fn redact_word(text: &str, word: &str) -> String {
+/// Redacts the occurrences of `secret` that are not part of a longer word.
+fn redact_standalone(text: &str, secret: &str) -> String {
     let mut redacted = String::new();
     let mut copied_len = 0;
-    for (start, _) in text.match_indices(word) {
-        let end = start + word.len();
+    for (start, _) in text.match_indices(secret) {
+        let end = start + secret.len();
         if !text[..start].ends_with(char::is_alphanumeric)
             && !text[end..].starts_with(char::is_alphanumeric)
         {

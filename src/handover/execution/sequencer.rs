@@ -1,0 +1,237 @@
+//! Stops, starts and observes one sequencer, and finds out whether a failed call had an effect.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use super::{Handover, ObservedBlock};
+use crate::handover::initial_state::Side;
+use crate::handover::nodes::OpNode;
+use crate::handover::{Cause, POLL_INTERVAL};
+use crate::payload::Hash;
+use crate::rpc::{RpcError, StartRejection};
+
+/// Whether an op-node is sequencing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SequencerState {
+    Active,
+    Stopped,
+    /// The op-node does not respond.
+    Unknown,
+}
+
+/// The reason why starting a sequencer failed.
+pub(super) enum StartError {
+    /// The sequencer is known not to be active.
+    NotStarted(Cause),
+    /// The start was requested, and the op-node does not report whether it took effect.
+    StateUnknown(Cause),
+}
+
+impl Handover<'_> {
+    /// Makes one attempt to stop a sequencer, and returns the hash of its last block.
+    pub(super) fn try_stop(&self, node: &OpNode) -> Result<Hash, RpcError> {
+        let result = node.control.stop_sequencer();
+        match &result {
+            Ok(last_hash) => self.report(
+                node,
+                "admin_stopSequencer",
+                format!("stopped at block {last_hash}"),
+            ),
+            Err(error) => self.report(node, "admin_stopSequencer", error),
+        }
+        result
+    }
+
+    /// Starts a sequencer as soon as its unsafe head is `required_head`, or on any unsafe head if
+    /// that is `None`. Returns the block on which the sequencer was started.
+    pub(super) fn start_when_synced(
+        &self,
+        side: Side,
+        required_head: Option<Hash>,
+    ) -> Result<ObservedBlock, StartError> {
+        let node = match side {
+            Side::Old => &self.nodes.from,
+            Side::New => &self.nodes.to,
+        };
+        let first_attempt_at = Instant::now();
+        loop {
+            let cause = match self.start_if_synced(node, required_head) {
+                Err(StartError::NotStarted(cause)) => cause,
+                result => return result,
+            };
+            // Starting the old sequencer is the rollback, which must not be interrupted.
+            if side == Side::New && self.watcher.is_interrupted() {
+                return Err(StartError::NotStarted(Cause::Interrupted));
+            }
+            if first_attempt_at.elapsed() > self.start_timeout(side, &cause) {
+                return Err(StartError::NotStarted(cause));
+            }
+            sleep_until_next_poll(first_attempt_at);
+        }
+    }
+
+    /// Returns how long to keep trying to start a sequencer that fails with `cause`.
+    ///
+    /// A missing block may still arrive, and a gateway may recover. Other failures of the new
+    /// sequencer are retried only briefly, because the old sequencer can continue instead.
+    fn start_timeout(&self, side: Side, cause: &Cause) -> Duration {
+        let is_likely_permanent = match cause {
+            Cause::Rpc(error) => !error.is_retryable(),
+            Cause::NotEnabled { .. } => true,
+            _ => false,
+        };
+        if side == Side::New && is_likely_permanent {
+            self.timeouts.takeover / 8
+        } else {
+            self.timeouts.takeover
+        }
+    }
+
+    /// Makes one attempt to start a sequencer, unless its unsafe head differs from `required_head`.
+    fn start_if_synced(
+        &self,
+        node: &OpNode,
+        required_head: Option<Hash>,
+    ) -> Result<ObservedBlock, StartError> {
+        let head = node
+            .client()
+            .unsafe_head()
+            .map_err(|error| StartError::NotStarted(error.into()))?;
+        if let Some(required_head) = required_head
+            && head.hash != required_head
+        {
+            return Err(StartError::NotStarted(Cause::Behind {
+                url: node.to_string(),
+                block: required_head,
+            }));
+        }
+        let observed = ObservedBlock::now(head);
+        self.try_start(node, head.hash)?;
+        Ok(observed)
+    }
+
+    /// Calls `admin_startSequencer` once. The result is `Ok` if the sequencer is active afterwards,
+    /// even if the call fails.
+    fn try_start(&self, node: &OpNode, head: Hash) -> Result<(), StartError> {
+        let Err(error) = node.control.start_sequencer(head) else {
+            self.report(node, "admin_startSequencer", "started");
+            return Ok(());
+        };
+        self.report(node, "admin_startSequencer", &error);
+
+        match StartRejection::from_error(&error) {
+            Some(StartRejection::AlreadyRunning) => Ok(()),
+            Some(StartRejection::NotEnabled) => Err(StartError::NotStarted(Cause::NotEnabled {
+                url: node.to_string(),
+            })),
+            _ if error.had_no_effect() => Err(StartError::NotStarted(error.into())),
+            _ => match self.state_after_failed_call(node, &error, SequencerState::Active) {
+                SequencerState::Active => Ok(()),
+                SequencerState::Stopped => Err(StartError::NotStarted(error.into())),
+                SequencerState::Unknown => Err(StartError::StateUnknown(error.into())),
+            },
+        }
+    }
+
+    /// Returns the state of a sequencer after a call, which should have led to `intended`, failed
+    /// with `error`.
+    ///
+    /// A call whose response was lost can still take effect, so the opposite state counts only if
+    /// it persists for a while.
+    pub(super) fn state_after_failed_call(
+        &self,
+        node: &OpNode,
+        error: &RpcError,
+        intended: SequencerState,
+    ) -> SequencerState {
+        let grace_period = if error.had_no_effect() {
+            Duration::ZERO
+        } else {
+            self.timeouts.takeover / 4
+        };
+        self.wait_for_state(node, intended, grace_period)
+    }
+
+    /// Polls a sequencer until it reports `expected`, until it reports any state after
+    /// `grace_period`, or until it has been unreachable for too long.
+    pub(super) fn wait_for_state(
+        &self,
+        node: &OpNode,
+        expected: SequencerState,
+        grace_period: Duration,
+    ) -> SequencerState {
+        let started_at = Instant::now();
+        loop {
+            match node.client().is_sequencer_active() {
+                Ok(is_active) => {
+                    let state = if is_active {
+                        SequencerState::Active
+                    } else {
+                        SequencerState::Stopped
+                    };
+                    if state == expected || started_at.elapsed() >= grace_period {
+                        return state;
+                    }
+                }
+                Err(error) => {
+                    if started_at.elapsed() > self.unreachable_timeout(&error) {
+                        return SequencerState::Unknown;
+                    }
+                }
+            }
+            sleep(POLL_INTERVAL);
+        }
+    }
+
+    /// Waits until an op-node has the block `number` or a later one, which is due at `expected_at`.
+    pub(super) fn wait_for_block(
+        &self,
+        node: &OpNode,
+        number: u64,
+        expected_at: Instant,
+    ) -> Result<ObservedBlock, Cause> {
+        let started_at = Instant::now();
+        loop {
+            if self.watcher.is_interrupted() {
+                return Err(Cause::Interrupted);
+            }
+            match node.client().unsafe_head() {
+                Ok(head) if head.number >= number => return Ok(ObservedBlock::now(head)),
+                Ok(_) if started_at.elapsed() > self.timeouts.takeover + self.block_time() => {
+                    return Err(Cause::NoBlock {
+                        url: node.to_string(),
+                    });
+                }
+                Err(error)
+                    if started_at.elapsed()
+                        > self.unreachable_timeout(&error) + self.block_time() =>
+                {
+                    return Err(error.into());
+                }
+                _ => sleep_until_next_poll(expected_at),
+            }
+        }
+    }
+
+    /// Returns how long to wait for an op-node whose queries fail with `error`. An op-node that
+    /// refuses connections is unlikely to come back soon.
+    fn unreachable_timeout(&self, error: &RpcError) -> Duration {
+        if error.is_connection_refused() {
+            self.timeouts.takeover / 4
+        } else {
+            self.timeouts.takeover / 2
+        }
+    }
+}
+
+/// Sleeps between two queries. The pause is shorter around `expected_at`, when the awaited change
+/// is due.
+fn sleep_until_next_poll(expected_at: Instant) {
+    let now = Instant::now();
+    let is_due = now + POLL_INTERVAL > expected_at && now < expected_at + POLL_INTERVAL * 3;
+    sleep(if is_due {
+        POLL_INTERVAL / 8
+    } else {
+        POLL_INTERVAL
+    });
+}

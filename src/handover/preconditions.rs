@@ -1,0 +1,479 @@
+//! Decides from the initial state whether a handover is safe, and how much of it remains to be
+//! done.
+
+use super::Error;
+use super::error::start_hint;
+use super::initial_state::{ConductorState, InitialState, OpNodeState, Side};
+use crate::raft::Configuration;
+use crate::rpc::StartRejection;
+
+/// The part of a handover that remains to be done.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RemainingWork {
+    /// The old sequencer is active, so the entire handover remains.
+    StopAndStart,
+    /// Neither sequencer is active, because an earlier handover ended between the stop and the
+    /// start.
+    Start,
+    /// The new sequencer is active already. Its blocks must be confirmed, and its op-conductors
+    /// resumed.
+    Confirm,
+}
+
+impl InitialState {
+    /// Returns the work that remains, or the first reason why the handover must not be attempted.
+    pub(super) fn check_preconditions(&self) -> Result<RemainingWork, Error> {
+        self.check_same_chain()?;
+        let work = self.remaining_work()?;
+
+        let old_cluster = self.cluster(Side::Old);
+        let new_cluster = self.cluster(Side::New);
+        check_single_leader(&old_cluster)?;
+        check_single_leader(&new_cluster)?;
+        self.check_conductors_match_op_nodes(&old_cluster, work)?;
+
+        if work == RemainingWork::StopAndStart
+            && let Some(conductor) = new_cluster
+                .iter()
+                .find(|conductor| conductor.has_active_sequencer)
+        {
+            return Err(Error::BothActive {
+                from: self.from.url.clone(),
+                to: conductor.url.clone(),
+            });
+        }
+        if work != RemainingWork::Confirm {
+            if self.to.has_conductor {
+                check_all_members_listed(&old_cluster)?;
+            }
+            check_cluster_can_commit(&old_cluster, work)?;
+        }
+        check_cluster_can_commit(&new_cluster, work)?;
+
+        if let Some(cause) = new_cluster
+            .iter()
+            .find_map(|conductor| conductor.execution_client_error.clone())
+        {
+            return Err(Error::NoClient { cause });
+        }
+        if work != RemainingWork::Confirm
+            && let Some(obstacle) = &self.to.start_obstacle
+        {
+            return Err(Error::NoStart {
+                url: self.to.url.clone(),
+                cause: obstacle.message.clone(),
+            });
+        }
+        Ok(work)
+    }
+
+    /// Checks that the new op-node, and the op-node of the first leader, follow the old op-node's
+    /// chain.
+    fn check_same_chain(&self) -> Result<(), Error> {
+        if self.to.chain != self.from.chain {
+            return Err(Error::OtherChain {
+                from: self.from.url.clone(),
+                to: self.to.url.clone(),
+            });
+        }
+        if let Some(leader) = self.conductors.iter().find(|conductor| conductor.is_leader)
+            && leader
+                .chain
+                .as_ref()
+                .is_some_and(|chain| *chain != self.from.chain)
+        {
+            return Err(Error::OtherChain {
+                from: self.from.url.clone(),
+                to: leader.url.clone(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Derives the remaining work from which sequencers are active. It is an error if both are.
+    fn remaining_work(&self) -> Result<RemainingWork, Error> {
+        match (self.from.is_active, self.to.is_active) {
+            (true, false) => Ok(RemainingWork::StopAndStart),
+            (false, false) => Ok(RemainingWork::Start),
+            (false, true) => Ok(RemainingWork::Confirm),
+            (true, true) => {
+                let from = self.from.url.clone();
+                let to = self.to.url.clone();
+                if self.from.peer_id.is_some() && self.from.peer_id == self.to.peer_id {
+                    Err(Error::OnePeer { from, to })
+                } else {
+                    Err(Error::BothActive { from, to })
+                }
+            }
+        }
+    }
+
+    /// Checks that op-conductors are listed exactly if an op-node uses one. If both op-nodes use
+    /// one, they must belong to different clusters.
+    fn check_conductors_match_op_nodes(
+        &self,
+        old_cluster: &[&ConductorState],
+        work: RemainingWork,
+    ) -> Result<(), Error> {
+        let InitialState {
+            from,
+            to,
+            conductors,
+        } = self;
+        match (from.has_conductor, to.has_conductor) {
+            (true, true) if old_cluster.is_empty() => {
+                if work == RemainingWork::Start {
+                    Err(Error::BothWait {
+                        from: from.url.clone(),
+                    })
+                } else {
+                    Err(Error::BothHaveConductor)
+                }
+            }
+            (false, false) if !conductors.is_empty() => Err(Error::NoneHasConductor),
+            (true, false) if conductors.is_empty() => Err(Error::ConductorNeeded {
+                node: from.url.clone(),
+            }),
+            (false, true) if conductors.is_empty() => Err(Error::ConductorNeeded {
+                node: to.url.clone(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns whether the op-conductors must be paused first. That is unnecessary only if the new
+    /// sequencer is active already and has op-conductors.
+    pub(super) fn must_pause_conductors(&self, work: RemainingWork) -> bool {
+        work != RemainingWork::Confirm || !self.to.has_conductor
+    }
+
+    /// Returns the fix for the reason why the new op-node rejects a start, if it does.
+    pub(crate) fn start_hint(&self) -> Option<&'static str> {
+        let obstacle = self.to.start_obstacle.as_ref()?;
+        Some(start_hint(obstacle.rejection))
+    }
+
+    /// Returns the URL of the one of two active sequencers that should be stopped, if that is
+    /// known.
+    pub(crate) fn sequencer_to_stop(&self) -> Option<&String> {
+        if !self.to.is_active {
+            // The second active sequencer is another member of the new cluster.
+            return Some(&self.from.url);
+        }
+        match (
+            self.is_superseded(&self.from, &self.to),
+            self.is_superseded(&self.to, &self.from),
+        ) {
+            (true, false) => Some(&self.from.url),
+            (false, true) => Some(&self.to.url),
+            _ => None,
+        }
+    }
+
+    /// Returns whether `node` should yield to `other`. The network receives the blocks of the
+    /// sequencer whose op-conductor is the leader.
+    fn is_superseded(&self, node: &OpNodeState, other: &OpNodeState) -> bool {
+        let own_conductor_is_follower = node
+            .start_obstacle
+            .as_ref()
+            .is_some_and(|obstacle| obstacle.rejection == Some(StartRejection::NotLeader));
+        let first_conductor_is_leader = self
+            .conductors
+            .first()
+            .is_some_and(|conductor| conductor.is_leader);
+        own_conductor_is_follower
+            || (first_conductor_is_leader && other.has_conductor && !node.has_conductor)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `sequencer_to_stop`")]
+    pub(crate) fn surplus(&self) -> Option<&String> {
+        self.sequencer_to_stop()
+    }
+}
+
+/// Rejects a second leader in one cluster, which usually is the first one under another URL.
+fn check_single_leader(cluster: &[&ConductorState]) -> Result<(), Error> {
+    match cluster
+        .iter()
+        .filter(|conductor| conductor.is_leader)
+        .nth(1)
+    {
+        Some(second_leader) => Err(Error::OneConductor {
+            url: second_leader.url.clone(),
+        }),
+        None => Ok(()),
+    }
+}
+
+/// Checks that every member of the old cluster is listed. One that is left out is not paused, and
+/// could start a second sequencer.
+fn check_all_members_listed(old_cluster: &[&ConductorState]) -> Result<(), Error> {
+    let members = old_cluster
+        .first()
+        .and_then(|conductor| conductor.members.as_ref());
+    let member_count = members.map_or(0, |members| members.servers.len());
+    if old_cluster.len() < member_count {
+        return Err(Error::NotAll {
+            all: member_count,
+            given: old_cluster.len(),
+        });
+    }
+    Ok(())
+}
+
+/// Checks that the first op-conductor is the leader, that a quorum follows it, and that all report
+/// healthy sequencers. Without such a quorum, op-node cannot commit its blocks.
+fn check_cluster_can_commit(cluster: &[&ConductorState], work: RemainingWork) -> Result<(), Error> {
+    let [first, followers @ ..] = cluster else {
+        return Ok(());
+    };
+    if !first.is_leader {
+        if first.leader_id.is_empty() {
+            return Err(Error::NoLeader {
+                url: first.url.clone(),
+            });
+        }
+        return Err(Error::NotLeader {
+            url: first.url.clone(),
+            leader: first.leader_id.clone(),
+        });
+    }
+    if let Some(follower) = followers
+        .iter()
+        .find(|follower| follower.leader_id != first.leader_id)
+    {
+        return Err(Error::OtherLeader {
+            url: follower.url.clone(),
+            leader: first.leader_id.clone(),
+        });
+    }
+
+    let quorum = first.members.as_ref().map_or(1, Configuration::quorum);
+    if cluster.len() < quorum {
+        return Err(Error::NoQuorum {
+            quorum,
+            given: cluster.len(),
+        });
+    }
+
+    // After a halt, op-conductor reports its sequencer as unhealthy until there are new blocks.
+    if work == RemainingWork::StopAndStart
+        && let Some(unhealthy) = cluster.iter().find(|conductor| !conductor.is_healthy)
+    {
+        return Err(Error::Unhealthy {
+            url: unhealthy.url.clone(),
+        });
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::mem::swap;
+
+    use super::*;
+    use crate::payload::Hash;
+    use crate::raft::{Server, Suffrage};
+    use crate::rpc::{Block, Chain};
+
+    /// Returns a stopped op-node without an op-conductor.
+    fn op_node(url: &str) -> OpNodeState {
+        OpNodeState {
+            url: url.to_owned(),
+            is_active: false,
+            has_conductor: false,
+            unsafe_head: Block {
+                number: 7,
+                hash: Hash([7; 32]),
+            },
+            chain: Chain {
+                genesis: Hash([1; 32]),
+                block_seconds: 1,
+            },
+            peer_id: None,
+            is_reached_directly: false,
+            start_obstacle: None,
+        }
+    }
+
+    /// Returns a paused, healthy op-conductor whose URL is its id.
+    fn conductor(id: &str, leader_id: &str, member_ids: &[&str]) -> ConductorState {
+        let members = member_ids.iter().map(|id| Server {
+            suffrage: Suffrage::Voter,
+            id: (*id).to_owned(),
+            address: format!("{id}:1"),
+        });
+        ConductorState {
+            url: id.to_owned(),
+            is_leader: id == leader_id,
+            leader_id: leader_id.to_owned(),
+            is_paused: true,
+            is_healthy: true,
+            members: Some(members.collect()),
+            chain: None,
+            has_active_sequencer: false,
+            execution_client_error: None,
+        }
+    }
+
+    /// Returns a single active sequencer, and a new cluster in which two of three op-conductors
+    /// run.
+    fn migration_state() -> InitialState {
+        let members = ["a", "b", "c"];
+        InitialState {
+            from: OpNodeState {
+                is_active: true,
+                ..op_node("old")
+            },
+            to: OpNodeState {
+                has_conductor: true,
+                ..op_node("new")
+            },
+            conductors: vec![conductor("b", "b", &members), conductor("c", "b", &members)],
+        }
+    }
+
+    /// Returns the error for [`migration_state`] after `modify` has changed it.
+    fn error_after(modify: impl FnOnce(&mut InitialState)) -> Error {
+        let mut state = migration_state();
+        modify(&mut state);
+        state.check_preconditions().unwrap_err()
+    }
+
+    #[test]
+    fn remaining_work_follows_from_the_active_sequencer() {
+        for (is_old_active, is_new_active, expected) in [
+            (true, false, RemainingWork::StopAndStart),
+            (false, false, RemainingWork::Start),
+            (false, true, RemainingWork::Confirm),
+        ] {
+            let mut state = migration_state();
+            state.from.is_active = is_old_active;
+            state.to.is_active = is_new_active;
+            assert_eq!(
+                state.check_preconditions().unwrap(),
+                expected,
+                "into a cluster"
+            );
+
+            swap(&mut state.from.has_conductor, &mut state.to.has_conductor);
+            assert_eq!(
+                state.check_preconditions().unwrap(),
+                expected,
+                "out of a cluster"
+            );
+
+            state.from.has_conductor = false;
+            state.conductors.clear();
+            assert_eq!(
+                state.check_preconditions().unwrap(),
+                expected,
+                "without op-conductor"
+            );
+        }
+    }
+
+    #[test]
+    fn two_active_sequencers_are_refused() {
+        let error = error_after(|state| state.to.is_active = true);
+        assert!(matches!(error, Error::BothActive { .. }));
+
+        let error = error_after(|state| {
+            state.to.is_active = true;
+            state.from.peer_id = Some("a".to_owned());
+            state.to.peer_id = Some("a".to_owned());
+        });
+        assert!(matches!(error, Error::OnePeer { .. }));
+
+        let mut state = migration_state();
+        state.conductors[0].has_active_sequencer = true;
+        assert!(
+            matches!(state.check_preconditions(), Err(Error::BothActive { from, .. }) if from == "old")
+        );
+        assert_eq!(state.sequencer_to_stop().unwrap(), "old");
+    }
+
+    #[test]
+    fn each_failed_precondition_has_its_own_error() {
+        let error = error_after(|state| state.to.chain.genesis = Hash([2; 32]));
+        assert!(matches!(error, Error::OtherChain { .. }));
+
+        let error = error_after(|state| state.from.has_conductor = true);
+        assert!(matches!(error, Error::BothHaveConductor));
+
+        let error = error_after(|state| {
+            state.from.has_conductor = true;
+            state.from.is_active = false;
+        });
+        assert!(matches!(error, Error::BothWait { from } if from == "old"));
+
+        let error = error_after(|state| state.to.has_conductor = false);
+        assert!(matches!(error, Error::NoneHasConductor));
+
+        let error = error_after(|state| state.conductors.clear());
+        assert!(matches!(error, Error::ConductorNeeded { node } if node == "new"));
+    }
+
+    #[test]
+    fn cluster_that_cannot_commit_is_refused() {
+        let error = error_after(|state| state.conductors.reverse());
+        assert!(matches!(error, Error::NotLeader { leader, .. } if leader == "b"));
+
+        let error = error_after(|state| state.conductors[1].leader_id.clear());
+        assert!(matches!(error, Error::OtherLeader { .. }));
+
+        // The leader is listed again, under another name of its host.
+        let error = error_after(|state| state.conductors[1].is_leader = true);
+        assert!(matches!(error, Error::OneConductor { url } if url == "c"));
+
+        let error = error_after(|state| state.conductors.truncate(1));
+        assert!(matches!(
+            error,
+            Error::NoQuorum {
+                quorum: 2,
+                given: 1
+            }
+        ));
+
+        let error = error_after(|state| state.conductors[1].is_healthy = false);
+        assert!(matches!(error, Error::Unhealthy { .. }));
+
+        let error = error_after(|state| {
+            state.conductors[0].is_leader = false;
+            state.conductors[0].leader_id.clear();
+        });
+        assert!(matches!(error, Error::NoLeader { .. }));
+    }
+
+    #[test]
+    fn conductor_may_be_unhealthy_after_a_halt() {
+        let mut state = migration_state();
+        state.from.is_active = false;
+        state.conductors[0].is_healthy = false;
+        assert_eq!(state.check_preconditions().unwrap(), RemainingWork::Start);
+    }
+
+    #[test]
+    fn every_member_of_the_old_cluster_must_be_listed() {
+        let mut state = migration_state();
+        state.from.has_conductor = true;
+        state.conductors.push(conductor("x", "x", &["x", "y"]));
+        state.conductors.push(conductor("y", "x", &["x", "y"]));
+        assert_eq!(
+            state.check_preconditions().unwrap(),
+            RemainingWork::StopAndStart
+        );
+        let old_urls: Vec<&str> = state
+            .cluster(Side::Old)
+            .iter()
+            .map(|conductor| conductor.url.as_str())
+            .collect();
+        assert_eq!(old_urls, ["x", "y"]);
+
+        state.conductors.pop();
+        assert!(matches!(
+            state.check_preconditions(),
+            Err(Error::NotAll { all: 2, given: 1 })
+        ));
+    }
+}

@@ -1,0 +1,213 @@
+//! Clients for op-conductor: one that only queries it, and one that pauses it and transfers
+//! leadership.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Value, json};
+
+use super::discovery::has_namespace;
+use super::endpoint::{Endpoint, Retry};
+use super::error::RpcError;
+use super::op_node::{Chain, RollupConfig};
+use crate::cluster::{MembersError, MembersFile};
+use crate::raft::Configuration;
+
+/// Part of a follower's error for a proxied call. (op-conductor/rpc/api.go ErrNotLeader)
+const NOT_LEADER_MESSAGE: &str = "non-leader";
+
+/// The result of `conductor_leaderWithID`.
+#[derive(Deserialize)]
+struct Leader {
+    id: String,
+}
+
+/// The reason why an op-conductor did not report the members of a cluster.
+#[derive(Debug)]
+pub(crate) enum MembershipError {
+    /// The request failed.
+    Request(RpcError),
+    /// op-conductor was started on an empty directory, and has not joined a cluster.
+    NoConfiguration,
+    /// The response is not a list of members. The reason is redacted.
+    InvalidResponse { reason: String },
+}
+
+/// A read-only client for op-conductor.
+#[derive(Debug, Clone)]
+pub(crate) struct ConductorClient {
+    endpoint: Endpoint,
+    retry: Retry,
+}
+
+impl ConductorClient {
+    /// Creates a client that makes one attempt for each query.
+    pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> ConductorClient {
+        ConductorClient {
+            endpoint: endpoint.with_timeout(timeout),
+            retry: Retry::Never,
+        }
+    }
+
+    pub(crate) fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    pub(crate) fn is_leader(&self) -> Result<bool, RpcError> {
+        self.call("conductor_leader")
+    }
+
+    pub(crate) fn is_paused(&self) -> Result<bool, RpcError> {
+        self.call("conductor_paused")
+    }
+
+    pub(crate) fn is_sequencer_healthy(&self) -> Result<bool, RpcError> {
+        self.call("conductor_sequencerHealthy")
+    }
+
+    /// Returns the id of the server that this op-conductor considers the leader.
+    ///
+    /// The id is empty or missing if there is no leader. While leadership is overridden, it is a
+    /// placeholder text. (op-conductor conductor/service.go LeaderWithID)
+    pub(crate) fn leader_id(&self) -> Result<Option<String>, RpcError> {
+        let leader: Option<Leader> = self.call("conductor_leaderWithID")?;
+        Ok(leader.map(|leader| leader.id))
+    }
+
+    /// Returns the members of the cluster, or the precise reason why they are unknown.
+    pub(crate) fn members(&self) -> Result<Configuration, MembershipError> {
+        let body = self
+            .endpoint
+            .call_raw("conductor_clusterMembership", &json!([]), self.retry)
+            .map_err(MembershipError::Request)?;
+        if has_empty_membership(&body) {
+            return Err(MembershipError::NoConfiguration);
+        }
+        parse_members(&String::from_utf8_lossy(&body)).map_err(|error| {
+            MembershipError::InvalidResponse {
+                reason: self.endpoint.redact(&error.to_string()),
+            }
+        })
+    }
+
+    /// Returns the members of the cluster, or `None` if the call succeeds but its result is not a
+    /// list of members.
+    pub(crate) fn members_if_listed(&self) -> Result<Option<Configuration>, RpcError> {
+        let result: Value = self.call("conductor_clusterMembership")?;
+        Ok(parse_members(&result.to_string()).ok())
+    }
+
+    /// Returns the chain of op-conductor's op-node. The call fails on a follower, and with
+    /// `--rpc.enable-proxy=false`.
+    pub(crate) fn proxied_chain(&self) -> Result<Chain, RpcError> {
+        self.call::<RollupConfig>("optimism_rollupConfig")
+            .map(Chain::from)
+    }
+
+    /// Returns whether op-conductor's op-node is the active sequencer. The call fails on a
+    /// follower, and with `--rpc.enable-proxy=false`.
+    pub(crate) fn is_proxied_sequencer_active(&self) -> Result<bool, RpcError> {
+        self.call("admin_sequencerActive")
+    }
+
+    /// Checks that op-conductor can query its execution client, if it proxies calls to that client.
+    ///
+    /// This works on followers too, because op-conductor forwards the call before it checks for
+    /// leadership. (op-conductor/rpc/execution_proxy.go)
+    pub(crate) fn check_execution_client(&self) -> Result<(), RpcError> {
+        if !has_namespace(&self.endpoint, "eth", self.retry) {
+            return Ok(());
+        }
+        let params = json!(["latest", false]);
+        let Err(error) =
+            self.endpoint
+                .call::<IgnoredAny>("eth_getBlockByNumber", &params, self.retry)
+        else {
+            return Ok(());
+        };
+        match error.rpc_error_message() {
+            Some(message) if message.contains(NOT_LEADER_MESSAGE) => Ok(()),
+            _ => Err(error),
+        }
+    }
+
+    /// Calls a method that has no parameters.
+    fn call<T: DeserializeOwned>(&self, method: &str) -> Result<T, RpcError> {
+        self.endpoint.call(method, &json!([]), self.retry)
+    }
+}
+
+/// A client that changes the state of an op-conductor. All calls are repeated while a gateway is
+/// overloaded.
+#[derive(Debug, Clone)]
+pub(crate) struct ConductorControl {
+    client: ConductorClient,
+}
+
+impl ConductorControl {
+    pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> ConductorControl {
+        ConductorControl {
+            client: ConductorClient {
+                endpoint: endpoint.with_timeout(timeout),
+                retry: Retry::WhileOverloaded,
+            },
+        }
+    }
+
+    /// Returns the read-only client for the same op-conductor.
+    pub(crate) fn client(&self) -> &ConductorClient {
+        &self.client
+    }
+
+    /// Makes op-conductor stop managing its sequencer. It still takes part in Raft.
+    pub(crate) fn pause(&self) -> Result<(), RpcError> {
+        self.client.call("conductor_pause")
+    }
+
+    /// Makes op-conductor start and stop its sequencer again.
+    pub(crate) fn resume(&self) -> Result<(), RpcError> {
+        self.client.call("conductor_resume")
+    }
+
+    /// Transfers leadership to any other server.
+    pub(crate) fn transfer_leadership(&self) -> Result<(), RpcError> {
+        self.client.call("conductor_transferLeader")
+    }
+}
+
+/// Parses a response of `conductor_clusterMembership`, or only its result.
+fn parse_members(json: &str) -> Result<Configuration, MembersError> {
+    let servers = MembersFile::parse(json)?.list_of(&[])?.servers.clone();
+    Ok(Configuration { servers })
+}
+
+/// Returns whether a response of `conductor_clusterMembership` lists no servers. Go encodes an
+/// empty list as `null`. (op-conductor consensus/raft.go ClusterMembership)
+fn has_empty_membership(body: &[u8]) -> bool {
+    let response: Value = serde_json::from_slice(body).unwrap_or_default();
+    response
+        .pointer("/result/servers")
+        .is_some_and(|servers| servers.is_null() || *servers == json!([]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn null_or_empty_server_list_is_an_empty_membership() {
+        assert!(has_empty_membership(
+            br#"{"jsonrpc":"2.0","id":1,"result":{"servers":null,"version":0}}"#
+        ));
+        assert!(has_empty_membership(br#"{"result":{"servers":[]}}"#));
+        for body in [
+            r#"{"result":{"servers":[{"id":"a"}]}}"#,
+            r#"{"result":null}"#,
+            "<html>",
+            r#"{"result":{}}"#,
+        ] {
+            assert!(!has_empty_membership(body.as_bytes()), "{body}");
+        }
+    }
+}

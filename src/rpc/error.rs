@@ -1,0 +1,243 @@
+//! The errors of RPC calls, and what each of them proves about the server.
+
+use std::io::{self, ErrorKind};
+use std::time::Duration;
+
+use const_hex::FromHexError;
+
+use super::block_id::BlockId;
+use crate::payload::Hash;
+
+/// The most characters of foreign text that an error message quotes.
+const MAX_MESSAGE_CHARS: usize = 200;
+
+/// The messages of glibc, musl and macOS for a host name that does not exist. The standard library
+/// reports all lookup failures with the same error kind. (getaddrinfo(3) EAI_NONAME)
+const UNKNOWN_HOST_MESSAGES: [&str; 3] = [
+    "Name or service not known",
+    "Name does not resolve",
+    "nodename nor servname provided, or not known",
+];
+
+/// The reason why an endpoint is invalid, or why a call to it failed. All URLs in it are redacted.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
+pub enum RpcError {
+    /// The text is not an `http` or `https` URL. It is not quoted, because it may be secret.
+    #[error("invalid URL (expected http://host:port or https://host)")]
+    Url,
+    /// The user information is percent-encoded. ureq does not decode it, so the server would
+    /// receive the wrong password.
+    #[error(
+        "the user name or password in the URL contains a percent sign, and percent-encoding is not supported"
+    )]
+    EncodedPassword,
+    /// A header is malformed. It is identified by its position, counted from 1, because it may be
+    /// secret.
+    #[error("header {number}: expected 'Name: value'")]
+    Header { number: usize },
+    /// No complete HTTP response was received.
+    #[error("request to {url} failed: {cause}{}", proxy_suffix(proxy.as_deref()))]
+    Exchange {
+        url: String,
+        cause: TransportError,
+        proxy: Option<String>,
+    },
+    /// The environment selects a proxy that cannot be used. Its URL is not quoted, because it may
+    /// be secret.
+    #[error(
+        "request to {url} failed: the proxy environment variable has an unsupported URL (expected http://host:port)"
+    )]
+    Proxy { url: String },
+    /// The port is not valid. It is `...` if it may be part of a password.
+    #[error("expected a port from 1 to 65535 in the URL, found {port:?}")]
+    Port { port: String },
+    /// The server redirects the request. Following the redirect would send the headers to another
+    /// server.
+    #[error(
+        "request to {url} failed: the server redirects to {to}. Redirects are not followed, so pass the final URL"
+    )]
+    Redirect { url: String, to: String },
+    /// The HTTP status is not 200, and the body is not a JSON-RPC error.
+    #[error("request to {url} failed: HTTP status {status}: {body}")]
+    Status {
+        url: String,
+        status: u16,
+        body: String,
+    },
+    /// The response is a JSON-RPC error, or its result cannot be decoded.
+    #[error("request to {url} failed: {error}")]
+    Answer { url: String, error: JsonError },
+    /// The server returned another block than the requested one.
+    #[error("request to {url} failed: expected block {asked}, found block {number} {hash}")]
+    OtherBlock {
+        url: String,
+        asked: BlockId,
+        number: u64,
+        hash: Hash,
+    },
+}
+
+/// The reason why no complete HTTP response was received.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
+pub enum TransportError {
+    /// The request timed out. The server may have received it.
+    #[error("no complete response within {} s", limit.as_secs_f32())]
+    Timeout { limit: Duration },
+    /// Connecting timed out, so the request was not sent.
+    #[error("no connection within {} s", limit.as_secs_f32())]
+    NoConnection { limit: Duration },
+    /// The response body is too large.
+    #[error("the response exceeds the limit of {limit} bytes")]
+    TooLong { limit: u64 },
+    /// Name resolution, the connection, TLS or the HTTP protocol failed.
+    #[error(transparent)]
+    Http(#[from] ureq::Error),
+}
+
+/// The reason why a JSON-RPC response or a file does not contain the expected block or result.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
+pub enum JsonError {
+    /// The text is not JSON.
+    #[error("invalid JSON: {0}")]
+    Syntax(serde_json::Error),
+    /// The file is text in none of the supported formats.
+    #[error("expected an execution payload, found text that starts with {first:?}")]
+    Text { first: String },
+    /// The file starts like hexadecimal text, but cannot be decoded.
+    #[error("invalid hexadecimal data: {0}")]
+    Hex(FromHexError),
+    /// The JSON has none of the supported shapes.
+    #[error(
+        "unrecognized JSON. Expected a response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber"
+    )]
+    Unknown,
+    /// The response is a JSON-RPC error.
+    #[error("the node returned error {code}: {message}")]
+    Answer { code: i64, message: String },
+    /// The result is `null`.
+    #[error("the node does not have this block (the result is null)")]
+    NoBlock,
+    /// The block lists transaction hashes instead of transactions.
+    #[error(
+        "the block contains only transaction hashes. To get full transactions, call eth_getBlockByNumber with true as the second parameter"
+    )]
+    HashesOnly,
+    /// The named part of the document cannot be decoded.
+    #[error("{part}: {cause}")]
+    Part {
+        part: &'static str,
+        cause: serde_json::Error,
+    },
+    /// This variant is never returned. A missing field is reported as [`JsonError::Part`].
+    #[error("the field {field} is missing")]
+    Missing { field: &'static str },
+    /// The execution payload comes without its parent beacon block root.
+    #[error(
+        "the field parentBeaconBlockRoot is missing. Copy it from the response of eth_getBlockByHash, or pass that response instead"
+    )]
+    NoBeaconRoot,
+}
+
+impl RpcError {
+    /// Returns the server's message, if the server responded with a JSON-RPC error.
+    pub(crate) fn rpc_error_message(&self) -> Option<&str> {
+        match self {
+            RpcError::Answer {
+                error: JsonError::Answer { message, .. },
+                ..
+            } => Some(message),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the server's own host, and not a proxy, refused the connection.
+    pub(crate) fn is_connection_refused(&self) -> bool {
+        self.direct_io_error()
+            .is_some_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+    }
+
+    /// Returns whether this error proves that no server runs at the URL, because the host refuses
+    /// the connection or its name does not exist.
+    ///
+    /// A response from a proxy, a firewall or another server proves nothing, and neither does a
+    /// failure of the network or of DNS.
+    pub(crate) fn proves_server_is_down(&self) -> bool {
+        let Some(error) = self.direct_io_error() else {
+            return false;
+        };
+        let message = error.to_string();
+        self.is_connection_refused()
+            || UNKNOWN_HOST_MESSAGES
+                .iter()
+                .any(|unknown_host| message.ends_with(unknown_host))
+    }
+
+    /// Returns whether a gateway is temporarily overloaded (HTTP status 429 or 503).
+    pub(crate) fn is_retryable(&self) -> bool {
+        matches!(
+            self,
+            RpcError::Status {
+                status: 429 | 503,
+                ..
+            }
+        )
+    }
+
+    /// Returns whether the call certainly has no effect, now or later, because it was rejected or
+    /// never sent.
+    pub(crate) fn had_no_effect(&self) -> bool {
+        match self {
+            RpcError::Exchange { cause, .. } => cause.was_never_sent(),
+            RpcError::Status { status, .. } => *status == 429,
+            _ => self.rpc_error_message().is_some(),
+        }
+    }
+
+    /// Returns the I/O error of a request that did not go through a proxy.
+    fn direct_io_error(&self) -> Option<&io::Error> {
+        match self {
+            RpcError::Exchange {
+                cause: TransportError::Http(ureq::Error::Io(error)),
+                proxy: None,
+                ..
+            } => Some(error),
+            _ => None,
+        }
+    }
+}
+
+impl TransportError {
+    /// Returns whether the failure occurred before a connection existed.
+    fn was_never_sent(&self) -> bool {
+        match self {
+            TransportError::NoConnection { .. }
+            | TransportError::Http(ureq::Error::HostNotFound | ureq::Error::ConnectionFailed) => {
+                true
+            }
+            TransportError::Http(ureq::Error::Io(error)) => {
+                error.kind() == ErrorKind::ConnectionRefused
+            }
+            _ => false,
+        }
+    }
+}
+
+/// Returns the text that names the proxy in an error message, which is empty without a proxy.
+pub(super) fn proxy_suffix(proxy: Option<&str>) -> String {
+    match proxy {
+        Some(proxy) => format!(" (through the proxy {proxy})"),
+        None => String::new(),
+    }
+}
+
+/// Returns the first line of `text`, shortened so that an error message can quote it.
+pub(crate) fn truncate_message(text: &str) -> String {
+    let first_line = text.lines().next().unwrap_or_default();
+    first_line.chars().take(MAX_MESSAGE_CHARS).collect()
+}

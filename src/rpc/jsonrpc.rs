@@ -1,0 +1,91 @@
+//! Encodes JSON-RPC 2.0 requests, and decodes their responses.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer};
+use serde_json::error::Category;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+
+use super::error::JsonError;
+
+/// A response whose result and error are not decoded yet.
+#[derive(Deserialize)]
+struct RawResponse<'a> {
+    #[serde(borrow)]
+    error: Option<&'a RawValue>,
+    #[serde(borrow, default, deserialize_with = "keep_null")]
+    result: Option<&'a RawValue>,
+}
+
+/// The error object of a response.
+#[derive(Deserialize)]
+struct ErrorObject {
+    code: i64,
+    message: String,
+}
+
+/// Returns the body of a request with a single call.
+pub(crate) fn encode_request(method: &str, params: &Value) -> String {
+    request_object(1, method, params).to_string()
+}
+
+/// Returns one call, for use alone or in a batch.
+pub(super) fn request_object(id: usize, method: &str, params: &Value) -> Value {
+    json!({"jsonrpc": "2.0", "id": id, "method": method, "params": params})
+}
+
+/// Decodes the result of a response. A missing result is decoded as `null`.
+pub(super) fn decode_result<T: DeserializeOwned>(body: &[u8]) -> Result<T, JsonError> {
+    let response: RawResponse<'_> = decode_object(body)?;
+    if let Some(error) = response.error {
+        return Err(decode_error(error));
+    }
+    let result = response.result.map_or("null", RawValue::get);
+    decode_part("the result", result.as_bytes())
+}
+
+/// Returns the JSON-RPC error in `body`, if `body` is a response that has one.
+pub(super) fn find_error(body: &[u8]) -> Option<JsonError> {
+    let response: RawResponse<'_> = decode_object(body).ok()?;
+    response.error.map(decode_error)
+}
+
+/// Decodes the `error` member of a response. If it is malformed, its JSON text becomes the message.
+///
+/// The message is complete. The caller must redact it first, and then truncate it.
+pub(crate) fn decode_error(error: &RawValue) -> JsonError {
+    match serde_json::from_str(error.get()) {
+        Ok(ErrorObject { code, message }) => JsonError::Answer { code, message },
+        Err(_) => JsonError::Answer {
+            code: 0,
+            message: error.get().to_owned(),
+        },
+    }
+}
+
+/// Decodes a JSON object. Any other JSON value is reported as [`JsonError::Unknown`].
+pub(crate) fn decode_object<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<T, JsonError> {
+    // serde would accept an array for a struct, with one element for each field.
+    if json.trim_ascii_start().starts_with(b"[") {
+        return Err(JsonError::Unknown);
+    }
+    serde_json::from_slice(json).map_err(|error| match error.classify() {
+        Category::Syntax | Category::Eof => JsonError::Syntax(error),
+        Category::Data | Category::Io => JsonError::Unknown,
+    })
+}
+
+/// Decodes a part of a document. An error message calls that part `part`.
+pub(crate) fn decode_part<'a, T: Deserialize<'a>>(
+    part: &'static str,
+    json: &'a [u8],
+) -> Result<T, JsonError> {
+    serde_json::from_slice(json).map_err(|cause| JsonError::Part { part, cause })
+}
+
+/// Deserializes an optional field so that `null` is `Some`, and only a missing field is `None`.
+pub(crate) fn keep_null<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<&'de RawValue>, D::Error> {
+    <&RawValue>::deserialize(deserializer).map(Some)
+}

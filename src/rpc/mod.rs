@@ -1,0 +1,52 @@
+//! All HTTP and JSON-RPC code of the crate.
+//!
+//! Other modules cannot name a JSON-RPC method. They use a client, whose type determines what can
+//! be sent:
+//!
+//! | Client | Purpose | Changes the server |
+//! |---|---|---|
+//! | [`ExecutionClient`] | reads blocks | no |
+//! | [`ConductorClient`], [`OpNodeClient`] | query one op-conductor or op-node | no |
+//! | [`StatusClient`] | sends fixed batches of queries, without a proxy | no |
+//! | [`ConductorControl`], [`OpNodeControl`] | pause op-conductors, stop and start sequencers | yes |
+//!
+//! The exception is `gate`, which sends arbitrary requests to the containers that it has started.
+//!
+//! URLs and headers often hold secrets. They never appear in an error or in `Debug` output, and
+//! redirects are not followed, so that they reach no other server.
+
+mod block_id;
+mod conductor;
+#[cfg(feature = "gate")]
+mod container_http;
+mod discovery;
+mod endpoint;
+mod error;
+mod execution_client;
+mod jsonrpc;
+mod op_node;
+mod proxy_settings;
+mod proxy_transport;
+mod secrets;
+mod status_client;
+mod system_resolver;
+#[cfg(test)]
+mod tests;
+mod tls;
+mod transport;
+mod url;
+
+pub use block_id::{BlockId, BlockIdError};
+pub(crate) use conductor::{ConductorClient, ConductorControl, MembershipError};
+#[cfg(feature = "gate")]
+pub(crate) use container_http::send_to_container;
+pub(crate) use discovery::Program;
+pub use endpoint::Endpoint;
+pub(crate) use endpoint::MAX_RESPONSE_LEN;
+pub(crate) use error::truncate_message;
+pub use error::{JsonError, RpcError, TransportError};
+pub(crate) use execution_client::ExecutionClient;
+pub(crate) use jsonrpc::{decode_error, decode_object, decode_part, encode_request, keep_null};
+pub use op_node::{Block, Chain};
+pub(crate) use op_node::{OpNodeClient, OpNodeControl, PeerInfo, StartRejection};
+pub(crate) use status_client::{Batch, BatchError, BatchResponse, RpcAddress, StatusClient};

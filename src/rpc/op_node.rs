@@ -1,0 +1,243 @@
+//! Clients for op-node: one that only queries it, and one that stops and starts its sequencer.
+
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::json;
+
+use super::discovery::has_namespace;
+use super::endpoint::{Endpoint, Retry};
+use super::error::RpcError;
+use crate::payload::Hash;
+
+/// A block number that no chain has reached.
+const NONEXISTENT_BLOCK: &str = "0x7fffffff";
+
+/// The number and the hash of a block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Block {
+    /// The block number.
+    pub number: u64,
+    /// The block hash.
+    pub hash: Hash,
+}
+
+/// The chain that an op-node follows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Chain {
+    /// The hash of the L2 genesis block.
+    pub genesis: Hash,
+    /// The block time in seconds.
+    pub block_seconds: u64,
+}
+
+/// The result of `optimism_syncStatus`.
+#[derive(Debug, Deserialize)]
+pub(crate) struct SyncStatus {
+    pub(crate) unsafe_l2: L2BlockRef,
+}
+
+/// An L2 block as op-node refers to it.
+#[derive(Debug, Clone, Copy, Deserialize)]
+pub(crate) struct L2BlockRef {
+    pub(crate) number: u64,
+    pub(crate) hash: Hash,
+    /// The time of the block, in seconds since the Unix epoch.
+    pub(crate) timestamp: u64,
+}
+
+impl From<L2BlockRef> for Block {
+    fn from(block: L2BlockRef) -> Block {
+        Block {
+            number: block.number,
+            hash: block.hash,
+        }
+    }
+}
+
+/// The result of `opp2p_self`.
+#[derive(Debug, Clone, Deserialize)]
+pub(crate) struct PeerInfo {
+    /// The peer id, which is derived from the p2p key.
+    #[serde(rename = "peerID")]
+    pub(crate) id: String,
+    /// Multiaddresses, such as `/ip4/10.0.0.1/tcp/9222/p2p/...`.
+    addresses: Option<Vec<String>>,
+}
+
+impl PeerInfo {
+    /// Returns the hosts in the op-node's multiaddresses.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = &str> {
+        self.addresses
+            .iter()
+            .flatten()
+            .filter_map(|address| address.split('/').nth(2))
+    }
+}
+
+/// The result of `optimism_rollupConfig`.
+#[derive(Deserialize)]
+pub(super) struct RollupConfig {
+    genesis: Genesis,
+    block_time: u64,
+}
+
+#[derive(Deserialize)]
+struct Genesis {
+    l2: GenesisBlock,
+}
+
+#[derive(Deserialize)]
+struct GenesisBlock {
+    hash: Hash,
+}
+
+impl From<RollupConfig> for Chain {
+    fn from(config: RollupConfig) -> Chain {
+        Chain {
+            genesis: config.genesis.l2.hash,
+            block_seconds: config.block_time,
+        }
+    }
+}
+
+/// A known reason for which op-node rejects `admin_startSequencer`.
+/// (op-node/rollup/sequencing/sequencer.go `Start`, disabled.go)
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StartRejection {
+    /// The sequencer is active already.
+    AlreadyRunning,
+    /// op-node runs without `--sequencer.enabled`.
+    NotEnabled,
+    /// op-node's op-conductor is not the leader.
+    NotLeader,
+    /// op-node does not know its unsafe head yet.
+    NoUnsafeHead,
+    /// The hash in the call is not that of op-node's unsafe head.
+    HashMismatch,
+}
+
+impl StartRejection {
+    /// Classifies an error by op-node's message, because there is no distinguishing error code.
+    pub(crate) fn from_error(error: &RpcError) -> Option<StartRejection> {
+        let message = error.rpc_error_message()?;
+        if message.contains("already running") {
+            Some(StartRejection::AlreadyRunning)
+        } else if message.contains("hash does not match") {
+            Some(StartRejection::HashMismatch)
+        } else if message.contains("not enabled") {
+            Some(StartRejection::NotEnabled)
+        } else if message.contains("not the leader") {
+            Some(StartRejection::NotLeader)
+        } else if message.contains("no prestate") {
+            Some(StartRejection::NoUnsafeHead)
+        } else {
+            None
+        }
+    }
+}
+
+/// A read-only client for op-node. Queries are repeated while a gateway is overloaded.
+#[derive(Debug, Clone)]
+pub(crate) struct OpNodeClient {
+    endpoint: Endpoint,
+}
+
+impl OpNodeClient {
+    pub(crate) fn endpoint(&self) -> &Endpoint {
+        &self.endpoint
+    }
+
+    /// Returns whether op-node is the active sequencer.
+    pub(crate) fn is_sequencer_active(&self) -> Result<bool, RpcError> {
+        self.query("admin_sequencerActive")
+    }
+
+    /// Returns whether op-node uses an op-conductor.
+    pub(crate) fn is_conductor_enabled(&self) -> Result<bool, RpcError> {
+        self.query("admin_conductorEnabled")
+    }
+
+    pub(crate) fn sync_status(&self) -> Result<SyncStatus, RpcError> {
+        self.query("optimism_syncStatus")
+    }
+
+    /// Returns op-node's latest block, which may not be on L1 yet.
+    pub(crate) fn unsafe_head(&self) -> Result<Block, RpcError> {
+        Ok(self.sync_status()?.unsafe_l2.into())
+    }
+
+    /// Returns the chain in op-node's rollup configuration.
+    pub(crate) fn chain(&self) -> Result<Chain, RpcError> {
+        self.query::<RollupConfig>("optimism_rollupConfig")
+            .map(Chain::from)
+    }
+
+    /// Returns op-node's own p2p identity. The call fails if p2p is disabled.
+    pub(crate) fn peer_info(&self) -> Result<PeerInfo, RpcError> {
+        self.query("opp2p_self")
+    }
+
+    /// Returns whether the server lists the `admin` namespace. op-node does, and kona-node does
+    /// not.
+    pub(crate) fn lists_admin_namespace(&self) -> bool {
+        has_namespace(&self.endpoint, "admin", Retry::WhileOverloaded)
+    }
+
+    fn query<T: DeserializeOwned>(&self, method: &str) -> Result<T, RpcError> {
+        self.endpoint
+            .call(method, &json!([]), Retry::WhileOverloaded)
+    }
+}
+
+/// A client that stops and starts op-node's sequencer. These calls are never repeated, because the
+/// caller must first find out whether a failed call had an effect.
+#[derive(Debug, Clone)]
+pub(crate) struct OpNodeControl {
+    endpoint: Endpoint,
+    client: OpNodeClient,
+}
+
+impl OpNodeControl {
+    /// Creates a client. Stopping and starting may have to wait for a block, so they get all of
+    /// `timeout`. Queries get a quarter of it.
+    pub(crate) fn new(endpoint: Endpoint, timeout: Duration) -> OpNodeControl {
+        OpNodeControl {
+            client: OpNodeClient {
+                endpoint: endpoint.clone().with_timeout(timeout / 4),
+            },
+            endpoint: endpoint.with_timeout(timeout),
+        }
+    }
+
+    /// Returns the read-only client for the same op-node.
+    pub(crate) fn client(&self) -> &OpNodeClient {
+        &self.client
+    }
+
+    /// Stops the sequencer, and returns the hash of its last block. op-node first completes the
+    /// block that it is building.
+    pub(crate) fn stop_sequencer(&self) -> Result<Hash, RpcError> {
+        self.endpoint
+            .call("admin_stopSequencer", &json!([]), Retry::Never)
+    }
+
+    /// Starts the sequencer on `unsafe_head`, which must be the hash of op-node's latest block.
+    pub(crate) fn start_sequencer(&self, unsafe_head: Hash) -> Result<(), RpcError> {
+        self.endpoint
+            .call("admin_startSequencer", &json!([unsafe_head]), Retry::Never)
+    }
+
+    /// Makes op-node's event loop run once. Otherwise a sequencer that has just been started begins
+    /// only at the next event, up to one block time later.
+    /// (op-node/rollup/driver/driver.go eventLoop, BlockRefWithStatus)
+    pub(crate) fn trigger_event_loop(&self) {
+        // The block does not exist, so the response is always an error.
+        _ = self.client.endpoint.call::<IgnoredAny>(
+            "optimism_outputAtBlock",
+            &json!([NONEXISTENT_BLOCK]),
+            Retry::Never,
+        );
+    }
+}

@@ -1,0 +1,671 @@
+//! Tests of the clients against local mock servers.
+
+use std::io::{self, Read, Write};
+use std::net::{Ipv4Addr, TcpListener, TcpStream, ToSocketAddrs};
+use std::sync::Arc;
+use std::thread::{JoinHandle, sleep, spawn};
+use std::time::Duration;
+
+use rustix::io::Errno;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+use serde_json::json;
+
+use super::endpoint::Retry;
+use super::proxy_settings::ProxySettings;
+use super::*;
+use crate::head::{self, Source, UnsafeHead};
+use crate::payload::Envelope;
+
+const BLOCK_JSON: &str = include_str!("../../tests/vectors/payload/v4-3-txs.block.json");
+const BLOCK_SSZ: &[u8] = include_bytes!("../../tests/vectors/payload/v4-3-txs.ssz");
+const TLS_DIR: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/tls");
+/// A timeout that a busy machine does not reach.
+const LONG_TIMEOUT: Duration = Duration::from_secs(600);
+
+/// An HTTP server that handles one request.
+struct MockServer {
+    url: String,
+    thread: JoinHandle<String>,
+}
+
+impl MockServer {
+    /// Starts a server that reads a request, and then calls `respond`.
+    fn start(respond: impl FnOnce(&mut TcpStream) + Send + 'static) -> MockServer {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let thread = spawn(move || {
+            let (mut stream, _) = listener.accept().unwrap();
+            let request = read_request(&mut stream).unwrap();
+            respond(&mut stream);
+            request
+        });
+        MockServer { url, thread }
+    }
+
+    /// Starts a server that sends a fixed response.
+    fn responding(response: String) -> MockServer {
+        MockServer::start(move |stream| stream.write_all(response.as_bytes()).unwrap())
+    }
+
+    fn endpoint(&self) -> Endpoint {
+        Endpoint::new(&self.url, []).unwrap()
+    }
+
+    /// Waits for the server to finish, and returns the request that it received.
+    fn into_request(self) -> String {
+        self.thread.join().unwrap()
+    }
+}
+
+/// Reads a `CONNECT` request, or a request with a JSON-RPC call or batch.
+fn read_request(stream: &mut impl Read) -> io::Result<String> {
+    let mut request = String::new();
+    let mut buffer = [0; 4096];
+    loop {
+        let len = stream.read(&mut buffer)?;
+        request += &String::from_utf8_lossy(&buffer[..len]);
+        let is_complete = request.split_once("\r\n\r\n").is_some_and(|(head, body)| {
+            head.starts_with("CONNECT") || serde_json::from_str::<serde_json::Value>(body).is_ok()
+        });
+        if len == 0 || is_complete {
+            return Ok(request);
+        }
+    }
+}
+
+fn http_response(status: &str, body: &str) -> String {
+    format!(
+        "HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}",
+        body.len()
+    )
+}
+
+/// Returns an HTTP response with a JSON-RPC result.
+fn result_response(result: &str) -> String {
+    http_response(
+        "200 OK",
+        &format!(r#"{{"jsonrpc":"2.0","id":1,"result":{result}}}"#),
+    )
+}
+
+fn redirect_response(location: &str) -> String {
+    format!("HTTP/1.1 307 Temporary Redirect\r\nLocation: {location}\r\nContent-Length: 0\r\n\r\n")
+}
+
+/// Returns the address of a local port on which nothing listens.
+fn closed_address() -> String {
+    TcpListener::bind("127.0.0.1:0")
+        .unwrap()
+        .local_addr()
+        .unwrap()
+        .to_string()
+}
+
+fn load_block(endpoint: Endpoint, block: BlockId) -> Result<UnsafeHead, head::Error> {
+    head::load(&Source::Rpc(endpoint, block), true)
+}
+
+/// Loads `block` from a server that sends `response`.
+fn load_from_response(response: String, block: BlockId) -> Result<UnsafeHead, head::Error> {
+    let server = MockServer::responding(response);
+    let result = load_block(server.endpoint(), block);
+    server.into_request();
+    result
+}
+
+/// Returns the error message for loading the latest block from a server that sends `response`.
+fn error_for_response(response: String) -> String {
+    load_from_response(response, BlockId::Latest)
+        .unwrap_err()
+        .to_string()
+}
+
+/// Calls a method that returns a number.
+fn call_test_method(endpoint: &Endpoint) -> Result<u64, RpcError> {
+    endpoint.call("admin_x", &json!([7]), Retry::Never)
+}
+
+#[test]
+fn block_is_requested_once_with_its_transactions() {
+    let server = MockServer::responding(result_response(BLOCK_JSON));
+    let endpoint = Endpoint::new(&server.url, ["X-Key: secret"]).unwrap();
+    assert_eq!(
+        load_block(endpoint, BlockId::Number(0x65)).unwrap().bytes,
+        BLOCK_SSZ
+    );
+
+    let request = server.into_request();
+    assert!(
+        request.contains(r#""method":"eth_getBlockByNumber","params":["0x65",true]"#),
+        "{request}"
+    );
+    assert!(
+        request.to_lowercase().contains("x-key: secret"),
+        "{request}"
+    );
+}
+
+#[test]
+fn each_failure_has_its_own_message() {
+    let forbidden = error_for_response(http_response("403 Forbidden", "go away\nplease"));
+    assert!(
+        forbidden.ends_with("HTTP status 403: go away"),
+        "{forbidden}"
+    );
+
+    let rpc_error = r#"{"error":{"code":-32601,"message":"method not found"}}"#;
+    for (response, expected) in [
+        (http_response("200 OK", "<html>"), "line 1 column 1"),
+        (
+            http_response("200 OK", r#"{"result":null}"#),
+            &JsonError::NoBlock.to_string(),
+        ),
+        (
+            http_response("400 Bad Request", rpc_error),
+            "error -32601: method not found",
+        ),
+        (
+            http_response("200 OK", r#"{"error":"no"}"#),
+            r#"error 0: "no""#,
+        ),
+        (String::new(), "http://127.0.0.1:"),
+    ] {
+        let message = error_for_response(response);
+        assert!(message.contains(expected), "{message}");
+    }
+
+    let closed = Endpoint::new(&format!("http://{}", closed_address()), []).unwrap();
+    assert!(matches!(
+        load_block(closed, BlockId::Latest),
+        Err(head::Error::Rpc(RpcError::Exchange { .. }))
+    ));
+}
+
+#[test]
+fn block_other_than_the_requested_one_is_rejected() {
+    let hash = Envelope::decode(BLOCK_SSZ).unwrap().head().hash;
+    for requested in [BlockId::Number(101), BlockId::Hash(hash)] {
+        let unsafe_head = load_from_response(result_response(BLOCK_JSON), requested).unwrap();
+        assert_eq!(unsafe_head.bytes, BLOCK_SSZ);
+    }
+    for requested in ["100", &format!("0x{}", "ab".repeat(32))] {
+        let error = load_from_response(result_response(BLOCK_JSON), requested.parse().unwrap())
+            .unwrap_err();
+        let expected = format!("expected block {requested}, found block 101 {hash}");
+        assert!(error.to_string().ends_with(&expected), "{error}");
+    }
+}
+
+#[test]
+fn redirect_is_reported_and_not_followed() {
+    let other_server = error_for_response(redirect_response(
+        "https://user:word@other.example:8545/key?and=more",
+    ));
+    assert!(
+        other_server.contains("https://other.example:8545/..."),
+        "{other_server}"
+    );
+
+    let same_server = error_for_response(redirect_response("/key"));
+    assert!(
+        same_server.contains("redirect") && !same_server.contains("key"),
+        "{same_server}"
+    );
+}
+
+#[test]
+fn errors_and_debug_output_contain_no_secrets() {
+    let address = closed_address();
+    let url = format!("http://name:word@{address}/v2/key?token=x");
+    let endpoint = Endpoint::new(&url, ["Authorization: Bearer secret", "X-Key: secret"]).unwrap();
+    let source = Source::Rpc(endpoint.clone(), BlockId::Latest);
+    let error = head::load(&source, true).unwrap_err();
+
+    let output = format!("{endpoint:?} {source:?} {error} {error:?}");
+    assert!(
+        output.contains(&format!("http://{address}/...")),
+        "{output}"
+    );
+    for secret in ["name", "word", "v2", "key?", "token", "secret"] {
+        assert!(!output.contains(secret), "{secret} in {output}");
+    }
+}
+
+#[test]
+fn invalid_url_or_header_is_not_quoted() {
+    for (url, header) in [
+        ("secret", "A: b"),
+        ("ftp://secret", "A: b"),
+        ("http://a", "secret"),
+        ("http://a", "se cret: b"),
+    ] {
+        let error = Endpoint::new(url, [header]).unwrap_err();
+        assert!(!format!("{error} {error:?}").contains("cret"), "{error}");
+    }
+}
+
+#[test]
+fn key_that_the_server_repeats_is_redacted() {
+    for status in ["200 OK", "401 Unauthorized"] {
+        for body in [
+            "no key abcdefgh",
+            r#"{"error":{"code":1,"message":"no key abcdefgh of 12345678, 87654321"}}"#,
+        ] {
+            let server = MockServer::responding(http_response(status, body));
+            let url = format!("{}/v2/abcdefgh?key=12345678", server.url);
+            let endpoint = Endpoint::new(&url, ["Authorization: Bearer 87654321"]).unwrap();
+            let error = load_block(endpoint, BlockId::Latest).unwrap_err();
+            server.into_request();
+
+            for key in ["abcdefgh", "12345678", "87654321"] {
+                assert!(!format!("{error} {error:?}").contains(key), "{error}");
+            }
+        }
+    }
+}
+
+#[test]
+fn credentials_in_the_url_are_sent_as_basic_authorization() {
+    let server = MockServer::responding(result_response(BLOCK_JSON));
+    let endpoint = Endpoint::new(&server.url.replace("//", "//name:pass@"), []).unwrap();
+    load_block(endpoint, BlockId::Latest).unwrap();
+
+    // The value is `name:pass` in base64, converted to lower case.
+    let request = server.into_request().to_lowercase();
+    assert!(
+        request.contains("authorization: basic bmftztpwyxnz"),
+        "{request}"
+    );
+}
+
+#[test]
+fn percent_encoded_password_is_rejected() {
+    let result = Endpoint::new("http://name:p%40ss@127.0.0.1", []);
+    assert!(
+        matches!(result, Err(RpcError::EncodedPassword)),
+        "{result:?}"
+    );
+}
+
+#[test]
+fn slow_response_ends_at_the_timeout() {
+    let server = MockServer::start(|stream| {
+        stream
+            .write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")
+            .unwrap();
+        while stream.write_all(b" ").is_ok() {
+            sleep(Duration::from_millis(20));
+        }
+    });
+    let timeout = Duration::from_millis(300);
+    let error = load_block(server.endpoint().with_timeout(timeout), BlockId::Latest).unwrap_err();
+
+    let expected = TransportError::Timeout { limit: timeout }.to_string();
+    assert!(error.to_string().ends_with(&expected), "{error}");
+    server.into_request();
+}
+
+#[test]
+fn endless_response_ends_at_the_length_limit() {
+    let server = MockServer::start(|stream| {
+        stream
+            .write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n")
+            .unwrap();
+        while stream.write_all(&[b' '; 4096]).is_ok() {}
+    });
+    let mut endpoint = server.endpoint();
+    endpoint.max_response_len = 65_536;
+    let error = load_block(endpoint, BlockId::Latest).unwrap_err();
+
+    let expected = TransportError::TooLong { limit: 65_536 }.to_string();
+    assert!(error.to_string().ends_with(&expected), "{error}");
+    server.into_request();
+}
+
+fn deeply_nested_array() -> String {
+    format!("{}{}", "[".repeat(100_000), "]".repeat(100_000))
+}
+
+fn long_array() -> String {
+    format!("[{}0]", "null,".repeat(100_000))
+}
+
+/// Returns a response with the test block, in which `field` has the JSON text `value`.
+fn block_response_with(field: &str, value: &str) -> String {
+    let mut block: serde_json::Value = serde_json::from_str(BLOCK_JSON).unwrap();
+    block[field] = json!("PLACEHOLDER");
+    result_response(&block.to_string().replace("\"PLACEHOLDER\"", value))
+}
+
+#[test]
+fn result_that_is_not_a_block_is_an_error() {
+    for result in [
+        &deeply_nested_array(),
+        &long_array(),
+        "7",
+        "\"text\"",
+        "[]",
+        "{}",
+        "true",
+        "{\"hash\":1}",
+    ] {
+        let message = error_for_response(result_response(result));
+        assert!(
+            message.contains(&JsonError::Unknown.to_string()),
+            "{result:.40}: {message}"
+        );
+    }
+}
+
+#[test]
+fn malformed_field_of_a_block_is_an_error() {
+    for field in [
+        "transactions",
+        "hash",
+        "number",
+        "extraData",
+        "withdrawals",
+        "baseFeePerGas",
+    ] {
+        for value in [
+            &deeply_nested_array(),
+            &long_array(),
+            "{}",
+            "-1",
+            "\"0x\\u0000\"",
+            "\"zz\"",
+        ] {
+            let message = error_for_response(block_response_with(field, value));
+            assert!(
+                message.contains("the block: "),
+                "{field}: {value:.40}: {message}"
+            );
+        }
+    }
+}
+
+#[test]
+fn unknown_field_of_a_block_is_ignored() {
+    let response = block_response_with("unknown", &deeply_nested_array());
+    assert_eq!(
+        load_from_response(response, BlockId::Latest).unwrap().bytes,
+        BLOCK_SSZ
+    );
+}
+
+/// Calls `url` through `proxy`, for which the user name is `na me` and the password is `pass`.
+fn call_through_proxy(proxy: &MockServer, url: &str, header: &str) -> Result<u64, RpcError> {
+    let proxy_url = proxy.url.replace("//", "//na%20me:pass@");
+    let mut endpoint = Endpoint::new(url, [header]).unwrap();
+    endpoint.proxy_settings = ProxySettings::from_vars(&[("all_proxy", &proxy_url)]);
+    call_test_method(&endpoint)
+}
+
+/// See RFC 9112, 3.2.2.
+#[test]
+fn proxy_receives_the_complete_http_url() {
+    let proxy = MockServer::responding(result_response("5"));
+    let result = call_through_proxy(
+        &proxy,
+        "http://user:key@seq-1.example:8547/path?a=b",
+        "X-Key: secret",
+    );
+    assert_eq!(result.unwrap(), 5);
+
+    let request = proxy.into_request();
+    let mut lines = request.split("\r\n");
+    assert_eq!(
+        lines.next(),
+        Some("POST http://seq-1.example:8547/path?a=b HTTP/1.1")
+    );
+    let headers: Vec<String> = lines.map(str::to_lowercase).collect();
+    // The credentials are `user:key` and `na me:pass` in base64, converted to lower case.
+    for expected in [
+        "host: seq-1.example:8547",
+        "authorization: basic dxnlcjprzxk=",
+        "proxy-authorization: basic bmegbwu6cgfzcw==",
+        "x-key: secret",
+    ] {
+        let count = headers.iter().filter(|header| *header == expected).count();
+        assert_eq!(count, 1, "{expected}: {headers:?}");
+    }
+}
+
+#[test]
+fn user_header_replaces_the_derived_one_for_a_proxy() {
+    let proxy = MockServer::responding(result_response("5"));
+    call_through_proxy(&proxy, "http://10.1.2.3", "Host: other").unwrap();
+
+    let request = proxy.into_request();
+    assert!(
+        request.starts_with("POST http://10.1.2.3/ HTTP/1.1\r\n"),
+        "{request}"
+    );
+    assert_eq!(
+        request.to_lowercase().matches("\r\nhost: ").count(),
+        1,
+        "{request}"
+    );
+}
+
+#[test]
+fn https_goes_through_a_proxy_tunnel() {
+    let proxy = MockServer::responding(http_response("403 Forbidden", ""));
+    let error =
+        call_through_proxy(&proxy, "https://seq-1.example/key", "X-Key: secret").unwrap_err();
+
+    let request = proxy.into_request();
+    assert!(
+        request.starts_with("CONNECT seq-1.example:443 HTTP/1.1\r\n"),
+        "{request}"
+    );
+    assert!(!request.contains("secret"), "{request}");
+    assert!(
+        error
+            .to_string()
+            .contains("(through the proxy http://127.0.0.1:"),
+        "{error}"
+    );
+    assert!(
+        !error.proves_server_is_down(),
+        "a proxy's response proves nothing"
+    );
+}
+
+/// Returns whether a failed call to `url` proves that no server runs there.
+fn is_proven_down(url: &str) -> bool {
+    let endpoint = Endpoint::new(url, [])
+        .unwrap()
+        .with_timeout(Duration::from_millis(200));
+    call_test_method(&endpoint)
+        .unwrap_err()
+        .proves_server_is_down()
+}
+
+#[test]
+fn only_a_refused_connection_proves_that_a_server_is_down() {
+    assert!(is_proven_down(&format!("http://{}", closed_address())));
+
+    let unresponsive = TcpListener::bind("127.0.0.1:0").unwrap();
+    assert!(!is_proven_down(&format!(
+        "http://{}",
+        unresponsive.local_addr().unwrap()
+    )));
+
+    let other_server = MockServer::responding(http_response("404 Not Found", "nothing here"));
+    assert!(!is_proven_down(&other_server.url));
+}
+
+/// Wraps an I/O error as that of a request without a proxy.
+fn direct_request_error(error: io::Error) -> RpcError {
+    RpcError::Exchange {
+        url: String::new(),
+        cause: TransportError::Http(ureq::Error::Io(error)),
+        proxy: None,
+    }
+}
+
+#[test]
+fn network_or_dns_failure_does_not_prove_that_a_server_is_down() {
+    // The C library rejects this name without querying a name server.
+    let unknown_host = ("a..b", 1).to_socket_addrs().unwrap_err();
+    assert!(direct_request_error(unknown_host).proves_server_is_down());
+
+    for reason in [
+        "Temporary failure in name resolution",
+        "No address associated with hostname",
+        "System error",
+    ] {
+        let error = io::Error::other(format!("failed to lookup address information: {reason}"));
+        assert!(
+            !direct_request_error(error).proves_server_is_down(),
+            "{reason}"
+        );
+    }
+    for errno in [
+        Errno::HOSTUNREACH,
+        Errno::NETUNREACH,
+        Errno::NETDOWN,
+        Errno::MFILE,
+        Errno::ADDRNOTAVAIL,
+    ] {
+        assert!(
+            !direct_request_error(errno.into()).proves_server_is_down(),
+            "{errno}"
+        );
+    }
+}
+
+/// Calls the test method on a server that sends `response`.
+fn call_with_response(response: String) -> Result<u64, RpcError> {
+    let server = MockServer::responding(response);
+    let result = call_test_method(&server.endpoint());
+    assert!(
+        server
+            .into_request()
+            .contains(r#""method":"admin_x","params":[7]"#)
+    );
+    result
+}
+
+#[test]
+fn failed_call_reports_whether_it_may_have_had_an_effect() {
+    assert_eq!(call_with_response(result_response("5")).unwrap(), 5);
+
+    let rejection = r#"{"result":null,"error":{"code":-32000,"message":"not now"}}"#;
+    let error = call_with_response(http_response("200 OK", rejection)).unwrap_err();
+    assert_eq!(error.rpc_error_message(), Some("not now"));
+    assert!(error.had_no_effect());
+
+    for response in [
+        String::new(),
+        http_response("502 Bad Gateway", "no upstream"),
+        result_response("\"five\""),
+    ] {
+        let error = call_with_response(response).unwrap_err();
+        assert_eq!(error.rpc_error_message(), None, "{error}");
+        assert!(!error.had_no_effect(), "{error}");
+    }
+
+    for (status, had_no_effect) in [
+        ("429 Too Many Requests", true),
+        ("503 Service Unavailable", false),
+    ] {
+        let error = call_with_response(http_response(status, "")).unwrap_err();
+        assert!(error.is_retryable(), "{error}");
+        assert_eq!(error.had_no_effect(), had_no_effect, "{error}");
+    }
+
+    let closed = Endpoint::new(&format!("http://{}", closed_address()), []).unwrap();
+    let error = call_test_method(&closed).unwrap_err();
+    assert!(error.is_connection_refused() && error.had_no_effect());
+}
+
+#[test]
+fn connection_is_reused_for_the_next_call() {
+    let server = MockServer::start(|stream| {
+        let response = result_response("5").replace("Connection: close\r\n", "");
+        stream.write_all(response.as_bytes()).unwrap();
+        read_request(stream).unwrap();
+        stream.write_all(response.as_bytes()).unwrap();
+    });
+    let endpoint = server.endpoint();
+    assert_eq!(call_test_method(&endpoint).unwrap(), 5);
+    assert_eq!(call_test_method(&endpoint).unwrap(), 5);
+    server.into_request();
+}
+
+/// Returns a response to [`Batch::Conductor`] in which `conductor_leader` is true.
+fn leader_batch_response() -> String {
+    http_response("200 OK", r#"[{"jsonrpc":"2.0","id":1,"result":true}]"#)
+}
+
+#[test]
+fn status_client_connects_to_the_address_that_the_caller_resolves() {
+    let server = MockServer::responding(leader_batch_response());
+    let address = RpcAddress::from_url(&server.url.replace("127.0.0.1", "n1.invalid")).unwrap();
+    let client = StatusClient::new(LONG_TIMEOUT);
+    assert_eq!(
+        client.query(&address, Batch::Conductor, |_| None),
+        Err(BatchError::UnresolvedHost)
+    );
+
+    let response = client
+        .query(&address, Batch::Conductor, |_| {
+            Some(Ipv4Addr::LOCALHOST.into())
+        })
+        .unwrap();
+    assert_eq!(response.get_bool("conductor_leader"), Some(true));
+    let request = server.into_request();
+    assert!(
+        request.contains(&format!("host: n1.invalid:{}\r\n", address.port)),
+        "{request}"
+    );
+}
+
+/// Starts an HTTPS server whose certificate the test CA has signed, and returns its URL.
+fn start_https_server(response: String) -> String {
+    let certificate = CertificateDer::from_pem_file(format!("{TLS_DIR}/server.pem")).unwrap();
+    let key = PrivateKeyDer::from_pem_file(format!("{TLS_DIR}/server.key")).unwrap();
+    let config = ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .unwrap();
+    let config = Arc::new(config);
+
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!(
+        "https://localhost:{}",
+        listener.local_addr().unwrap().port()
+    );
+    spawn(move || {
+        for connection in listener.incoming().flatten() {
+            let session = ServerConnection::new(Arc::clone(&config)).unwrap();
+            let mut stream = StreamOwned::new(session, connection);
+            // A client that does not trust the certificate sends no request.
+            if read_request(&mut stream).is_ok() {
+                _ = stream.write_all(response.as_bytes());
+                _ = stream.flush();
+            }
+        }
+    });
+    url
+}
+
+#[test]
+fn status_client_trusts_the_certificates_in_ssl_cert_file() {
+    let address = RpcAddress::from_url(&start_https_server(leader_batch_response())).unwrap();
+    let mut client = StatusClient::new(LONG_TIMEOUT);
+
+    client.trust_store.cert_file = Some(format!("{TLS_DIR}/missing.pem").into());
+    assert_eq!(
+        client.query(&address, Batch::Conductor, |_| None),
+        Err(BatchError::Failed)
+    );
+
+    client.trust_store.cert_file = Some(format!("{TLS_DIR}/ca.pem").into());
+    let response = client.query(&address, Batch::Conductor, |_| None).unwrap();
+    assert_eq!(response.get_bool("conductor_leader"), Some(true));
+}
