@@ -1,313 +1,404 @@
-//! Present state of a server that is to be generated only if it has none.
+//! Inspects the existing state of a server for `generate --if-absent`.
 //!
-//! An init container asks at each start of its pod, so that what is there is mostly a server that
-//! has run. It is never changed here, and nothing is made beside it.
+//! An init container runs that command at every start of its pod, so the server usually has state
+//! that has been used. Nothing here changes that state or creates files next to it.
 
 use std::collections::BTreeSet;
-use std::io;
+use std::io::ErrorKind;
 use std::path::Path;
 
-use super::{Error, indented, unfit};
+use super::error::{Error, indented_lines};
 use crate::cluster::{CLUSTER_FILE, ClusterSpec, canonical_address, have_common_member};
 use crate::durable::{self, Decided, IoError};
-use crate::raft::{Configuration, Server, Suffrage};
+use crate::raft::{Configuration, Suffrage};
 use crate::report::{Finding, Severity};
 use crate::state::{
     self, Depth, Node, Part, Servers, StateDir, has_state, is_server, read_cluster_file,
 };
 
-const MOVE_AWAY: &str = "if the contents of this path are no longer needed, move them elsewhere and run this command again";
-const OWN_VOLUME: &str = "mount this server's own volume. If the server's state is lost and the cluster has a leader, create an empty directory for the server, and the leader will replicate the log to it";
+const MOVE_AWAY_HINT: &str = "if the contents of this path are no longer needed, move them elsewhere and run this command again";
+const OWN_VOLUME_HINT: &str = "mount this server's own volume. If the server's state is lost and the cluster has a leader, create an empty directory for the server, and the leader will replicate the log to it";
 
-/// Content of a server's place.
+/// The acceptable contents of a server's directory.
 #[derive(Debug)]
-pub(crate) enum Place {
-    /// No state.
+pub(crate) enum ExistingState {
+    /// There is no state.
     Free,
-    /// Databases without a single entry: op-conductor was started on an empty directory, and waits
-    /// for a leader.
+    /// The databases have no entries. op-conductor was started on an empty directory, and is
+    /// waiting for a leader.
     Waiting(Box<Node>),
-    /// Sound state of this very server, and whether it was generated for other members or another
-    /// leader than the flags name, and has not run yet.
-    Own { node: Box<Node>, is_outdated: bool },
-    /// A first generation that was interrupted: [`settle`](super::settle) finishes it.
+    /// The state is valid, and belongs to this server.
+    Own {
+        node: Box<Node>,
+        /// Whether the state is unused, and was generated for other members or another initial
+        /// leader than the flags specify.
+        is_outdated: bool,
+    },
+    /// The first `generate` was interrupted. [`recover_interrupted`](super::recover_interrupted)
+    /// completes it.
     Unfinished,
 }
 
-/// Looks at the place of server `id` in `root`, and judges it by `spec`, which may be without it: a
-/// server that is added later. Reads only.
+/// Inspects the directory of server `id` in `root`, and validates its state against `spec`. A
+/// server that is added to the cluster later need not be in `spec`.
 ///
 /// # Errors
-/// [`Error::Unfit`] when there is something, but not the server's own sound state.
-pub(crate) fn look_at_place(id: &str, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
+/// Returns [`Error::Unfit`] if the directory contains anything but this server's own valid state.
+pub(crate) fn inspect_existing_state(
+    id: &str,
+    spec: &ClusterSpec,
+    root: &Path,
+) -> Result<ExistingState, Error> {
     let dir = StateDir::new(root.join(id));
-    let (path, shown) = (dir.path(), dir.path().display());
-    if is_unfinished(id, root)? {
-        return Ok(Place::Unfinished);
+    let path = dir.path();
+    if has_interrupted_first_generate(id, root)? {
+        return Ok(ExistingState::Unfinished);
     }
     if is_server(root)? {
-        let hint = "--output-dir and --raft.storage.dir must be the parent of the server's directory. Correct the mount path of the volume, or move the databases into a subdirectory named after the server id";
-        return unfit(
+        return Err(Error::refusal(
             format!(
-                "found Raft databases directly in {}, but expected them in {shown}",
-                root.display()
+                "found Raft databases directly in {}, but expected them in {}",
+                root.display(),
+                path.display()
             ),
-            hint,
-        );
+            "--output-dir and --raft.storage.dir must be the parent of the server's directory. Correct the mount path of the volume, or move the databases into a subdirectory named after the server id",
+        ));
     }
-    let found = match path.metadata() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound && !path.is_symlink() => {
-            return Ok(Place::Free);
+
+    match path.metadata() {
+        Ok(metadata) if metadata.is_dir() => inspect_directory(&dir, spec, root),
+        Ok(_) => Err(Error::refusal(
+            format!("{} exists but is not a directory", path.display()),
+            MOVE_AWAY_HINT,
+        )),
+        Err(error) if error.kind() == ErrorKind::NotFound && !path.is_symlink() => {
+            Ok(ExistingState::Free)
         }
-        found => {
-            found.map_err(|source| state::Error::from(IoError::when("inspecting", path)(source)))?
-        }
-    };
-    if !found.is_dir() {
-        return unfit(format!("{shown} exists but is not a directory"), MOVE_AWAY);
-    }
-    if let Some(store) = dir.other_store() {
-        let hint = "a fork of op-conductor uses this log format, and can start with this state. If the log is no longer needed, move it elsewhere and run this command again";
-        return unfit(
-            format!("the Raft log is stored in {store}, a format that this tool cannot read"),
-            hint,
-        );
-    }
-    if has_state(path)? {
-        return judge(Node::look(&dir, Depth::Pages)?, spec, root);
-    }
-    let mut names = dir.contents()?.unwrap_or_default();
-    // Each new volume has lost+found, and an empty one may be mounted at snapshots/.
-    names.retain(|name| Part::of(name) == Part::Foreign);
-    match names.join(", ").as_str() {
-        "" => Ok(Place::Free),
-        names => unfit(
-            format!("{shown} contains no Raft state, but is not empty: {names}"),
-            MOVE_AWAY,
-        ),
+        Err(error) => Err(state::Error::from(IoError::when("inspecting", path)(error)).into()),
     }
 }
 
-/// The other servers whose state is in `root`, when all share one directory.
+/// Inspects a server's directory that exists.
+fn inspect_directory(
+    dir: &StateDir,
+    spec: &ClusterSpec,
+    root: &Path,
+) -> Result<ExistingState, Error> {
+    if let Some(store) = dir.other_store() {
+        return Err(Error::refusal(
+            format!("the Raft log is stored in {store}, a format that this tool cannot read"),
+            "a fork of op-conductor uses this log format, and can start with this state. If the log is no longer needed, move it elsewhere and run this command again",
+        ));
+    }
+    if has_state(dir.path())? {
+        return validate_state(Node::look(dir, Depth::Pages)?, spec, root);
+    }
+
+    let mut foreign_names = dir.contents()?.unwrap_or_default();
+    // Every new volume has lost+found, and an empty volume may be mounted for the snapshots.
+    foreign_names.retain(|name| Part::of(name) == Part::Foreign);
+    if foreign_names.is_empty() {
+        return Ok(ExistingState::Free);
+    }
+    let reason = format!(
+        "{} contains no Raft state, but is not empty: {}",
+        dir.path().display(),
+        foreign_names.join(", ")
+    );
+    Err(Error::refusal(reason, MOVE_AWAY_HINT))
+}
+
+/// Reads the state of the other servers in `root`, which exists if all servers share one directory.
 ///
 /// # Errors
-/// When there is only one, which has run in a larger cluster, and server `id` has no directory:
-/// that is another one's volume.
-pub(crate) fn servers_beside(id: &str, root: &Path) -> Result<Vec<Node>, Error> {
+/// Refuses if `root` appears to be another server's volume. That is the case if server `id` has no
+/// directory, and the only state is that of one server which has run or belongs to another cluster.
+pub(crate) fn read_sibling_servers(id: &str, root: &Path) -> Result<Vec<Node>, Error> {
     let servers = match Servers::find_any(root) {
         Err(state::Error::Io(error)) if error.is_not_found() => return Ok(Vec::new()),
-        servers => servers?,
+        result => result?,
     };
-    let others = servers.dirs().iter().filter(|dir| dir.id() != id);
-    let nodes: Vec<Node> = others
-        .map(|dir| Node::look(dir, Depth::Content))
-        .collect::<Result<_, state::Error>>()?;
-    let ([other], false) = (nodes.as_slice(), root.join(id).exists()) else {
-        return Ok(nodes);
-    };
-    let has = format!("{} contains the state of {}", root.display(), other.id);
-    match other
-        .members()
-        .filter(|at| at.configuration.server(id).is_none())
+    let mut siblings = Vec::new();
+    for dir in servers.dirs() {
+        if dir.id() != id {
+            siblings.push(Node::look(dir, Depth::Content)?);
+        }
+    }
+
+    if let [only_sibling] = siblings.as_slice()
+        && !root.join(id).exists()
     {
-        // With a directory for each server, this one's would be beside it.
-        Some(at) if at.configuration.servers.len() > 1 => unfit(
-            format!("{has}, and server {id} is not a member of that server's cluster"),
-            "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
-        ),
-        None if !other.is_planned() => unfit(
-            format!("{has}, which has already run, but no state for server {id}"),
-            OWN_VOLUME,
-        ),
-        _ => Ok(nodes),
+        check_volume_is_shared(id, root, only_sibling)?;
+    }
+    Ok(siblings)
+}
+
+/// Refuses if `root`, which contains only the state of `sibling`, is that server's own volume.
+fn check_volume_is_shared(id: &str, root: &Path, sibling: &Node) -> Result<(), Error> {
+    let observation = format!("{} contains the state of {}", root.display(), sibling.id);
+    match sibling.members().map(|entry| entry.configuration) {
+        Some(members) if members.server(id).is_none() => {
+            // In a shared directory, the sibling's fellow members would have directories too.
+            if members.servers.len() > 1 {
+                return Err(Error::refusal(
+                    format!(
+                        "{observation}, and server {id} is not a member of that server's cluster"
+                    ),
+                    "mount this server's own volume. If the server was renamed, use its old id, because the cluster knows it by that id. If the server is new, give it a separate volume",
+                ));
+            }
+            Ok(())
+        }
+        _ if sibling.is_planned() => Ok(()),
+        _ => Err(Error::refusal(
+            format!("{observation}, which has already run, but no state for server {id}"),
+            OWN_VOLUME_HINT,
+        )),
     }
 }
 
-/// Whether an interrupted call of this tool left the server's place unfinished, where nothing was
-/// before: finishing that loses nothing.
-fn is_unfinished(id: &str, root: &Path) -> Result<bool, Error> {
-    let mut pending = durable::pending(root)?;
-    // Of a directory that isn't one, or isn't there, more is said later.
-    pending.extend(durable::pending(&root.join(id)).unwrap_or_default());
-    for found in pending {
-        let journal = match &found.decided {
+/// Returns whether a command was interrupted while it created the directory of server `id`. Nothing
+/// was there before, so completing that command loses nothing.
+///
+/// # Errors
+/// Refuses if the interrupted command was replacing existing state, or if its journal is unreadable
+/// or untrusted.
+fn has_interrupted_first_generate(id: &str, root: &Path) -> Result<bool, Error> {
+    let mut replacements = durable::pending(root)?;
+    // If the server's directory is missing or is a file, a later check reports that.
+    replacements.extend(durable::pending(&root.join(id)).unwrap_or_default());
+
+    for replacement in replacements {
+        let journal = match &replacement.decided {
             Decided::Nothing => continue,
-            Decided::Unknown => return Err(found.refusal().into()),
+            Decided::Unknown => return Err(replacement.refusal().into()),
             Decided::Entries(journal) => journal,
         };
-        let of_place = found.stage.parent() != Some(root);
-        if !of_place && !journal.entries.iter().any(|entry| entry.is_of(id)) {
+        let is_inside_server_dir = replacement.stage.parent() != Some(root);
+        if !is_inside_server_dir && !journal.entries.iter().any(|entry| entry.is_of(id)) {
             continue;
         }
-        if of_place || journal.entries.iter().any(|entry| entry.old.is_some()) {
-            let hint = "run the interrupted command again with the same flags, so that it completes the replacement";
-            return unfit(
+        if is_inside_server_dir || journal.entries.iter().any(|entry| entry.old.is_some()) {
+            return Err(Error::refusal(
                 format!(
                     "a command was interrupted while it was replacing this state, and left {}",
-                    found.stage.display()
+                    replacement.stage.display()
                 ),
-                hint,
-            );
+                "run the interrupted command again with the same flags, so that it completes the replacement",
+            ));
         }
-        return if found.is_trusted {
-            Ok(true)
-        } else {
-            Err(found.refusal().into())
-        };
+        if !replacement.is_trusted {
+            return Err(replacement.refusal().into());
+        }
+        return Ok(true);
     }
     Ok(false)
 }
 
-fn judge(node: Node, spec: &ClusterSpec, root: &Path) -> Result<Place, Error> {
-    let (id, path, flags) = (&node.id, node.path.display(), spec.configuration());
-    let errors = node
-        .findings
-        .iter()
-        .filter(|finding| finding.severity == Severity::Error);
-    let errors: Vec<String> = errors.map(describe_error).collect();
-    if !errors.is_empty() || !node.is_readable() {
-        let hint = "if the cluster has a leader, remove and re-add this server: call conductor_removeServer on the leader, move this directory elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter. If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for details";
-        return unfit(
-            format!(
-                "the state in {path} is corrupt or incomplete:{}",
-                indented(&errors)
-            ),
-            hint,
-        );
-    }
-    let Some(at) = node.members() else {
-        return Ok(Place::Waiting(Box::new(node)));
+/// Checks that the state of `node` is intact, and that it belongs to this server of this cluster.
+fn validate_state(node: Node, spec: &ClusterSpec, root: &Path) -> Result<ExistingState, Error> {
+    check_intact(&node)?;
+    let Some(members_entry) = node.members() else {
+        return Ok(ExistingState::Waiting(Box::new(node)));
     };
-    let members = at.configuration.as_ref();
-    if let Some(owner) = owner(&node).filter(|owner| owner != id) {
-        return unfit(
-            format!(
-                "{path} contains state that was generated for server {owner}, not for server {id}"
-            ),
-            OWN_VOLUME,
+    let members = members_entry.configuration.as_ref();
+
+    if let Some(owner) = generated_for(&node)
+        && owner != node.id
+    {
+        let reason = format!(
+            "{} contains state that was generated for server {owner}, not for server {}",
+            node.path.display(),
+            node.id
         );
+        return Err(Error::refusal(reason, OWN_VOLUME_HINT));
     }
-    // All entries that had a server may be gone, and so may all servers that the cluster began
-    // with.
-    let first = node
+    // The log may no longer have an entry that lists this server, and all founding members may have
+    // been replaced. So both configurations count.
+    let first_members = node
         .log
         .first_configuration
         .as_ref()
-        .map_or(members, |at| at.configuration.as_ref());
-    if members.server(id).is_none()
-        && first.server(id).is_none()
-        && !have_common_member(members, flags)
-    {
-        let ids: Vec<&str> = members
+        .map_or(members, |entry| entry.configuration.as_ref());
+    let configurations = Configurations {
+        first_stored: first_members,
+        latest_stored: members,
+        from_flags: spec.configuration(),
+    };
+    configurations.check_membership(&node)?;
+    configurations.check_address(&node)?;
+    check_network(spec, root)?;
+
+    let is_outdated = node.is_untouched() && !matches_spec(spec, &node, members);
+    Ok(ExistingState::Own {
+        node: Box::new(node),
+        is_outdated,
+    })
+}
+
+/// Refuses state that is unreadable or has a finding of severity error.
+fn check_intact(node: &Node) -> Result<(), Error> {
+    let errors: Vec<String> = node
+        .findings
+        .iter()
+        .filter(|finding| finding.severity == Severity::Error)
+        .map(describe_finding)
+        .collect();
+    if errors.is_empty() && node.is_readable() {
+        return Ok(());
+    }
+    Err(Error::refusal(
+        format!(
+            "the state in {} is corrupt or incomplete:{}",
+            node.path.display(),
+            indented_lines(&errors)
+        ),
+        "if the cluster has a leader, remove and re-add this server: call conductor_removeServer on the leader, move this directory elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter. If the cluster has no leader, change nothing and see `recover --help`. Run `verify` for details",
+    ))
+}
+
+/// The member lists that show whether stored state belongs to the cluster in the flags.
+struct Configurations<'a> {
+    first_stored: &'a Configuration,
+    latest_stored: &'a Configuration,
+    from_flags: &'a Configuration,
+}
+
+impl Configurations<'_> {
+    /// Refuses state that does not list this server and shares no member with the flags.
+    fn check_membership(&self, node: &Node) -> Result<(), Error> {
+        let id = &node.id;
+        let is_listed =
+            self.latest_stored.server(id).is_some() || self.first_stored.server(id).is_some();
+        if is_listed || have_common_member(self.latest_stored, self.from_flags) {
+            return Ok(());
+        }
+        let member_ids: Vec<&str> = self
+            .latest_stored
             .servers
             .iter()
             .map(|server| server.id.as_str())
             .collect();
-        let hint = "mount this server's own volume. If this server is meant to join that cluster, move the state elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter on the leader";
-        return unfit(
+        Err(Error::refusal(
             format!(
-                "{path} contains the state of a cluster that does not include server {id} (members: {})",
-                ids.join(", ")
+                "{} contains the state of a cluster that does not include server {id} (members: {})",
+                node.path.display(),
+                member_ids.join(", ")
             ),
-            hint,
-        );
+            "mount this server's own volume. If this server is meant to join that cluster, move the state elsewhere, start op-conductor with an empty directory, and call conductor_addServerAsVoter on the leader",
+        ))
     }
-    // That of a cluster that has run may have been changed on its leader.
-    if let (Some(Server { address: found, .. }), Some(Server { address, .. })) =
-        (members.server(id), flags.server(id))
-        && canonical_address(found) != canonical_address(address)
-        && !(node.has_run()
-            && [members, first]
-                .iter()
-                .any(|members| have_common_member(members, flags)))
-    {
-        let hint = "mount this server's own volume, or correct the flags. If the addresses have changed permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`";
-        return unfit(
+
+    /// Refuses state that lists this server at another address than the flags do, unless the same
+    /// cluster has run. Its leader may have changed the address since.
+    fn check_address(&self, node: &Node) -> Result<(), Error> {
+        let id = &node.id;
+        let (Some(stored), Some(specified)) =
+            (self.latest_stored.server(id), self.from_flags.server(id))
+        else {
+            return Ok(());
+        };
+        if canonical_address(&stored.address) == canonical_address(&specified.address) {
+            return Ok(());
+        }
+        let is_same_cluster = have_common_member(self.latest_stored, self.from_flags)
+            || have_common_member(self.first_stored, self.from_flags);
+        if node.has_run() && is_same_cluster {
+            return Ok(());
+        }
+        Err(Error::refusal(
             format!(
-                "the state in {path} lists server {id} at {found}, but the flags specify {address}"
+                "the state in {} lists server {id} at {}, but the flags specify {}",
+                node.path.display(),
+                stored.address,
+                specified.address
             ),
-            hint,
-        );
+            "mount this server's own volume, or correct the flags. If the addresses have changed permanently, update the state of all servers with `recover plan --set ID=HOST:PORT`",
+        ))
     }
-    // cluster.json is no state, but may say whose volume it is.
-    let file = root.join(CLUSTER_FILE);
-    let networks = read_cluster_file(&file)
-        .ok()
-        .flatten()
-        .and_then(|file| file.ok()?.network)
-        .zip(spec.network());
-    if let Some((found, expected)) = networks.filter(|(found, expected)| found != expected) {
-        let reason = format!(
-            "according to {}, this state belongs to the network {found:?}, not to {expected:?}",
-            file.display()
-        );
-        return unfit(
-            reason,
-            "mount this server's own volume, or correct --network",
-        );
-    }
-    Ok(Place::Own {
-        is_outdated: node.is_untouched() && !is_planned_by(spec, &node, members),
-        node: Box::new(node),
-    })
 }
 
-/// Whether a plan for `spec` has these members and this leader. An open election names the leader
-/// on its own server alone.
-fn is_planned_by(spec: &ClusterSpec, node: &Node, members: &Configuration) -> bool {
-    let leader = node
+/// Refuses if cluster.json names another network than the flags. That file is not Raft state, so it
+/// is ignored if it cannot be read.
+fn check_network(spec: &ClusterSpec, root: &Path) -> Result<(), Error> {
+    let path = root.join(CLUSTER_FILE);
+    if let Ok(Some(Ok(cluster_file))) = read_cluster_file(&path)
+        && let (Some(stored), Some(expected)) = (cluster_file.network.as_deref(), spec.network())
+        && stored != expected
+    {
+        return Err(Error::refusal(
+            format!(
+                "according to {}, this state belongs to the network {stored:?}, not to {expected:?}",
+                path.display()
+            ),
+            "mount this server's own volume, or correct --network",
+        ));
+    }
+    Ok(())
+}
+
+/// Returns whether generated state has the members and the initial leader of `spec`. With an open
+/// election, only the initial leader has a stored vote.
+fn matches_spec(spec: &ClusterSpec, node: &Node, members: &Configuration) -> bool {
+    let leader_address = canonical_address(&spec.leader().address);
+    let has_same_leader = node
         .stable
         .vote()
-        .map(|(_, candidate)| canonical_address(&candidate));
-    let named = |members: &Configuration| -> BTreeSet<(String, String, String)> {
-        members
-            .servers
-            .iter()
-            .map(|it| {
-                (
-                    it.id.clone(),
-                    canonical_address(&it.address),
-                    it.suffrage.to_string(),
-                )
-            })
-            .collect()
-    };
-    named(members) == named(spec.configuration())
-        && leader.is_none_or(|address| address == canonical_address(&spec.leader().address))
+        .is_none_or(|(_, candidate)| canonical_address(&candidate) == leader_address);
+    has_same_leader && member_set(members) == member_set(spec.configuration())
 }
 
-/// Id of the server that the state belongs to, as far as a plan shows it: each follower is a
-/// nonvoter in its own last entry, and only the leader has another entry of a later term than the
-/// first.
-fn owner(node: &Node) -> Option<String> {
+/// Returns the id, the canonical address and the suffrage of each member, for comparison in any
+/// order.
+fn member_set(members: &Configuration) -> BTreeSet<(&str, String, String)> {
+    members
+        .servers
+        .iter()
+        .map(|server| {
+            (
+                server.id.as_str(),
+                canonical_address(&server.address),
+                server.suffrage.to_string(),
+            )
+        })
+        .collect()
+}
+
+/// Returns the id of the server for which unused state was generated, if the state shows it.
+///
+/// Each follower is demoted in its own last entry. Only the initial leader has a last entry that is
+/// of a later term than the first and demotes no server.
+fn generated_for(node: &Node) -> Option<String> {
     if !node.is_planned() {
         return None;
     }
-    let (first, latest) = (
-        node.log.first_configuration.as_ref()?,
-        node.log.latest_configuration.as_ref()?,
-    );
-    let votes = |members: &Configuration, id: &str| {
-        members.server(id).map(|it| it.suffrage) == Some(Suffrage::Voter)
-    };
-    if let Some(follower) = first
-        .configuration
-        .voters()
-        .find(|server| !votes(&latest.configuration, &server.id))
-    {
-        return Some(follower.id.clone());
+    let first = node.log.first_configuration.as_ref()?;
+    let latest = node.log.latest_configuration.as_ref()?;
+    for voter in first.configuration.voters() {
+        let latest_suffrage = latest
+            .configuration
+            .server(&voter.id)
+            .map(|server| server.suffrage);
+        if latest_suffrage != Some(Suffrage::Voter) {
+            return Some(voter.id.clone());
+        }
     }
-    let ((_, last), (_, leader)) = (node.log.last?, node.stable.vote()?);
+
+    let (_, last_term) = node.log.last?;
+    let (_, leader_address) = node.stable.vote()?;
+    if last_term <= first.term {
+        return None;
+    }
     let leader = first
         .configuration
         .servers
         .iter()
-        .find(|server| last > first.term && server.address == leader);
-    leader.map(|leader| leader.id.clone())
+        .find(|server| server.address == leader_address)?;
+    Some(leader.id.clone())
 }
 
 /// Returns a finding as one line, with the name of its file if it has one.
-fn describe_error(finding: &Finding) -> String {
+fn describe_finding(finding: &Finding) -> String {
     match &finding.place.file {
         Some(file) => format!("{}: {file}: {}", finding.id, finding.message),
         None => format!("{}: {}", finding.id, finding.message),
@@ -316,13 +407,24 @@ fn describe_error(finding: &Finding) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
     use crate::cluster::{Election, SpecText};
-    use crate::plan::Plan;
-    use crate::state::{Depth, StateDir};
+    use crate::plan::{NodePlan, Plan};
+    use crate::raft::{LOG_FILE, STABLE_FILE};
+
+    /// Writes the databases of `planned`, and returns the server that they appear to belong to.
+    fn detect_owner(planned: &NodePlan<'_>) -> Option<String> {
+        let dir = tempfile::tempdir().unwrap();
+        let files = planned.files(4096).unwrap();
+        fs::write(dir.path().join(LOG_FILE), files.log).unwrap();
+        fs::write(dir.path().join(STABLE_FILE), files.stable).unwrap();
+        generated_for(&Node::look(&StateDir::new(dir.path()), Depth::Pages).unwrap())
+    }
 
     #[test]
-    fn generated_state_tells_whose_it_is_but_for_nonvoters_and_open_elections() {
+    fn generated_state_identifies_its_server_except_for_nonvoters_and_open_elections() {
         for (election, expected) in [
             (Election::Named, [Some("a"), Some("b"), Some("c"), None]),
             (Election::Open, [None; 4]),
@@ -337,22 +439,11 @@ mod tests {
                 election,
             };
             let spec = ClusterSpec::parse(&text).unwrap();
-            let plan = Plan::new(&spec);
-            let owners = plan.nodes().map(|node| {
-                let dir = tempfile::tempdir().unwrap();
-                let files = node.files(4096).unwrap();
-                std::fs::write(dir.path().join(crate::state::dir::LOG_FILE), files.log).unwrap();
-                std::fs::write(
-                    dir.path().join(crate::state::dir::STABLE_FILE),
-                    files.stable,
-                )
-                .unwrap();
-                owner(&Node::look(&StateDir::new(dir.path()), Depth::Pages).unwrap())
-            });
-            assert_eq!(
-                owners.collect::<Vec<_>>(),
-                expected.map(|id| id.map(str::to_owned))
-            );
+            let owners: Vec<_> = Plan::new(&spec)
+                .nodes()
+                .map(|node| detect_owner(&node))
+                .collect();
+            assert_eq!(owners, expected.map(|id| id.map(str::to_owned)));
         }
     }
 }

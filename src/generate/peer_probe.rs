@@ -1,235 +1,343 @@
-//! Answers of a cluster's other servers before one is generated alone: whether the cluster runs,
-//! and which server leads it.
+//! Decides from the other servers whether a server without state is generated, starts empty, or
+//! must wait.
 //!
-//! A server that has lost its state and gets a generated one has forgotten its votes and entries,
-//! and still votes: blocks can be lost. One that starts on an empty directory has forgotten them
-//! too, but when another server leads, a quorum without it has every committed entry, and the
-//! leader sends it the log.
+//! A server that lost its state has lost its votes and entries. If it gets generated state, it
+//! votes again, and blocks can be lost. Starting it on an empty directory is safe once another
+//! server is the leader, because a quorum without it has every committed entry, and the leader
+//! replicates the log to it.
 
+use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use super::{Error, indented, unfit};
+use super::error::{Error, indented_lines};
 use crate::cluster::{canonical_address, have_common_member};
 use crate::host::threads;
 use crate::raft::Configuration;
 use crate::rpc::{ConductorClient, Endpoint, MembershipError};
 use crate::state::Node;
 
-/// For each question.
-const TIMEOUT: Duration = Duration::from_secs(1);
-/// An election takes a few seconds: until then the question for the leader is repeated.
-const ELECTION: Duration = Duration::from_secs(10);
+/// Timeout for each RPC call.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long to wait for a leader. An election takes a few seconds.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The pause between two rounds of queries while waiting for a leader.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// An op-conductor that answered.
+/// What an op-conductor reports about its cluster.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Answer {
-    /// Its URL, without what may be secret.
+struct PeerReport {
+    /// The redacted URL of the op-conductor.
     url: String,
-    /// The members of its cluster.
     members: Configuration,
-    /// Id of the leader, when it knows one; or why it didn't say.
-    leader: Result<Option<String>, String>,
+    leader: ReportedLeader,
 }
 
-/// Facts learned from the other servers.
+/// The leader according to one op-conductor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum ReportedLeader {
+    Elected {
+        id: String,
+    },
+    NoLeader,
+    /// The query failed, so there may or may not be a leader.
+    Unknown {
+        reason: String,
+    },
+}
+
+/// The reason why there is no report from an op-conductor.
+enum PeerError {
+    /// No member of a cluster runs at this URL.
+    Down { reason: String },
+    /// The query failed, but a member of the cluster may be running.
+    Unreachable { reason: String },
+}
+
+/// What the other servers show about whether the cluster has run, and about its leader.
 #[derive(Debug, Default)]
-pub(crate) struct Peers {
-    /// The op-conductors that answered.
-    answers: Vec<Answer>,
-    /// Those where nothing runs, each with the reason.
-    silent: Vec<String>,
-    /// Those that could not be asked, each with the reason: something may run there.
-    unasked: Vec<String>,
-    /// Directories that hold no state, each with the reason.
+pub(crate) struct PeerEvidence {
+    reports: Vec<PeerReport>,
+    /// The reason for each URL at which no member runs.
+    down: Vec<String>,
+    /// The reason for each URL that could not be queried. A member may be running there.
+    unreachable: Vec<String>,
+    /// The reason for each directory of another server that has no state.
     pub without_state: Vec<String>,
-    /// State in the directories of other servers.
+    /// The state in the directories of other servers.
     pub nodes: Vec<Node>,
 }
 
-/// Facts for a server that joins a cluster that has run: its directory stays empty.
+/// The decision that a server starts on an empty directory, and joins a cluster that has already
+/// run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Join {
-    /// Id of the leader, when one is known.
+    /// The id of the leader, if it is known.
     pub leader: Option<String>,
-    /// URL or directory that shows that the cluster has run.
+    /// The URL or the directory that shows that the cluster has run.
     pub source: String,
-    /// Whether it is a member.
+    /// Whether the server is a member of the cluster already.
     pub is_member: bool,
-    /// The address that it has as one, if the flags have another.
+    /// The server's address in the cluster, if that differs from its address in the flags.
     pub other_address: Option<String>,
 }
 
-impl Peers {
-    /// Asks op-conductors, all at a time. Those that answer without a leader are asked again while
-    /// an election may go on.
-    pub(crate) fn ask(endpoints: &[Endpoint], may_wait: bool) -> Peers {
-        let end = Instant::now() + ELECTION;
+impl PeerEvidence {
+    /// Queries the op-conductors at `endpoints` concurrently.
+    ///
+    /// If some respond but none names a leader, the queries are repeated for up to
+    /// [`ELECTION_TIMEOUT`], provided that `wait_for_leader` is set or a query for the leader
+    /// failed.
+    pub(crate) fn query(endpoints: &[Endpoint], wait_for_leader: bool) -> PeerEvidence {
+        let deadline = Instant::now() + ELECTION_TIMEOUT;
         loop {
-            let mut peers = Peers::default();
-            for result in threads::map_concurrently(endpoints, ask) {
-                match result {
-                    Ok(Ok(answer)) => peers.answers.push(answer),
-                    Ok(Err((reason, true))) => peers.silent.push(reason),
-                    Ok(Err((reason, false))) => peers.unasked.push(reason),
-                    Err(panicked) => peers.unasked.push(panicked.to_string()),
-                }
+            let evidence = PeerEvidence::query_once(endpoints);
+            let may_be_electing = !evidence.reports.is_empty() && evidence.find_leader().is_none();
+            let should_retry = may_be_electing
+                && (wait_for_leader || evidence.find_failed_leader_query().is_some());
+            if !should_retry || Instant::now() > deadline {
+                return evidence;
             }
-            let elects = !peers.answers.is_empty() && peers.leader().is_none();
-            let is_unclear = peers.answers.iter().any(|answer| answer.leader.is_err());
-            if !(elects && (may_wait || is_unclear)) || Instant::now() > end {
-                return peers;
-            }
-            std::thread::sleep(TIMEOUT / 2);
+            sleep(POLL_INTERVAL);
         }
     }
 
-    /// The first answer that names a leader, and that.
-    fn leader(&self) -> Option<(&Answer, String)> {
-        self.answers
-            .iter()
-            .find_map(|answer| Some((answer, answer.leader.clone().ok()??)))
+    fn query_once(endpoints: &[Endpoint]) -> PeerEvidence {
+        let mut evidence = PeerEvidence::default();
+        for result in threads::map_concurrently(endpoints, query_peer) {
+            match result {
+                Ok(Ok(report)) => evidence.reports.push(report),
+                Ok(Err(PeerError::Down { reason })) => evidence.down.push(reason),
+                Ok(Err(PeerError::Unreachable { reason })) => evidence.unreachable.push(reason),
+                Err(panicked) => evidence.unreachable.push(panicked.to_string()),
+            }
+        }
+        evidence
     }
 
-    /// How the server `id`, which has no state, joins the cluster that the flags name; none if it
-    /// is to be generated, as nothing says that the cluster has run. `is_first_start`: the
-    /// operator says that it never has, or it has no other server that could know.
+    /// Returns the first report that names a leader, and the id of that leader.
+    fn find_leader(&self) -> Option<(&PeerReport, &str)> {
+        self.reports.iter().find_map(|report| match &report.leader {
+            ReportedLeader::Elected { id } => Some((report, id.as_str())),
+            _ => None,
+        })
+    }
+
+    /// Returns the first report whose query for the leader failed, and the reason.
+    fn find_failed_leader_query(&self) -> Option<(&PeerReport, &str)> {
+        self.reports.iter().find_map(|report| match &report.leader {
+            ReportedLeader::Unknown { reason } => Some((report, reason.as_str())),
+            _ => None,
+        })
+    }
+
+    /// Decides how server `id`, which has no state, starts. Returns `None` if its state is to be
+    /// generated.
+    ///
+    /// `flag_members` are the members in the flags. `is_first_start` means that the operator has
+    /// confirmed that the cluster has never run, or that the cluster has no other server.
     ///
     /// # Errors
-    /// Neither can be done yet: wait, or let the operator decide.
+    /// Refuses if neither joining nor generating is safe yet.
     pub(crate) fn decide(
         &self,
         id: &str,
-        flags: &Configuration,
+        flag_members: &Configuration,
         is_first_start: bool,
     ) -> Result<Option<Join>, Error> {
-        // Ids such as sequencer-1 are those of many clusters.
-        let names_others = flags.servers.iter().any(|server| server.id != id);
-        let is_stranger =
-            |answer: &&Answer| names_others && !have_common_member(&answer.members, flags);
-        if let Some(Answer { url, members, .. }) = self.answers.iter().find(is_stranger) {
-            let members: Vec<String> = members
-                .servers
-                .iter()
-                .map(|it| format!("{} at {}", it.id, it.address))
-                .collect();
-            let hint = "correct --peer-rpc. If the cluster is the right one and all its addresses have changed, correct --nodes instead";
-            return unfit(
-                format!(
-                    "{url} belongs to another cluster (members: {})",
-                    members.join(", ")
+        self.check_same_cluster(id, flag_members)?;
+
+        if let Some((report, leader_id)) = self.find_leader() {
+            return join_leader(id, flag_members, report, leader_id).map(Some);
+        }
+        if let Some((report, reason)) = self.find_failed_leader_query() {
+            return Err(must_wait(
+                id,
+                &format!(
+                    "and {} did not report whether the cluster has a leader: {reason}",
+                    report.url
                 ),
-                hint,
-            );
+                "run this command again when that server responds",
+            ));
         }
-        let wait = |why: String, hint| unfit(format!("server {id} has no state, {why}"), hint);
-        if let Some((Answer { url, members, .. }, leader)) = self.leader() {
-            if leader == id {
-                let hint = "stop the other op-conductor that uses this server id, or wait until it has exited";
-                return wait(format!("but {url} reports that {id} is the leader"), hint);
-            }
-            let (own, source) = (members.server(id), url.clone());
-            let is_other = |found: &String| {
-                flags
-                    .server(id)
-                    .is_some_and(|it| canonical_address(found) != canonical_address(&it.address))
-            };
-            let other_address = own.map(|own| own.address.clone()).filter(is_other);
-            return Ok(Some(Join {
-                leader: Some(leader),
-                source,
-                is_member: own.is_some(),
-                other_address,
-            }));
-        }
-        if let Some((url, reason)) = self
-            .answers
-            .iter()
-            .find_map(|it| Some((&it.url, it.leader.as_ref().err()?)))
-        {
-            let hint = "run this command again when that server responds";
-            return wait(
-                format!("and {url} did not report whether the cluster has a leader: {reason}"),
-                hint,
-            );
-        }
-        if let Some(node) = self.nodes.iter().find(|it| {
-            it.members()
-                .is_some_and(|at| at.configuration.server(id).is_none())
-        }) {
-            let source = node.path.display().to_string();
+        if let Some(node) = self.find_state_without_member(id) {
             return Ok(Some(Join {
                 leader: None,
-                source,
+                source: node.path.display().to_string(),
                 is_member: false,
                 other_address: None,
             }));
         }
-        // What can't be read may have run.
-        let ran = self
+
+        // State that cannot be read may have been used.
+        let used_state = self
             .nodes
             .iter()
             .find(|node| node.has_run() || node.is_recovered() || !node.is_readable());
-        match (self.answers.first(), ran) {
-            (_, None) if is_first_start && self.unasked.is_empty() => Ok(None),
-            (_, None) if is_first_start => wait(
-                format!(
-                    "and the cluster may be running, because these servers are unreachable:{}",
-                    indented(&self.unasked)
-                ),
-                "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command again. If a server no longer exists, remove it from --peer-rpc",
+        if is_first_start && used_state.is_none() {
+            self.check_all_reachable(id)?;
+            return Ok(None);
+        }
+        Err(self.no_leader_error(id, used_state))
+    }
+
+    /// Refuses if an op-conductor shares no member with the flags. Matching ids are not enough,
+    /// because many clusters use ids such as `sequencer-1`.
+    fn check_same_cluster(&self, id: &str, flag_members: &Configuration) -> Result<(), Error> {
+        // If the flags list only this server, they do not identify a cluster.
+        if flag_members.servers.iter().all(|server| server.id == id) {
+            return Ok(());
+        }
+        let Some(foreign) = self
+            .reports
+            .iter()
+            .find(|report| !have_common_member(&report.members, flag_members))
+        else {
+            return Ok(());
+        };
+        let members: Vec<String> = foreign
+            .members
+            .servers
+            .iter()
+            .map(|server| format!("{} at {}", server.id, server.address))
+            .collect();
+        Err(Error::refusal(
+            format!(
+                "{} belongs to another cluster (members: {})",
+                foreign.url,
+                members.join(", ")
             ),
-            (Some(answer), _) => wait(
-                format!("and {} reports that the cluster has no leader", answer.url),
+            "correct --peer-rpc. If the cluster is the right one and all its addresses have changed, correct --nodes instead",
+        ))
+    }
+
+    /// Returns the state of another server whose cluster does not include server `id`.
+    fn find_state_without_member(&self, id: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| {
+            node.members()
+                .is_some_and(|entry| entry.configuration.server(id).is_none())
+        })
+    }
+
+    /// Refuses if an op-conductor is unreachable, because the cluster may then be running.
+    fn check_all_reachable(&self, id: &str) -> Result<(), Error> {
+        if self.unreachable.is_empty() {
+            return Ok(());
+        }
+        Err(must_wait(
+            id,
+            &format!(
+                "and the cluster may be running, because these servers are unreachable:{}",
+                indented_lines(&self.unreachable)
+            ),
+            "check --peer-rpc, the firewall, http_proxy and no_proxy, then run this command again. If a server no longer exists, remove it from --peer-rpc",
+        ))
+    }
+
+    /// Returns the refusal for a cluster that has no known leader and may have run. An empty server
+    /// votes for any candidate, so it must not complete a quorum that lacks blocks.
+    fn no_leader_error(&self, id: &str, used_state: Option<&Node>) -> Error {
+        if let Some(report) = self.reports.first() {
+            return must_wait(
+                id,
+                &format!("and {} reports that the cluster has no leader", report.url),
                 "run this command again when the cluster has a leader, because an empty server could help to elect a leader that lacks blocks. If no leader is ever elected, the quorum is lost (see `recover --help`). If the cluster has never run, add --first-start",
-            ),
-            // An empty server votes for anybody: it must not complete a quorum that lacks blocks.
-            (None, Some(node)) => wait(
-                format!(
+            );
+        }
+        if let Some(node) = used_state {
+            return must_wait(
+                id,
+                &format!(
                     "and no leader is known, although {} shows that the cluster has already run",
                     node.path.display()
                 ),
                 "start the servers that still have state. This server can start once --peer-rpc reports a leader. If no leader is ever elected, the quorum is lost (see `recover --help`)",
-            ),
-            (None, None) => {
-                let silent =
-                    indented(&[&self.silent[..], &self.unasked, &self.without_state].concat());
-                let hint = "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)";
-                wait(
-                    format!(
-                        "and no other server can confirm whether the cluster has already run{silent}"
-                    ),
-                    hint,
-                )
-            }
+            );
         }
+        let reasons = [&self.down[..], &self.unreachable, &self.without_state].concat();
+        must_wait(
+            id,
+            &format!(
+                "and no other server can confirm whether the cluster has already run{}",
+                indented_lines(&reasons)
+            ),
+            "if the cluster has never run, add --first-start. Otherwise, first start the servers that still have state. If no server has state, restore a backup (see `recover --help`)",
+        )
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `query`")]
+    pub(crate) fn ask(endpoints: &[Endpoint], wait_for_leader: bool) -> PeerEvidence {
+        PeerEvidence::query(endpoints, wait_for_leader)
     }
 }
 
-/// Asks one op-conductor for its members and its leader, at the same time.
-///
-/// # Errors
-/// The reason for a missing answer, and whether it is that nothing runs there.
-fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
-    let client = ConductorClient::new(endpoint.clone(), TIMEOUT);
-    let (leader, members) = threads::join(|| client.leader_id(), || client.members());
+/// Describes how server `id` joins the cluster of `report`. Refuses if that server is the leader
+/// itself, because another op-conductor is then using its id.
+fn join_leader(
+    id: &str,
+    flag_members: &Configuration,
+    report: &PeerReport,
+    leader_id: &str,
+) -> Result<Join, Error> {
+    if leader_id == id {
+        return Err(must_wait(
+            id,
+            &format!("but {} reports that {id} is the leader", report.url),
+            "stop the other op-conductor that uses this server id, or wait until it has exited",
+        ));
+    }
+    let member = report.members.server(id);
+    let other_address = match (member, flag_members.server(id)) {
+        (Some(member), Some(specified))
+            if canonical_address(&member.address) != canonical_address(&specified.address) =>
+        {
+            Some(member.address.clone())
+        }
+        _ => None,
+    };
+    Ok(Join {
+        leader: Some(leader_id.to_owned()),
+        source: report.url.clone(),
+        is_member: member.is_some(),
+        other_address,
+    })
+}
+
+/// Returns the refusal for server `id`, which has no state. `clause` completes the message.
+fn must_wait(id: &str, clause: &str, hint: &'static str) -> Error {
+    Error::refusal(format!("server {id} has no state, {clause}"), hint)
+}
+
+/// Queries one op-conductor for its members and its leader, concurrently.
+fn query_peer(endpoint: &Endpoint) -> Result<PeerReport, PeerError> {
+    let client = ConductorClient::new(endpoint.clone(), REQUEST_TIMEOUT);
+    let (leader_id, members) = threads::join(|| client.leader_id(), || client.members());
+
     let members = members.map_err(|error| match error {
-        MembershipError::Request(error) => (error.to_string(), error.proves_server_is_down()),
-        MembershipError::NoConfiguration => (
-            format!("{endpoint} is running, but has no cluster configuration"),
-            true,
-        ),
-        MembershipError::InvalidResponse { reason } => (
-            format!("cannot read the cluster membership from {endpoint}: {reason}"),
-            false,
-        ),
+        MembershipError::Request(error) if error.proves_server_is_down() => PeerError::Down {
+            reason: error.to_string(),
+        },
+        MembershipError::Request(error) => PeerError::Unreachable {
+            reason: error.to_string(),
+        },
+        MembershipError::NoConfiguration => PeerError::Down {
+            reason: format!("{endpoint} is running, but has no cluster configuration"),
+        },
+        MembershipError::InvalidResponse { reason } => PeerError::Unreachable {
+            reason: format!("cannot read the cluster membership from {endpoint}: {reason}"),
+        },
     })?;
-    let leader = leader
-        .map_err(|panicked| panicked.to_string())
-        .and_then(|it| it.map_err(|error| error.to_string()));
-    // The id is empty while nobody leads. While leadership is overridden, it is some words.
-    // (op-conductor conductor/service.go LeaderWithID)
-    let leader = leader.map(|leader| leader.filter(|id| members.server(id).is_some()));
-    Ok(Answer {
+    let leader = match leader_id {
+        // Without a leader, or while leadership is overridden, the id is not that of a member.
+        Ok(Ok(Some(id))) if members.server(&id).is_some() => ReportedLeader::Elected { id },
+        Ok(Ok(_)) => ReportedLeader::NoLeader,
+        Ok(Err(error)) => ReportedLeader::Unknown {
+            reason: error.to_string(),
+        },
+        Err(panicked) => ReportedLeader::Unknown {
+            reason: panicked.to_string(),
+        },
+    };
+    Ok(PeerReport {
         url: endpoint.to_string(),
         members,
         leader,
@@ -238,126 +346,159 @@ fn ask(endpoint: &Endpoint) -> Result<Answer, (String, bool)> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use super::*;
     use crate::raft::{Server, Suffrage};
 
-    fn members(ids: &[&str]) -> Configuration {
-        let server = |id: &&str| Server {
-            suffrage: Suffrage::Voter,
-            id: (*id).to_owned(),
-            address: format!("{id}.example:1"),
-        };
-        ids.iter().map(server).collect()
-    }
+    const PEER_URL: &str = "http://b:8547";
 
-    fn peers(leader: Option<&str>) -> Peers {
-        let (url, members, leader) = (
-            "http://b:8547".to_owned(),
-            members(&["a", "b", "c"]),
-            leader.map(str::to_owned),
-        );
-        Peers {
-            answers: vec![Answer {
-                url,
-                members,
-                leader: Ok(leader),
-            }],
-            ..Peers::default()
+    fn voter(id: &str, address: &str) -> Server {
+        Server {
+            suffrage: Suffrage::Voter,
+            id: id.to_owned(),
+            address: address.to_owned(),
         }
     }
 
-    fn waits(decision: Result<Option<Join>, Error>, words: &str) -> bool {
-        decision.is_err_and(|error| error.is_refusal() && error.to_string().contains(words))
+    fn members(ids: &[&str]) -> Configuration {
+        ids.iter()
+            .map(|id| voter(id, &format!("{id}.example:1")))
+            .collect()
+    }
+
+    fn cluster_members() -> Configuration {
+        members(&["a", "b", "c"])
+    }
+
+    /// Returns the evidence from one op-conductor of [`cluster_members`] that reports `leader_id`.
+    fn evidence_with_leader(leader_id: Option<&str>) -> PeerEvidence {
+        let leader = match leader_id {
+            Some(id) => ReportedLeader::Elected { id: id.to_owned() },
+            None => ReportedLeader::NoLeader,
+        };
+        PeerEvidence {
+            reports: vec![PeerReport {
+                url: PEER_URL.to_owned(),
+                members: cluster_members(),
+                leader,
+            }],
+            ..PeerEvidence::default()
+        }
+    }
+
+    /// Returns how server `id` joins the cluster when `c` is the leader.
+    fn join_as(id: &str, flag_members: &Configuration) -> Join {
+        evidence_with_leader(Some("c"))
+            .decide(id, flag_members, false)
+            .unwrap()
+            .unwrap()
+    }
+
+    #[track_caller]
+    fn assert_refused(decision: Result<Option<Join>, Error>, expected_text: &str) {
+        let error = decision.unwrap_err();
+        assert!(
+            error.is_refusal() && error.to_string().contains(expected_text),
+            "{error}"
+        );
     }
 
     #[test]
-    fn an_empty_server_waits_until_another_one_leads() {
-        let decide = |leader, is_first_start| {
-            peers(leader).decide("a", &members(&["a", "b", "c"]), is_first_start)
-        };
-        assert!(waits(decide(None, false), "http://b:8547"));
+    fn empty_server_waits_until_another_server_is_the_leader() {
+        let flag_members = cluster_members();
+        let leaderless = evidence_with_leader(None);
+        assert_refused(leaderless.decide("a", &flag_members, false), PEER_URL);
         assert_eq!(
-            decide(None, true).unwrap(),
+            leaderless.decide("a", &flag_members, true).unwrap(),
             None,
-            "the named leader may be this one"
+            "this server may be the initial leader"
         );
+
         for is_first_start in [false, true] {
-            assert!(waits(decide(Some("a"), is_first_start), "http://b:8547"));
-            let join = decide(Some("c"), is_first_start).unwrap().unwrap();
-            assert_eq!(
-                (join.leader.as_deref(), join.is_member, join.other_address),
-                (Some("c"), true, None)
+            assert_refused(
+                evidence_with_leader(Some("a")).decide("a", &flag_members, is_first_start),
+                PEER_URL,
+            );
+
+            let join = evidence_with_leader(Some("c"))
+                .decide("a", &flag_members, is_first_start)
+                .unwrap()
+                .unwrap();
+            assert_eq!(join.leader.as_deref(), Some("c"));
+            assert!(join.is_member);
+            assert_eq!(join.other_address, None);
+        }
+    }
+
+    #[test]
+    fn join_reports_membership_and_a_changed_address() {
+        let server_b = voter("b", "b.example:1");
+        let moved = join_as(
+            "a",
+            &Configuration::from_iter([voter("a", "a.new:1"), server_b.clone()]),
+        );
+        assert!(moved.is_member);
+        assert_eq!(moved.other_address.as_deref(), Some("a.example:1"));
+
+        let respelled = join_as(
+            "a",
+            &Configuration::from_iter([voter("a", "A.example.:1"), server_b]),
+        );
+        assert!(respelled.is_member);
+        assert_eq!(respelled.other_address, None);
+
+        let not_in_flags = join_as("a", &members(&["b"]));
+        assert!(not_in_flags.is_member);
+        assert_eq!(not_in_flags.other_address, None);
+
+        let new_server = join_as("d", &members(&["b", "d"]));
+        assert!(!new_server.is_member);
+        assert_eq!(new_server.other_address, None);
+    }
+
+    #[test]
+    fn peer_of_another_cluster_is_refused() {
+        for (leader_id, is_first_start) in [(Some("b"), false), (Some("a"), true), (None, true)] {
+            let decision =
+                evidence_with_leader(leader_id).decide("x", &members(&["x", "y"]), is_first_start);
+            assert_refused(decision, "c.example:1");
+        }
+    }
+
+    #[test]
+    fn flags_with_a_single_server_accept_any_cluster() {
+        assert!(!join_as("x", &members(&["x"])).is_member);
+    }
+
+    #[test]
+    fn failed_leader_query_does_not_mean_that_there_is_no_leader() {
+        let mut evidence = evidence_with_leader(None);
+        evidence.reports[0].leader = ReportedLeader::Unknown {
+            reason: "no complete response".to_owned(),
+        };
+        for is_first_start in [false, true] {
+            assert_refused(
+                evidence.decide("a", &cluster_members(), is_first_start),
+                "no complete response",
             );
         }
     }
 
     #[test]
-    fn a_leader_knows_a_server_by_id_and_address() {
-        let membership = |id, flags: &[&str], address: &str| {
-            let mut flags = members(flags);
-            let own = flags.servers.iter_mut().find(|server| server.id == id);
-            own.into_iter()
-                .for_each(|own| Arc::make_mut(own).address = address.to_owned());
-            let join = peers(Some("c")).decide(id, &flags, false).unwrap().unwrap();
-            (join.is_member, join.other_address)
+    fn unreachable_peer_prevents_generation() {
+        let mut evidence = PeerEvidence {
+            unreachable: vec!["a firewall".to_owned()],
+            ..PeerEvidence::default()
         };
+        assert_refused(evidence.decide("a", &cluster_members(), true), "a firewall");
+
+        // The unreachable peer may be the leader, even if another peer knows of none.
+        evidence.reports = evidence_with_leader(None).reports;
+        assert_refused(evidence.decide("a", &cluster_members(), true), "a firewall");
+
+        evidence.unreachable.clear();
         assert_eq!(
-            membership("a", &["a", "b"], "a.new:1"),
-            (true, Some("a.example:1".to_owned()))
+            evidence.decide("a", &cluster_members(), true).unwrap(),
+            None
         );
-        assert_eq!(membership("a", &["a", "b"], "A.example.:1"), (true, None));
-        assert_eq!(membership("a", &["b"], ""), (true, None));
-        assert_eq!(membership("d", &["b", "d"], "d.example:1"), (false, None));
-    }
-
-    #[test]
-    fn a_cluster_with_other_members_is_not_joined_and_nothing_is_generated_beside_it() {
-        for (leader, is_first_start) in [(Some("b"), false), (Some("a"), true), (None, true)] {
-            let decision = peers(leader).decide("x", &members(&["x", "y"]), is_first_start);
-            assert!(waits(decision, "c.example:1"));
-        }
-    }
-
-    /// Nobody can tell which cluster a single server means.
-    #[test]
-    fn a_server_that_names_no_other_is_told_who_leads() {
-        assert!(
-            !peers(Some("b"))
-                .decide("x", &members(&["x"]), false)
-                .unwrap()
-                .unwrap()
-                .is_member
-        );
-    }
-
-    #[test]
-    fn an_answer_without_a_word_on_the_leader_is_no_answer_that_nobody_leads() {
-        let mut peers = peers(None);
-        peers.answers[0].leader = Err("no complete answer".to_owned());
-        for is_first_start in [false, true] {
-            assert!(waits(
-                peers.decide("a", &members(&["a", "b", "c"]), is_first_start),
-                "no complete answer"
-            ));
-        }
-    }
-
-    #[test]
-    fn a_server_that_cannot_be_asked_is_no_reason_to_generate() {
-        let mut peers = Peers {
-            unasked: vec!["a firewall".to_owned()],
-            ..Peers::default()
-        };
-        let decide = |peers: &Peers| peers.decide("a", &members(&["a", "b", "c"]), true);
-        assert!(waits(decide(&peers), "a firewall"));
-        peers.answers = self::peers(None).answers;
-        assert!(
-            waits(decide(&peers), "a firewall"),
-            "another one may lead it"
-        );
-        peers.unasked.clear();
-        assert_eq!(decide(&peers).unwrap(), None);
     }
 }

@@ -1,3 +1,5 @@
+//! Tests of the generated log entries, and of how they are written to the output directory.
+
 use std::fs::{self, File};
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -12,7 +14,7 @@ use crate::plan::Role;
 use crate::raft::{LAST_NUMBER, Log, Suffrage, Term, codec};
 use crate::state::dir;
 
-const THREE: SpecText<'_> = SpecText {
+const THREE_SERVERS: SpecText<'_> = SpecText {
     nodes: "sequencer-1.namespace.svc.cluster.local:50050,sequencer-2.namespace.svc.cluster.local:50050,\
             sequencer-3.namespace.svc.cluster.local:50050",
     server_ids: "sequencer-1,sequencer-2,sequencer-3",
@@ -23,7 +25,7 @@ const THREE: SpecText<'_> = SpecText {
     election: Election::Named,
 };
 
-fn spec(text: &SpecText<'_>) -> ClusterSpec {
+fn parse_spec(text: &SpecText<'_>) -> ClusterSpec {
     ClusterSpec::parse(text).unwrap()
 }
 
@@ -34,30 +36,43 @@ const OPTIONS: WriteOptions<'_> = WriteOptions {
     lock_timeout: Duration::ZERO,
 };
 
-fn write_all(
+/// Generates the cluster that `text` specifies in `dir`.
+fn generate_into(
     text: &SpecText<'_>,
     dir: &Path,
     options: &WriteOptions<'_>,
 ) -> Result<Generated, Error> {
     let root = Root::open(dir, None, Duration::ZERO)?;
-    write(&Plan::new(&spec(text)), root, options)
+    write(&Plan::new(&parse_spec(text)), root, options)
 }
 
-/// Entries as `index/term type`, then the stable keys.
-fn lines(node: &NodePlan<'_>) -> Vec<String> {
-    let entry = |log: &Log<'_>| format!("{}/{} {}", log.index, log.term, log.kind);
-    let stable = |(key, value): &(&str, Vec<u8>)| match <[u8; 8]>::try_from(value.as_slice()) {
-        Ok(term) => format!("{key} {}", u64::from_be_bytes(term)),
-        Err(_) => format!("{key} {}", String::from_utf8_lossy(value)),
-    };
-    node.entries
-        .iter()
-        .map(entry)
-        .chain(node.stable.iter().map(stable))
+/// Describes each log entry as `index/term type`, followed by each key of the stable store with its
+/// value.
+fn describe(node: &NodePlan<'_>) -> Vec<String> {
+    let mut description = Vec::new();
+    for entry in &node.entries {
+        description.push(format!("{}/{} {}", entry.index, entry.term, entry.kind));
+    }
+    for (key, value) in &node.stable {
+        description.push(match <[u8; 8]>::try_from(value.as_slice()) {
+            Ok(term) => format!("{key} {}", u64::from_be_bytes(term)),
+            Err(_) => format!("{key} {}", String::from_utf8_lossy(value)),
+        });
+    }
+    description
+}
+
+/// Pairs the server ids `a` to `d` with their suffrages.
+fn four_members(suffrages: [Suffrage; 4]) -> Vec<(String, Suffrage)> {
+    ["a", "b", "c", "d"]
+        .map(str::to_owned)
+        .into_iter()
+        .zip(suffrages)
         .collect()
 }
 
-fn configuration(log: &Log<'_>) -> Vec<(String, Suffrage)> {
+/// Returns the id and the suffrage of each server in a configuration entry.
+fn decode_members(log: &Log<'_>) -> Vec<(String, Suffrage)> {
     let configuration = codec::decode_configuration(log.data.as_deref().unwrap()).unwrap();
     configuration
         .servers
@@ -67,16 +82,16 @@ fn configuration(log: &Log<'_>) -> Vec<(String, Suffrage)> {
 }
 
 #[test]
-fn the_files_have_the_bytes_that_raft_boltdb_writes() {
-    // Written by raft-boltdb/v2 2.3.1 with bbolt 1.3.6: NewBoltStore, one StoreLogs; NewBoltStore, SetUint64 CurrentTerm,
-    // SetUint64 LastVoteTerm, Set LastVoteCand; page size 4096.
+fn files_match_those_that_raft_boltdb_writes() {
+    // Written by raft-boltdb/v2 2.3.1 with bbolt 1.3.6: NewBoltStore, one StoreLogs; NewBoltStore,
+    // SetUint64 CurrentTerm, SetUint64 LastVoteTerm, Set LastVoteCand; page size 4096.
     let stable = "f46d3eb4a6eed6a8ddd8b24b3720208a9c73253e0e1d829c0c504f01d3864b23";
     let logs = [
         "ca55e08bcc4a80ab1169f130e9a0d12faca2282b8c297d48584e3d9495271003",
         "ab0dffd81a294459dc515bd75d9ce4e584d629246084ef55de9ebebd707257f5",
         "3d2322f253c177bb0a482d8645d08cd086cd59a495cd80c3318eedd0f5f801bf",
     ];
-    let spec = spec(&THREE);
+    let spec = parse_spec(&THREE_SERVERS);
     let hashes: Vec<_> = Plan::new(&spec)
         .nodes()
         .map(|node| node.files(4096).unwrap())
@@ -86,7 +101,7 @@ fn the_files_have_the_bytes_that_raft_boltdb_writes() {
 }
 
 #[test]
-fn the_named_leader_has_the_best_log_and_followers_have_no_vote_of_their_own() {
+fn initial_leader_has_the_best_log_and_followers_demote_themselves() {
     use Suffrage::{Nonvoter, Voter};
     let text = SpecText {
         nodes: "a:1,b:2,c:3,d:4",
@@ -94,24 +109,24 @@ fn the_named_leader_has_the_best_log_and_followers_have_no_vote_of_their_own() {
         nonvoters: "c",
         initial_leader: "b",
         initial_term: 57,
-        ..THREE
+        ..THREE_SERVERS
     };
-    let spec = spec(&text);
+    let spec = parse_spec(&text);
     let plan = Plan::new(&spec);
     let nodes: Vec<_> = plan.nodes().collect();
     let stable = ["CurrentTerm 1060", "LastVoteTerm 1060", "LastVoteCand b:2"];
     let first = "1/57 Configuration";
     assert_eq!(
-        lines(&nodes[0]),
+        describe(&nodes[0]),
         [&[first, "2/58 Configuration"], &stable[..]].concat()
     );
     assert_eq!(
-        lines(&nodes[1]),
+        describe(&nodes[1]),
         [&[first, "2/60 Configuration"], &stable[..]].concat()
     );
-    assert_eq!(lines(&nodes[2]), [&[first], &stable[..]].concat());
+    assert_eq!(describe(&nodes[2]), [&[first], &stable[..]].concat());
     assert_eq!(
-        lines(&nodes[3]),
+        describe(&nodes[3]),
         [&[first, "2/59 Configuration"], &stable[..]].concat()
     );
     let roles: Vec<Role> = nodes.iter().map(|node| node.role).collect();
@@ -125,37 +140,33 @@ fn the_named_leader_has_the_best_log_and_followers_have_no_vote_of_their_own() {
         ]
     );
 
-    let all = |suffrages: [Suffrage; 4]| {
-        ["a", "b", "c", "d"]
-            .map(str::to_owned)
-            .into_iter()
-            .zip(suffrages)
-            .collect()
-    };
-    let members: Vec<_> = all([Voter, Voter, Nonvoter, Voter]);
+    let members = four_members([Voter, Voter, Nonvoter, Voter]);
     assert!(
         nodes
             .iter()
-            .all(|node| configuration(&node.entries[0]) == members)
+            .all(|node| decode_members(&node.entries[0]) == members)
     );
     assert_eq!(
-        configuration(&nodes[1].entries[1]),
+        decode_members(&nodes[1].entries[1]),
         members,
-        "they reach a server that was bootstrapped anew"
+        "the leader's last entry repeats the members, so that they reach a server that was bootstrapped again"
     );
-    let demoted: Vec<_> = all([Nonvoter, Voter, Nonvoter, Voter]);
-    assert_eq!(configuration(&nodes[0].entries[1]), demoted);
+    let demoted = four_members([Nonvoter, Voter, Nonvoter, Voter]);
+    assert_eq!(decode_members(&nodes[0].entries[1]), demoted);
 }
 
 #[test]
-fn one_server_alone_follows_the_same_rule() {
-    let spec = spec(&SpecText {
+fn single_server_is_generated_like_an_initial_leader() {
+    let spec = parse_spec(&SpecText {
         nodes: "a:1",
         server_ids: "a",
         initial_leader: "a",
-        ..THREE
+        ..THREE_SERVERS
     });
-    let nodes: Vec<_> = Plan::new(&spec).nodes().map(|node| lines(&node)).collect();
+    let nodes: Vec<_> = Plan::new(&spec)
+        .nodes()
+        .map(|node| describe(&node))
+        .collect();
     let stable = ["CurrentTerm 1002", "LastVoteTerm 1002", "LastVoteCand a:1"];
     assert_eq!(
         nodes,
@@ -163,31 +174,33 @@ fn one_server_alone_follows_the_same_rule() {
     );
 }
 
-/// Its life has to fit in the terms that are left.
 #[test]
-fn the_highest_initial_term_leaves_room_for_an_election() {
+fn highest_initial_term_leaves_a_term_for_the_election() {
     let highest = LAST_NUMBER - 4;
-    let spec = spec(&SpecText {
+    let spec = parse_spec(&SpecText {
         initial_term: highest,
-        ..THREE
+        ..THREE_SERVERS
     });
     let plan = Plan::new(&spec);
     assert_eq!(plan.final_term(), Term(LAST_NUMBER - 1));
     let last: Vec<Term> = plan.nodes().map(|node| node.entries[1].term).collect();
-    assert_eq!(last, [3, 1, 2].map(|more| Term(highest + more)));
+    assert_eq!(last, [3, 1, 2].map(|offset| Term(highest + offset)));
 }
 
 #[test]
-fn an_open_election_has_one_entry_and_no_votes_but_the_leaders() {
-    let spec = spec(&SpecText {
+fn open_election_has_one_entry_and_only_the_leaders_vote() {
+    let spec = parse_spec(&SpecText {
         nodes: "a:1,b:2",
         server_ids: "a,b",
         initial_leader: "b",
         initial_term: 5,
         election: Election::Open,
-        ..THREE
+        ..THREE_SERVERS
     });
-    let nodes: Vec<_> = Plan::new(&spec).nodes().map(|node| lines(&node)).collect();
+    let nodes: Vec<_> = Plan::new(&spec)
+        .nodes()
+        .map(|node| describe(&node))
+        .collect();
     let leader = [
         "1/5 Configuration",
         "CurrentTerm 5",
@@ -201,14 +214,14 @@ fn an_open_election_has_one_entry_and_no_votes_but_the_leaders() {
 }
 
 #[test]
-fn terms_of_the_plan_are_distinct_and_the_highest_is_the_leaders() {
+fn last_terms_are_distinct_and_the_leader_has_the_highest() {
     let ids: Vec<String> = (0..101).map(|i| format!("n{i}")).collect();
     let nodes: Vec<String> = (0..101).map(|i| format!("n{i}:1")).collect();
-    let spec = spec(&SpecText {
+    let spec = parse_spec(&SpecText {
         nodes: &nodes.join(","),
         server_ids: &ids.join(","),
         initial_leader: "n70",
-        ..THREE
+        ..THREE_SERVERS
     });
     let plan = Plan::new(&spec);
     let mut terms: Vec<u64> = plan.nodes().map(|node| node.entries[1].term.0).collect();
@@ -218,8 +231,8 @@ fn terms_of_the_plan_are_distinct_and_the_highest_is_the_leaders() {
 }
 
 #[test]
-fn every_page_size_makes_sound_stores() {
-    let spec = spec(&THREE);
+fn every_page_size_yields_valid_databases() {
+    let spec = parse_spec(&THREE_SERVERS);
     for page_size in [1024, 2048, 4096, 8192, 16384, 32768, 65536] {
         for node in Plan::new(&spec).nodes() {
             let files = node.files(page_size).unwrap();
@@ -235,13 +248,13 @@ fn every_page_size_makes_sound_stores() {
 }
 
 #[test]
-fn cluster_json_is_documented_by_this_example() {
-    let spec = spec(&SpecText {
+fn cluster_file_has_the_documented_format() {
+    let spec = parse_spec(&SpecText {
         nodes: "a:1,b:2",
         server_ids: "a,b",
         nonvoters: "b",
         initial_leader: "a",
-        ..THREE
+        ..THREE_SERVERS
     });
     let plan = Plan::new(&spec);
     let file = ClusterFile::new(plan.spec(), plan.final_term(), 4096);
@@ -275,17 +288,17 @@ fn cluster_json_is_documented_by_this_example() {
     assert_eq!(ClusterFile::decode(&file.encode()).unwrap(), file);
 }
 
-/// A generated cluster in a directory of its own.
-fn generated() -> TempDir {
+/// Returns a temporary directory with the generated state of [`THREE_SERVERS`].
+fn generated_cluster() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    write_all(&THREE, dir.path(), &OPTIONS).unwrap();
+    generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     dir
 }
 
 #[test]
-fn the_same_again_changes_nothing() {
-    let dir = generated();
-    let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
+fn repeating_the_command_changes_nothing() {
+    let dir = generated_cluster();
+    let outcome = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     assert_eq!(
         (outcome.nodes, outcome.cluster_file),
         (vec![Change::Unchanged; 3], Change::Unchanged)
@@ -297,10 +310,11 @@ fn the_same_again_changes_nothing() {
     );
 }
 
-/// Whoever runs `--if-absent` or the same call again has state of the release from before.
+/// After an upgrade, `--if-absent` or a repeated command finds the state of the earlier release.
 #[test]
-fn state_that_an_earlier_release_made_by_the_same_call_is_unchanged() {
-    let (dir, spec) = (tempfile::tempdir().unwrap(), spec(&THREE));
+fn state_from_an_earlier_release_counts_as_unchanged() {
+    let dir = tempfile::tempdir().unwrap();
+    let spec = parse_spec(&THREE_SERVERS);
     let plan = Plan::new(&spec);
     let earlier = plan.of_earlier_releases();
     write(
@@ -309,37 +323,39 @@ fn state_that_an_earlier_release_made_by_the_same_call_is_unchanged() {
         &OPTIONS,
     )
     .unwrap();
-    let again = || {
-        write(
-            &plan,
-            Root::open(dir.path(), None, Duration::ZERO).unwrap(),
-            &OPTIONS,
-        )
-        .unwrap()
-    };
-    let outcome = again();
+
+    let outcome = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     assert_eq!(
         (outcome.nodes, outcome.cluster_file),
         (vec![Change::Unchanged; 3], Change::Unchanged)
     );
     fs::remove_dir_all(dir.path().join("sequencer-1")).unwrap();
     assert_eq!(
-        again().nodes,
+        generate_into(&THREE_SERVERS, dir.path(), &OPTIONS)
+            .unwrap()
+            .nodes,
         [Change::Written, Change::Unchanged, Change::Unchanged],
-        "a mixed first start works"
+        "servers from both releases can be mixed"
     );
-    assert_eq!(again().nodes, [Change::Unchanged; 3]);
+    assert_eq!(
+        generate_into(&THREE_SERVERS, dir.path(), &OPTIONS)
+            .unwrap()
+            .nodes,
+        [Change::Unchanged; 3]
+    );
 }
 
-/// A link is in the way only of what replaces it.
+/// A symbolic link is refused only if it would have to be replaced.
 #[test]
-fn the_same_description_may_lie_behind_a_link() {
-    let (dir, disk) = (generated(), tempfile::tempdir().unwrap());
-    let [path, behind] = [&dir, &disk].map(|dir| dir.path().join(CLUSTER_FILE));
-    fs::copy(&path, &behind).unwrap();
+fn identical_cluster_file_may_be_a_symlink() {
+    let dir = generated_cluster();
+    let other_disk = tempfile::tempdir().unwrap();
+    let path = dir.path().join(CLUSTER_FILE);
+    let target = other_disk.path().join(CLUSTER_FILE);
+    fs::copy(&path, &target).unwrap();
     fs::remove_file(&path).unwrap();
-    symlink(&behind, &path).unwrap();
-    let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
+    symlink(&target, &path).unwrap();
+    let outcome = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     assert_eq!(
         (outcome.nodes, outcome.cluster_file),
         (vec![Change::Unchanged; 3], Change::Unchanged)
@@ -347,29 +363,26 @@ fn the_same_description_may_lie_behind_a_link() {
 }
 
 #[test]
-fn a_missing_description_alone_is_written_again() {
-    let dir = generated();
-    let described = fs::read(dir.path().join("cluster.json")).unwrap();
+fn missing_cluster_file_is_written_again() {
+    let dir = generated_cluster();
+    let original = fs::read(dir.path().join("cluster.json")).unwrap();
     fs::remove_file(dir.path().join("cluster.json")).unwrap();
-    let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
+    let outcome = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     assert_eq!(
         (outcome.nodes, outcome.cluster_file),
         (vec![Change::Unchanged; 3], Change::Written)
     );
-    assert_eq!(
-        fs::read(dir.path().join("cluster.json")).unwrap(),
-        described
-    );
+    assert_eq!(fs::read(dir.path().join("cluster.json")).unwrap(), original);
 }
 
 #[test]
-fn a_file_from_another_version_of_the_tool_is_the_same_state() {
-    let dir = generated();
+fn cluster_file_from_another_version_counts_as_unchanged() {
+    let dir = generated_cluster();
     let path = dir.path().join(CLUSTER_FILE);
     let text = fs::read_to_string(&path).unwrap();
     fs::write(&path, text.replace(env!("CARGO_PKG_VERSION"), "99.0.0")).unwrap();
     assert_eq!(
-        write_all(&THREE, dir.path(), &OPTIONS)
+        generate_into(&THREE_SERVERS, dir.path(), &OPTIONS)
             .unwrap()
             .cluster_file,
         Change::Unchanged
@@ -377,26 +390,28 @@ fn a_file_from_another_version_of_the_tool_is_the_same_state() {
 }
 
 #[test]
-fn missing_nodes_and_files_are_added() {
-    let dir = generated();
+fn missing_servers_and_files_are_added() {
+    let dir = generated_cluster();
     fs::remove_dir_all(dir.path().join("sequencer-2")).unwrap();
     fs::remove_file(dir.path().join("sequencer-3/raft-log.db")).unwrap();
-    let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
+    let outcome = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     assert_eq!(
         outcome.nodes,
         [Change::Unchanged, Change::Written, Change::Written]
     );
     assert_eq!(
-        write_all(&THREE, dir.path(), &OPTIONS).unwrap().nodes,
+        generate_into(&THREE_SERVERS, dir.path(), &OPTIONS)
+            .unwrap()
+            .nodes,
         [Change::Unchanged; 3]
     );
 }
 
 #[test]
-fn an_empty_directory_of_a_server_is_no_state() {
+fn empty_server_directory_is_not_state() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("sequencer-1")).unwrap();
-    let outcome = write_all(&THREE, dir.path(), &OPTIONS).unwrap();
+    let outcome = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap();
     assert_eq!(
         (outcome.nodes, outcome.replaced),
         (vec![Change::Written; 3], None)
@@ -405,13 +420,13 @@ fn an_empty_directory_of_a_server_is_no_state() {
 
 #[test]
 fn other_state_is_refused_with_its_files() {
-    let dir = generated();
+    let dir = generated_cluster();
     fs::write(dir.path().join("sequencer-1/raft-stable.db"), "x").unwrap();
-    // Without any snapshot it is none.
+    // An empty snapshots directory would not count as state.
     fs::create_dir_all(dir.path().join("sequencer-2/snapshots/1-2-3")).unwrap();
     fs::remove_file(dir.path().join(CLUSTER_FILE)).unwrap();
     fs::create_dir(dir.path().join(CLUSTER_FILE)).unwrap();
-    let error = write_all(&THREE, dir.path(), &OPTIONS).unwrap_err();
+    let error = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap_err();
     let Error::Existing { files, .. } = error else {
         panic!("{error:?}")
     };
@@ -424,26 +439,26 @@ fn other_state_is_refused_with_its_files() {
 }
 
 #[test]
-fn a_file_in_the_place_of_a_server_is_other_state() {
-    let dir = generated();
-    let place = dir.path().join("sequencer-2");
-    fs::remove_dir_all(&place).unwrap();
-    fs::write(&place, "x").unwrap();
-    let error = write_all(&THREE, dir.path(), &OPTIONS).unwrap_err();
+fn file_in_place_of_a_server_directory_is_refused() {
+    let dir = generated_cluster();
+    let server_path = dir.path().join("sequencer-2");
+    fs::remove_dir_all(&server_path).unwrap();
+    fs::write(&server_path, "x").unwrap();
+    let error = generate_into(&THREE_SERVERS, dir.path(), &OPTIONS).unwrap_err();
     let Error::Existing { files, .. } = error else {
         panic!("{error:?}")
     };
-    assert_eq!(files, [place]);
+    assert_eq!(files, [server_path]);
 }
 
 #[test]
 fn force_replaces_and_never_merges() {
-    let dir = generated();
+    let dir = generated_cluster();
     fs::create_dir_all(dir.path().join("sequencer-2/snapshots/1-2-3")).unwrap();
     fs::create_dir(dir.path().join("lost+found")).unwrap();
     fs::write(dir.path().join("notes"), "mine").unwrap();
-    let outcome = write_all(
-        &THREE,
+    let outcome = generate_into(
+        &THREE_SERVERS,
         dir.path(),
         &WriteOptions {
             force: true,
@@ -471,24 +486,24 @@ fn force_replaces_and_never_merges() {
 }
 
 #[test]
-fn one_server_is_written_beside_others_that_ran_only_by_force() {
-    let dir = generated();
-    // What can't be read may have run.
+fn writing_one_server_beside_used_state_requires_force() {
+    let dir = generated_cluster();
+    // State that cannot be read may have been used.
     fs::write(dir.path().join("sequencer-2/raft-log.db"), "x").unwrap();
     let only = WriteOptions {
         only: Some("sequencer-1"),
         ..OPTIONS
     };
     assert!(
-        write_all(&THREE, dir.path(), &only).is_ok(),
+        generate_into(&THREE_SERVERS, dir.path(), &only).is_ok(),
         "nothing is to be written"
     );
     fs::remove_dir_all(dir.path().join("sequencer-1")).unwrap();
-    let error = write_all(&THREE, dir.path(), &only).unwrap_err();
+    let error = generate_into(&THREE_SERVERS, dir.path(), &only).unwrap_err();
     assert!(matches!(error, Error::BesideRun { .. }), "{error}");
     assert!(
-        write_all(
-            &THREE,
+        generate_into(
+            &THREE_SERVERS,
             dir.path(),
             &WriteOptions {
                 force: true,
@@ -500,13 +515,13 @@ fn one_server_is_written_beside_others_that_ran_only_by_force() {
 }
 
 #[test]
-fn state_of_another_plan_is_refused_whole() {
-    let dir = generated();
+fn state_of_another_plan_is_refused_with_all_differing_files() {
+    let dir = generated_cluster();
     let text = SpecText {
         initial_leader: "sequencer-2",
-        ..THREE
+        ..THREE_SERVERS
     };
-    let error = write_all(&text, dir.path(), &OPTIONS).unwrap_err();
+    let error = generate_into(&text, dir.path(), &OPTIONS).unwrap_err();
     let Error::Existing { files, .. } = error else {
         panic!("{error:?}")
     };
@@ -519,11 +534,12 @@ fn state_of_another_plan_is_refused_whole() {
 }
 
 #[test]
-fn only_writes_one_directory_of_the_plan_for_all() {
-    let (all, one) = (generated(), tempfile::tempdir().unwrap());
-    let outcome = write_all(
-        &THREE,
-        one.path(),
+fn only_writes_one_server_with_the_same_bytes() {
+    let all_servers = generated_cluster();
+    let one_server = tempfile::tempdir().unwrap();
+    let outcome = generate_into(
+        &THREE_SERVERS,
+        one_server.path(),
         &WriteOptions {
             only: Some("sequencer-2"),
             ..OPTIONS
@@ -540,14 +556,14 @@ fn only_writes_one_directory_of_the_plan_for_all() {
         "cluster.json",
     ] {
         assert_eq!(
-            fs::read(one.path().join(file)).unwrap(),
-            fs::read(all.path().join(file)).unwrap()
+            fs::read(one_server.path().join(file)).unwrap(),
+            fs::read(all_servers.path().join(file)).unwrap()
         );
     }
-    assert!(!one.path().join("sequencer-1").exists());
-    let unknown = write_all(
-        &THREE,
-        one.path(),
+    assert!(!one_server.path().join("sequencer-1").exists());
+    let unknown = generate_into(
+        &THREE_SERVERS,
+        one_server.path(),
         &WriteOptions {
             only: Some("x"),
             ..OPTIONS
@@ -557,11 +573,11 @@ fn only_writes_one_directory_of_the_plan_for_all() {
 }
 
 #[test]
-fn a_running_node_is_not_replaced() {
-    let dir = generated();
+fn running_server_is_not_replaced() {
+    let dir = generated_cluster();
     let text = SpecText {
         initial_term: 2,
-        ..THREE
+        ..THREE_SERVERS
     };
     let stable = File::open(dir.path().join("sequencer-3/raft-stable.db")).unwrap();
     rustix::fs::flock(&stable, rustix::fs::FlockOperation::LockExclusive).unwrap();
@@ -570,33 +586,31 @@ fn a_running_node_is_not_replaced() {
         force: true,
         ..OPTIONS
     };
-    let error = write_all(&text, dir.path(), &forced).unwrap_err();
+    let error = generate_into(&text, dir.path(), &forced).unwrap_err();
     assert!(matches!(error, Error::State(dir::Error::Locked { .. })));
     assert_eq!(
         fs::read(dir.path().join("sequencer-1/raft-log.db")).unwrap(),
         before
     );
     drop(stable);
-    write_all(&text, dir.path(), &forced).unwrap();
+    generate_into(&text, dir.path(), &forced).unwrap();
 }
 
 #[test]
-fn a_payload_is_index_2_of_every_node() {
-    let three = spec(&THREE);
+fn payload_is_entry_2_on_every_server() {
+    let spec = parse_spec(&THREE_SERVERS);
     let payload = vec![7; 600];
-    let plan = Plan::new(&three).with_payload(&payload);
+    let plan = Plan::new(&spec).with_payload(&payload);
     let logs: Vec<Vec<String>> = plan
         .nodes()
-        .map(|node| lines(&node)[..3].to_vec())
+        .map(|node| describe(&node)[..3].to_vec())
         .collect();
-    let first = ["1/1 Configuration", "2/1 Command"];
-    let with = |last: &'static str| [&first[..], &[last]].concat();
     assert_eq!(
         logs,
         [
-            with("3/4 Configuration"),
-            with("3/2 Configuration"),
-            with("3/3 Configuration")
+            ["1/1 Configuration", "2/1 Command", "3/4 Configuration"],
+            ["1/1 Configuration", "2/1 Command", "3/2 Configuration"],
+            ["1/1 Configuration", "2/1 Command", "3/3 Configuration"]
         ]
     );
     assert!(

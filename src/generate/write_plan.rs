@@ -1,243 +1,250 @@
-//! Outcome that a call would have: the servers that it would write, replace and leave alone in the
-//! output directory.
+//! Decides which servers `generate` writes, replaces or leaves alone, and refuses unsafe changes.
 
 use std::path::{Path, PathBuf};
-use std::{fs, io};
 
+use super::existing_files::{Comparison, compare_cluster_file, compare_server_dir};
 use super::{
-    Change, Error, HasRun, WriteOptions, check_new, check_only, files, planned_cluster_file, stays,
+    Change, Error, UsedState, WriteOptions, check_new_cluster, check_server_in_plan,
+    planned_cluster_file,
 };
-use crate::cluster::{CLUSTER_FILE, ClusterFile};
-use crate::durable::{self, IoError, Root};
-use crate::plan::{Plan, StateFiles};
-use crate::state::dir::{self, StateDir};
-use crate::state::{
-    Depth, Node, Part, has_state, is_empty, is_state, others_in, read_cluster_file,
-    refuse_inside_server,
-};
+use crate::cluster::CLUSTER_FILE;
+use crate::durable::{self, Root};
+use crate::plan::{Plan, Role};
+use crate::raft::Server;
+use crate::state::{StateDir, has_state, is_state, others_in, refuse_inside_server};
 
-/// Outcome that a call would have.
+/// The changes that writing a plan would make to the output directory.
 #[derive(Debug)]
-pub(super) struct Judged {
-    pub nodes: Vec<Change>,
-    pub cluster_file: Change,
-    pub run: Vec<HasRun>,
-    pub foreign: Vec<String>,
+pub(super) struct WritePlan {
+    /// The change for each server, in the order of the plan.
+    pub(super) servers: Vec<Change>,
+    pub(super) cluster_file: Change,
+    /// The state that would be replaced although it has been used.
+    pub(super) used_state: Vec<UsedState>,
+    /// The names in the output directory that are not part of the cluster.
+    pub(super) foreign_names: Vec<String>,
 }
 
-impl Judged {
-    /// Refuses to replace other state, unless the options allow that. Changes nothing.
-    pub(super) fn of(
+/// The existing content of the output directory that differs from the plan.
+#[derive(Default)]
+struct Conflicts {
+    files: Vec<PathBuf>,
+    used_state: Vec<UsedState>,
+}
+
+impl WritePlan {
+    /// Compares `plan` with the content of `root`. Nothing is changed.
+    ///
+    /// # Errors
+    /// Refuses to replace other state, or to add one server beside used state, unless
+    /// `options.force` is set.
+    pub(super) fn new(
         plan: &Plan<'_>,
         root: &Root,
         options: &WriteOptions<'_>,
-    ) -> Result<Judged, Error> {
-        check_only(plan, options.only)?;
-        // All are made in the same directory.
-        if let Some(id) = options
-            .only
-            .or(plan.roles().next().map(|(server, _)| server.id.as_str()))
-        {
+    ) -> Result<WritePlan, Error> {
+        check_server_in_plan(plan, options.only)?;
+        // All server directories have the same parent, so checking one of them is enough.
+        let first_id = plan.roles().next().map(|(server, _)| server.id.as_str());
+        if let Some(id) = options.only.or(first_id) {
             refuse_inside_server(&root.path().join(id))?;
         }
-        let earlier = plan.of_earlier_releases();
-        let (mut existing, mut run) = (Vec::new(), Vec::new());
-        let mut nodes = Vec::new();
-        for (server, role) in plan.roles() {
-            let id = &server.id;
-            if options.only.is_some_and(|only| only != id) {
-                nodes.push(Change::Skipped);
-                continue;
-            }
-            let directory = root.path_after(id);
-            let find = |plan: &Plan<'_>| {
-                find_node(|| files(&plan.node(server, role), options), &directory)
-            };
-            let mut found = find(plan)?;
-            if let Found::Other(_) = found
-                && let known @ (Found::Same | Found::Part) = find(&earlier)?
-            {
-                found = known;
-            }
-            if let Found::Other(files) = &found {
-                // By their lasting names, wherever they are now.
-                let names = files
-                    .iter()
-                    .filter_map(|file| file.strip_prefix(&directory).ok());
-                existing.extend(names.map(|name| root.path().join(id).join(name)));
-                run.extend(has_run(id, &directory));
-            }
-            if !matches!(found, Found::Same) {
-                check_replaceable(root, id)?;
-            }
-            nodes.push(if matches!(found, Found::Same) {
-                Change::Unchanged
-            } else {
-                Change::Written
-            });
-        }
-        let described = [plan, &earlier].map(|plan| planned_cluster_file(plan, options));
-        let cluster_file = match find_cluster_file(&described, &root.path_after(CLUSTER_FILE))? {
-            Found::Same => Change::Unchanged,
-            Found::Nothing | Found::Part => Change::Written,
-            Found::Other(files) => {
-                existing.extend(files.iter().map(|_| root.path().join(CLUSTER_FILE)));
-                Change::Written
-            }
+
+        let comparer = PlanComparer {
+            plan,
+            legacy_plan: &plan.of_earlier_releases(),
+            root,
+            options,
         };
-        if cluster_file == Change::Written {
-            root.check_replaceable(CLUSTER_FILE, is_state)?;
+        let mut conflicts = Conflicts::default();
+        let mut servers = Vec::new();
+        for (server, role) in plan.roles() {
+            servers.push(comparer.server_change(server, role, &mut conflicts)?);
         }
-        let members = plan
+        let cluster_file = comparer.cluster_file_change(&mut conflicts)?;
+        let member_ids = plan
             .spec()
             .configuration()
             .servers
             .iter()
             .map(|server| server.id.as_str());
-        let foreign = others_in(root.path(), members)?;
-        if !existing.is_empty() && !options.force {
-            if run.is_empty() {
-                // cluster.json may describe servers that are not in the plan.
-                run = run_beside(foreign.into_iter(), root);
+        let foreign_names = others_in(root.path(), member_ids)?;
+
+        if !options.force && !conflicts.files.is_empty() {
+            return Err(conflicts.into_error(root, &foreign_names));
+        }
+        if servers.contains(&Change::Written) {
+            if !options.force
+                && let Some(only_id) = options.only
+            {
+                check_others_are_unused(plan, root, only_id)?;
             }
-            return Err(Error::Existing {
-                files: existing,
-                run,
-            });
+            check_new_cluster(plan)?;
         }
-        if let Some(only) = options
-            .only
-            .filter(|_| !options.force && nodes.contains(&Change::Written))
-        {
-            let skipped = plan
-                .roles()
-                .map(|(server, _)| server.id.clone())
-                .filter(|id| id != only);
-            let run = run_beside(skipped, root);
-            if !run.is_empty() {
-                return Err(Error::BesideRun {
-                    id: only.to_owned(),
-                    run,
-                });
-            }
-        }
-        if nodes.contains(&Change::Written) {
-            check_new(plan)?;
-        }
-        Ok(Judged {
-            nodes,
+        Ok(WritePlan {
+            servers,
             cluster_file,
-            run,
-            foreign,
+            used_state: conflicts.used_state,
+            foreign_names,
         })
+    }
+
+    /// Returns the servers of `plan` whose directories are to be written.
+    pub(super) fn servers_to_write<'p>(&self, plan: &'p Plan<'_>) -> Vec<(&'p Server, Role)> {
+        plan.roles()
+            .zip(&self.servers)
+            .filter(|(_, change)| **change == Change::Written)
+            .map(|(server_and_role, _)| server_and_role)
+            .collect()
     }
 }
 
-/// Present content of a planned path.
-enum Found {
-    Nothing,
-    Same,
-    /// Some of the planned files, and nothing else.
-    Part,
-    Other(Vec<PathBuf>),
+impl Conflicts {
+    /// Returns the error that refuses to replace the conflicting files.
+    fn into_error(mut self, root: &Root, foreign_names: &[String]) -> Error {
+        if self.used_state.is_empty() {
+            // cluster.json may describe servers that are not in the plan.
+            self.used_state = find_used_state(root, foreign_names.iter().map(String::as_str));
+        }
+        Error::Existing {
+            files: self.files,
+            run: self.used_state,
+        }
+    }
 }
 
-/// A server's directory must be one that can be moved as a whole, and not be half replaced itself.
+/// Compares the entries of the output directory with a plan.
+struct PlanComparer<'a> {
+    plan: &'a Plan<'a>,
+    /// The plan that earlier releases made from the same flags. Its files count as unchanged too.
+    legacy_plan: &'a Plan<'a>,
+    root: &'a Root,
+    options: &'a WriteOptions<'a>,
+}
+
+impl PlanComparer<'_> {
+    /// Returns the change for one server, and adds the files that it would replace to `conflicts`.
+    fn server_change(
+        &self,
+        server: &Server,
+        role: Role,
+        conflicts: &mut Conflicts,
+    ) -> Result<Change, Error> {
+        let id = &server.id;
+        if self.options.only.is_some_and(|only_id| only_id != id) {
+            return Ok(Change::Skipped);
+        }
+
+        let directory = self.root.path_after(id);
+        match self.compare_with_either_plan(&directory, server, role)? {
+            Comparison::Identical => return Ok(Change::Unchanged),
+            Comparison::Absent | Comparison::Incomplete => {}
+            Comparison::Different(files) => {
+                // An interrupted replacement may have moved the files. They are reported by their
+                // permanent paths.
+                let names = files
+                    .iter()
+                    .filter_map(|file| file.strip_prefix(&directory).ok());
+                conflicts
+                    .files
+                    .extend(names.map(|name| self.root.path().join(id).join(name)));
+                conflicts
+                    .used_state
+                    .extend(UsedState::detect(id, &directory));
+            }
+        }
+        check_replaceable(self.root, id)?;
+        Ok(Change::Written)
+    }
+
+    /// Compares a server's directory with the plan and, if it differs, with the legacy plan.
+    fn compare_with_either_plan(
+        &self,
+        directory: &Path,
+        server: &Server,
+        role: Role,
+    ) -> Result<Comparison, Error> {
+        let current = compare_server_dir(directory, &self.plan.node(server, role), self.options)?;
+        if matches!(current, Comparison::Different(_)) {
+            let legacy = compare_server_dir(
+                directory,
+                &self.legacy_plan.node(server, role),
+                self.options,
+            )?;
+            if matches!(legacy, Comparison::Identical | Comparison::Incomplete) {
+                return Ok(legacy);
+            }
+        }
+        Ok(current)
+    }
+
+    /// Returns the change for cluster.json, and adds that file to `conflicts` if it would be
+    /// replaced.
+    fn cluster_file_change(&self, conflicts: &mut Conflicts) -> Result<Change, Error> {
+        let accepted =
+            [self.plan, self.legacy_plan].map(|plan| planned_cluster_file(plan, self.options));
+        match compare_cluster_file(&self.root.path_after(CLUSTER_FILE), &accepted)? {
+            Comparison::Identical => return Ok(Change::Unchanged),
+            Comparison::Absent | Comparison::Incomplete => {}
+            Comparison::Different(_) => conflicts.files.push(self.root.path().join(CLUSTER_FILE)),
+        }
+        self.root.check_replaceable(CLUSTER_FILE, is_state)?;
+        Ok(Change::Written)
+    }
+}
+
+/// How a server's directory receives its new databases.
+pub(super) enum DirectoryAction {
+    /// The entire directory is created or replaced.
+    Replace,
+    /// The databases are put into the existing directory. It has no state, but it cannot be moved,
+    /// because a volume for the snapshots is mounted in it.
+    Keep,
+}
+
+/// Returns how the directory of server `id` is written, or an error if it cannot be replaced.
+pub(super) fn directory_action(root: &Root, id: &str) -> Result<DirectoryAction, Error> {
+    let dir = StateDir::new(root.path().join(id));
+    match root.check_replaceable(id, is_state) {
+        Ok(()) => Ok(DirectoryAction::Replace),
+        Err(durable::Error::MountPoint { path })
+            if path == dir.snapshots_path() && !has_state(dir.path())? =>
+        {
+            Ok(DirectoryAction::Keep)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Checks that a server's directory can be written, and has no interrupted replacement inside it.
 fn check_replaceable(root: &Root, id: &str) -> Result<(), Error> {
-    stays(root, id)?;
+    directory_action(root, id)?;
     match durable::interrupted([root.path().join(id).as_path()])? {
         Some(stage) => Err(durable::Error::Pending { stage }.into()),
         None => Ok(()),
     }
 }
 
-/// The state in `directory`, if it has run; state that can't be read may have.
-fn has_run(id: &str, directory: &Path) -> Option<HasRun> {
-    if has_state(directory).is_ok_and(|has_state| !has_state) {
-        return None;
-    }
-    let node = Node::look(&StateDir::new(directory), Depth::Content)
-        .ok()
-        .filter(Node::is_readable);
-    let (node, id) = (node.as_ref(), id.to_owned());
-    let (term, last_index) = node
-        .map(|node| (node.stable.term().0, node.last().0.0))
-        .unzip();
-    let block = node.and_then(|node| Some(node.head?.head.number));
-    node.is_none_or(Node::has_run).then_some(HasRun {
-        id,
-        term,
-        last_index,
-        block,
-    })
-}
-
-/// Present content of `directory`, the place of a node whose files `planned` makes.
-fn find_node(
-    planned: impl FnOnce() -> Result<StateFiles, Error>,
-    directory: &Path,
-) -> Result<Found, Error> {
-    let dir = StateDir::new(directory);
-    match fs::symlink_metadata(dir.path()) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Found::Nothing),
-        Ok(metadata) if !metadata.is_dir() => return Ok(Found::Other(vec![dir.path().to_owned()])),
-        _ => {}
-    }
-    let mut names = dir.contents()?.unwrap_or_default();
-    // Each new volume has lost+found, and one may be mounted where the snapshots will be.
-    names.retain(|name| match Part::of(name) {
-        Part::LostFound => false,
-        Part::Snapshots => !is_empty(&dir.snapshots_path()),
-        _ => true,
-    });
-    if names.is_empty() {
-        return Ok(Found::Nothing);
-    }
-    let planned = planned()?;
-    let mut others = Vec::new();
-    for name in &names {
-        let path = dir.path().join(name);
-        let same = match Part::of(name) {
-            Part::Log => holds(&path, &planned.log)?,
-            Part::Stable => holds(&path, &planned.stable)?,
-            _ => false,
-        };
-        if !same {
-            others.push(path);
-        }
-    }
-    Ok(match (others.is_empty(), names.len()) {
-        (false, _) => Found::Other(others),
-        (true, 2) => Found::Same,
-        (true, _) => Found::Part,
-    })
-}
-
-fn find_cluster_file(planned: &[ClusterFile], path: &Path) -> Result<Found, Error> {
-    match read_cluster_file(path) {
-        Ok(None) => Ok(Found::Nothing),
-        Ok(Some(Ok(found))) if planned.iter().any(|planned| found.is_same_state(planned)) => {
-            Ok(Found::Same)
-        }
-        Err(error) if error.source.kind() != io::ErrorKind::InvalidInput => {
-            Err(dir::Error::Io(error).into())
-        }
-        _ => Ok(Found::Other(vec![path.to_owned()])),
+/// Refuses to generate only the server `only_id` if another server of the plan has used state in
+/// `root`.
+fn check_others_are_unused(plan: &Plan<'_>, root: &Root, only_id: &str) -> Result<(), Error> {
+    let other_ids = plan
+        .roles()
+        .map(|(server, _)| server.id.as_str())
+        .filter(|id| *id != only_id);
+    let used_state = find_used_state(root, other_ids);
+    if used_state.is_empty() {
+        Ok(())
+    } else {
+        Err(Error::BesideRun {
+            id: only_id.to_owned(),
+            run: used_state,
+        })
     }
 }
 
-/// Whether the file at `path` has exactly these bytes. A store of a cluster that has run may be
-/// large: it isn't read.
-fn holds(path: &Path, bytes: &[u8]) -> Result<bool, dir::Error> {
-    let fail = IoError::when("reading", path);
-    let metadata = fs::symlink_metadata(path).map_err(&fail)?;
-    Ok(metadata.is_file()
-        && metadata.len() == bytes.len() as u64
-        && fs::read(path).map_err(&fail)? == bytes)
-}
-
-/// The servers that have run of those in `root` whose directories the call leaves alone.
-fn run_beside(left: impl Iterator<Item = String>, root: &Root) -> Vec<HasRun> {
-    left.filter_map(|id| has_run(&id, &root.path_after(&id)))
+/// Returns the used state in the directories `ids` of `root`.
+fn find_used_state<'a>(root: &Root, ids: impl Iterator<Item = &'a str>) -> Vec<UsedState> {
+    ids.filter_map(|id| UsedState::detect(id, &root.path_after(id)))
         .collect()
 }

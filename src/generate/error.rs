@@ -1,0 +1,123 @@
+//! The errors of generating state, and the hints for them.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use super::UsedState;
+use crate::cluster::SpecErrors;
+use crate::state::dir;
+use crate::{bolt, durable, state};
+
+/// The most files that a message lists.
+const MAX_LISTED_FILES: usize = 20;
+
+/// The reason why no state was generated.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the messages say what the fields are")]
+pub enum Error {
+    /// The server in [`WriteOptions::only`](super::WriteOptions::only) is not in the plan.
+    #[error("{id:?} is not a server of the cluster")]
+    UnknownServer { id: String },
+    /// The output directory has other state in `files`. `run` lists the servers whose state has
+    /// been used.
+    #[error(
+        "the output directory already contains different state:{}{}",
+        indented_lines(run),
+        list_files(files)
+    )]
+    Existing {
+        files: Vec<PathBuf>,
+        run: Vec<UsedState>,
+    },
+    /// A single server would get new state although the servers in `run` have already run. Its vote
+    /// could then elect a leader that lacks committed entries.
+    #[error(
+        "cannot generate state only for server {id:?}, because other servers of the cluster have already run:{}",
+        indented_lines(run)
+    )]
+    BesideRun { id: String, run: Vec<UsedState> },
+    /// The servers have unsuitable ids, or could not reach each other, so no leader would be
+    /// stable.
+    #[error("{0}")]
+    Unreached(SpecErrors),
+    /// The server must not start yet, or not on the content of its directory, and no state may be
+    /// generated for it.
+    #[error("{reason}")]
+    Unfit { reason: String, hint: &'static str },
+    /// The databases of a server cannot be built.
+    #[error("cannot build the databases of {id:?}")]
+    Bolt { id: String, source: bolt::Error },
+    /// The existing state cannot be read.
+    #[error(transparent)]
+    Read(#[from] state::Error),
+    /// The servers' directories cannot be used.
+    #[error(transparent)]
+    State(#[from] dir::Error),
+    /// The files cannot be written or moved into place.
+    #[error(transparent)]
+    Durable(#[from] durable::Error),
+}
+
+impl Error {
+    /// Returns an [`Error::Unfit`], which refuses to let a server start.
+    pub(super) fn refusal(reason: String, hint: &'static str) -> Error {
+        Error::Unfit { reason, hint }
+    }
+
+    /// Returns the user's next step, if one is known. Following it loses no further data.
+    pub fn hint(&self) -> Option<&'static str> {
+        Some(match self {
+            Error::Existing { run, .. } if run.is_empty() => {
+                "to replace these files, add --force. The old files are kept in .replaced-<time>"
+            }
+            Error::Existing { .. } => {
+                "new state would not contain the blocks in the existing state. Choose another --output-dir, or back up the existing state before you replace it"
+            }
+            Error::BesideRun { .. } => {
+                "start this server with an empty directory and --raft.bootstrap=false, then call conductor_addServerAsVoter on the leader. If the cluster has lost its quorum, use `recover plan`"
+            }
+            Error::Unfit { hint, .. } => hint,
+            Error::Read(state::Error::Io(error))
+                if error.source.kind() == std::io::ErrorKind::PermissionDenied =>
+            {
+                "run this command as the user that op-conductor runs as"
+            }
+            Error::State(error) => return error.hint(),
+            Error::Durable(error) => return error.hint(),
+            _ => return None,
+        })
+    }
+
+    /// Returns whether the operation was refused because of the existing state, as opposed to
+    /// having failed.
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Error::State(error) => error.is_refusal(),
+            Error::Durable(error) => error.is_refusal(),
+            error => matches!(
+                error,
+                Error::Existing { .. } | Error::BesideRun { .. } | Error::Unfit { .. }
+            ),
+        }
+    }
+}
+
+/// Formats each item as an indented line, to be appended to a message.
+pub(super) fn indented_lines(items: &[impl fmt::Display]) -> String {
+    items.iter().map(|item| format!("\n  {item}")).collect()
+}
+
+/// Formats the first [`MAX_LISTED_FILES`] files as indented lines, followed by the number of the
+/// others.
+fn list_files(files: &[PathBuf]) -> String {
+    let mut lines: Vec<String> = files
+        .iter()
+        .take(MAX_LISTED_FILES)
+        .map(|file| file.display().to_string())
+        .collect();
+    if files.len() > MAX_LISTED_FILES {
+        lines.push(format!("and {} more", files.len() - MAX_LISTED_FILES));
+    }
+    indented_lines(&lines)
+}

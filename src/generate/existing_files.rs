@@ -1,0 +1,107 @@
+//! Compares the files in the output directory with those that a plan would write.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use super::{Error, WriteOptions, build_databases};
+use crate::cluster::ClusterFile;
+use crate::durable::IoError;
+use crate::plan::NodePlan;
+use crate::state::dir::{self, StateDir};
+use crate::state::{Part, is_empty, read_cluster_file};
+
+/// How the content of a path compares with the plan.
+pub(super) enum Comparison {
+    /// There are no files.
+    Absent,
+    /// All planned files exist, and nothing else.
+    Identical,
+    /// Some of the planned files exist, and nothing else.
+    Incomplete,
+    /// These paths are not in the plan, or have other content.
+    Different(Vec<PathBuf>),
+}
+
+/// Compares a server's directory with the databases of `planned`.
+pub(super) fn compare_server_dir(
+    directory: &Path,
+    planned: &NodePlan<'_>,
+    options: &WriteOptions<'_>,
+) -> Result<Comparison, Error> {
+    let dir = StateDir::new(directory);
+    match fs::symlink_metadata(dir.path()) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Comparison::Absent),
+        Ok(metadata) if !metadata.is_dir() => {
+            return Ok(Comparison::Different(vec![dir.path().to_owned()]));
+        }
+        _ => {}
+    }
+
+    let mut names = dir.contents()?.unwrap_or_default();
+    // Every new volume has lost+found, and an empty volume may be mounted for the snapshots.
+    names.retain(|name| match Part::of(name) {
+        Part::LostFound => false,
+        Part::Snapshots => !is_empty(&dir.snapshots_path()),
+        _ => true,
+    });
+    if names.is_empty() {
+        return Ok(Comparison::Absent);
+    }
+
+    let databases = build_databases(planned, options)?;
+    let mut different = Vec::new();
+    for name in &names {
+        let path = dir.path().join(name);
+        let is_as_planned = match Part::of(name) {
+            Part::Log => file_equals(&path, &databases.log)?,
+            Part::Stable => file_equals(&path, &databases.stable)?,
+            _ => false,
+        };
+        if !is_as_planned {
+            different.push(path);
+        }
+    }
+
+    let has_both_databases = names.len() == 2;
+    if !different.is_empty() {
+        Ok(Comparison::Different(different))
+    } else if has_both_databases {
+        Ok(Comparison::Identical)
+    } else {
+        Ok(Comparison::Incomplete)
+    }
+}
+
+/// Compares the cluster.json at `path` with the `accepted` versions. It is identical if it
+/// describes the same state as one of them.
+pub(super) fn compare_cluster_file(
+    path: &Path,
+    accepted: &[ClusterFile],
+) -> Result<Comparison, Error> {
+    match read_cluster_file(path) {
+        Ok(None) => Ok(Comparison::Absent),
+        Ok(Some(Ok(existing)))
+            if accepted
+                .iter()
+                .any(|planned| existing.is_same_state(planned)) =>
+        {
+            Ok(Comparison::Identical)
+        }
+        Err(error) if error.source.kind() != ErrorKind::InvalidInput => {
+            Err(dir::Error::Io(error).into())
+        }
+        _ => Ok(Comparison::Different(vec![path.to_owned()])),
+    }
+}
+
+/// Returns whether `path` is a regular file with exactly these bytes. A file of another size is not
+/// read, because a database that has been used can be large.
+fn file_equals(path: &Path, expected: &[u8]) -> Result<bool, dir::Error> {
+    let metadata = fs::symlink_metadata(path).map_err(IoError::when("reading", path))?;
+    if !metadata.is_file() || metadata.len() != expected.len() as u64 {
+        return Ok(false);
+    }
+    let content = fs::read(path).map_err(IoError::when("reading", path))?;
+    Ok(content == expected)
+}
