@@ -1,18 +1,30 @@
-//! The fuzz targets, and how inputs are changed.
+//! The library behind the fuzz targets: their harness, and a custom mutator for databases.
 
 mod harness;
 
+use std::ops::{Range, RangeInclusive};
+
 pub use harness::*;
 
-/// Changes a database as libFuzzer does, and mends its checksums most of the time: few other
-/// changes come further than there.
+/// The position of the page size in the first meta page.
+const PAGE_SIZE_FIELD: Range<usize> = 24..28;
+const PLAUSIBLE_PAGE_SIZES: RangeInclusive<usize> = 1024..=65536;
+
+/// Mutates a database with libFuzzer's own mutator, and returns its new size.
+///
+/// In three of four cases the meta checksums are then repaired, because a reader rejects most other
+/// mutations at once.
 pub fn mutate_database(data: &mut [u8], size: usize, max_size: usize, seed: u32) -> usize {
-    let size = libfuzzer_sys::fuzzer_mutate(data, size, max_size);
-    let page_size = data[..size]
-        .get(24..28)
-        .map_or(0, |field| u32::from_le_bytes(field.try_into().unwrap()));
-    if !seed.is_multiple_of(4) && data[0] != 0xff && (1024..=65536).contains(&page_size) {
-        mend_metas(&mut data[..size], page_size as usize);
+    let new_size = libfuzzer_sys::fuzzer_mutate(data, size, max_size);
+    let file = &mut data[..new_size];
+    let Some(field) = file.get(PAGE_SIZE_FIELD) else {
+        return new_size;
+    };
+    let page_size = u32::from_le_bytes(field.try_into().unwrap()) as usize;
+
+    let is_recipe = file[0] == 0xff;
+    if !is_recipe && !seed.is_multiple_of(4) && PLAUSIBLE_PAGE_SIZES.contains(&page_size) {
+        repair_meta_checksums(file, page_size);
     }
-    size
+    new_size
 }

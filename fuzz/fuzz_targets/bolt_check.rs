@@ -1,3 +1,5 @@
+//! The libFuzzer entry point for [`op_conductor_init_fuzz::bolt_check`].
+
 #![no_main]
 
 use op_conductor_init_fuzz::{bolt_check, mutate_database};

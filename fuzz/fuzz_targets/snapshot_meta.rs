@@ -1,3 +1,5 @@
+//! The libFuzzer entry point for [`op_conductor_init_fuzz::snapshot_meta`].
+
 #![no_main]
 
 libfuzzer_sys::fuzz_target!(|input: &[u8]| op_conductor_init_fuzz::snapshot_meta(input));

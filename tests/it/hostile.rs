@@ -1,4 +1,5 @@
-//! Damaged and hostile files through all of `info` and `verify`: no panic, an end soon, memory in proportion.
+//! Damaged and hostile files through all of `info` and `verify`: no panic, an end soon, memory in
+//! proportion.
 //!
 //! HOSTILE_COUNT and HOSTILE_SEED in the environment run more, or others.
 
@@ -7,8 +8,6 @@ use std::path::Path;
 use std::process::{Command, Output};
 use std::time::Duration;
 
-use crate::common::command::judge_severity;
-use crate::common::{SplitMix, number, processor_time, temp_dir};
 use op_conductor_init::backup;
 use op_conductor_init::bolt::{BulkWriter, Db, Meta, PageHeader, PageId, Reader, check};
 use op_conductor_init::compact::{self, Destination, compact};
@@ -22,6 +21,9 @@ use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{Depth, Node, StateDir};
 use op_conductor_init::verify::verify;
 use tempfile::TempDir;
+
+use crate::common::command::judge_severity;
+use crate::common::{SplitMix, number, processor_time, temp_dir};
 
 /// Nothing that a small file holds may take more processor time.
 const SLOW: Duration = Duration::from_secs(if cfg!(debug_assertions) { 5 } else { 1 });
@@ -121,7 +123,8 @@ pub(crate) fn write(directory: &Path, log: &[u8], stable: &[u8]) {
     fs::write(directory.join(STABLE_FILE), stable).unwrap();
 }
 
-/// What `info` and `verify` do with a directory: ids of all findings, and the processor time that each verb took at most.
+/// What `info` and `verify` do with a directory: ids of all findings, and the processor time that
+/// each verb took at most.
 fn judge(directory: &Path) -> (Vec<&'static str>, usize, Duration) {
     let start = processor_time();
     let content = Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}).unwrap();
@@ -145,11 +148,12 @@ fn judge(directory: &Path) -> (Vec<&'static str>, usize, Duration) {
 fn mutate(bytes: &mut Vec<u8>, page_size: usize, random: &mut SplitMix) {
     let sound = bytes.clone();
     while *bytes == sound {
-        *bytes = crate::corpus::targets::bent(sound.clone(), page_size, &random.bytes(256));
+        *bytes = crate::harness::corrupt_file(sound.clone(), page_size, &random.bytes(256));
     }
 }
 
-/// Byte for byte these are also the files that Go writes by the same calls (tests/oracle/puts.rs), but the last, which Go wrote.
+/// Byte for byte these are also the files that Go writes by the same calls (tests/oracle/puts.rs),
+/// but the last, which Go wrote.
 fn sound_logs() -> Vec<(usize, Vec<u8>)> {
     vec![
         (4096, log(4096, 2, 100)),
@@ -198,7 +202,8 @@ fn damaged_files_are_judged_without_panic_and_soon() {
     );
 }
 
-/// A put transaction on damaged bytes ends with an error or not, but ends; on sound ones it leaves sound ones.
+/// A put transaction on damaged bytes ends with an error or not, but ends; on sound ones it leaves
+/// sound ones.
 fn put_into(bytes: Vec<u8>) {
     let was_sound = check(bytes.as_slice()).is_ok_and(|found| found.problems.is_empty());
     let Ok(mut db) = Db::open(bytes) else { return };
@@ -314,7 +319,8 @@ fn in_time<T>(work: impl FnOnce() -> T) -> T {
     value
 }
 
-/// Logs are compared window by window of indexes: the next window is where the next entry is, not 2^47 windows on.
+/// Logs are compared window by window of indexes: the next window is where the next entry is, not
+/// 2^47 windows on.
 #[test]
 fn an_entry_of_index_2_to_the_63_does_not_stall_the_comparison() {
     let far = |data: &[u8]| {
@@ -348,7 +354,8 @@ fn a_log_of_gaps_does_not_take_a_look_at_all_files_for_each() {
     assert!(found.iter().any(|finding| finding.id == "RAFT-005"));
 }
 
-/// One id 100,000 times, and the candidate last: votes are counted without a search through all for each.
+/// One id 100,000 times, and the candidate last: votes are counted without a search through all for
+/// each.
 #[test]
 fn votes_of_a_huge_configuration_are_counted_soon() {
     let mut ids = vec!["b"; 30_000];
@@ -423,7 +430,8 @@ fn a_pipe_in_place_of_a_file_is_refused_at_once() {
     }
 }
 
-/// A file whose metas call for `pages` pages of 4096 bytes, of which only those of a store are on the disk.
+/// A file whose metas call for `pages` pages of 4096 bytes, of which only those of a store are on
+/// the disk.
 fn sparse(path: &Path, pages: u64, change: impl FnOnce(&mut Vec<u8>)) {
     let mut bytes = log(4096, 2, 100);
     let meta = Reader::open(bytes.as_slice()).unwrap().meta();

@@ -1,8 +1,9 @@
-//! Integration tests that need neither Docker nor Go. Those that need root or a program outside the base system are
-//! ignored with a reason, and `tests/run.sh --extended` runs them (tests/README.md).
+//! Integration tests that need neither Docker nor Go. Those that need root or a program outside the
+//! base system are ignored with a reason, and `tests/run.sh --extended` runs them
+//! (tests/README.md).
 //!
-//! The tests of one binary are threads of one process, so none of them changes the process: a directory, variables, a umask or
-//! limits are given to the command that a test starts.
+//! The tests of one binary are threads of one process, so none of them changes the process: a
+//! directory, variables, a umask or limits are given to the command that a test starts.
 #![allow(
     clippy::unwrap_used,
     clippy::panic,
@@ -12,6 +13,8 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+#[path = "../../fuzz/harness/mod.rs"]
+mod harness;
 
 mod around;
 mod backup;
@@ -22,7 +25,6 @@ mod ci;
 mod cli;
 mod client;
 mod completions;
-mod corpus;
 mod corrupt_log;
 mod corrupt_root_leaf;
 mod damage;
@@ -34,6 +36,7 @@ mod environment;
 mod explain;
 mod finding_limits;
 mod findings;
+mod fuzz_corpus;
 mod handover;
 mod head;
 mod hostile;

@@ -34,7 +34,7 @@ LONG_RANDOM_TESTS=(
 
 # The ignored tests that no tier runs. tests/README.md gives the reason and the command for each.
 MANUAL_TESTS=(
-    corpus::long_log
+    fuzz_corpus::long_log
     recover::conductor::v1_19_6_sequences_after_a_recovery
 )
 
