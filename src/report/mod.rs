@@ -94,10 +94,6 @@ pub(crate) fn plain(text: &str) -> &str {
 pub(crate) fn unfilled(text: &str) -> Option<&str> {
     find_placeholder(text)
 }
-#[deprecated(since = "TEMP", note = "renamed to `ascii_look_alike`")]
-pub(crate) fn look_alike(c: char) -> Option<char> {
-    ascii_look_alike(c)
-}
 #[deprecated(since = "TEMP", note = "renamed to `utf8_reader`")]
 pub(crate) fn utf8_of(
     source: Box<dyn std::io::BufRead + Send>,
