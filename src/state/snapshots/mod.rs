@@ -99,7 +99,7 @@ pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
 
 /// Makes one attempt to list the snapshots in `directory`.
 fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
-    let read_error = IoError::when("read_error", directory);
+    let read_error = IoError::when("reading", directory);
     let entries = match fs::read_dir(directory) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Snapshots::default()),
         entries => entries.map_err(&read_error)?,
@@ -121,7 +121,7 @@ fn list_once(directory: &Path) -> Result<Snapshots, IoError> {
                 if error.source.kind() == io::ErrorKind::PermissionDenied
                     && parse_snapshot_name(&name).is_some() =>
             {
-                return Err(IoError::when("read_error", &error.path)(
+                return Err(IoError::when("reading", &error.path)(
                     io::ErrorKind::PermissionDenied.into(),
                 ));
             }
