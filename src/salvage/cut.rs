@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::Error;
-use super::place::Place;
-use super::snapshot::Snapshot;
+use super::output::Place;
+use super::snapshot_repair::Snapshot;
 use crate::bolt::{self, ReadAt, Reader};
 use crate::durable::{Committed, Recovery};
 use crate::raft::Index;

@@ -1,12 +1,13 @@
-//! A damaged database: what its metas still say, which pages its last two states consist of, and every leaf that is there.
+//! A damaged database: what its metas still say, which pages its last two states consist of, and
+//! every leaf that is there.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use super::entries::{Entry, find_entries};
-use super::input::{Input, PAGE_SIZE};
-use super::pieces::Origin;
+use super::entry_scan::{Entry, find_entries};
+use super::extents::Origin;
+use super::tolerant_file::{Input, PAGE_SIZE};
 use crate::bolt::{
     self, Check, LeafReader, Metas, PageId, ProblemKind, Reader, TreeLeaves, TxId, guess_page_size,
 };
@@ -29,7 +30,8 @@ pub(super) struct Database<'p> {
     page_size: Option<usize>,
     /// Problems found in it.
     pub(super) check: Check,
-    /// Pages whose keys don't belong where the last state has them: they are older than that, or of another file.
+    /// Pages whose keys don't belong where the last state has them: they are older than that, or
+    /// of another file.
     misplaced: BTreeSet<PageId>,
     /// The state of the last transaction whose meta is valid.
     pub(super) last: Option<State>,
@@ -170,7 +172,8 @@ impl State {
         Ok(State { reader, leaves })
     }
 
-    /// The page that everything begins at: a transaction that changes nothing leaves it where it is.
+    /// The page that everything begins at: a transaction that changes nothing leaves it where it
+    /// is.
     pub(super) fn root(&self) -> PageId {
         self.reader.meta().root.root
     }

@@ -14,20 +14,20 @@
 //! ([`state::SalvageMark`]), since a server that has forgotten a vote or an entry can elect a
 //! second leader, or one without a committed entry.
 
-mod blocks;
+mod block_check;
 mod cut;
 mod database;
-mod doubt;
-mod entries;
-mod input;
-mod log;
-mod pieces;
-mod place;
-mod save;
-mod snapshot;
-mod stable;
-mod step;
-mod write;
+mod entry_scan;
+mod extents;
+mod findings;
+mod last_transaction;
+mod log_selection;
+mod log_writer;
+mod output;
+mod pipeline;
+mod snapshot_repair;
+mod term_and_vote;
+mod tolerant_file;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -36,8 +36,8 @@ use serde::Serialize;
 
 #[doc(hidden)]
 pub use self::cut::{CUT_GUARDS, Cut, cut_log};
-pub use self::pieces::Origin;
-use self::place::Place;
+pub use self::extents::Origin;
+use self::output::Place;
 use crate::bolt;
 use crate::durable::{self, Committed, IoError, Recovery};
 pub use crate::raft::Vote;

@@ -1,8 +1,9 @@
-//! The raft entries at a page: those of a leaf; and where a leaf's own table is gone, those whose bytes begin as raft-boltdb's do.
+//! The raft entries at a page: those of a leaf; and where a leaf's own table is gone, those whose
+//! bytes begin as raft-boltdb's do.
 
 use std::ops::Range;
 
-use super::blocks::Block;
+use super::block_check::Block;
 use crate::bolt::{self, ElementView, FoundLeaf, LeafReader, PageId, ReadAt};
 use crate::raft::codec::{AFTER_DATA, ENTRY_START, data_end, decode_log, take_log};
 use crate::raft::{Index, LAST_NUMBER, LOGS_BUCKET, Log, Term};
@@ -44,8 +45,8 @@ pub(super) struct Found {
     pub(super) pages: u64,
 }
 
-/// Finds the entries at `page`. `is_explained`: it continues a leaf that was found, unless it is one itself. `is_lost`: nothing leads to
-/// it, so others may have been written over its overflow.
+/// Finds the entries at `page`. `is_explained`: it continues a leaf that was found, unless it is
+/// one itself. `is_lost`: nothing leads to it, so others may have been written over its overflow.
 pub(super) fn find_entries<R: ReadAt>(
     leaves: &mut LeafReader<R>,
     page: PageId,
@@ -60,7 +61,8 @@ pub(super) fn find_entries<R: ReadAt>(
     }
     let end = if is_whole { leaves.run().len() } else { 0 };
     if !is_whole && !is_explained {
-        // Of a leaf without its table all that was read may be entries, else those that begin on this page.
+        // Of a leaf without its table all that was read may be entries, else those that begin on
+        // this page.
         let len = if entries.is_empty() {
             page_size
         } else {
@@ -87,8 +89,8 @@ pub(super) fn find_copies<R: ReadAt>(
     Ok(entries)
 }
 
-/// Whether the data of an entry was written over by other entries: its own block is not right any more. A block may well have bytes
-/// that look like an entry.
+/// Whether the data of an entry was written over by other entries: its own block is not right any
+/// more. A block may well have bytes that look like an entry.
 fn has_others_within(run: &[u8], page_size: usize, entries: &[Entry]) -> bool {
     let is_long = |entry: &&Entry| entry.value.1 - entry.value.0 > page_size;
     entries.iter().filter(is_long).any(|entry| {
@@ -126,7 +128,8 @@ fn add_element(run: &[u8], element: &ElementView, entries: &mut Vec<Entry>) -> b
     is_found
 }
 
-/// Adds the entries whose bytes begin within the first `len` of the run, and those in the data of others if `within_others`.
+/// Adds the entries whose bytes begin within the first `len` of the run, and those in the data of
+/// others if `within_others`.
 fn add_by_start<R: ReadAt>(
     leaves: &mut LeafReader<R>,
     len: usize,

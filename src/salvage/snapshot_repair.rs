@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 
-use super::blocks::Block;
+use super::block_check::Block;
 use crate::bolt::{self, Reader};
 use crate::durable::read_file;
 use crate::raft::codec::{decode_configuration, decode_log, encode_peers};

@@ -1,8 +1,8 @@
-//! Whether raft could have gone from the state before the last to the last one. bolt has no checksums of pages, so an older page in
-//! the place of a newer one is seen only by what it says.
+//! Whether raft could have gone from the state before the last to the last one. bolt has no
+//! checksums of pages, so an older page in the place of a newer one is seen only by what it says.
 
 use super::database::{Database, State};
-use super::entries::Entry;
+use super::entry_scan::Entry;
 use crate::bolt;
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, LOGS_BUCKET, Term};
@@ -17,7 +17,8 @@ pub(super) struct End {
 }
 
 impl End {
-    /// Whether raft has appended `entry` later. What it removed has a lower term, and was appended earlier.
+    /// Whether raft has appended `entry` later. What it removed has a lower term, and was appended
+    /// earlier.
     pub(super) fn is_before(&self, entry: &Entry) -> bool {
         let is_later = entry.index > self.index && entry.appended_at > self.appended_at;
         (entry.term, entry.index) > (self.term, self.index) || is_later
@@ -55,8 +56,8 @@ impl Step {
         before.is_none_or(|[_, before]| index > before.index) && index <= last.index
     }
 
-    /// Reason why no call of raft leads to the last state: it appends, or removes at one end. `covered` is the index of
-    /// the newest snapshot.
+    /// Reason why no call of raft leads to the last state: it appends, or removes at one end.
+    /// `covered` is the index of the newest snapshot.
     pub(super) fn wrong(&self, covered: u64) -> Option<&'static str> {
         let before = self.before??;
         let Some(after) = self.last? else {

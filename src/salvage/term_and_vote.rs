@@ -1,8 +1,9 @@
-//! Term and vote. Neither ever goes back, so the highest that any page has is the newest, whichever state it is of.
+//! Term and vote. Neither ever goes back, so the highest that any page has is the newest, whichever
+//! state it is of.
 
 use super::database::{Database, State};
-use super::doubt;
-use super::pieces::Origin;
+use super::extents::Origin;
+use super::findings;
 use crate::bolt::{self, ElementView, FoundLeaf};
 use crate::raft::{
     CONF_BUCKET, CURRENT_TERM, Index, LAST_NUMBER, LAST_VOTE_CAND, LAST_VOTE_TERM, StableState,
@@ -30,7 +31,8 @@ pub(super) struct FoundStable {
 }
 
 impl FoundStable {
-    /// Finds the highest term and vote in `database`; `last` is the newest entry of log and snapshots.
+    /// Finds the highest term and vote in `database`; `last` is the newest entry of log and
+    /// snapshots.
     pub(super) fn read(
         database: Option<&Database<'_>>,
         last: Option<(Index, Term)>,
@@ -46,10 +48,10 @@ impl FoundStable {
                 versions.extend(state.map(|state| Version { origin, state }));
                 Ok(())
             })?;
-            doubts = doubt::of_damage(&database.check);
+            doubts = findings::of_damage(&database.check);
             doubts.extend(wrong_step(database));
         } else {
-            doubts.push(doubt::no_file());
+            doubts.push(findings::no_file());
         }
         let mut found = highest(&versions);
         found.state.other = database
@@ -61,7 +63,7 @@ impl FoundStable {
         if !is_proven && found.doubts.is_empty() && found.origin.is_some() {
             let message =
                 "a newer term or vote was found on a page outside the current database version";
-            found.doubts.push(doubt::vote(message));
+            found.doubts.push(findings::vote(message));
         }
         found.raise(last);
         Ok(found)
@@ -76,7 +78,7 @@ impl FoundStable {
         let message = format!(
             "entry {index} has term {term}, but the highest stored term is {found}. The current term was set to {term}, and the vote in that term is unknown"
         );
-        self.doubts.push(doubt::vote(message));
+        self.doubts.push(findings::vote(message));
         (self.state.current_term, self.origin) = (Some(term), None);
     }
 }
@@ -147,8 +149,8 @@ fn highest(versions: &[Version]) -> FoundStable {
     }
 }
 
-/// The candidate that got the vote of a term. raft writes the term first, so one page may still have the candidate of
-/// the vote before.
+/// The candidate that got the vote of a term. raft writes the term first, so one page may still
+/// have the candidate of the vote before.
 fn candidate(versions: &[Version], term: Option<Term>) -> Option<Vec<u8>> {
     let of = |it: &&Version| it.state.last_vote_term == term && it.state.last_vote_cand.is_some();
     let is_older = |it: &&Version| {
@@ -165,7 +167,8 @@ fn candidate(versions: &[Version], term: Option<Term>) -> Option<Vec<u8>> {
     best.state.last_vote_cand.clone()
 }
 
-/// Whether the last state can follow the one before: raft writes one key in a transaction, and never a lower number.
+/// Whether the last state can follow the one before: raft writes one key in a transaction, and
+/// never a lower number.
 fn wrong_step(database: &Database<'_>) -> Option<Finding> {
     let (last, before) = (database.last.as_ref()?, database.before.as_ref()?);
     if last.root() == before.root() {
@@ -181,7 +184,7 @@ fn wrong_step(database: &Database<'_>) -> Option<Finding> {
         last.current_term < before.current_term || last.last_vote_term < before.last_vote_term;
     let is_wrong = is_lower || changes.iter().filter(|changed| **changed).count() > 1;
     is_wrong.then(|| {
-        doubt::step(
+        findings::step(
             "the last transaction lowered a term, or changed several stable store keys at once",
         )
     })

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Error;
-use super::snapshot::Rebuilt;
+use super::snapshot_repair::Rebuilt;
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::state::dir::{FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fs::File;
 
-use super::blocks::{Block, Blocks, Judged};
+use super::block_check::{Block, Blocks, Judged};
 use super::database::Database;
-use super::entries::{Entry, find_copies, find_entries};
-use super::pieces::{Origin, Piece};
+use super::entry_scan::{Entry, find_copies, find_entries};
+use super::extents::{Origin, Piece};
 use crate::bolt::{self, BulkWriter, Reader};
 use crate::raft::codec::decode_log;
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Term};
@@ -14,8 +14,8 @@ use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Term};
 /// Bytes of the copies that are taken instead of entries with a wrong hash.
 const MOST_COPIED_LEN: usize = 64 << 20;
 
-/// Writes the entries `taken` to `file`, which is empty, and judges them. Of an entry that was changed, a copy that was not is taken
-/// if there is one anywhere.
+/// Writes the entries `taken` to `file`, which is empty, and judges them. Of an entry that was
+/// changed, a copy that was not is taken if there is one anywhere.
 pub(super) fn write_log(
     database: &Database<'_>,
     taken: &[Piece],
@@ -35,7 +35,8 @@ pub(super) fn write_log(
     Blocks::judge(file)
 }
 
-/// An entry that the state before the last has with other bytes, though of the same term: one log never has both.
+/// An entry that the state before the last has with other bytes, though of the same term: one log
+/// never has both.
 pub(super) fn contradiction(
     database: &Database<'_>,
     file: &File,

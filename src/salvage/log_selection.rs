@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::database::Database;
-use super::doubt;
-use super::pieces::{Origin, Piece, Pieces, Run, split};
-use super::step::Step;
+use super::extents::{Origin, Piece, Pieces, Run, split};
+use super::findings;
+use super::last_transaction::Step;
 use crate::bolt;
 use crate::raft::{Index, Term};
 use crate::report::Finding;
@@ -25,14 +25,15 @@ type Range = Option<(u64, u64)>;
 
 /// Finds what raft can start with after a snapshot at `snapshot`, and says what is in doubt.
 ///
-/// The last state counts, and what continues it, if its pages are sound and raft could have written it. Else all entries are equal,
-/// wherever they are, and of those of one index the highest term is the newest.
+/// The last state counts, and what continues it, if its pages are sound and raft could have written
+/// it. Else all entries are equal, wherever they are, and of those of one index the highest term is
+/// the newest.
 pub(super) fn find(
     database: &Database<'_>,
     snapshot: Option<(Index, Term)>,
 ) -> Result<Chosen, bolt::Error> {
     let covered = snapshot.map_or(0, |at| at.0.0);
-    let mut doubts = doubt::of_damage(&database.check);
+    let mut doubts = findings::of_damage(&database.check);
     if doubts.is_empty() {
         let found = FoundLog::read(database, true)?;
         if let Some(range) = found.last_state(covered, &mut doubts) {
@@ -53,7 +54,8 @@ struct FoundLog {
     step: Step,
     /// The newest entry that the last state doesn't lead to, if it is newer than those.
     newer: Option<(Term, Index)>,
-    /// Entries of pages that nothing leads to, though only the last transaction can have appended them.
+    /// Entries of pages that nothing leads to, though only the last transaction can have appended
+    /// them.
     too_early: BTreeSet<(Index, Term)>,
 }
 
@@ -89,11 +91,11 @@ impl FoundLog {
         Ok(found)
     }
 
-    /// The last state as far as raft needs it, and what continues it. None if that isn't what the last transaction left: `doubts` say
-    /// why.
+    /// The last state as far as raft needs it, and what continues it. None if that isn't what the
+    /// last transaction left: `doubts` say why.
     fn last_state(&self, covered: u64, doubts: &mut Vec<Finding>) -> Option<Range> {
         let Some(range) = self.reached(covered) else {
-            doubts.push(doubt::not_whole());
+            doubts.push(findings::not_whole());
             return None;
         };
         if let Some((term, index)) = self.newer.filter(|(_, index)| index.0 > covered) {
@@ -102,7 +104,7 @@ impl FoundLog {
                 .last
                 .flatten()
                 .map(|[_, last]| (last.index, last.term));
-            doubts.push(doubt::newer(index, term, last));
+            doubts.push(findings::newer(index, term, last));
         }
         let is_taken = |(index, term): &&(Index, Term)| {
             self.pieces
@@ -112,13 +114,14 @@ impl FoundLog {
         let is_old = self.too_early.iter().any(|entry| is_taken(&entry));
         let wrong = self.step.wrong(covered).or(is_old
             .then_some("entries that the last transaction appended also appear on older pages"));
-        doubts.extend(wrong.map(doubt::step));
+        doubts.extend(wrong.map(findings::step));
         wrong
             .is_none()
             .then(|| range.map(|(first, last)| self.continued(first, last, covered)))
     }
 
-    /// The last state with what follows it, and with what comes before it if raft can't start without that.
+    /// The last state with what follows it, and with what comes before it if raft can't start
+    /// without that.
     fn continued(&self, first: u64, last: u64, covered: u64) -> (u64, u64) {
         let run = self
             .run_of(last)
@@ -133,7 +136,8 @@ impl FoundLog {
         )
     }
 
-    /// First and last index of the last state as far as raft needs it, if the state leads to all entries between.
+    /// First and last index of the last state as far as raft needs it, if the state leads to all
+    /// entries between.
     fn reached(&self, covered: u64) -> Option<Range> {
         let Some([first, last]) = self.step.last? else {
             return Some(None);
@@ -170,16 +174,17 @@ impl FoundLog {
         })
     }
 
-    /// Doubts about entries that are missing before and after those that are taken. `is_sound`: the last state is.
+    /// Doubts about entries that are missing before and after those that are taken. `is_sound`: the
+    /// last state is.
     fn around(&self, range: Range, covered: u64, is_sound: bool) -> Vec<Finding> {
         let Some((first, last)) = range else {
             return Vec::new();
         };
         let (mut doubts, runs) = (Vec::new(), self.pieces.runs());
         if first > covered.saturating_add(1) {
-            doubts.push(doubt::no_beginning(first));
+            doubts.push(findings::no_beginning(first));
             let earlier = runs.iter().filter(|run| run.last < first);
-            doubts.extend(earlier.map(|run| doubt::unused(run.first, run.last)));
+            doubts.extend(earlier.map(|run| findings::unused(run.first, run.last)));
         }
         let term = self.pieces.at(last).map(|piece| piece.term);
         let mut end = last;
@@ -189,9 +194,9 @@ impl FoundLog {
             .filter(|run| run.first > last && !(is_sound && Some(run.last_term) < term))
         {
             if run.first > end + 1 {
-                doubts.push(doubt::missing(end + 1, run.first - 1));
+                doubts.push(findings::missing(end + 1, run.first - 1));
             }
-            doubts.push(doubt::unused(run.first, run.last));
+            doubts.push(findings::unused(run.first, run.last));
             end = run.last;
         }
         doubts

@@ -1,4 +1,5 @@
-//! The bytes of a damaged database: a file, with holes or without, or a block device. What a disk can't read is zeros.
+//! The bytes of a damaged database: a file, with holes or without, or a block device. What a disk
+//! can't read is zeros.
 
 use std::fs::File;
 use std::io::{self, Seek, SeekFrom};

@@ -1,4 +1,5 @@
-//! The entry that counts for each index, in as few numbers as possible: a piece is neighbours of one term from one leaf.
+//! The entry that counts for each index, in as few numbers as possible: a piece is neighbours of
+//! one term from one leaf.
 
 use std::collections::BTreeMap;
 
@@ -110,7 +111,8 @@ impl Pieces {
         }
     }
 
-    /// The higher term is the newer entry. Only what no state leads to may have a higher one, and have been removed.
+    /// The higher term is the newer entry. Only what no state leads to may have a higher one, and
+    /// have been removed.
     fn rank(&self, piece: &Piece) -> (bool, Term, Origin) {
         (
             self.is_sound && piece.origin != Origin::LostPages,
@@ -215,8 +217,9 @@ impl Run {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use Origin::{LastState, LostPages, StateBefore};
+
+    use super::*;
 
     fn piece(first: u64, last: u64, term: u64, origin: Origin) -> Piece {
         Piece {
@@ -249,7 +252,8 @@ mod tests {
             left(&[lost, newer, state]),
             [(1, 4, 3), (5, 9, 2), (10, 12, 4), (13, 20, 3)]
         );
-        // Two states that follow each other never have two terms at one index, so the lower one is of an older page.
+        // Two states that follow each other never have two terms at one index, so the lower one is
+        // of an older page.
         assert_eq!(
             left(&[piece(5, 9, 2, LastState), piece(7, 8, 3, StateBefore)]),
             [(5, 6, 2), (7, 8, 3), (9, 9, 2)]

@@ -1,9 +1,9 @@
 //! Doubts about saved state: what may have been lost, and why that can't be determined. Each kind
 //! is a finding that docs/reference/error-codes.md explains.
 
-use super::blocks::Judged;
-use super::snapshot::Rebuilt;
-use super::step::Ends;
+use super::block_check::Judged;
+use super::last_transaction::Ends;
+use super::snapshot_repair::Rebuilt;
 use crate::bolt::{Check, Problem};
 use crate::raft::{Index, Term};
 use crate::report::{Category, Finding, FindingId, Severity};

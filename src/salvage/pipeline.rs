@@ -1,11 +1,14 @@
 //! Both databases and the newest snapshot of one server, saved one after the other.
 
 use super::database::Database;
-use super::pieces::Piece;
-use super::place::Place;
-use super::snapshot::Snapshot;
-use super::stable::FoundStable;
-use super::{Error, Origin, Salvaged, Span, WhichLog, cut, doubt, input, log, step, write};
+use super::extents::Piece;
+use super::output::Place;
+use super::snapshot_repair::Snapshot;
+use super::term_and_vote::FoundStable;
+use super::{
+    Error, Origin, Salvaged, Span, WhichLog, cut, findings, last_transaction, log_selection,
+    log_writer, tolerant_file,
+};
 use crate::raft::{Index, StableState, Term};
 use crate::report::{Finding, Progress, Severity};
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
@@ -44,7 +47,7 @@ impl Salvaged {
                     path: dir.log_path(),
                     source,
                 })?;
-            salvaged.doubts.push(doubt::snapshot(
+            salvaged.doubts.push(findings::snapshot(
                 &broken.name,
                 rebuilt.as_ref(),
                 place.is_in_place,
@@ -74,20 +77,22 @@ impl Salvaged {
         let database = Database::open(path, progress).map_err(fail)?;
         let file = place.create_file(LOG_FILE)?;
         let Some(database) = database else {
-            self.doubts.push(doubt::no_file().in_file(LOG_FILE));
-            write_stable_store(&StableState::default(), file, input::PAGE_SIZE).map_err(fail)?;
+            self.doubts.push(findings::no_file().in_file(LOG_FILE));
+            write_stable_store(&StableState::default(), file, tolerant_file::PAGE_SIZE)
+                .map_err(fail)?;
             return Ok(None);
         };
         progress.expect(2 * database.len());
-        let log::Chosen { pieces, doubts } = log::find(&database, snapshot).map_err(fail)?;
-        let judged = write::write_log(&database, &pieces, &file).map_err(fail)?;
-        let contradiction = write::contradiction(&database, &file)
+        let log_selection::Chosen { pieces, doubts } =
+            log_selection::find(&database, snapshot).map_err(fail)?;
+        let judged = log_writer::write_log(&database, &pieces, &file).map_err(fail)?;
+        let contradiction = log_writer::contradiction(&database, &file)
             .map_err(fail)?
-            .map(doubt::contradiction);
+            .map(findings::contradiction);
         self.add_damage(&database, LOG_FILE);
         let doubts = doubts
             .into_iter()
-            .chain(doubt::blocks(&judged))
+            .chain(findings::blocks(&judged))
             .chain(contradiction);
         self.doubts
             .extend(doubts.map(|doubt| doubt.in_file(LOG_FILE)));
@@ -119,8 +124,9 @@ impl Salvaged {
         )
         .map_err(fail)?;
         self.add_damage(database, LOG_FILE);
-        let ends = [Some(older), database.last.as_ref()].map(|state| step::ends(state?).ok()?);
-        self.doubts.push(doubt::older(ends).in_file(LOG_FILE));
+        let ends = [Some(older), database.last.as_ref()]
+            .map(|state| last_transaction::ends(state?).ok()?);
+        self.doubts.push(findings::older(ends).in_file(LOG_FILE));
         let Some([first, last]) = ends[0] else {
             return Ok(None);
         };
@@ -148,7 +154,7 @@ impl Salvaged {
         let found = FoundStable::read(database.as_ref(), newest).map_err(fail)?;
         let page_size = database
             .as_ref()
-            .map_or(input::PAGE_SIZE, Database::page_size);
+            .map_or(tolerant_file::PAGE_SIZE, Database::page_size);
         write_stable_store(&found.state, place.create_file(STABLE_FILE)?, page_size)
             .map_err(fail)?;
         if let Some(database) = &database {
@@ -167,13 +173,13 @@ impl Salvaged {
 
     fn add_damage(&mut self, database: &Database<'_>, file: &str) {
         self.damage.extend(
-            doubt::damage(&database.check)
+            findings::damage(&database.check)
                 .into_iter()
                 .map(|damage| damage.in_file(file)),
         );
         let unreadable = Some(database.unreadable()).filter(|bytes| *bytes > 0);
         self.doubts
-            .extend(unreadable.map(|bytes| doubt::unreadable(bytes).in_file(file)));
+            .extend(unreadable.map(|bytes| findings::unreadable(bytes).in_file(file)));
     }
 
     /// The mark for the new directory.
@@ -199,7 +205,7 @@ fn of_mark(dir: &StateDir) -> Option<Finding> {
         Ok(mark) => mark?.nothing_lost,
         Err(_) => false,
     };
-    (!is_whole).then(|| doubt::salvaged_before().in_file(SALVAGE_FILE))
+    (!is_whole).then(|| findings::salvaged_before().in_file(SALVAGE_FILE))
 }
 
 /// Neighbours of one origin together.

@@ -1,4 +1,5 @@
-//! The blocks of a log. bolt has no checksums of pages, so their own hashes are all that can prove their bytes.
+//! The blocks of a log. bolt has no checksums of pages, so their own hashes are all that can prove
+//! their bytes.
 
 use std::collections::BTreeMap;
 use std::fs::File;
