@@ -1,156 +1,162 @@
-//! The blocks of a log. bolt has no checksums of pages, so their own hashes are all that can prove
-//! their bytes.
+//! Detects corrupt log entries by the hashes of their blocks. bolt has no page checksums, so
+//! nothing else can prove that an entry is intact.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 
 use crate::bolt::{self, Reader};
-use crate::payload::{self, BlockHashes, Envelope, Head, PayloadChecker};
+use crate::payload::{Block, BlockHashes, Envelope, Head, PayloadChecker};
 use crate::raft::codec::{decode_configuration, decode_log, decode_peers};
 use crate::raft::{Index, LOGS_BUCKET, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
 
-/// Entries with a wrong hash, or no block, that are kept in mind.
-const MOST_KEPT: usize = 100_000;
+/// Maximum number of corrupt entries, and of commands without a block, that are kept in memory.
+const MAX_RECORDED_ENTRIES: usize = 100_000;
+/// The findings which show that consecutive blocks do not belong to one chain.
+const CHAIN_BREAKS: [FindingId; 3] = [
+    FindingId::BlockNumberDecreases,
+    FindingId::ParentHashMismatch,
+    FindingId::DuplicateBlockNumber,
+];
 
-/// Judges the entries of a log, one after the other.
-#[derive(Debug, Default)]
-pub(super) struct Blocks {
-    right: u64,
-    wrong: BTreeMap<Index, Term>,
-    /// Commands that are no blocks: other programs' logs have nothing else.
-    others: BTreeMap<Index, Term>,
-    chain: PayloadChecker,
-    /// Blocks whose hashes are computed together.
-    hashes: BlockHashes<(Index, Term)>,
-}
-
-/// Evidence from the blocks of a log about its bytes.
+/// The result of checking the blocks of a log.
 #[derive(Debug)]
-pub(super) struct Judged {
-    /// Entries that were changed, and their terms.
-    pub(super) wrong: BTreeMap<Index, Term>,
-    /// The first place where a block doesn't follow the one before it.
-    pub(super) broken_chain: Option<Finding>,
+pub(super) struct BlockReport {
+    /// The index and term of each entry whose content is corrupt.
+    pub(super) corrupt_entries: BTreeMap<Index, Term>,
+    /// The first finding about a block that does not follow its predecessor.
+    pub(super) chain_break: Option<Finding>,
 }
 
-impl Blocks {
-    /// Judges the entries of a log that was written.
-    pub(super) fn judge(file: &File) -> Result<Judged, bolt::Error> {
-        let log = Reader::open(file)?;
-        let mut blocks = Blocks::default();
-        log.check_each(LOGS_BUCKET, &mut |_, value| blocks.add(value))?;
-        Ok(blocks.finish())
-    }
+/// Checks all entries of the log store `file`.
+pub(super) fn check_blocks(file: &File) -> Result<BlockReport, bolt::Error> {
+    let reader = Reader::open(file)?;
+    let mut checker = BlockChecker::default();
+    reader.check_each(LOGS_BUCKET, &mut |_, value| checker.push(value))?;
+    Ok(checker.finish())
+}
 
-    /// Adds the next entry of the log.
-    fn add(&mut self, value: &[u8]) {
+/// Checks the entries of a log in order.
+#[derive(Debug, Default)]
+struct BlockChecker {
+    valid_count: u64,
+    corrupt: BTreeMap<Index, Term>,
+    /// Commands that do not contain a block.
+    non_blocks: BTreeMap<Index, Term>,
+    chain: PayloadChecker,
+    /// Blocks that wait to be hashed in one batch.
+    pending_hashes: BlockHashes<(Index, Term)>,
+}
+
+impl BlockChecker {
+    /// Checks the next encoded entry of the log.
+    fn push(&mut self, value: &[u8]) {
         let Ok(log) = decode_log(value) else { return };
         if log.kind == LogType::Command {
             let data = log.data.as_deref().unwrap_or_default();
             self.chain.push(log.index.0, log.term.0, data);
-            if let Ok(block) = payload::Block::decode(data) {
-                self.hashes.add((log.index, log.term), block);
-                if self.hashes.is_full() {
-                    self.check_hashes();
+            if let Ok(block) = Block::decode(data) {
+                self.pending_hashes.add((log.index, log.term), block);
+                if self.pending_hashes.is_full() {
+                    self.check_pending_hashes();
                 }
                 return;
             }
         }
-        self.judged(log.index, log.term, Block::of_log(&log));
+        self.record(log.index, log.term, EntryIntegrity::from_log(&log));
     }
 
-    /// Checks the hashes that wait for others.
-    fn check_hashes(&mut self) {
-        for ((index, term), hash) in self.hashes.take() {
-            self.judged(
-                index,
-                term,
-                if hash.is_ok() {
-                    Block::Right
-                } else {
-                    Block::Wrong
-                },
-            );
+    fn check_pending_hashes(&mut self) {
+        for ((index, term), hash_check) in self.pending_hashes.take() {
+            let integrity = if hash_check.is_ok() {
+                EntryIntegrity::ValidBlock
+            } else {
+                EntryIntegrity::Corrupt
+            };
+            self.record(index, term, integrity);
         }
     }
 
-    fn judged(&mut self, index: Index, term: Term, block: Block) {
-        match block {
-            Block::Right => self.right += 1,
-            Block::Wrong if self.wrong.len() < MOST_KEPT => _ = self.wrong.insert(index, term),
-            Block::Other if self.others.len() < MOST_KEPT => _ = self.others.insert(index, term),
-            Block::Wrong | Block::Other | Block::None => {}
+    /// Records the result for one entry, within the limit of [`MAX_RECORDED_ENTRIES`].
+    fn record(&mut self, index: Index, term: Term, integrity: EntryIntegrity) {
+        match integrity {
+            EntryIntegrity::ValidBlock => self.valid_count += 1,
+            EntryIntegrity::Corrupt if self.corrupt.len() < MAX_RECORDED_ENTRIES => {
+                self.corrupt.insert(index, term);
+            }
+            EntryIntegrity::NotABlock if self.non_blocks.len() < MAX_RECORDED_ENTRIES => {
+                self.non_blocks.insert(index, term);
+            }
+            EntryIntegrity::Corrupt | EntryIntegrity::NotABlock | EntryIntegrity::Unverifiable => {}
         }
     }
 
-    fn finish(mut self) -> Judged {
-        self.check_hashes();
-        if self.right > 0 || !self.wrong.is_empty() {
-            self.wrong.append(&mut self.others);
+    fn finish(mut self) -> BlockReport {
+        self.check_pending_hashes();
+        // A log that has nothing but other commands belongs to another program. In any other log, a
+        // command without a block is corrupt.
+        if self.valid_count > 0 || !self.corrupt.is_empty() {
+            self.corrupt.append(&mut self.non_blocks);
         }
-        let broken_chain = self.chain.finish().2.into_iter().find(|it| {
-            it.is_any(&[
-                FindingId::BlockNumberDecreases,
-                FindingId::ParentHashMismatch,
-                FindingId::DuplicateBlockNumber,
-            ])
-        });
-        Judged {
-            wrong: self.wrong,
-            broken_chain,
+        let (_, _, chain_findings) = self.chain.finish();
+        let chain_break = chain_findings
+            .into_iter()
+            .find(|finding| finding.is_any(&CHAIN_BREAKS));
+        BlockReport {
+            corrupt_entries: self.corrupt,
+            chain_break,
         }
     }
 }
 
-/// The block of an entry.
+/// The evidence that the data of an entry gives about its integrity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Block {
-    /// It has the hash that it claims.
-    Right,
-    /// It has another.
-    Wrong,
-    /// A command with something else.
-    Other,
-    /// raft's own entries have none.
-    None,
+pub(super) enum EntryIntegrity {
+    /// The entry contains a block with a valid hash.
+    ValidBlock,
+    /// The block hash is wrong, or the data is invalid for the entry's type.
+    Corrupt,
+    /// The entry is a command that does not contain a block.
+    NotABlock,
+    /// The entry has no hash to check, because it is one of Raft's own or cannot be decoded.
+    Unverifiable,
 }
 
-impl Block {
-    /// Judges the value of an entry.
-    pub(super) fn of(value: &[u8]) -> Block {
-        decode_log(value).map_or(Block::None, |log| Block::of_log(&log))
+impl EntryIntegrity {
+    /// Checks an encoded entry.
+    pub(super) fn from_value(value: &[u8]) -> EntryIntegrity {
+        decode_log(value).map_or(EntryIntegrity::Unverifiable, |log| {
+            EntryIntegrity::from_log(&log)
+        })
     }
 
-    fn of_log(log: &Log<'_>) -> Block {
+    /// Checks that the data of `log` is valid for its type.
+    fn from_log(log: &Log<'_>) -> EntryIntegrity {
         let data = log.data.as_deref().unwrap_or_default();
-        match log.kind {
-            LogType::Command => Block::of_command(data),
-            // These have no data.
-            LogType::Noop | LogType::Barrier if !data.is_empty() => Block::Wrong,
-            LogType::Configuration if decode_configuration(data).is_err() => Block::Wrong,
-            LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated
-                if decode_peers(data).is_err() =>
-            {
-                Block::Wrong
+        let is_valid = match log.kind {
+            LogType::Command => return EntryIntegrity::from_payload(data),
+            LogType::Noop | LogType::Barrier => data.is_empty(),
+            LogType::Configuration => decode_configuration(data).is_ok(),
+            LogType::AddPeerDeprecated | LogType::RemovePeerDeprecated => {
+                decode_peers(data).is_ok()
             }
-            LogType::Unknown(_) => Block::Wrong,
-            _ => Block::None,
+            LogType::Unknown(_) => false,
+        };
+        if is_valid {
+            EntryIntegrity::Unverifiable
+        } else {
+            EntryIntegrity::Corrupt
         }
     }
 
-    /// Judges the data of a command, or the state of a snapshot.
-    pub(super) fn of_command(data: &[u8]) -> Block {
-        match Head::peek(data) {
-            Err(_) => Block::Other,
-            Ok(_)
-                if Envelope::decode(data)
-                    .and_then(|envelope| envelope.check_hash())
-                    .is_ok() =>
-            {
-                Block::Right
-            }
-            Ok(_) => Block::Wrong,
+    /// Checks the data of a command, or the content of a snapshot's state.bin.
+    pub(super) fn from_payload(data: &[u8]) -> EntryIntegrity {
+        if Head::peek(data).is_err() {
+            return EntryIntegrity::NotABlock;
+        }
+        match Envelope::decode(data).and_then(|envelope| envelope.check_hash()) {
+            Ok(_) => EntryIntegrity::ValidBlock,
+            Err(_) => EntryIntegrity::Corrupt,
         }
     }
 }
@@ -165,28 +171,28 @@ mod tests {
     const V4: &[u8] = include_bytes!("../../tests/vectors/payload/v4.ssz");
 
     #[test]
-    fn what_is_no_block_among_blocks_was_changed() {
-        let mut changed = V3.to_vec();
-        changed[100] ^= 1;
-        let mut blocks = Blocks::default();
-        for (index, command) in (0..).zip([&b"x"[..], &changed, V4, V3]) {
-            let (index, term, data) = (Index(index), Term(1), Some(command.into()));
-            let (kind, appended_at) = (LogType::Command, AppendedAt::ZERO);
-            let mut value = Vec::new();
-            encode_log(
-                &Log {
-                    appended_at,
-                    ..Log::new(index, term, kind, data)
-                },
-                &mut value,
+    fn non_block_among_blocks_counts_as_corrupt() {
+        let mut wrong_hash = V3.to_vec();
+        wrong_hash[100] ^= 1;
+        let mut checker = BlockChecker::default();
+        for (index, command) in (0..).zip([&b"x"[..], &wrong_hash, V4, V3]) {
+            let mut log = Log::new(
+                Index(index),
+                Term(1),
+                LogType::Command,
+                Some(command.into()),
             );
-            blocks.add(&value);
+            log.appended_at = AppendedAt::ZERO;
+            let mut value = Vec::new();
+            encode_log(&log, &mut value);
+            checker.push(&value);
         }
-        let judged = blocks.finish();
+
+        let report = checker.finish();
         assert_eq!(
-            judged.wrong,
+            report.corrupt_entries,
             BTreeMap::from([(Index(0), Term(1)), (Index(1), Term(1))])
         );
-        assert!(judged.broken_chain.is_some());
+        assert!(report.chain_break.is_some());
     }
 }

@@ -1,12 +1,12 @@
-//! Removes the end of a log, such as entries that raft can't read.
+//! Truncates a log after a given index, for example to remove entries that Raft cannot read.
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::Error;
-use super::output::Place;
-use super::snapshot_repair::Snapshot;
+use super::output::SalvageOutput;
+use super::snapshot_repair::NewestSnapshot;
 use crate::bolt::{self, ReadAt, Reader};
 use crate::durable::{Committed, Recovery};
 use crate::raft::Index;
@@ -15,19 +15,20 @@ use crate::state::Destination;
 use crate::state::compact::{copy_pairs, index_after, open_for_rewrite, verify_copy};
 use crate::state::dir::LOG_FILE;
 
-/// Ids of the findings that refuse a cut, and can be allowed.
+/// The ids of the safety checks that can refuse a cut, and that the user can override.
 pub const CUT_GUARDS: [&str; 1] = [FindingId::CutMayLoseEntries.code()];
 
-/// Entries that were removed, or would be.
+/// The result of truncating a log.
 #[derive(Debug, Default)]
 pub struct Cut {
-    /// First and last index of the entries; none when nothing is after the index.
+    /// The first and last index of the entries that were or would be removed, or `None` if there
+    /// are none.
     pub removed: Option<(Index, Index)>,
-    /// Reason why nothing was removed.
+    /// The safety check that prevented the removal.
     pub refused: Option<Finding>,
-    /// Directory that has the log from before.
+    /// The directory in which the old log is kept.
     pub replaced: Option<PathBuf>,
-    /// Replacements that earlier commands had left unfinished; they were settled first.
+    /// The interrupted replacements of earlier commands that were recovered first.
     pub recovered: Vec<Recovery>,
 }
 
@@ -46,41 +47,43 @@ pub fn cut_log(
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<Cut, Error> {
-    let mut place = Place::open(state_dir, Destination::InPlace, lock_timeout)?;
-    let path = place.dir.log_path();
-    let original = open_for_rewrite(&path, &place.dir.snapshots_path(), after)?;
-    let removed =
-        copy_to(&original, after, place.create_file(LOG_FILE)?, progress).map_err(|source| {
-            Error::Bolt {
-                path: path.clone(),
-                source,
-            }
-        })?;
+    let mut output = SalvageOutput::open(state_dir, Destination::InPlace, lock_timeout)?;
+    let path = output.source.log_path();
+    let original = open_for_rewrite(&path, &output.source.snapshots_path(), after)?;
+    let file = output.create_database(LOG_FILE)?;
+    let removed = copy_up_to(&original, after, file, progress).map_err(Error::bolt(&path))?;
     let Some((first, last)) = removed else {
         return Ok(Cut {
-            recovered: place.stage.abort(),
+            recovered: output.stage.abort(),
             ..Cut::default()
         });
     };
 
     // A snapshot that Raft cannot load covers nothing.
-    let snapshot = Snapshot::newest(&place.dir).filter(Snapshot::is_whole);
-    let covered = snapshot.map_or(Index(0), |snapshot| snapshot.index);
-    if last > covered && !is_allowed {
-        let refused = Some(guard(first.max(Index(covered.0.saturating_add(1))), last));
+    let snapshot = NewestSnapshot::read(&output.source).filter(NewestSnapshot::is_intact);
+    let snapshot_index = snapshot.map_or(Index(0), |snapshot| snapshot.index);
+    if last > snapshot_index && !is_allowed {
+        let first_uncovered = first.max(Index(snapshot_index.0.saturating_add(1)));
+        let refused = Some(may_be_committed(first_uncovered, last));
         return Ok(Cut {
             removed,
             refused,
             replaced: None,
-            recovered: place.stage.abort(),
+            recovered: output.stage.abort(),
         });
     }
 
-    verify_copy(&path, &original, &place.log()?, after, progress)?;
+    verify_copy(
+        &path,
+        &original,
+        &output.open_staged_log()?,
+        after,
+        progress,
+    )?;
     let Committed {
         replaced,
         recovered,
-    } = place.stage.commit()?;
+    } = output.stage.commit()?;
     Ok(Cut {
         removed,
         refused: None,
@@ -89,7 +92,8 @@ pub fn cut_log(
     })
 }
 
-fn guard(first: Index, last: Index) -> Finding {
+/// Returns the finding that refuses to remove the entries from `first` to `last`.
+fn may_be_committed(first: Index, last: Index) -> Finding {
     let message = "these entries may be committed. If this server has acknowledged them and loses them, it could help to elect a leader that lacks them";
     let finding = Finding::error(FindingId::CutMayLoseEntries, message)
         .in_file(LOG_FILE)
@@ -99,20 +103,22 @@ fn guard(first: Index, last: Index) -> Finding {
     )
 }
 
-/// Copies the entries up to `last` to `file`; returns the first and the last of the others.
-pub(super) fn copy_to<R: ReadAt>(
+/// Copies a database to `file` without the entries after `last_kept`. Returns the first and last
+/// index of the omitted entries.
+pub(super) fn copy_up_to<R: ReadAt>(
     reader: &Reader<R>,
-    last: Index,
+    last_kept: Index,
     file: File,
     progress: &dyn Progress,
 ) -> Result<Option<(Index, Index)>, bolt::Error> {
-    let mut removed: Option<(Index, Index)> = None;
+    let mut omitted: Option<(Index, Index)> = None;
     copy_pairs(reader, file, progress, &mut |bucket, pair| {
-        let later = index_after(bucket, pair.key, last);
-        removed = later
-            .map(|index| (removed.map_or(index, |removed| removed.0), index))
-            .or(removed);
-        later.is_none()
+        let Some(index) = index_after(bucket, pair.key, last_kept) else {
+            return true;
+        };
+        let first = omitted.map_or(index, |(first, _)| first);
+        omitted = Some((first, index));
+        false
     })?;
-    Ok(removed)
+    Ok(omitted)
 }

@@ -1,185 +1,218 @@
-//! A damaged database: what its metas still say, which pages its last two states consist of, and
-//! every leaf that is there.
+//! Gives access to a corrupt database: the two versions that its meta pages describe, and all of
+//! its pages.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use super::entry_scan::{Entry, find_entries};
+use super::entry_scan::{FoundEntry, PageContext, find_entries};
 use super::extents::Origin;
-use super::tolerant_file::{Input, PAGE_SIZE};
+use super::tolerant_file::{DEFAULT_PAGE_SIZE, TolerantFile};
 use crate::bolt::{
     self, Check, LeafReader, Metas, PageId, ProblemKind, Reader, TreeLeaves, TxId, guess_page_size,
 };
 use crate::report::Progress;
 
-/// Bytes after which the next hole is looked for.
-const HOLE_STEP: u64 = 1 << 20;
+/// The number of bytes that are scanned between two checks for a hole in the file.
+const HOLE_CHECK_INTERVAL: u64 = 1 << 20;
+/// The first page after the two meta pages.
+const FIRST_DATA_PAGE: u64 = 2;
 
-/// Reads what it wants of a page.
-pub(super) type EachPage<'a> =
-    &'a mut dyn FnMut(&mut LeafReader<Input>, PageId, Origin) -> Result<(), bolt::Error>;
-/// Gets the entries at a page; their bytes are in the run that was read last.
-pub(super) type EachEntries<'a> = &'a mut dyn FnMut(&LeafReader<Input>, PageId, Origin, &[Entry]);
+/// A callback that receives a page id and its origin, with a reader for that page.
+pub(super) type PageVisitor<'a> =
+    &'a mut dyn FnMut(&mut LeafReader<TolerantFile>, PageId, Origin) -> Result<(), bolt::Error>;
+/// A callback that receives the entries of one page.
+pub(super) type EntriesVisitor<'a> = &'a mut dyn FnMut(PageId, Origin, &[FoundEntry]);
 
-/// A database that is read as far as possible.
-pub(super) struct Database<'p> {
-    input: Input,
+/// A database that may be corrupt, and is read as far as possible.
+pub(super) struct CorruptDatabase<'p> {
+    file: TolerantFile,
     pub(super) progress: &'p dyn Progress,
-    /// None when no page is where its number puts it.
+    /// `None` if neither the meta pages nor the page headers reveal the page size.
     page_size: Option<usize>,
-    /// Problems found in it.
+    /// The result of checking all pages.
     pub(super) check: Check,
-    /// Pages whose keys don't belong where the last state has them: they are older than that, or
-    /// of another file.
-    misplaced: BTreeSet<PageId>,
-    /// The state of the last transaction whose meta is valid.
-    pub(super) last: Option<State>,
-    /// The state of the transaction before that.
-    pub(super) before: Option<State>,
+    /// Pages whose keys do not fit their position in the current version. They are older than that
+    /// version, or come from another file.
+    misplaced_pages: BTreeSet<PageId>,
+    /// The version after the last transaction that has a valid meta page.
+    pub(super) current: Option<DatabaseVersion>,
+    /// The version before that transaction.
+    pub(super) previous: Option<DatabaseVersion>,
 }
 
-/// A committed state.
+/// The content of a database after one committed transaction.
 #[derive(Debug)]
-pub(super) struct State {
-    pub(super) reader: Reader<Input>,
+pub(super) struct DatabaseVersion {
+    pub(super) reader: Reader<TolerantFile>,
     leaves: TreeLeaves,
 }
 
-impl<'p> Database<'p> {
-    /// Opens the database `path`; `None` if there is none.
+impl<'p> CorruptDatabase<'p> {
+    /// Opens and checks the database at `path`. Returns `None` if the file does not exist.
     pub(super) fn open(
         path: &Path,
         progress: &'p dyn Progress,
-    ) -> Result<Option<Database<'p>>, bolt::Error> {
-        let input = match Input::open(path) {
+    ) -> Result<Option<CorruptDatabase<'p>>, bolt::Error> {
+        let file = match TolerantFile::open(path) {
+            Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            input => input.map_err(|source| bolt::Error::Io {
-                what: "cannot open the file",
-                source,
-            })?,
-        };
-        let check = bolt::check(input.clone())?;
-        let (page_size, last, before) = match Reader::open(input.clone()) {
-            Ok(reader) => {
-                let (metas, last) = (*reader.metas(), State::new(reader, None)?);
-                let before = Reader::open_at(input.clone(), 1 - metas.live)?
-                    .filter(|_| follow_each_other(&metas));
-                let before = before
-                    .map(|reader| State::new(reader, Some(&last.leaves)))
-                    .transpose()?;
-                (Some(metas.page_size), Some(last), before)
+            Err(source) => {
+                return Err(bolt::Error::Io {
+                    what: "cannot open the file",
+                    source,
+                });
             }
-            Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
-                (guess_page_size(input.clone())?, None, None)
-            }
-            Err(error) => return Err(error),
         };
-        let misplaced = check
+        let check = bolt::check(file.clone())?;
+        let misplaced_pages = check
             .problems
             .iter()
-            .filter(|problem| is_misplaced(&problem.kind))
-            .filter_map(|it| it.page);
-        let misplaced = misplaced.collect();
-        Ok(Some(Database {
-            input,
+            .filter(|problem| means_misplaced_page(&problem.kind))
+            .filter_map(|problem| problem.page)
+            .collect();
+        let mut database = CorruptDatabase {
+            file,
             progress,
-            page_size,
+            page_size: None,
             check,
-            misplaced,
-            last,
-            before,
-        }))
+            misplaced_pages,
+            current: None,
+            previous: None,
+        };
+
+        match Reader::open(database.file.clone()) {
+            Ok(reader) => database.load_versions(reader)?,
+            Err(bolt::Error::Empty | bolt::Error::NoMeta { .. }) => {
+                database.page_size = guess_page_size(database.file.clone())?;
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(Some(database))
     }
 
-    /// Bytes of a page; the usual number when there is no page.
+    /// Loads the current version from `reader`, and the previous version from the other meta page.
+    fn load_versions(&mut self, reader: Reader<TolerantFile>) -> Result<(), bolt::Error> {
+        let metas = *reader.metas();
+        let current = DatabaseVersion::new(reader, None)?;
+        let other_reader = Reader::open_at(self.file.clone(), 1 - metas.live)?;
+        if let Some(reader) = other_reader
+            && are_consecutive(&metas)
+        {
+            self.previous = Some(DatabaseVersion::new(reader, Some(&current.leaves))?);
+        }
+        self.current = Some(current);
+        self.page_size = Some(metas.page_size);
+        Ok(())
+    }
+
+    /// Returns the page size, or the default if it is unknown.
     pub(super) fn page_size(&self) -> usize {
-        self.page_size.unwrap_or(PAGE_SIZE)
+        self.page_size.unwrap_or(DEFAULT_PAGE_SIZE)
     }
 
-    /// Its length in bytes.
+    /// Returns the file length in bytes.
     pub(super) fn len(&self) -> u64 {
-        self.input.len()
+        self.file.len()
     }
 
-    /// Bytes that the disk could not read.
-    pub(super) fn unreadable(&self) -> u64 {
-        self.input.unreadable()
+    /// Returns the number of bytes that the disk has failed to read.
+    pub(super) fn unreadable_len(&self) -> u64 {
+        self.file.unreadable_len()
     }
 
-    /// Reads its leaves one by one.
-    pub(super) fn leaves(&self) -> Result<LeafReader<Input>, bolt::Error> {
-        LeafReader::new(self.input.clone(), self.page_size())
+    /// Returns a reader for individual leaf pages.
+    pub(super) fn leaf_reader(&self) -> Result<LeafReader<TolerantFile>, bolt::Error> {
+        LeafReader::new(self.file.clone(), self.page_size())
     }
 
-    /// Calls `each` for every page in the order of the file, but for those in holes.
-    pub(super) fn each_page(&self, each: EachPage<'_>) -> Result<(), bolt::Error> {
-        let mut leaves = self.leaves()?;
+    /// Calls `visit` for every data page in file order, and skips holes in the file.
+    pub(super) fn visit_pages(&self, visit: PageVisitor<'_>) -> Result<(), bolt::Error> {
+        let mut leaves = self.leaf_reader()?;
         let page_size = self.page_size() as u64;
-        let (mut page, mut looked_at) = (2, 0);
+        let mut page = FIRST_DATA_PAGE;
+        let mut next_hole_check = 0;
         while page < leaves.page_count() {
-            if page * page_size >= looked_at {
-                page = page.max(self.input.next_data(page * page_size) / page_size);
-                looked_at = page.saturating_mul(page_size).saturating_add(HOLE_STEP);
-                self.progress.advance(HOLE_STEP);
+            let offset = page * page_size;
+            if offset >= next_hole_check {
+                page = page.max(self.file.next_data(offset) / page_size);
+                next_hole_check = page
+                    .saturating_mul(page_size)
+                    .saturating_add(HOLE_CHECK_INTERVAL);
+                self.progress.advance(HOLE_CHECK_INTERVAL);
                 continue;
             }
-            each(&mut leaves, PageId(page), self.origin(PageId(page)))?;
+            visit(&mut leaves, PageId(page), self.origin(PageId(page)))?;
             page += 1;
         }
         Ok(())
     }
 
-    /// Calls `each` for the entries at every page.
-    pub(super) fn each_entries(&self, each: EachEntries<'_>) -> Result<(), bolt::Error> {
-        let mut explained = PageId(0);
-        self.each_page(&mut |leaves, page, origin| {
-            let is_lost = origin == Origin::LostPages;
-            let found = find_entries(leaves, page, page < explained, is_lost)?;
-            explained = explained.max(PageId(page.0 + found.pages));
+    /// Calls `visit` for every page on which log entries are found.
+    pub(super) fn visit_entries(&self, visit: EntriesVisitor<'_>) -> Result<(), bolt::Error> {
+        // The first page after the leaves that were found so far, including their overflow pages.
+        let mut leaves_end = PageId(0);
+        self.visit_pages(&mut |leaves, page, origin| {
+            let context = PageContext {
+                is_inside_leaf: page < leaves_end,
+                is_unreachable: origin == Origin::LostPages,
+            };
+            let found = find_entries(leaves, page, context)?;
+            leaves_end = leaves_end.max(PageId(page.0 + found.page_count));
             if !found.entries.is_empty() {
-                each(leaves, page, origin, &found.entries);
+                visit(page, origin, &found.entries);
             }
             Ok(())
         })
     }
 
-    /// Leaves that only the state before the last has.
-    pub(super) fn leaves_before(&self) -> impl Iterator<Item = PageId> {
-        self.before.iter().flat_map(|state| state.leaves.iter())
+    /// Returns the leaves that only the previous version has.
+    pub(super) fn previous_version_leaves(&self) -> impl Iterator<Item = PageId> {
+        self.previous
+            .iter()
+            .flat_map(|version| version.leaves.iter())
     }
 
+    /// Returns the newest version to which `page` belongs. A misplaced page belongs to none.
     fn origin(&self, page: PageId) -> Origin {
-        let has = |state: &Option<State>| {
-            state
-                .as_ref()
-                .is_some_and(|state| state.leaves.contains(page))
-        };
-        if self.misplaced.contains(&page) {
-            return Origin::LostPages;
-        }
-        match (has(&self.last), has(&self.before)) {
-            (true, _) => Origin::LastState,
-            (false, true) => Origin::StateBefore,
-            (false, false) => Origin::LostPages,
+        if self.misplaced_pages.contains(&page) {
+            Origin::LostPages
+        } else if self
+            .current
+            .as_ref()
+            .is_some_and(|version| version.leaves.contains(page))
+        {
+            Origin::LastState
+        } else if self
+            .previous
+            .as_ref()
+            .is_some_and(|version| version.leaves.contains(page))
+        {
+            Origin::StateBefore
+        } else {
+            Origin::LostPages
         }
     }
 }
 
-impl State {
-    fn new(reader: Reader<Input>, other: Option<&TreeLeaves>) -> Result<State, bolt::Error> {
-        let leaves = reader.tree_leaves(other)?;
-        Ok(State { reader, leaves })
+impl DatabaseVersion {
+    /// Collects the leaves that `reader` can reach, except those of a `newer` version.
+    fn new(
+        reader: Reader<TolerantFile>,
+        newer: Option<&TreeLeaves>,
+    ) -> Result<DatabaseVersion, bolt::Error> {
+        let leaves = reader.tree_leaves(newer)?;
+        Ok(DatabaseVersion { reader, leaves })
     }
 
-    /// The page that everything begins at: a transaction that changes nothing leaves it where it
-    /// is.
-    pub(super) fn root(&self) -> PageId {
+    /// Returns the root page. A transaction that changes nothing keeps the same root page.
+    pub(super) fn root_page(&self) -> PageId {
         self.reader.meta().root.root
     }
 }
 
-fn is_misplaced(problem: &ProblemKind) -> bool {
+/// Returns whether `problem` shows that the keys of a page do not fit its position in the tree.
+fn means_misplaced_page(problem: &ProblemKind) -> bool {
     matches!(
         problem,
         ProblemKind::KeyBelowParent { .. }
@@ -188,10 +221,12 @@ fn is_misplaced(problem: &ProblemKind) -> bool {
     )
 }
 
-/// Whether both metas are valid, and of two transactions with none between them.
-fn follow_each_other(metas: &Metas) -> bool {
+/// Returns whether both meta pages are valid and belong to consecutive transactions.
+fn are_consecutive(metas: &Metas) -> bool {
     let [Ok(first), Ok(second)] = metas.slots else {
         return false;
     };
-    first.txid.max(second.txid) == TxId(first.txid.min(second.txid).0.saturating_add(1))
+    let older = first.txid.min(second.txid);
+    let newer = first.txid.max(second.txid);
+    newer == TxId(older.0.saturating_add(1))
 }

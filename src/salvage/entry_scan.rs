@@ -1,178 +1,232 @@
-//! The raft entries at a page: those of a leaf; and where a leaf's own table is gone, those whose
-//! bytes begin as raft-boltdb's do.
+//! Finds the Raft log entries on a page.
+//!
+//! Entries are normally located through the element table of a leaf. If that table is corrupt, the
+//! page is searched for the bytes with which raft-boltdb starts every entry.
+//!
+//! A *run* is the buffer of a [`LeafReader`]: the bytes of one page and of the overflow pages that
+//! were read with it.
 
 use std::ops::Range;
 
-use super::block_check::Block;
+use super::block_check::EntryIntegrity;
 use crate::bolt::{self, ElementView, FoundLeaf, LeafReader, PageId, ReadAt};
 use crate::raft::codec::{AFTER_DATA, ENTRY_START, data_end, decode_log, take_log};
 use crate::raft::{Index, LAST_NUMBER, LOGS_BUCKET, Log, Term};
 
-/// An entry that was found: where its value is in the bytes of the run.
+/// A log entry that was found in a run.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
+pub(super) struct FoundEntry {
     pub(super) index: Index,
     pub(super) term: Term,
-    pub(super) value: (usize, usize),
-    /// Seconds since the year 1 when a leader appended it; 0 for an entry that no leader did.
+    /// The offset in the run at which the encoded entry starts.
+    start: usize,
+    /// The offset in the run at which the encoded entry ends.
+    end: usize,
+    /// The append time in seconds since the year 1, or 0 if no leader appended the entry.
     pub(super) appended_at: i64,
 }
 
-impl Entry {
-    fn new(log: &Log<'_>, value: Range<usize>) -> Option<Entry> {
-        let is_possible = log.index.0 > 0 && log.index.0.max(log.term.0) <= LAST_NUMBER;
-        let value = (value.start, value.end);
-        is_possible.then_some(Entry {
+impl FoundEntry {
+    /// Describes `log`, which is encoded at `location` in the run. Returns `None` if its index or
+    /// term is implausible.
+    fn new(log: &Log<'_>, location: Range<usize>) -> Option<FoundEntry> {
+        if log.index.0 == 0 || log.index.0 > LAST_NUMBER || log.term.0 > LAST_NUMBER {
+            return None;
+        }
+        Some(FoundEntry {
             index: log.index,
             term: log.term,
-            value,
+            start: location.start,
+            end: location.end,
             appended_at: log.appended_at.seconds,
         })
     }
 
-    /// Its bytes.
+    /// Returns the encoded entry from the `run` in which it was found.
     pub(super) fn bytes<'a>(&self, run: &'a [u8]) -> &'a [u8] {
-        &run[self.value.0..self.value.1]
+        &run[self.start..self.end]
     }
 }
 
-/// Entries found at a page.
-#[derive(Debug, Default)]
-pub(super) struct Found {
-    /// By index.
-    pub(super) entries: Vec<Entry>,
-    /// Pages that are explained by these, at least the page itself.
-    pub(super) pages: u64,
+/// The facts about a page that determine how it is searched.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct PageContext {
+    /// Whether the page lies within the overflow pages of an intact leaf. It is then searched only
+    /// if it is a leaf itself.
+    pub(super) is_inside_leaf: bool,
+    /// Whether the page is unreachable. bbolt may then have reused its overflow pages for other
+    /// leaves.
+    pub(super) is_unreachable: bool,
 }
 
-/// Finds the entries at `page`. `is_explained`: it continues a leaf that was found, unless it is
-/// one itself. `is_lost`: nothing leads to it, so others may have been written over its overflow.
+/// The entries that were found on one page.
+#[derive(Debug, Default)]
+pub(super) struct PageEntries {
+    /// The entries, sorted by index.
+    pub(super) entries: Vec<FoundEntry>,
+    /// The number of pages that an intact leaf spans, and otherwise 1.
+    pub(super) page_count: u64,
+}
+
+/// Whether a search for entries also looks inside the data of an entry that it has found.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum NestedEntries {
+    Include,
+    Skip,
+}
+
+/// Reads `page` into the run of `leaves`, and finds its entries.
 pub(super) fn find_entries<R: ReadAt>(
     leaves: &mut LeafReader<R>,
     page: PageId,
-    is_explained: bool,
-    is_lost: bool,
-) -> Result<Found, bolt::Error> {
+    context: PageContext,
+) -> Result<PageEntries, bolt::Error> {
     let leaf = leaves.leaf(page)?;
-    let (mut entries, page_size) = (Vec::new(), leaves.page_size());
-    let is_whole = leaf.is_some_and(|leaf| add_leaf(leaves.run(), &leaf, &mut entries));
-    if is_whole && is_lost && has_others_within(leaves.run(), page_size, &entries) {
-        add_by_start(leaves, leaves.run().len(), true, &mut entries)?;
-    }
-    let end = if is_whole { leaves.run().len() } else { 0 };
-    if !is_whole && !is_explained {
-        // Of a leaf without its table all that was read may be entries, else those that begin on
-        // this page.
-        let len = if entries.is_empty() {
+    let page_size = leaves.page_size();
+    let mut entries = Vec::new();
+    let is_intact_leaf = match leaf {
+        Some(leaf) => collect_leaf_entries(leaves.run(), &leaf, &mut entries),
+        None => false,
+    };
+
+    let mut page_count = 1;
+    if is_intact_leaf {
+        if context.is_unreachable && has_overwritten_entry(leaves.run(), page_size, &entries) {
+            search_run(
+                leaves,
+                leaves.run().len(),
+                NestedEntries::Include,
+                &mut entries,
+            )?;
+        }
+        page_count = (leaves.run().len() as u64)
+            .div_ceil(page_size as u64)
+            .max(1);
+    } else if !context.is_inside_leaf {
+        // A partly readable leaf may have entries anywhere in its run. On any other page, only the
+        // entries that start on the page itself are of interest.
+        let search_len = if entries.is_empty() {
             page_size
         } else {
             leaves.run().len()
         };
-        add_by_start(leaves, len, false, &mut entries)?;
+        search_run(leaves, search_len, NestedEntries::Skip, &mut entries)?;
     }
+
     entries.sort_unstable();
     entries.dedup_by_key(|entry| (entry.index, entry.term));
-    Ok(Found {
+    Ok(PageEntries {
         entries,
-        pages: (end as u64).div_ceil(page_size as u64).max(1),
+        page_count,
     })
 }
 
-/// Finds all entries that begin on `page`, whatever its table says.
-pub(super) fn find_copies<R: ReadAt>(
+/// Finds all entries that start on `page`, without using its element table.
+pub(super) fn find_raw_entries<R: ReadAt>(
     leaves: &mut LeafReader<R>,
     page: PageId,
-) -> Result<Vec<Entry>, bolt::Error> {
-    let (mut entries, page_size) = (Vec::new(), leaves.page_size());
+) -> Result<Vec<FoundEntry>, bolt::Error> {
+    let page_size = leaves.page_size();
     leaves.leaf(page)?;
-    add_by_start(leaves, page_size, true, &mut entries)?;
+    let mut entries = Vec::new();
+    search_run(leaves, page_size, NestedEntries::Include, &mut entries)?;
     Ok(entries)
 }
 
-/// Whether the data of an entry was written over by other entries: its own block is not right any
-/// more. A block may well have bytes that look like an entry.
-fn has_others_within(run: &[u8], page_size: usize, entries: &[Entry]) -> bool {
-    let is_long = |entry: &&Entry| entry.value.1 - entry.value.0 > page_size;
-    entries.iter().filter(is_long).any(|entry| {
-        let bytes = entry.bytes(run);
-        next_start(&bytes[1..]).is_some() && Block::of(bytes) != Block::Right
+/// Returns whether other entries were written over the data of an entry that is longer than a page.
+///
+/// A valid block can contain bytes that look like an entry, so the block must also be invalid.
+fn has_overwritten_entry(run: &[u8], page_size: usize, entries: &[FoundEntry]) -> bool {
+    entries.iter().map(|entry| entry.bytes(run)).any(|bytes| {
+        bytes.len() > page_size
+            && find_entry_start(&bytes[1..]).is_some()
+            && EntryIntegrity::from_value(bytes) != EntryIntegrity::ValidBlock
     })
 }
 
-/// Adds the entries of a leaf; false if it had others too.
-fn add_leaf(run: &[u8], leaf: &FoundLeaf, entries: &mut Vec<Entry>) -> bool {
-    let mut is_whole = leaf.is_whole;
+/// Appends the entries of `leaf`, and of an inline `logs` bucket in it. Returns whether all of its
+/// elements were valid.
+fn collect_leaf_entries(run: &[u8], leaf: &FoundLeaf, entries: &mut Vec<FoundEntry>) -> bool {
+    let mut is_intact = leaf.is_whole;
     for element in &leaf.elements {
-        if !element.is_bucket {
-            is_whole &= add_element(run, element, entries);
-        } else if run[element.key.clone()] == *LOGS_BUCKET
-            && let Some(inline) = FoundLeaf::inline(run, &element.value)
-        {
-            is_whole &= add_leaf(run, &inline, entries);
+        let key = &run[element.key.clone()];
+        if element.is_bucket {
+            if key == LOGS_BUCKET
+                && let Some(inline_leaf) = FoundLeaf::inline(run, &element.value)
+            {
+                is_intact &= collect_leaf_entries(run, &inline_leaf, entries);
+            }
+        } else if let Ok(index) = Index::from_key(key) {
+            match decode_element(run, element, index) {
+                Some(entry) => entries.push(entry),
+                None => is_intact = false,
+            }
         }
     }
-    is_whole
+    is_intact
 }
 
-/// Adds an entry that says of itself which index it is. False if it should be one and isn't.
-fn add_element(run: &[u8], element: &ElementView, entries: &mut Vec<Entry>) -> bool {
-    let Ok(index) = Index::from_key(&run[element.key.clone()]) else {
-        return true;
-    };
-    let log = decode_log(&run[element.value.clone()])
-        .ok()
-        .filter(|log| log.index == index);
-    let entry = log.and_then(|log| Entry::new(&log, element.value.clone()));
-    let is_found = entry.is_some();
-    entries.extend(entry);
-    is_found
+/// Decodes the value of `element`, which must be a plausible entry with the index `key_index`.
+fn decode_element(run: &[u8], element: &ElementView, key_index: Index) -> Option<FoundEntry> {
+    let log = decode_log(&run[element.value.clone()]).ok()?;
+    if log.index != key_index {
+        return None;
+    }
+    FoundEntry::new(&log, element.value.clone())
 }
 
-/// Adds the entries whose bytes begin within the first `len` of the run, and those in the data of
-/// others if `within_others`.
-fn add_by_start<R: ReadAt>(
+/// Appends the entries that start within the first `search_len` bytes of the run. Extends the run
+/// as far as these entries reach.
+fn search_run<R: ReadAt>(
     leaves: &mut LeafReader<R>,
-    len: usize,
-    within_others: bool,
-    entries: &mut Vec<Entry>,
+    search_len: usize,
+    nested: NestedEntries,
+    entries: &mut Vec<FoundEntry>,
 ) -> Result<(), bolt::Error> {
-    let mut from = 0;
-    while let Some(start) = next_start(&leaves.run()[from..])
-        .map(|at| from + at)
-        .filter(|start| *start < len)
-    {
-        from = start + 1;
-        // The beginning may go on on the next page.
+    let mut position = 0;
+    while let Some(offset) = find_entry_start(&leaves.run()[position..]) {
+        let start = position + offset;
+        if start >= search_len {
+            break;
+        }
+        position = start + 1;
+
+        // The fields that give the entry's length may continue on the next page.
         leaves.read_to(start + AFTER_DATA)?;
-        let Some(end) =
+        let Some(max_end) =
             data_end(&leaves.run()[start..]).and_then(|end| end.checked_add(start + AFTER_DATA))
         else {
             continue;
         };
-        leaves.read_to(end)?;
+        leaves.read_to(max_end)?;
+
         let mut rest = &leaves.run()[start..];
         if let Some(log) = take_log(&mut rest) {
             let end = leaves.run().len() - rest.len();
-            entries.extend(Entry::new(&log, start..end));
-            from = if within_others { from } else { end };
+            entries.extend(FoundEntry::new(&log, start..end));
+            if nested == NestedEntries::Skip {
+                position = end;
+            }
         }
     }
     Ok(())
 }
 
-/// Offset at which an entry begins, by its first bytes, or by as many as there are.
-fn next_start(bytes: &[u8]) -> Option<usize> {
-    let mut from = 0;
-    while let Some(at) = bytes[from..]
+/// Returns the first offset at which [`ENTRY_START`] occurs. At the end of `bytes`, a prefix of it
+/// also counts.
+fn find_entry_start(bytes: &[u8]) -> Option<usize> {
+    let mut position = 0;
+    while let Some(offset) = bytes[position..]
         .iter()
         .position(|byte| *byte == ENTRY_START[0])
     {
-        let rest = &bytes[from + at..];
-        let len = rest.len().min(ENTRY_START.len());
-        if rest[..len] == ENTRY_START[..len] {
-            return Some(from + at);
+        let start = position + offset;
+        let candidate = &bytes[start..];
+        let len = candidate.len().min(ENTRY_START.len());
+        if candidate[..len] == ENTRY_START[..len] {
+            return Some(start);
         }
-        from += at + 1;
+        position = start + 1;
     }
     None
 }

@@ -1,5 +1,4 @@
-//! The entry that counts for each index, in as few numbers as possible: a piece is neighbours of
-//! one term from one leaf.
+//! Tracks the best entry for each log index in little memory, as extents of consecutive entries.
 
 use std::collections::BTreeMap;
 
@@ -8,290 +7,335 @@ use serde::Serialize;
 use crate::bolt::PageId;
 use crate::raft::{Index, Term};
 
-/// Origin of an entry, the least certain first.
+/// The part of a database in which an entry was found, from the least to the most trustworthy.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Origin {
-    /// A page that no state leads to.
+    /// A page that is reachable from neither meta page.
     LostPages,
-    /// The state of the transaction before the last.
+    /// The previous version, from before the last transaction.
     StateBefore,
-    /// The state of the last transaction.
+    /// The current version, from after the last transaction.
     LastState,
 }
 
-/// Neighbouring entries of one term, from one leaf.
+/// Whether the current version of a database is trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Piece {
+pub(super) enum CurrentVersion {
+    /// Reachable entries take precedence. An unreachable entry with a higher term may have been
+    /// deleted by Raft.
+    Trusted,
+    /// The entry with the highest term takes precedence, wherever it was found.
+    Untrusted,
+}
+
+/// Consecutive entries of one term on one leaf.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Extent {
     pub(super) first: u64,
     pub(super) last: u64,
     pub(super) term: Term,
-    /// Term of the entry before the first, if the leaf has that too.
-    pub(super) follows: Option<Term>,
+    /// The term of the entry before `first`, if the same leaf has that entry.
+    pub(super) previous_term: Option<Term>,
     pub(super) origin: Origin,
     pub(super) page: PageId,
 }
 
-impl Piece {
-    /// The entries `first..=last` of it.
-    fn part(&self, first: u64, last: u64) -> Piece {
-        let follows = if first == self.first {
-            self.follows
+impl Extent {
+    pub(super) fn contains(&self, index: Index, term: Term) -> bool {
+        term == self.term && (self.first..=self.last).contains(&index.0)
+    }
+
+    /// Returns the part of this extent from index `first` to index `last`.
+    fn slice(&self, first: u64, last: u64) -> Extent {
+        let previous_term = if first == self.first {
+            self.previous_term
         } else {
             Some(self.term)
         };
-        Piece {
+        Extent {
             first,
             last,
-            follows,
+            previous_term,
             ..*self
         }
     }
 
-    /// Whether a log can continue with this after `before`.
-    fn can_follow(&self, before: &Piece) -> bool {
-        before.last.checked_add(1) == Some(self.first)
-            && before.term <= self.term
-            && self.follows.is_none_or(|term| term == before.term)
+    /// Returns whether this extent can directly follow `previous` in one log.
+    fn can_follow(&self, previous: &Extent) -> bool {
+        previous.last.checked_add(1) == Some(self.first)
+            && previous.term <= self.term
+            && self.previous_term.is_none_or(|term| term == previous.term)
     }
 }
 
-/// Splits the entries of a leaf, which ascend, into pieces.
-pub(super) fn split(entries: &[(Index, Term)], origin: Origin, page: PageId) -> Vec<Piece> {
-    let mut pieces: Vec<Piece> = Vec::new();
-    let mut before: Option<(Index, Term)> = None;
-    for (at, (index, term)) in entries.iter().copied().enumerate() {
-        let next = entries
-            .get(at + 1)
-            .filter(|next| next.0.0.checked_sub(1) == Some(index.0));
-        let neighbour = before.filter(|before| before.0.0.checked_add(1) == Some(index.0));
-        if is_wrong(neighbour.map(|it| it.1), term, next.map(|it| it.1)) {
+/// Groups the ascending `entries` of one leaf into extents. An entry whose term does not fit
+/// between those of its neighbours is corrupt, and is omitted.
+pub(super) fn group_into_extents(
+    entries: &[(Index, Term)],
+    origin: Origin,
+    page: PageId,
+) -> Vec<Extent> {
+    let mut extents: Vec<Extent> = Vec::new();
+    for (position, &(Index(index), term)) in entries.iter().enumerate() {
+        let previous_term = match extents.last() {
+            Some(extent) if extent.last.checked_add(1) == Some(index) => Some(extent.term),
+            _ => None,
+        };
+        let next_term = match entries.get(position + 1) {
+            Some(&(Index(next), term)) if index.checked_add(1) == Some(next) => Some(term),
+            _ => None,
+        };
+        if is_outlier(previous_term, term, next_term) {
             continue;
         }
-        before = Some((index, term));
-        match pieces.last_mut() {
-            Some(piece) if neighbour.is_some() && piece.term == term => piece.last = index.0,
-            _ => {
-                let follows = neighbour.map(|it| it.1);
-                pieces.push(Piece {
-                    first: index.0,
-                    last: index.0,
-                    term,
-                    follows,
-                    origin,
-                    page,
-                });
-            }
+
+        match extents.last_mut() {
+            Some(extent) if previous_term == Some(term) => extent.last = index,
+            _ => extents.push(Extent {
+                first: index,
+                last: index,
+                term,
+                previous_term,
+                origin,
+                page,
+            }),
         }
     }
-    pieces
+    extents
 }
 
-/// Whether a term can't be right between two that can.
-fn is_wrong(before: Option<Term>, term: Term, next: Option<Term>) -> bool {
-    let (Some(before), Some(next)) = (before, next) else {
+/// Returns whether `term` is outside the range of two neighbouring terms that are in order.
+fn is_outlier(previous: Option<Term>, term: Term, next: Option<Term>) -> bool {
+    let (Some(previous), Some(next)) = (previous, next) else {
         return false;
     };
-    before <= next && !(before..=next).contains(&term)
+    previous <= next && !(previous..=next).contains(&term)
 }
 
-/// The best piece for each index.
+/// Non-overlapping extents that hold the best known entry for each index.
 #[derive(Debug)]
-pub(super) struct Pieces {
-    pieces: BTreeMap<u64, Piece>,
-    is_sound: bool,
+pub(super) struct ExtentMap {
+    by_first_index: BTreeMap<u64, Extent>,
+    current_version: CurrentVersion,
 }
 
-impl Pieces {
-    /// None yet. `is_sound`: the last state is, and goes before all that no state leads to.
-    pub(super) fn new(is_sound: bool) -> Pieces {
-        Pieces {
-            pieces: BTreeMap::new(),
-            is_sound,
+impl ExtentMap {
+    pub(super) fn new(current_version: CurrentVersion) -> ExtentMap {
+        ExtentMap {
+            by_first_index: BTreeMap::new(),
+            current_version,
         }
     }
 
-    /// The higher term is the newer entry. Only what no state leads to may have a higher one, and
-    /// have been removed.
-    fn rank(&self, piece: &Piece) -> (bool, Term, Origin) {
-        (
-            self.is_sound && piece.origin != Origin::LostPages,
-            piece.term,
-            piece.origin,
-        )
+    /// Returns the key by which overlapping extents are compared. The higher key wins.
+    fn priority(&self, extent: &Extent) -> (bool, Term, Origin) {
+        let is_trusted =
+            self.current_version == CurrentVersion::Trusted && extent.origin != Origin::LostPages;
+        (is_trusted, extent.term, extent.origin)
     }
 
-    /// The piece that has `index`.
-    pub(super) fn at(&self, index: u64) -> Option<&Piece> {
-        self.pieces
-            .range(..=index)
-            .next_back()
-            .map(|(_, piece)| piece)
-            .filter(|piece| piece.last >= index)
+    /// Returns the extent that contains `index`.
+    pub(super) fn get(&self, index: u64) -> Option<&Extent> {
+        let (_, extent) = self.by_first_index.range(..=index).next_back()?;
+        (extent.last >= index).then_some(extent)
     }
 
-    /// Adds a piece where no better one is.
-    pub(super) fn add(&mut self, new: Piece) {
-        let others = self.pieces.range(..=new.last).rev().map(|(_, old)| *old);
-        let mut others: Vec<Piece> = others.take_while(|old| old.last >= new.first).collect();
-        others.reverse();
-        // What is left of the new one, from here on.
-        let mut from = Some(new.first);
-        for old in others {
-            if self.rank(&old) >= self.rank(&new) {
-                if let Some(from) = from.filter(|from| *from < old.first) {
-                    self.insert(new.part(from, old.first - 1));
-                }
-                from = old.last.checked_add(1).filter(|from| *from <= new.last);
+    /// Adds the parts of `new` for which no extent of equal or higher priority exists.
+    pub(super) fn merge(&mut self, new: Extent) {
+        // The first index of `new` that is not settled yet, or `None` if there is none.
+        let mut remaining_from = Some(new.first);
+        for old in self.overlapping(&new) {
+            if self.priority(&old) < self.priority(&new) {
+                self.remove_overlap(&old, &new);
                 continue;
             }
-            self.pieces.remove(&old.first);
-            if old.first < new.first {
-                self.insert(old.part(old.first, new.first - 1));
+            if let Some(first) = remaining_from
+                && first < old.first
+            {
+                self.insert(new.slice(first, old.first - 1));
             }
-            if old.last > new.last {
-                self.insert(old.part(new.last + 1, old.last));
-            }
+            remaining_from = old.last.checked_add(1).filter(|next| *next <= new.last);
         }
-        if let Some(from) = from {
-            self.insert(new.part(from, new.last));
+        if let Some(first) = remaining_from {
+            self.insert(new.slice(first, new.last));
         }
     }
 
-    fn insert(&mut self, piece: Piece) {
-        self.pieces.insert(piece.first, piece);
+    /// Returns the stored extents that overlap `new`, in ascending order.
+    fn overlapping(&self, new: &Extent) -> Vec<Extent> {
+        let descending = self
+            .by_first_index
+            .range(..=new.last)
+            .rev()
+            .map(|(_, old)| *old);
+        let mut extents: Vec<Extent> = descending.take_while(|old| old.last >= new.first).collect();
+        extents.reverse();
+        extents
     }
 
-    /// Runs that a log could consist of: no index is missing, and no term goes back.
-    pub(super) fn runs(&self) -> Vec<Run> {
-        let mut runs: Vec<Run> = Vec::new();
-        let mut before: Option<&Piece> = None;
-        for piece in self.pieces.values() {
-            match runs.last_mut() {
-                Some(run) if before.is_some_and(|before| piece.can_follow(before)) => {
-                    run.extend(piece)
-                }
-                _ => runs.push(Run::new(piece)),
-            }
-            before = Some(piece);
+    /// Removes from the stored extent `old` the indexes that `new` has.
+    fn remove_overlap(&mut self, old: &Extent, new: &Extent) {
+        self.by_first_index.remove(&old.first);
+        if old.first < new.first {
+            self.insert(old.slice(old.first, new.first - 1));
         }
-        runs
+        if old.last > new.last {
+            self.insert(old.slice(new.last + 1, old.last));
+        }
     }
 
-    /// The pieces of `first..=last`, cut to that.
-    pub(super) fn within(&self, first: u64, last: u64) -> impl Iterator<Item = Piece> {
-        let overlaps = self
-            .pieces
+    fn insert(&mut self, extent: Extent) {
+        self.by_first_index.insert(extent.first, extent);
+    }
+
+    /// Joins the extents into segments, in ascending order.
+    pub(super) fn segments(&self) -> Vec<Segment> {
+        let mut segments: Vec<Segment> = Vec::new();
+        let mut previous: Option<&Extent> = None;
+        for extent in self.by_first_index.values() {
+            let is_continuation = previous.is_some_and(|previous| extent.can_follow(previous));
+            match segments.last_mut() {
+                Some(segment) if is_continuation => segment.extend(extent),
+                _ => segments.push(Segment::new(extent)),
+            }
+            previous = Some(extent);
+        }
+        segments
+    }
+
+    /// Returns the extents from index `first` to index `last`, clipped to that range.
+    pub(super) fn range(&self, first: u64, last: u64) -> impl Iterator<Item = Extent> {
+        self.by_first_index
             .range(..=last)
-            .map(|(_, piece)| *piece)
-            .filter(move |piece| piece.last >= first);
-        overlaps.map(move |piece| piece.part(piece.first.max(first), piece.last.min(last)))
+            .map(|(_, extent)| extent)
+            .filter(move |extent| extent.last >= first)
+            .map(move |extent| extent.slice(extent.first.max(first), extent.last.min(last)))
     }
 }
 
-/// Entries that a log could have, one after the other.
+/// A maximal sequence of extents that could be part of one log: no index is missing, and no term
+/// decreases.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Run {
+pub(super) struct Segment {
     pub(super) first: u64,
     pub(super) last: u64,
     pub(super) last_term: Term,
-    /// The most certain place that a part of it comes from.
-    pub(super) best: Origin,
+    /// The most trustworthy origin among its extents.
+    pub(super) best_origin: Origin,
 }
 
-impl Run {
-    fn new(piece: &Piece) -> Run {
-        Run {
-            first: piece.first,
-            last: piece.last,
-            last_term: piece.term,
-            best: piece.origin,
+impl Segment {
+    fn new(extent: &Extent) -> Segment {
+        Segment {
+            first: extent.first,
+            last: extent.last,
+            last_term: extent.term,
+            best_origin: extent.origin,
         }
     }
 
-    fn extend(&mut self, piece: &Piece) {
-        (self.last, self.last_term, self.best) =
-            (piece.last, piece.term, self.best.max(piece.origin));
+    fn extend(&mut self, extent: &Extent) {
+        self.last = extent.last;
+        self.last_term = extent.term;
+        self.best_origin = self.best_origin.max(extent.origin);
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use Origin::{LastState, LostPages, StateBefore};
-
+    use super::Origin::{LastState, LostPages, StateBefore};
     use super::*;
 
-    fn piece(first: u64, last: u64, term: u64, origin: Origin) -> Piece {
-        Piece {
+    fn extent(first: u64, last: u64, term: u64, origin: Origin) -> Extent {
+        Extent {
             first,
             last,
             term: Term(term),
-            follows: None,
+            previous_term: None,
             origin,
             page: PageId(term),
         }
     }
 
-    /// First, last and term of what is left.
-    fn left(pieces: &[Piece]) -> Vec<(u64, u64, u64)> {
-        let mut all = Pieces::new(true);
-        pieces.iter().for_each(|piece| all.add(*piece));
-        all.within(0, u64::MAX)
-            .map(|piece| (piece.first, piece.last, piece.term.0))
+    fn merge_all(extents: &[Extent]) -> ExtentMap {
+        let mut map = ExtentMap::new(CurrentVersion::Trusted);
+        for extent in extents {
+            map.merge(*extent);
+        }
+        map
+    }
+
+    /// Returns the first index, last index and term of each extent that remains after merging.
+    fn merged(extents: &[Extent]) -> Vec<(u64, u64, u64)> {
+        merge_all(extents)
+            .range(0, u64::MAX)
+            .map(|extent| (extent.first, extent.last, extent.term.0))
+            .collect()
+    }
+
+    /// Returns the first and last index of each segment.
+    fn segments(extents: &[Extent]) -> Vec<(u64, u64)> {
+        merge_all(extents)
+            .segments()
+            .iter()
+            .map(|segment| (segment.first, segment.last))
             .collect()
     }
 
     #[test]
-    fn the_better_piece_counts_in_any_order_of_arrival() {
-        let (state, lost) = (piece(5, 9, 2, LastState), piece(1, 20, 3, LostPages));
+    fn higher_priority_wins_in_any_merge_order() {
+        let current = extent(5, 9, 2, LastState);
+        let unreachable = extent(1, 20, 3, LostPages);
         let expected = [(1, 4, 3), (5, 9, 2), (10, 20, 3)];
-        assert_eq!(left(&[state, lost]), expected);
-        assert_eq!(left(&[lost, state]), expected);
-        let newer = piece(8, 12, 4, LostPages);
+        assert_eq!(merged(&[current, unreachable]), expected);
+        assert_eq!(merged(&[unreachable, current]), expected);
+
+        let newer = extent(8, 12, 4, LostPages);
         assert_eq!(
-            left(&[lost, newer, state]),
+            merged(&[unreachable, newer, current]),
             [(1, 4, 3), (5, 9, 2), (10, 12, 4), (13, 20, 3)]
         );
-        // Two states that follow each other never have two terms at one index, so the lower one is
-        // of an older page.
+
+        // Consecutive versions never have different terms at one index, so the lower term must come
+        // from an outdated page.
+        let previous = extent(7, 8, 3, StateBefore);
         assert_eq!(
-            left(&[piece(5, 9, 2, LastState), piece(7, 8, 3, StateBefore)]),
+            merged(&[current, previous]),
             [(5, 6, 2), (7, 8, 3), (9, 9, 2)]
         );
     }
 
     #[test]
-    fn a_run_ends_where_no_log_could_go_on() {
-        let runs = |pieces: &[Piece]| {
-            let mut all = Pieces::new(true);
-            pieces.iter().for_each(|piece| all.add(*piece));
-            all.runs()
-                .iter()
-                .map(|run| (run.first, run.last))
-                .collect::<Vec<_>>()
+    fn segment_ends_at_a_gap_or_a_term_mismatch() {
+        let start = extent(1, 4, 2, LostPages);
+        assert_eq!(segments(&[start, extent(5, 9, 2, LostPages)]), [(1, 9)]);
+        assert_eq!(
+            segments(&[start, extent(6, 9, 2, LostPages)]),
+            [(1, 4), (6, 9)]
+        );
+        assert_eq!(
+            segments(&[start, extent(5, 9, 1, LostPages)]),
+            [(1, 4), (5, 9)]
+        );
+
+        let from_another_log = Extent {
+            previous_term: Some(Term(3)),
+            ..extent(5, 9, 3, LostPages)
         };
-        let one = piece(1, 4, 2, LostPages);
-        assert_eq!(runs(&[one, piece(5, 9, 2, LostPages)]), [(1, 9)]);
-        assert_eq!(runs(&[one, piece(6, 9, 2, LostPages)]), [(1, 4), (6, 9)]);
-        assert_eq!(runs(&[one, piece(5, 9, 1, LostPages)]), [(1, 4), (5, 9)]);
-        let of_another_log = Piece {
-            follows: Some(Term(3)),
-            ..piece(5, 9, 3, LostPages)
-        };
-        assert_eq!(runs(&[one, of_another_log]), [(1, 4), (5, 9)]);
+        assert_eq!(segments(&[start, from_another_log]), [(1, 4), (5, 9)]);
     }
 
     #[test]
-    fn a_term_between_two_that_agree_is_left_out_if_it_does_not_fit() {
+    fn entry_with_an_outlier_term_is_omitted() {
         let entries = [(1, 2), (2, 2), (3, 1026), (4, 2), (5, 3), (7, 3)]
             .map(|(index, term)| (Index(index), Term(term)));
-        let pieces = split(&entries, LostPages, PageId(9));
-        let found: Vec<_> = pieces
+        let extents: Vec<_> = group_into_extents(&entries, LostPages, PageId(9))
             .iter()
-            .map(|piece| (piece.first, piece.last, piece.follows))
+            .map(|extent| (extent.first, extent.last, extent.previous_term))
             .collect();
         assert_eq!(
-            found,
+            extents,
             [
                 (1, 2, None),
                 (4, 4, None),

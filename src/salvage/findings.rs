@@ -1,9 +1,9 @@
-//! Doubts about saved state: what may have been lost, and why that can't be determined. Each kind
-//! is a finding that docs/reference/error-codes.md explains.
+//! The findings of a salvage: the corruption of a database, and the data that may have been lost.
+//! docs/reference/error-codes.md explains each of them.
 
-use super::block_check::Judged;
-use super::last_transaction::Ends;
-use super::snapshot_repair::Rebuilt;
+use super::block_check::BlockReport;
+use super::last_transaction::LogBounds;
+use super::snapshot_repair::RebuiltFile;
 use crate::bolt::{Check, Problem};
 use crate::raft::{Index, Term};
 use crate::report::{Category, Finding, FindingId, Severity};
@@ -15,7 +15,7 @@ use crate::state::{corruption_finding, describe_corruption};
 const MAX_SHOWN: usize = 10;
 
 /// Returns the problems of a database as findings. Those that leave its content intact are notes.
-pub(super) fn damage(check: &Check) -> Vec<Finding> {
+pub(super) fn corruption(check: &Check) -> Vec<Finding> {
     let mut findings: Vec<Finding> = Vec::new();
     for problem in &check.problems {
         if findings.len() >= MAX_SHOWN
@@ -25,7 +25,7 @@ pub(super) fn damage(check: &Check) -> Vec<Finding> {
         {
             continue;
         }
-        let severity = if is_beside_content(problem) {
+        let severity = if affects_only_allocation(problem) {
             Severity::Note
         } else {
             Severity::Warning
@@ -35,43 +35,45 @@ pub(super) fn damage(check: &Check) -> Vec<Finding> {
     findings
 }
 
-fn is_beside_content(problem: &Problem) -> bool {
+/// Returns whether `problem` concerns only the allocation of pages, and leaves the content intact.
+fn affects_only_allocation(problem: &Problem) -> bool {
     problem.kind.finding_id().category() == Category::BoltAllocation
 }
 
-/// Doubts that the damage of a database leaves; none when its content is whole.
-pub(super) fn of_damage(check: &Check) -> Vec<Finding> {
-    let against = |problem: &&Problem| !is_beside_content(problem);
-    let (metas, trees): (Vec<&Problem>, Vec<&Problem>) = check
-        .problems
-        .iter()
-        .filter(against)
-        .partition(|problem| of_metas(problem).is_some());
-    let mut doubts: Vec<Finding> = metas.into_iter().filter_map(of_metas).collect();
-    if let Some(first) = trees.first() {
-        let more = trees.len() as u64 - 1 + check.omitted;
-        let more = if more > 0 {
-            format!(". Further problems: {more}")
-        } else {
-            String::new()
-        };
-        doubts.push(Finding::error(
-            FindingId::SalvageLastStateCorrupt,
-            format!(
-                "the current database version is corrupt: {}{more}",
-                describe_corruption(first)
-            ),
-        ));
-    } else if check.omitted > 0 {
-        doubts.push(Finding::error(
-            FindingId::SalvageLastStateCorrupt,
-            "the current database version may be corrupt, because the file has too many problems to list",
-        ));
+/// Returns the possible losses that follow from the corruption of a database. There are none if its
+/// content is intact.
+pub(super) fn losses_from_corruption(check: &Check) -> Vec<Finding> {
+    let mut losses = Vec::new();
+    let mut tree_problems = Vec::new();
+    for problem in &check.problems {
+        if affects_only_allocation(problem) {
+            continue;
+        }
+        match loss_from_meta_problem(problem) {
+            Some(loss) => losses.push(loss),
+            None => tree_problems.push(problem),
+        }
     }
-    doubts
+
+    if let Some((first, others)) = tree_problems.split_first() {
+        let mut message = format!(
+            "the current database version is corrupt: {}",
+            describe_corruption(first)
+        );
+        let further_count = others.len() as u64 + check.omitted;
+        if further_count > 0 {
+            message.push_str(&format!(". Further problems: {further_count}"));
+        }
+        losses.push(Finding::error(FindingId::SalvageLastStateCorrupt, message));
+    } else if check.omitted > 0 {
+        let message = "the current database version may be corrupt, because the file has too many problems to list";
+        losses.push(Finding::error(FindingId::SalvageLastStateCorrupt, message));
+    }
+    losses
 }
 
-fn of_metas(problem: &Problem) -> Option<Finding> {
+/// Returns the possible loss if `problem` concerns the meta pages, and `None` otherwise.
+fn loss_from_meta_problem(problem: &Problem) -> Option<Finding> {
     Some(match problem.kind.finding_id() {
         FindingId::EmptyFile => Finding::error(
             FindingId::SalvageLastStateUnknown,
@@ -89,122 +91,126 @@ fn of_metas(problem: &Problem) -> Option<Finding> {
     })
 }
 
-/// Bytes that the disk doesn't give.
-pub(super) fn unreadable(bytes: u64) -> Finding {
+/// Reports that the disk failed to read `bytes` bytes.
+pub(super) fn unreadable_bytes(bytes: u64) -> Finding {
     Finding::error(
         FindingId::SalvageLastStateCorrupt,
         format!("the disk could not read {bytes} bytes of the file"),
     )
 }
 
-/// A last state whose pages are sound, and that doesn't lead to all of its entries.
-pub(super) fn not_whole() -> Finding {
+/// Reports a current version that has valid pages, but from which not all entries can be read.
+pub(super) fn unreachable_entries() -> Finding {
     Finding::error(
         FindingId::SalvageLastStateCorrupt,
         "some entries of the current database version are unreachable or cannot be decoded",
     )
 }
 
-/// Entries that are nowhere.
-pub(super) fn missing(first: u64, last: u64) -> Finding {
+/// Reports entries that were not found on any page.
+pub(super) fn missing_entries(first: u64, last: u64) -> Finding {
     let message =
         "these entries were not found on any page, so Raft cannot use the entries after them";
     Finding::error(FindingId::SalvageEntriesMissing, message).at_indexes(first, last)
 }
 
-/// Entries that can't be a part of the same log as those that were taken.
-pub(super) fn unused(first: u64, last: u64) -> Finding {
+/// Reports entries that cannot belong to the same log as the selected ones.
+pub(super) fn unused_entries(first: u64, last: u64) -> Finding {
     let message =
         "these entries were found but not used, because they cannot be joined to the salvaged log";
     Finding::warning(FindingId::SalvageEntriesOmitted, message).at_indexes(first, last)
 }
 
-/// A newer entry than the last state has.
-pub(super) fn newer(index: Index, term: Term, last: Option<(Index, Term)>) -> Finding {
-    let last = last.map_or_else(
-        || "has no entries".to_owned(),
-        |(index, term)| format!("ends at index {index} (term {term})"),
-    );
+/// Reports an entry that is newer than all entries of the `current` version.
+pub(super) fn newer_entry(index: Index, term: Term, current: LogBounds) -> Finding {
+    let current_end = match current.last_entry() {
+        Some(last) => format!("ends at index {} (term {})", last.index, last.term),
+        None => "has no entries".to_owned(),
+    };
     let message = format!(
-        "entry {index} (term {term}) was found outside the current database version, which {last}. Either Raft deleted the entry, or the disk lost a write"
+        "entry {index} (term {term}) was found outside the current database version, which {current_end}. Either Raft deleted the entry, or the disk lost a write"
     );
     Finding::error(FindingId::SalvageNewerEntryFound, message).at_index(index.0)
 }
 
-/// A last state that no transaction of raft makes of the one before.
-pub(super) fn step(what: &str) -> Finding {
+/// Reports a current version that no Raft transaction produces from the previous one.
+pub(super) fn implausible_transaction(reason: &str) -> Finding {
     let message = format!(
-        "{what}. Raft does not normally leave a database in this state, so the disk may have lost a write"
+        "{reason}. Raft does not normally leave a database in this state, so the disk may have lost a write"
     );
     Finding::error(FindingId::SalvageStatesInconsistent, message)
 }
 
-/// Term or vote that may be older than what the server had.
-pub(super) fn vote(message: impl Into<String>) -> Finding {
+/// Reports that the salvaged term or vote may be older than the one that the server had.
+pub(super) fn unproven_vote(message: impl Into<String>) -> Finding {
     Finding::error(FindingId::SalvageVoteUnproven, message)
 }
 
-/// Blocks that aren't what they were, and a chain that doesn't hold together.
-pub(super) fn blocks(judged: &Judged) -> Vec<Finding> {
-    let changed = judged.wrong.keys().next().zip(judged.wrong.keys().next_back()).map(|(first, last)| {
+/// Reports corrupt entries, and blocks that do not form one chain.
+pub(super) fn block_defects(report: &BlockReport) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let corrupt = &report.corrupt_entries;
+    if let (Some(first), Some(last)) = (corrupt.keys().next(), corrupt.keys().next_back()) {
         let message = "the content of an entry is corrupt (a wrong block hash or undecodable data), and the file has no intact copy of it";
-        Finding { count: judged.wrong.len() as u64, ..Finding::error(FindingId::SalvageEntryAltered, message).at_indexes(first.0, last.0) }
-    });
-    let broken = judged.broken_chain.as_ref().map(|broken| {
+        let mut finding =
+            Finding::error(FindingId::SalvageEntryAltered, message).at_indexes(first.0, last.0);
+        finding.count = corrupt.len() as u64;
+        findings.push(finding);
+    }
+    if let Some(chain_break) = &report.chain_break {
         let message = format!(
             "{}. The file may contain pages of another log",
-            broken.message
+            chain_break.message
         );
-        Finding {
-            place: broken.place.clone(),
-            count: broken.count,
+        findings.push(Finding {
+            place: chain_break.place.clone(),
+            count: chain_break.count,
             ..Finding::error(FindingId::SalvageForeignPages, message)
-        }
-    });
-    changed.into_iter().chain(broken).collect()
+        });
+    }
+    findings
 }
 
-/// Two entries of one index and term.
-pub(super) fn contradiction(index: Index) -> Finding {
+/// Reports two different entries that have the same index and term.
+pub(super) fn conflicting_entry(index: Index) -> Finding {
     let message = "the previous database version has a different entry with the same index and term, so the file contains pages of another log";
     Finding::error(FindingId::SalvageForeignPages, message).at_index(index.0)
 }
 
-/// The state before the last, which was asked for, and what the last one has.
-pub(super) fn older([older, last]: [Ends; 2]) -> Finding {
-    let text = |ends: Ends| {
-        ends.map_or_else(
-            || "no entries".to_owned(),
-            |[first, last]| {
-                format!(
-                    "entries {} to {} (last term {})",
-                    first.index, last.index, last.term
-                )
-            },
-        )
-    };
+/// Reports that the user chose the `previous` version of the log instead of the `current` one.
+pub(super) fn previous_version_used(previous: LogBounds, current: LogBounds) -> Finding {
     let message = format!(
         "the log was read from the previous database version, as requested. That version has {}, and the current version has {}",
-        text(older),
-        text(last)
+        describe_entries(previous),
+        describe_entries(current)
     );
     Finding::error(FindingId::SalvageOlderStateRequested, message)
 }
 
-/// The newest snapshot, of which a file is gone or changed. In place only databases are replaced,
-/// not one that was `rebuilt`.
-pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool) -> Finding {
-    let broken = |why| {
-        Finding::error(
-            FindingId::SalvageSnapshotCorrupt,
-            format!("a file of the latest snapshot is missing or corrupt, and {why}"),
-        )
-    };
+fn describe_entries(bounds: LogBounds) -> String {
+    match bounds {
+        LogBounds::Entries { first, last } => format!(
+            "entries {} to {} (last term {})",
+            first.index, last.index, last.term
+        ),
+        LogBounds::Empty | LogBounds::Unknown => "no entries".to_owned(),
+    }
+}
+
+/// Reports a missing or corrupt file in the newest snapshot. A `rebuilt` file repairs the snapshot
+/// only in another directory, because an in-place salvage replaces nothing but the databases.
+pub(super) fn corrupt_snapshot(
+    name: &str,
+    rebuilt: Option<&RebuiltFile>,
+    is_in_place: bool,
+) -> Finding {
     let finding = match rebuilt {
-        None => broken("cannot be rebuilt, so Raft cannot load the snapshot"),
-        Some(_) if is_in_place => broken("an in-place salvage does not modify snapshots")
-            .hint("to rebuild the file, run `salvage` with --output-dir instead of --in-place"),
-        Some(Rebuilt { path, .. }) => Finding::note(
+        None => unrepaired_snapshot("cannot be rebuilt, so Raft cannot load the snapshot"),
+        Some(_) if is_in_place => {
+            unrepaired_snapshot("an in-place salvage does not modify snapshots")
+                .hint("to rebuild the file, run `salvage` with --output-dir instead of --in-place")
+        }
+        Some(RebuiltFile { path, .. }) => Finding::note(
             FindingId::SalvageSnapshotFileRebuilt,
             format!("{path} was missing or corrupt, and has been rebuilt"),
         ),
@@ -212,12 +218,17 @@ pub(super) fn snapshot(name: &str, rebuilt: Option<&Rebuilt>, is_in_place: bool)
     finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}"))
 }
 
-/// A database that isn't there.
-pub(super) fn no_file() -> Finding {
+fn unrepaired_snapshot(reason: &str) -> Finding {
+    let message = format!("a file of the latest snapshot is missing or corrupt, and {reason}");
+    Finding::error(FindingId::SalvageSnapshotCorrupt, message)
+}
+
+/// Reports a database that does not exist.
+pub(super) fn missing_file() -> Finding {
     Finding::error(FindingId::SalvageLastStateUnknown, "the file is missing")
 }
 
-/// State that was salvaged, and had forgotten something then.
+/// Reports that an earlier salvage of this state may have lost data.
 pub(super) fn salvaged_before() -> Finding {
     Finding::error(
         FindingId::SalvagedBefore,
@@ -225,8 +236,8 @@ pub(super) fn salvaged_before() -> Finding {
     )
 }
 
-/// A log whose beginning is nowhere.
-pub(super) fn no_beginning(first: u64) -> Finding {
+/// Reports a log that starts at `first`, although no snapshot covers the earlier entries.
+pub(super) fn missing_log_start(first: u64) -> Finding {
     let message = format!(
         "the log starts at index {first}, but no snapshot covers the entries up to index {}, so Raft cannot start",
         first - 1

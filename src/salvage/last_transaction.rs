@@ -1,101 +1,154 @@
-//! Whether raft could have gone from the state before the last to the last one. bolt has no
-//! checksums of pages, so an older page in the place of a newer one is seen only by what it says.
+//! Checks whether Raft could have made the last transaction of a log store.
+//!
+//! bolt has no page checksums. If the disk lost a write and an old page remains in place of a new
+//! one, only its content can reveal that.
 
-use super::database::{Database, State};
-use super::entry_scan::Entry;
-use crate::bolt;
+use super::database::{CorruptDatabase, DatabaseVersion};
+use super::entry_scan::FoundEntry;
+use crate::bolt::LeafElement;
 use crate::raft::codec::decode_log;
 use crate::raft::{Index, LOGS_BUCKET, Term};
 
-/// First or last entry of a state.
+/// The first or last entry of a log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct End {
+pub(super) struct BoundaryEntry {
     pub(super) index: Index,
     pub(super) term: Term,
-    /// Seconds, as in [`Entry`].
+    /// The append time in seconds, as in [`FoundEntry`].
     appended_at: i64,
 }
 
-impl End {
-    /// Whether raft has appended `entry` later. What it removed has a lower term, and was appended
-    /// earlier.
-    pub(super) fn is_before(&self, entry: &Entry) -> bool {
-        let is_later = entry.index > self.index && entry.appended_at > self.appended_at;
-        (entry.term, entry.index) > (self.term, self.index) || is_later
-    }
-}
-
-/// First and last entry of a state; none of an empty one.
-pub(super) type Ends = Option<[End; 2]>;
-
-/// The last two states of a log, as far as their trees can be read.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Step {
-    /// None when there is no last state, or it can't be read at its ends.
-    pub(super) last: Option<Ends>,
-    /// None when there is no state before, or the last transaction changed nothing.
-    before: Option<Ends>,
-}
-
-impl Step {
-    pub(super) fn of(database: &Database<'_>) -> Step {
-        let last = database.last.as_ref();
-        let is_other = |before: &&State| Some(before.root()) != last.map(State::root);
-        let before = database.before.as_ref().filter(is_other);
-        Step {
-            last: last.and_then(|state| ends(state).ok()),
-            before: before.and_then(|state| ends(state).ok()),
+impl BoundaryEntry {
+    /// Decodes a stored entry. Returns `None` if it is invalid or its index differs from its key.
+    fn decode(element: LeafElement<'_>) -> Option<BoundaryEntry> {
+        let log = decode_log(element.value).ok()?;
+        if Index::from_key(element.key) != Ok(log.index) {
+            return None;
         }
-    }
-
-    /// Whether the last transaction appended `index`.
-    pub(super) fn is_appended(&self, index: Index) -> bool {
-        let (Some(Some([_, last])), Some(before)) = (self.last, self.before) else {
-            return false;
-        };
-        before.is_none_or(|[_, before]| index > before.index) && index <= last.index
-    }
-
-    /// Reason why no call of raft leads to the last state: it appends, or removes at one end.
-    /// `covered` is the index of the newest snapshot.
-    pub(super) fn wrong(&self, covered: u64) -> Option<&'static str> {
-        let before = self.before??;
-        let Some(after) = self.last? else {
-            let what = "the last transaction removed all entries";
-            return (before[1].index.0 > covered).then_some(what);
-        };
-        let is_appended = after[0] == before[0] && after[1].index > before[1].index;
-        let is_cut = after[1] == before[1] && after[0].index > before[0].index;
-        match after[1].index < before[1].index {
-            _ if is_appended || is_cut => None,
-            true => Some("the last transaction removed the latest entries"),
-            false => Some(
-                "the last transaction changed the log in a way that is neither an append nor a truncation",
-            ),
-        }
-    }
-}
-
-/// The first and the last entry of a state.
-pub(super) fn ends(state: &State) -> Result<Ends, bolt::Error> {
-    let missing = || bolt::Error::NoBucket {
-        name: LOGS_BUCKET.to_vec(),
-    };
-    let bucket = state.reader.needed(LOGS_BUCKET)?;
-    let mut cursor = bucket.cursor();
-    let end = |found: Option<bolt::LeafElement<'_>>| {
-        let Some(found) = found else { return Ok(None) };
-        let log = decode_log(found.value)
-            .ok()
-            .filter(|log| Index::from_key(found.key) == Ok(log.index));
-        let end = log.map(|log| End {
+        Some(BoundaryEntry {
             index: log.index,
             term: log.term,
             appended_at: log.appended_at.seconds,
-        });
-        end.map(Some).ok_or_else(missing)
-    };
-    let first = end(cursor.first()?)?;
-    let last = end(cursor.last()?)?;
-    Ok(first.zip(last).map(|(first, last)| [first, last]))
+        })
+    }
+
+    /// Returns whether Raft appended `entry` after this one. An entry that Raft has deleted from
+    /// the end of the log has a lower term and an earlier time.
+    pub(super) fn is_older_than(&self, entry: &FoundEntry) -> bool {
+        let was_appended_later = entry.index > self.index && entry.appended_at > self.appended_at;
+        (entry.term, entry.index) > (self.term, self.index) || was_appended_later
+    }
+}
+
+/// The two ends of the log in one database version.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum LogBounds {
+    /// The version does not exist, or one of its ends cannot be read.
+    Unknown,
+    Empty,
+    Entries {
+        first: BoundaryEntry,
+        last: BoundaryEntry,
+    },
+}
+
+impl LogBounds {
+    /// Reads the first and last entry of `version`.
+    pub(super) fn read(version: Option<&DatabaseVersion>) -> LogBounds {
+        version
+            .and_then(LogBounds::try_read)
+            .unwrap_or(LogBounds::Unknown)
+    }
+
+    fn try_read(version: &DatabaseVersion) -> Option<LogBounds> {
+        let bucket = version.reader.needed(LOGS_BUCKET).ok()?;
+        let mut cursor = bucket.cursor();
+        let first = match cursor.first().ok()? {
+            Some(element) => Some(BoundaryEntry::decode(element)?),
+            None => None,
+        };
+        let last = match cursor.last().ok()? {
+            Some(element) => Some(BoundaryEntry::decode(element)?),
+            None => None,
+        };
+        Some(match (first, last) {
+            (Some(first), Some(last)) => LogBounds::Entries { first, last },
+            _ => LogBounds::Empty,
+        })
+    }
+
+    pub(super) fn last_entry(self) -> Option<BoundaryEntry> {
+        match self {
+            LogBounds::Entries { last, .. } => Some(last),
+            LogBounds::Empty | LogBounds::Unknown => None,
+        }
+    }
+}
+
+/// The bounds of a log before and after its last transaction.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct LastTransaction {
+    /// These are also [`LogBounds::Unknown`] if the transaction changed nothing.
+    before: LogBounds,
+    pub(super) after: LogBounds,
+}
+
+impl LastTransaction {
+    /// Reads the bounds of the current and the previous version of `database`.
+    pub(super) fn read(database: &CorruptDatabase<'_>) -> LastTransaction {
+        let current = database.current.as_ref();
+        let current_root = current.map(DatabaseVersion::root_page);
+        let previous = database
+            .previous
+            .as_ref()
+            .filter(|previous| Some(previous.root_page()) != current_root);
+        LastTransaction {
+            after: LogBounds::read(current),
+            before: LogBounds::read(previous),
+        }
+    }
+
+    /// Returns whether this transaction is known to have appended the entry at `index`.
+    pub(super) fn has_appended(&self, index: Index) -> bool {
+        let was_absent = match self.before {
+            LogBounds::Unknown => false,
+            LogBounds::Empty => true,
+            LogBounds::Entries { last, .. } => index > last.index,
+        };
+        was_absent
+            && self
+                .after
+                .last_entry()
+                .is_some_and(|last| index <= last.index)
+    }
+
+    /// Describes the transaction if it is suspicious. A normal transaction appends entries, removes
+    /// the oldest ones, or empties a log that the snapshot at `snapshot_index` covers.
+    pub(super) fn find_anomaly(&self, snapshot_index: u64) -> Option<&'static str> {
+        let LogBounds::Entries {
+            first: old_first,
+            last: old_last,
+        } = self.before
+        else {
+            return None;
+        };
+        match self.after {
+            LogBounds::Unknown => None,
+            LogBounds::Empty if old_last.index.0 <= snapshot_index => None,
+            LogBounds::Empty => Some("the last transaction removed all entries"),
+            LogBounds::Entries { first, last } => {
+                let is_append = first == old_first && last.index > old_last.index;
+                let is_compaction = last == old_last && first.index > old_first.index;
+                if is_append || is_compaction {
+                    None
+                } else if last.index < old_last.index {
+                    Some("the last transaction removed the latest entries")
+                } else {
+                    Some(
+                        "the last transaction changed the log in a way that is neither an append nor a truncation",
+                    )
+                }
+            }
+        }
+    }
 }

@@ -1,211 +1,308 @@
-//! Entries that a damaged log store still has, and those of them that raft can start with.
+//! Selects, from all entries in a corrupt log store, a log that Raft can start with.
 
 use std::collections::BTreeSet;
 
-use super::database::Database;
-use super::extents::{Origin, Piece, Pieces, Run, split};
+use super::database::CorruptDatabase;
+use super::entry_scan::FoundEntry;
+use super::extents::{CurrentVersion, Extent, ExtentMap, Origin, Segment, group_into_extents};
 use super::findings;
-use super::last_transaction::Step;
-use crate::bolt;
+use super::last_transaction::{LastTransaction, LogBounds};
+use crate::bolt::{self, PageId};
 use crate::raft::{Index, Term};
 use crate::report::Finding;
 
-/// Entries of one transaction that are kept in mind.
-const MOST_EARLY: usize = 10_000;
+/// Maximum size of [`LogScan::premature_copies`].
+const MAX_PREMATURE_COPIES: usize = 10_000;
 
-/// Entries that raft can start with.
+/// The entries of the salvaged log.
 #[derive(Debug)]
-pub(super) struct Chosen {
-    pub(super) pieces: Vec<Piece>,
-    pub(super) doubts: Vec<Finding>,
+pub(super) struct SelectedLog {
+    pub(super) extents: Vec<Extent>,
+    pub(super) possible_losses: Vec<Finding>,
 }
 
-/// First and last index of what is taken; none when the log is empty.
-type Range = Option<(u64, u64)>;
-
-/// Finds what raft can start with after a snapshot at `snapshot`, and says what is in doubt.
-///
-/// The last state counts, and what continues it, if its pages are sound and raft could have written
-/// it. Else all entries are equal, wherever they are, and of those of one index the highest term is
-/// the newest.
-pub(super) fn find(
-    database: &Database<'_>,
-    snapshot: Option<(Index, Term)>,
-) -> Result<Chosen, bolt::Error> {
-    let covered = snapshot.map_or(0, |at| at.0.0);
-    let mut doubts = findings::of_damage(&database.check);
-    if doubts.is_empty() {
-        let found = FoundLog::read(database, true)?;
-        if let Some(range) = found.last_state(covered, &mut doubts) {
-            doubts.extend(found.around(range, covered, true));
-            return Ok(found.take(range, doubts));
-        }
-    }
-    let found = FoundLog::read(database, false)?;
-    let range = found.best_run(covered).map(|run| (run.first, run.last));
-    doubts.extend(found.around(range, covered, false));
-    Ok(found.take(range, doubts))
+/// An inclusive range of log indexes.
+#[derive(Debug, Clone, Copy)]
+struct IndexRange {
+    first: u64,
+    last: u64,
 }
 
-/// All entries of a log store, wherever they are.
-#[derive(Debug)]
-struct FoundLog {
-    pieces: Pieces,
-    step: Step,
-    /// The newest entry that the last state doesn't lead to, if it is newer than those.
-    newer: Option<(Term, Index)>,
-    /// Entries of pages that nothing leads to, though only the last transaction can have appended
-    /// them.
-    too_early: BTreeSet<(Index, Term)>,
+/// A reason not to trust a current version whose pages are valid.
+#[derive(Debug, Clone, Copy)]
+enum VersionDefect {
+    UnreachableEntries,
+    ImplausibleTransaction(&'static str),
 }
 
-impl FoundLog {
-    /// Looks at every page. `is_sound`: the last state goes before all that it doesn't lead to.
-    fn read(database: &Database<'_>, is_sound: bool) -> Result<FoundLog, bolt::Error> {
-        let step = Step::of(database);
-        let mut found = FoundLog {
-            pieces: Pieces::new(is_sound),
-            step,
-            newer: None,
-            too_early: BTreeSet::new(),
-        };
-        database.each_entries(&mut |_, page, origin, entries| {
-            let last = step.last.flatten().map(|[_, last]| last);
-            for entry in entries.iter().filter(|_| origin != Origin::LastState) {
-                if last.is_none_or(|last| last.is_before(entry)) {
-                    found.newer = found.newer.max(Some((entry.term, entry.index)));
-                }
-                let is_early = origin == Origin::LostPages && step.is_appended(entry.index);
-                if is_early && found.too_early.len() < MOST_EARLY {
-                    found.too_early.insert((entry.index, entry.term));
-                }
+impl VersionDefect {
+    fn to_finding(self) -> Finding {
+        match self {
+            VersionDefect::UnreachableEntries => findings::unreachable_entries(),
+            VersionDefect::ImplausibleTransaction(reason) => {
+                findings::implausible_transaction(reason)
             }
-            let entries: Vec<_> = entries
-                .iter()
-                .map(|entry| (entry.index, entry.term))
-                .collect();
-            split(&entries, origin, page)
-                .into_iter()
-                .for_each(|piece| found.pieces.add(piece));
-        })?;
-        Ok(found)
-    }
-
-    /// The last state as far as raft needs it, and what continues it. None if that isn't what the
-    /// last transaction left: `doubts` say why.
-    fn last_state(&self, covered: u64, doubts: &mut Vec<Finding>) -> Option<Range> {
-        let Some(range) = self.reached(covered) else {
-            doubts.push(findings::not_whole());
-            return None;
-        };
-        if let Some((term, index)) = self.newer.filter(|(_, index)| index.0 > covered) {
-            let last = self
-                .step
-                .last
-                .flatten()
-                .map(|[_, last]| (last.index, last.term));
-            doubts.push(findings::newer(index, term, last));
         }
-        let is_taken = |(index, term): &&(Index, Term)| {
-            self.pieces
-                .at(index.0)
-                .is_some_and(|piece| piece.origin == Origin::LastState && piece.term == *term)
-        };
-        let is_old = self.too_early.iter().any(|entry| is_taken(&entry));
-        let wrong = self.step.wrong(covered).or(is_old
-            .then_some("entries that the last transaction appended also appear on older pages"));
-        doubts.extend(wrong.map(findings::step));
-        wrong
-            .is_none()
-            .then(|| range.map(|(first, last)| self.continued(first, last, covered)))
+    }
+}
+
+/// Selects the log that follows the snapshot at `snapshot_index`, which is 0 if there is no
+/// snapshot.
+///
+/// If the current version has valid pages and Raft could have written it, the result is that
+/// version with any entries that continue it. Otherwise the entries on all pages are considered,
+/// and the highest term wins at each index.
+pub(super) fn select_log(
+    database: &CorruptDatabase<'_>,
+    snapshot_index: u64,
+) -> Result<SelectedLog, bolt::Error> {
+    let mut losses = findings::losses_from_corruption(&database.check);
+    if losses.is_empty() {
+        let scan = LogScan::read(database, snapshot_index, CurrentVersion::Trusted)?;
+        match scan.select_current_version(&mut losses) {
+            Ok(range) => return Ok(scan.into_selection(range, losses)),
+            Err(defect) => losses.push(defect.to_finding()),
+        }
     }
 
-    /// The last state with what follows it, and with what comes before it if raft can't start
-    /// without that.
-    fn continued(&self, first: u64, last: u64, covered: u64) -> (u64, u64) {
-        let run = self
-            .run_of(last)
-            .map_or((first, last), |run| (run.first, run.last));
-        (
-            if first > covered.saturating_add(1) {
-                run.0
-            } else {
-                first
+    let scan = LogScan::read(database, snapshot_index, CurrentVersion::Untrusted)?;
+    let range = scan.select_best_segment();
+    Ok(scan.into_selection(range, losses))
+}
+
+/// The entries on all pages of a log store, whether or not they are reachable.
+#[derive(Debug)]
+struct LogScan {
+    extents: ExtentMap,
+    snapshot_index: u64,
+    current_version: CurrentVersion,
+    last_transaction: LastTransaction,
+    /// The newest entry outside the current version, if it is newer than that version's last
+    /// entry.
+    newer_entry: Option<(Term, Index)>,
+    /// Entries on unreachable pages that the last transaction is supposed to have appended. Such a
+    /// page predates that transaction, so it should not have them.
+    premature_copies: BTreeSet<(Index, Term)>,
+}
+
+impl LogScan {
+    /// Scans every page of `database`.
+    fn read(
+        database: &CorruptDatabase<'_>,
+        snapshot_index: u64,
+        current_version: CurrentVersion,
+    ) -> Result<LogScan, bolt::Error> {
+        let mut scan = LogScan {
+            extents: ExtentMap::new(current_version),
+            snapshot_index,
+            current_version,
+            last_transaction: LastTransaction::read(database),
+            newer_entry: None,
+            premature_copies: BTreeSet::new(),
+        };
+        database
+            .visit_entries(&mut |page, origin, entries| scan.add_page(page, origin, entries))?;
+        Ok(scan)
+    }
+
+    /// Merges the `entries` of one page into the scan.
+    fn add_page(&mut self, page: PageId, origin: Origin, entries: &[FoundEntry]) {
+        if origin != Origin::LastState {
+            for entry in entries {
+                self.compare_with_current_version(entry, origin);
+            }
+        }
+        let positions: Vec<_> = entries
+            .iter()
+            .map(|entry| (entry.index, entry.term))
+            .collect();
+        for extent in group_into_extents(&positions, origin, page) {
+            self.extents.merge(extent);
+        }
+    }
+
+    /// Records an `entry` from outside the current version if it suggests that the disk lost a
+    /// write.
+    fn compare_with_current_version(&mut self, entry: &FoundEntry, origin: Origin) {
+        let current_last = self.last_transaction.after.last_entry();
+        if current_last.is_none_or(|last| last.is_older_than(entry)) {
+            self.newer_entry = self.newer_entry.max(Some((entry.term, entry.index)));
+        }
+        let is_premature =
+            origin == Origin::LostPages && self.last_transaction.has_appended(entry.index);
+        if is_premature && self.premature_copies.len() < MAX_PREMATURE_COPIES {
+            self.premature_copies.insert((entry.index, entry.term));
+        }
+    }
+
+    /// Returns whether a log that starts at index `first` leaves no gap after the snapshot.
+    fn joins_snapshot(&self, first: u64) -> bool {
+        first <= self.snapshot_index.saturating_add(1)
+    }
+
+    /// Selects the current version and the entries that continue it, or `None` if its log is empty.
+    /// Adds a finding to `losses` if a newer entry exists elsewhere.
+    fn select_current_version(
+        &self,
+        losses: &mut Vec<Finding>,
+    ) -> Result<Option<IndexRange>, VersionDefect> {
+        let range = self.reachable_range()?;
+        if let Some((term, index)) = self.newer_entry
+            && index.0 > self.snapshot_index
+        {
+            losses.push(findings::newer_entry(
+                index,
+                term,
+                self.last_transaction.after,
+            ));
+        }
+
+        if let Some(anomaly) = self.last_transaction.find_anomaly(self.snapshot_index) {
+            return Err(VersionDefect::ImplausibleTransaction(anomaly));
+        }
+        if self
+            .premature_copies
+            .iter()
+            .any(|&(index, term)| self.is_in_current_version(index, term))
+        {
+            return Err(VersionDefect::ImplausibleTransaction(
+                "entries that the last transaction appended also appear on older pages",
+            ));
+        }
+        Ok(range.map(|range| self.extend_range(range)))
+    }
+
+    fn is_in_current_version(&self, index: Index, term: Term) -> bool {
+        self.extents
+            .get(index.0)
+            .is_some_and(|extent| extent.origin == Origin::LastState && extent.term == term)
+    }
+
+    /// Returns the range of the current version that Raft needs, or `None` if its log is empty.
+    /// Fails unless every entry in that range is reachable.
+    fn reachable_range(&self) -> Result<Option<IndexRange>, VersionDefect> {
+        let current = match self.last_transaction.after {
+            LogBounds::Unknown => return Err(VersionDefect::UnreachableEntries),
+            LogBounds::Empty => return Ok(None),
+            LogBounds::Entries { first, last } => IndexRange {
+                first: first.index.0,
+                last: last.index.0,
             },
-            run.1,
-        )
-    }
-
-    /// First and last index of the last state as far as raft needs it, if the state leads to all
-    /// entries between.
-    fn reached(&self, covered: u64) -> Option<Range> {
-        let Some([first, last]) = self.step.last? else {
-            return Some(None);
         };
-        let (first, last) = (first.index.0, last.index.0);
-        // Below a snapshot a log may have a hole.
-        let start = self.run_of(last)?.first.max(first);
-        let is_whole = self
-            .pieces
-            .within(start, last)
-            .all(|piece| piece.origin == Origin::LastState);
-        (is_whole && (start == first || start <= covered.saturating_add(1)))
-            .then_some(Some((start, last)))
+        let segment = self
+            .segment_containing(current.last)
+            .ok_or(VersionDefect::UnreachableEntries)?;
+        let first = segment.first.max(current.first);
+
+        let is_reachable = self
+            .extents
+            .range(first, current.last)
+            .all(|extent| extent.origin == Origin::LastState);
+        // A log may have a gap that the snapshot covers.
+        let has_needed_start = first == current.first || self.joins_snapshot(first);
+        if !is_reachable || !has_needed_start {
+            return Err(VersionDefect::UnreachableEntries);
+        }
+        Ok(Some(IndexRange {
+            first,
+            last: current.last,
+        }))
     }
 
-    fn run_of(&self, index: u64) -> Option<Run> {
-        self.pieces
-            .runs()
+    /// Extends `range` to the end of its segment, and also to the start of the segment if Raft
+    /// could not start otherwise.
+    fn extend_range(&self, range: IndexRange) -> IndexRange {
+        let Some(segment) = self.segment_containing(range.last) else {
+            return range;
+        };
+        let first = if self.joins_snapshot(range.first) {
+            range.first
+        } else {
+            segment.first
+        };
+        IndexRange {
+            first,
+            last: segment.last,
+        }
+    }
+
+    fn segment_containing(&self, index: u64) -> Option<Segment> {
+        self.extents
+            .segments()
             .into_iter()
-            .find(|run| (run.first..=run.last).contains(&index))
+            .find(|segment| (segment.first..=segment.last).contains(&index))
     }
 
-    /// The newest run that raft can start with; else the newest.
-    fn best_run(&self, covered: u64) -> Option<Run> {
-        let can_start = |run: &Run| run.first <= covered.saturating_add(1);
-        let runs = self.pieces.runs().into_iter();
-        runs.max_by_key(|run| {
+    /// Selects the best segment. A segment that Raft can start with is preferred, then one with
+    /// reachable entries, and then the newest.
+    fn select_best_segment(&self) -> Option<IndexRange> {
+        let best = self.extents.segments().into_iter().max_by_key(|segment| {
+            let has_reachable_entries = segment.best_origin != Origin::LostPages;
             (
-                can_start(run),
-                run.best != Origin::LostPages,
-                run.last_term,
-                run.last,
+                self.joins_snapshot(segment.first),
+                has_reachable_entries,
+                segment.last_term,
+                segment.last,
             )
+        })?;
+        Some(IndexRange {
+            first: best.first,
+            last: best.last,
         })
     }
 
-    /// Doubts about entries that are missing before and after those that are taken. `is_sound`: the
-    /// last state is.
-    fn around(&self, range: Range, covered: u64, is_sound: bool) -> Vec<Finding> {
-        let Some((first, last)) = range else {
-            return Vec::new();
-        };
-        let (mut doubts, runs) = (Vec::new(), self.pieces.runs());
-        if first > covered.saturating_add(1) {
-            doubts.push(findings::no_beginning(first));
-            let earlier = runs.iter().filter(|run| run.last < first);
-            doubts.extend(earlier.map(|run| findings::unused(run.first, run.last)));
+    /// Returns the extents of `range`. Extends `losses` with findings about the entries outside of
+    /// it.
+    fn into_selection(self, range: Option<IndexRange>, mut losses: Vec<Finding>) -> SelectedLog {
+        let mut extents = Vec::new();
+        if let Some(range) = range {
+            let segments = self.extents.segments();
+            losses.extend(self.losses_before(range, &segments));
+            losses.extend(self.losses_after(range, &segments));
+            extents.extend(self.extents.range(range.first, range.last));
         }
-        let term = self.pieces.at(last).map(|piece| piece.term);
-        let mut end = last;
-        // After a sound state, a lower term is that of entries which raft removed.
-        for run in runs
-            .iter()
-            .filter(|run| run.first > last && !(is_sound && Some(run.last_term) < term))
-        {
-            if run.first > end + 1 {
-                doubts.push(findings::missing(end + 1, run.first - 1));
-            }
-            doubts.push(findings::unused(run.first, run.last));
-            end = run.last;
+        SelectedLog {
+            extents,
+            possible_losses: losses,
         }
-        doubts
     }
 
-    fn take(&self, range: Range, doubts: Vec<Finding>) -> Chosen {
-        let pieces = range.map_or_else(Vec::new, |(first, last)| {
-            self.pieces.within(first, last).collect()
-        });
-        Chosen { pieces, doubts }
+    /// Reports a gap between the snapshot and the `selected` range, and the unused segments before
+    /// that range.
+    fn losses_before(&self, selected: IndexRange, segments: &[Segment]) -> Vec<Finding> {
+        if self.joins_snapshot(selected.first) {
+            return Vec::new();
+        }
+        let mut losses = vec![findings::missing_log_start(selected.first)];
+        for segment in segments {
+            if segment.last < selected.first {
+                losses.push(findings::unused_entries(segment.first, segment.last));
+            }
+        }
+        losses
+    }
+
+    /// Reports the unused segments after the `selected` range, and the gaps before them.
+    fn losses_after(&self, selected: IndexRange, segments: &[Segment]) -> Vec<Finding> {
+        let last_term = self.extents.get(selected.last).map(|extent| extent.term);
+        let mut losses = Vec::new();
+        let mut previous_last = selected.last;
+        for segment in segments {
+            // After a trusted log, entries with a lower term are those that Raft has deleted.
+            let was_deleted = self.current_version == CurrentVersion::Trusted
+                && last_term.is_some_and(|term| segment.last_term < term);
+            if segment.first <= selected.last || was_deleted {
+                continue;
+            }
+            if segment.first > previous_last + 1 {
+                losses.push(findings::missing_entries(
+                    previous_last + 1,
+                    segment.first - 1,
+                ));
+            }
+            losses.push(findings::unused_entries(segment.first, segment.last));
+            previous_last = segment.last;
+        }
+        losses
     }
 }

@@ -1,59 +1,60 @@
-//! The new databases, packed, of what was taken.
+//! Writes the selected entries to a new log store, and replaces corrupt ones with intact copies.
 
 use std::collections::BTreeMap;
 use std::fs::File;
+use std::io;
 
-use super::block_check::{Block, Blocks, Judged};
-use super::database::Database;
-use super::entry_scan::{Entry, find_copies, find_entries};
-use super::extents::{Origin, Piece};
+use super::block_check::{BlockReport, EntryIntegrity, check_blocks};
+use super::database::CorruptDatabase;
+use super::entry_scan::{PageContext, find_entries, find_raw_entries};
+use super::extents::{Extent, Origin};
 use crate::bolt::{self, BulkWriter, Reader};
 use crate::raft::codec::decode_log;
 use crate::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Term};
 
-/// Bytes of the copies that are taken instead of entries with a wrong hash.
-const MOST_COPIED_LEN: usize = 64 << 20;
+/// Maximum total length of the intact copies that are held in memory.
+const MAX_REPLACEMENTS_LEN: usize = 64 << 20;
 
-/// Writes the entries `taken` to `file`, which is empty, and judges them. Of an entry that was
-/// changed, a copy that was not is taken if there is one anywhere.
+/// Intact copies of corrupt entries, as encoded values by index.
+type Replacements = BTreeMap<Index, Vec<u8>>;
+
+/// Writes the entries of `extents` to the empty `file`, and checks their blocks.
+///
+/// If the database has an intact copy of a corrupt entry on any page, the log is written again with
+/// that copy.
 pub(super) fn write_log(
-    database: &Database<'_>,
-    taken: &[Piece],
+    database: &CorruptDatabase<'_>,
+    extents: &[Extent],
     file: &File,
-) -> Result<Judged, bolt::Error> {
-    write_entries(database, taken, &Copies::new(), file)?;
-    let judged = Blocks::judge(file)?;
-    let copies = better_copies(database, &judged.wrong)?;
-    if copies.is_empty() {
-        return Ok(judged);
+) -> Result<BlockReport, bolt::Error> {
+    write_entries(database, extents, &Replacements::new(), file)?;
+    let report = check_blocks(file)?;
+    let replacements = find_intact_copies(database, &report.corrupt_entries)?;
+    if replacements.is_empty() {
+        return Ok(report);
     }
-    file.set_len(0).map_err(|source| bolt::Error::Io {
-        what: "cannot write the log",
-        source,
-    })?;
-    write_entries(database, taken, &copies, file)?;
-    Blocks::judge(file)
+
+    file.set_len(0).map_err(write_error)?;
+    write_entries(database, extents, &replacements, file)?;
+    check_blocks(file)
 }
 
-/// An entry that the state before the last has with other bytes, though of the same term: one log
-/// never has both.
-pub(super) fn contradiction(
-    database: &Database<'_>,
+/// Returns the index of an entry in the new log `file` for which the previous database version has
+/// the same term but different bytes. One log never contains both.
+pub(super) fn find_conflicting_entry(
+    database: &CorruptDatabase<'_>,
     file: &File,
 ) -> Result<Option<Index>, bolt::Error> {
-    let written = Reader::open(file)?;
-    let Some(logs) = written.bucket(LOGS_BUCKET)? else {
+    let new_log = Reader::open(file)?;
+    let Some(logs) = new_log.bucket(LOGS_BUCKET)? else {
         return Ok(None);
     };
-    let mut leaves = database.leaves()?;
-    for page in database.leaves_before() {
-        let found = find_entries(&mut leaves, page, false, false)?;
-        for entry in found.entries {
-            let other = logs
-                .get(&entry.index.to_key())?
-                .filter(|other| *other != entry.bytes(leaves.run()));
-            if other
-                .is_some_and(|other| decode_log(&other).is_ok_and(|other| other.term == entry.term))
+    let mut leaves = database.leaf_reader()?;
+    for page in database.previous_version_leaves() {
+        for entry in find_entries(&mut leaves, page, PageContext::default())?.entries {
+            if let Some(written) = logs.get(&entry.index.to_key())?
+                && written != entry.bytes(leaves.run())
+                && decode_log(&written).is_ok_and(|log| log.term == entry.term)
             {
                 return Ok(Some(entry.index));
             }
@@ -62,67 +63,74 @@ pub(super) fn contradiction(
     Ok(None)
 }
 
+/// Writes a log store with the entries of `extents`, and prefers the values in `replacements`.
 fn write_entries(
-    database: &Database<'_>,
-    taken: &[Piece],
-    copies: &Copies,
+    database: &CorruptDatabase<'_>,
+    extents: &[Extent],
+    replacements: &Replacements,
     file: &File,
 ) -> Result<(), bolt::Error> {
-    let file = file.try_clone().map_err(|source| bolt::Error::Io {
-        what: "cannot write the log",
-        source,
-    })?;
+    let file = file.try_clone().map_err(write_error)?;
     let mut writer = BulkWriter::new(file, database.page_size())?;
     let mut logs = writer.bucket(LOGS_BUCKET, 0)?;
-    let mut leaves = database.leaves()?;
-    for piece in taken {
-        let found = find_entries(
-            &mut leaves,
-            piece.page,
-            false,
-            piece.origin == Origin::LostPages,
-        )?;
-        let is_of_it =
-            |it: &&Entry| it.term == piece.term && (piece.first..=piece.last).contains(&it.index.0);
-        for entry in found.entries.iter().filter(is_of_it) {
-            let value = copies
-                .get(&entry.index)
-                .map_or_else(|| entry.bytes(leaves.run()), Vec::as_slice);
+    let mut leaves = database.leaf_reader()?;
+
+    for extent in extents {
+        let context = PageContext {
+            is_inside_leaf: false,
+            is_unreachable: extent.origin == Origin::LostPages,
+        };
+        for entry in find_entries(&mut leaves, extent.page, context)?.entries {
+            if !extent.contains(entry.index, entry.term) {
+                continue;
+            }
+            let value = match replacements.get(&entry.index) {
+                Some(replacement) => replacement.as_slice(),
+                None => entry.bytes(leaves.run()),
+            };
             database.progress.advance(value.len() as u64);
             logs.push(&entry.index.to_key(), value)?;
         }
     }
+
     logs.finish()?;
     writer.bucket(CONF_BUCKET, 0)?.finish()?;
-    writer.finish().map(drop)
+    writer.finish()?;
+    Ok(())
 }
 
-/// Values of entries that are taken from elsewhere.
-type Copies = BTreeMap<Index, Vec<u8>>;
-
-/// Copies of the entries `wrong` whose blocks have the right hash.
-fn better_copies(
-    database: &Database<'_>,
-    wrong: &BTreeMap<Index, Term>,
-) -> Result<Copies, bolt::Error> {
-    let (mut copies, mut len) = (Copies::new(), 0);
-    if wrong.is_empty() {
-        return Ok(copies);
+/// Searches all pages for copies of `corrupt_entries` whose blocks have a valid hash.
+fn find_intact_copies(
+    database: &CorruptDatabase<'_>,
+    corrupt_entries: &BTreeMap<Index, Term>,
+) -> Result<Replacements, bolt::Error> {
+    let mut replacements = Replacements::new();
+    if corrupt_entries.is_empty() {
+        return Ok(replacements);
     }
-    database.each_page(&mut |leaves, page, _| {
-        let found = find_copies(leaves, page)?;
-        for entry in found
-            .iter()
-            .filter(|entry| wrong.get(&entry.index) == Some(&entry.term))
-        {
+
+    let mut total_len = 0;
+    database.visit_pages(&mut |leaves, page, _| {
+        for entry in find_raw_entries(leaves, page)? {
+            let is_needed = corrupt_entries.get(&entry.index) == Some(&entry.term)
+                && !replacements.contains_key(&entry.index);
             let value = entry.bytes(leaves.run());
-            let is_new = !copies.contains_key(&entry.index) && len + value.len() <= MOST_COPIED_LEN;
-            if is_new && Block::of(value) == Block::Right {
-                len += value.len();
-                copies.insert(entry.index, value.to_vec());
+            if is_needed
+                && total_len + value.len() <= MAX_REPLACEMENTS_LEN
+                && EntryIntegrity::from_value(value) == EntryIntegrity::ValidBlock
+            {
+                total_len += value.len();
+                replacements.insert(entry.index, value.to_vec());
             }
         }
         Ok(())
     })?;
-    Ok(copies)
+    Ok(replacements)
+}
+
+fn write_error(source: io::Error) -> bolt::Error {
+    bolt::Error::Io {
+        what: "cannot write the log",
+        source,
+    }
 }

@@ -1,18 +1,20 @@
-//! Saves what can still be read of a server's broken databases, as state that raft can start with,
-//! and says whether anything was lost.
+//! Rebuilds a server's corrupt databases from the data that is still readable, and reports whether
+//! anything may have been lost.
 //!
-//! 1. `database` says what the metas lead to, and hands out every page, whether anything leads
-//!    there or not.
-//! 2. `log` takes for each index the entry of the newest state that can be told (`pieces`), and of
-//!    these the run that raft can start with. `step` asks whether raft could have made the last
-//!    state. `stable` takes the highest term and vote: neither ever goes back.
-//! 3. `write` packs both into new databases, and `blocks` checks each block by its hash: bolt has
-//!    no checksums of pages.
+//! 1. `database` reads the versions of a database that its two meta pages describe, and visits
+//!    every page, whether or not it is reachable.
+//! 2. `entry_scan` finds the log entries on each page, and `extents` keeps the newest entry for
+//!    each index. `log_selection` chooses the range that Raft can start with, and
+//!    `last_transaction` checks whether Raft could have written the current version.
+//! 3. `log_writer` writes the new log. `block_check` verifies its block hashes, because bolt has no
+//!    page checksums.
+//! 4. `term_and_vote` takes the highest term and vote, because neither ever decreases.
 //!
-//! Memory holds a few numbers for each leaf, never its entries. Nothing that is read is changed,
-//! unless it is replaced as a whole, and that only when nothing was lost. All else is marked
-//! ([`state::SalvageMark`]), since a server that has forgotten a vote or an entry can elect a
-//! second leader, or one without a committed entry.
+//! `pipeline` runs these steps. Memory holds a few numbers for each leaf, but never its entries.
+//!
+//! The original files are never modified, and they are replaced only if nothing was lost. A copy
+//! in another directory gets a [`state::SalvageMark`], because a server that has lost a vote or an
+//! entry can help to elect a second leader, or a leader that lacks a committed entry.
 
 mod block_check;
 mod cut;
@@ -37,7 +39,7 @@ use serde::Serialize;
 #[doc(hidden)]
 pub use self::cut::{CUT_GUARDS, Cut, cut_log};
 pub use self::extents::Origin;
-use self::output::Place;
+use self::output::SalvageOutput;
 use crate::bolt;
 use crate::durable::{self, Committed, IoError, Recovery};
 pub use crate::raft::Vote;
@@ -46,62 +48,62 @@ use crate::report::{Finding, Progress};
 pub use crate::state::Destination;
 use crate::state::{self, SALVAGE_FILE, are_databases_swapped, dir};
 
-/// The saved state, and the doubts about it.
+/// The result of salvaging a server: the recovered state and the possible losses.
 #[derive(Debug, Default)]
 pub struct Salvaged {
-    /// Id of the server.
+    /// The server id.
     pub id: String,
-    /// Path of its new directory; none when nothing was written.
+    /// The directory that has the salvaged state, or `None` if nothing was written.
     pub directory: Option<PathBuf>,
-    /// Directory that has the replaced state, if any was replaced.
+    /// The directory in which the old state is kept, if it was replaced.
     pub replaced: Option<PathBuf>,
-    /// Whether it is proven that the damage was beside the content.
+    /// Whether it is proven that the corruption affected no entry, term or vote.
     pub nothing_lost: bool,
-    /// The entries, by where they were found.
+    /// The salvaged entries, grouped by where they were found.
     pub entries: Vec<Span>,
     /// The highest term that was found.
     pub current_term: Term,
     /// The last vote that was found.
     pub vote: Option<Vote>,
-    /// Damage of the databases.
+    /// The corruption that was found in the databases.
     pub damage: Vec<Finding>,
-    /// Possible losses.
+    /// The possible losses of data.
     pub doubts: Vec<Finding>,
-    /// Replacements that earlier commands had left unfinished; they were settled first.
+    /// The interrupted replacements of earlier commands that were recovered first.
     pub recovered: Vec<Recovery>,
 }
 
-/// The state of a log that is saved.
+/// The version of the log that is salvaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum WhichLog {
-    /// The newest that can be told.
+    /// The newest version that can be identified.
     #[default]
     Newest,
-    /// That of the other meta: the transaction before the last.
+    /// The version before the last transaction, which the older meta page describes.
     Older,
 }
 
-/// Neighbouring entries that were found in one way.
+/// A range of consecutive entries that have the same origin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub struct Span {
-    /// First index.
+    /// The index of the first entry.
     pub first_index: Index,
-    /// Last index.
+    /// The index of the last entry.
     pub last_index: Index,
-    /// Where.
+    /// The part of the database in which the entries were found.
     pub origin: Origin,
 }
 
-/// Reasons why nothing was written.
+/// A reason why a salvage or a cut failed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum Error {
     #[error(transparent)]
     Read(#[from] state::Error),
     #[error(transparent)]
     State(#[from] dir::Error),
-    /// Not returned any more: [`Error::State`] has these too.
+    /// This variant is never returned. [`Error::State`] covers these errors.
     #[error(transparent)]
     Place(dir::Error),
     #[error(transparent)]
@@ -118,39 +120,54 @@ pub enum Error {
     Several { path: PathBuf, count: usize },
 }
 
-/// Saves what can be read of the server in `state_dir`. In place nothing is replaced unless nothing
-/// was lost. Term and vote are always the newest.
+impl Error {
+    /// Returns a function for `map_err` that attaches `path` to a bolt error.
+    fn bolt(path: &Path) -> impl Fn(bolt::Error) -> Error {
+        move |source| Error::Bolt {
+            path: path.to_owned(),
+            source,
+        }
+    }
+}
+
+/// Salvages the readable state of the server in `state_dir`.
+///
+/// With [`Destination::InPlace`], the databases are replaced only if nothing was lost. The newest
+/// term and vote are used regardless of `which`.
 pub fn salvage(
     state_dir: &Path,
     which: WhichLog,
-    target: Destination<'_>,
+    destination: Destination<'_>,
     lock_timeout: Duration,
     progress: &dyn Progress,
 ) -> Result<Salvaged, Error> {
-    let mut place = Place::open(state_dir, target, lock_timeout)?;
-    let dir = place.dir.clone();
+    let mut output = SalvageOutput::open(state_dir, destination, lock_timeout)?;
+    let dir = output.source.clone();
     if are_databases_swapped(&dir) {
         return Err(Error::Exchanged {
             path: dir.path().to_owned(),
         });
     }
-    let mut salvaged = Salvaged::write(which, &mut place, progress)?;
-    match target {
+
+    let mut salvaged = pipeline::stage_salvaged_state(which, &mut output, progress)?;
+    match destination {
         Destination::InPlace if !salvaged.nothing_lost => {
-            salvaged.recovered = place.stage.abort();
+            salvaged.recovered = output.stage.abort();
             return Ok(salvaged);
         }
         Destination::InPlace => salvaged.directory = Some(dir.path().to_owned()),
         Destination::Directory(directory) => {
-            place.carry_snapshots()?;
-            place.write_file(SALVAGE_FILE, &salvaged.mark().encode())?;
+            output.copy_snapshots()?;
+            output.write_file(SALVAGE_FILE, &salvaged.to_mark().encode())?;
             salvaged.directory = Some(directory.join(dir.id()));
         }
     }
+
     let Committed {
         replaced,
         recovered,
-    } = place.stage.commit()?;
-    (salvaged.replaced, salvaged.recovered) = (replaced, recovered);
+    } = output.stage.commit()?;
+    salvaged.replaced = replaced;
+    salvaged.recovered = recovered;
     Ok(salvaged)
 }

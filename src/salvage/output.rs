@@ -1,96 +1,104 @@
-//! The place in which the new databases are made, and their way to where they belong.
+//! The staging area that receives the new files of a salvaged server.
 
 use std::fs::File;
 use std::path::Path;
 use std::time::Duration;
 
 use super::Error;
-use super::snapshot_repair::Rebuilt;
+use super::snapshot_repair::RebuiltFile;
 use crate::bolt::Reader;
 use crate::durable::{IoError, open_file};
 use crate::state::dir::{FILE_MODE, LOG_FILE, SNAPSHOTS_DIR};
 use crate::state::{Destination, ServerDirs, Stage, StateDir};
 
-/// The stage of one server.
+/// The staged files of one server, together with the locked directory that they are derived from.
 #[derive(Debug)]
-pub(super) struct Place {
-    pub(super) dir: StateDir,
+pub(super) struct SalvageOutput {
+    pub(super) source: StateDir,
     pub(super) stage: Stage,
-    /// Whether the databases are replaced where they are, and nothing else.
+    /// Whether only the databases in `source` are replaced.
     pub(super) is_in_place: bool,
-    /// A file of a snapshot that goes in the place of what is there.
-    pub(super) rebuilt: Option<Rebuilt>,
+    /// A snapshot file that [`SalvageOutput::copy_snapshots`] writes instead of the original.
+    pub(super) rebuilt_file: Option<RebuiltFile>,
 }
 
-impl Place {
-    /// Locks the only server in `state_dir`, and begins a stage for `target`.
+impl SalvageOutput {
+    /// Locks the only server in `state_dir`, and creates a staging area for `destination`.
     pub(super) fn open(
         state_dir: &Path,
-        target: Destination<'_>,
+        destination: Destination<'_>,
         lock_timeout: Duration,
-    ) -> Result<Place, Error> {
-        only(&ServerDirs::find(state_dir)?, state_dir)?;
-        // What is damaged is what this is for.
-        let (servers, replacement) = target.open(state_dir, lock_timeout, |_, _| Ok(()))?;
-        let dir = only(&servers, state_dir)?.clone();
+    ) -> Result<SalvageOutput, Error> {
+        // Several servers are rejected before anything is locked or created.
+        single_server(&ServerDirs::find(state_dir)?, state_dir)?;
+        // There is no precheck, because corrupt databases are the expected input.
+        let (servers, replacement) = destination.open(state_dir, lock_timeout, |_, _| Ok(()))?;
+        let source = single_server(&servers, state_dir)?.clone();
+
         let mut stage = replacement.stage()?;
-        let is_in_place = matches!(target, Destination::InPlace);
+        let is_in_place = matches!(destination, Destination::InPlace);
         if is_in_place {
-            stage.keep_directory(dir.id())
+            stage.keep_directory(source.id())?;
         } else {
-            stage.create_directory(dir.id())
-        }?;
-        Ok(Place {
-            dir,
+            stage.create_directory(source.id())?;
+        }
+        Ok(SalvageOutput {
+            source,
             stage,
             is_in_place,
-            rebuilt: None,
+            rebuilt_file: None,
         })
     }
 
-    /// Makes a database, with mode and owner of the one that it stands for.
-    pub(super) fn create_file(&mut self, name: &str) -> Result<File, Error> {
-        let to = self.stage.path(self.dir.id(), name);
-        let file = self.stage.files.create_file(&to)?;
-        match self.dir.path().join(name).metadata() {
-            Ok(like) if like.is_file() => self.stage.files.copy_attributes(&to, &like)?,
-            _ => self.stage.files.set_mode(&to, FILE_MODE)?,
+    /// Creates an empty file for the database `name`, with the permissions and owner of the
+    /// original.
+    pub(super) fn create_database(&mut self, name: &str) -> Result<File, Error> {
+        let path = self.stage.path(self.source.id(), name);
+        let file = self.stage.files.create_file(&path)?;
+        match self.source.path().join(name).metadata() {
+            Ok(original) if original.is_file() => {
+                self.stage.files.copy_attributes(&path, &original)?
+            }
+            _ => self.stage.files.set_mode(&path, FILE_MODE)?,
         }
         Ok(file)
     }
 
-    /// Makes a small file.
+    /// Stages a file with the content `bytes`. `name` is relative to the server directory.
     pub(super) fn write_file(&mut self, name: impl AsRef<Path>, bytes: &[u8]) -> Result<(), Error> {
-        let to = self.stage.path(self.dir.id(), name);
-        Ok(self.stage.files.write_file(to, bytes, FILE_MODE)?)
+        let path = self.stage.path(self.source.id(), name);
+        Ok(self.stage.files.write_file(path, bytes, FILE_MODE)?)
     }
 
-    /// The new log, which is written.
-    pub(super) fn log(&self) -> Result<Reader<File>, Error> {
+    /// Opens the new log store, which must have been written completely.
+    pub(super) fn open_staged_log(&self) -> Result<Reader<File>, Error> {
         let path = self
             .stage
             .files
-            .staged(self.stage.path(self.dir.id(), LOG_FILE));
+            .staged(self.stage.path(self.source.id(), LOG_FILE));
         let file = open_file(&path).map_err(IoError::when("opening", &path))?;
-        Reader::open(file).map_err(|source| Error::Bolt { path, source })
+        Reader::open(file).map_err(Error::bolt(&path))
     }
 
-    /// Copies the snapshots byte for byte, but for a file that was made anew.
-    pub(super) fn carry_snapshots(&mut self) -> Result<(), Error> {
-        let rebuilt = self
-            .rebuilt
-            .take()
-            .map(|it| (Path::new(SNAPSHOTS_DIR).join(it.path), it.bytes));
-        let is_old = |path: &Path| {
-            path.starts_with(SNAPSHOTS_DIR) && rebuilt.as_ref().is_none_or(|(new, _)| new != path)
-        };
+    /// Copies the snapshots byte for byte, except for a file that was rebuilt.
+    pub(super) fn copy_snapshots(&mut self) -> Result<(), Error> {
+        let rebuilt = self.rebuilt_file.take();
+        let rebuilt_path = rebuilt
+            .as_ref()
+            .map(|file| Path::new(SNAPSHOTS_DIR).join(&file.path));
         self.stage
-            .copy_unchanged(&self.dir, self.dir.id(), is_old)?;
-        rebuilt.map_or(Ok(()), |(path, bytes)| self.write_file(path, &bytes))
+            .copy_unchanged(&self.source, self.source.id(), |path| {
+                path.starts_with(SNAPSHOTS_DIR) && rebuilt_path.as_deref() != Some(path)
+            })?;
+        if let (Some(path), Some(file)) = (rebuilt_path, rebuilt) {
+            self.write_file(path, &file.bytes)?;
+        }
+        Ok(())
     }
 }
 
-fn only<'a>(servers: &'a ServerDirs, state_dir: &Path) -> Result<&'a StateDir, Error> {
+/// Returns the directory of the only server, or fails if `state_dir` contains several.
+fn single_server<'a>(servers: &'a ServerDirs, state_dir: &Path) -> Result<&'a StateDir, Error> {
     match servers.dirs() {
         [dir] => Ok(dir),
         dirs => Err(Error::Several {

@@ -1,133 +1,131 @@
-//! Both databases and the newest snapshot of one server, saved one after the other.
+//! Salvages the log, the stable store and the newest snapshot of one server, in that order.
 
-use super::database::Database;
-use super::extents::Piece;
-use super::output::Place;
-use super::snapshot_repair::Snapshot;
-use super::term_and_vote::FoundStable;
+use super::database::CorruptDatabase;
+use super::extents::Extent;
+use super::last_transaction::LogBounds;
+use super::output::SalvageOutput;
+use super::snapshot_repair::NewestSnapshot;
+use super::tolerant_file::DEFAULT_PAGE_SIZE;
 use super::{
-    Error, Origin, Salvaged, Span, WhichLog, cut, findings, last_transaction, log_selection,
-    log_writer, tolerant_file,
+    Error, Origin, Salvaged, Span, WhichLog, cut, findings, log_selection, log_writer,
+    term_and_vote,
 };
 use crate::raft::{Index, StableState, Term};
 use crate::report::{Finding, Progress, Severity};
+use crate::state::compact::KEEP_ALL;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{SALVAGE_FILE, SalvageMark, StateDir, write_stable_store};
 
-/// Index and term of the last entry, if there is one.
-type Last = Option<(Index, Term)>;
+/// Reads both databases of the source server, and stages their salvaged content in `output`.
+pub(super) fn stage_salvaged_state(
+    which: WhichLog,
+    output: &mut SalvageOutput,
+    progress: &dyn Progress,
+) -> Result<Salvaged, Error> {
+    let snapshot = NewestSnapshot::read(&output.source);
+    let snapshot_position = snapshot
+        .as_ref()
+        .map(|snapshot| (snapshot.index, snapshot.term));
+    let mut salvaged = Salvaged {
+        id: output.source.id().to_owned(),
+        ..Salvaged::default()
+    };
+
+    let last_entry = match which {
+        WhichLog::Newest => {
+            let snapshot_index = snapshot_position.map_or(0, |(index, _)| index.0);
+            salvaged.salvage_log(snapshot_index, output, progress)?
+        }
+        WhichLog::Older => salvaged.salvage_previous_log(output, progress)?,
+    };
+    let highest_term_entry = last_entry
+        .into_iter()
+        .chain(snapshot_position)
+        .max_by_key(|(_, term)| *term);
+    salvaged.salvage_stable_store(highest_term_entry, output, progress)?;
+    if let Some(snapshot) = snapshot
+        && !snapshot.is_intact()
+    {
+        salvaged.repair_snapshot(&snapshot, output)?;
+    }
+
+    salvaged
+        .doubts
+        .extend(check_earlier_salvage(&output.source));
+    salvaged.nothing_lost = salvaged
+        .doubts
+        .iter()
+        .all(|finding| finding.severity < Severity::Error);
+    Ok(salvaged)
+}
 
 impl Salvaged {
-    /// Reads both databases, and writes what they have to where the new ones are staged.
-    pub(super) fn write(
-        which: WhichLog,
-        place: &mut Place,
-        progress: &dyn Progress,
-    ) -> Result<Salvaged, Error> {
-        let dir = &place.dir.clone();
-        let newest = Snapshot::newest(dir);
-        let snapshot = newest.as_ref().map(|newest| (newest.index, newest.term));
-        let mut salvaged = Salvaged {
-            id: dir.id().to_owned(),
-            ..Salvaged::default()
-        };
-        let last = match which {
-            WhichLog::Newest => salvaged.add_log(snapshot, place, progress)?,
-            WhichLog::Older => salvaged.add_older_log(place, progress)?,
-        };
-        let highest = last
-            .into_iter()
-            .chain(snapshot)
-            .max_by_key(|(_, term)| *term);
-        salvaged.add_stable(highest, place, progress)?;
-        if let Some(broken) = newest.filter(|newest| !newest.is_whole()) {
-            let rebuilt = broken
-                .rebuild(&place.log()?)
-                .map_err(|source| Error::Bolt {
-                    path: dir.log_path(),
-                    source,
-                })?;
-            salvaged.doubts.push(findings::snapshot(
-                &broken.name,
-                rebuilt.as_ref(),
-                place.is_in_place,
-            ));
-            place.rebuilt = rebuilt;
-        }
-        salvaged.doubts.extend(of_mark(dir));
-        salvaged.nothing_lost = salvaged
-            .doubts
-            .iter()
-            .all(|doubt| doubt.severity < Severity::Error);
-        Ok(salvaged)
-    }
-
-    /// Saves the log; returns its last entry.
-    fn add_log(
+    /// Stages the newest log that can be identified. Returns the index and term of its last entry.
+    fn salvage_log(
         &mut self,
-        snapshot: Last,
-        place: &mut Place,
+        snapshot_index: u64,
+        output: &mut SalvageOutput,
         progress: &dyn Progress,
-    ) -> Result<Last, Error> {
-        let path = &place.dir.log_path();
-        let fail = |source| Error::Bolt {
-            path: path.to_owned(),
-            source,
-        };
-        let database = Database::open(path, progress).map_err(fail)?;
-        let file = place.create_file(LOG_FILE)?;
+    ) -> Result<Option<(Index, Term)>, Error> {
+        let path = output.source.log_path();
+        let bolt_error = Error::bolt(&path);
+        let database = CorruptDatabase::open(&path, progress).map_err(&bolt_error)?;
+        let file = output.create_database(LOG_FILE)?;
         let Some(database) = database else {
-            self.doubts.push(findings::no_file().in_file(LOG_FILE));
-            write_stable_store(&StableState::default(), file, tolerant_file::PAGE_SIZE)
-                .map_err(fail)?;
+            self.add_losses(LOG_FILE, [findings::missing_file()]);
+            // A stable store without keys is also a valid empty log store.
+            write_stable_store(&StableState::default(), file, DEFAULT_PAGE_SIZE)
+                .map_err(&bolt_error)?;
             return Ok(None);
         };
+
         progress.expect(2 * database.len());
-        let log_selection::Chosen { pieces, doubts } =
-            log_selection::find(&database, snapshot).map_err(fail)?;
-        let judged = log_writer::write_log(&database, &pieces, &file).map_err(fail)?;
-        let contradiction = log_writer::contradiction(&database, &file)
-            .map_err(fail)?
-            .map(findings::contradiction);
-        self.add_damage(&database, LOG_FILE);
-        let doubts = doubts
-            .into_iter()
-            .chain(findings::blocks(&judged))
-            .chain(contradiction);
-        self.doubts
-            .extend(doubts.map(|doubt| doubt.in_file(LOG_FILE)));
-        self.entries = spans(&pieces);
-        Ok(pieces.last().map(|piece| (Index(piece.last), piece.term)))
+        let selected = log_selection::select_log(&database, snapshot_index).map_err(&bolt_error)?;
+        let block_report =
+            log_writer::write_log(&database, &selected.extents, &file).map_err(&bolt_error)?;
+        let conflict = log_writer::find_conflicting_entry(&database, &file).map_err(&bolt_error)?;
+
+        self.add_corruption(&database, LOG_FILE);
+        self.add_losses(LOG_FILE, selected.possible_losses);
+        self.add_losses(LOG_FILE, findings::block_defects(&block_report));
+        self.add_losses(LOG_FILE, conflict.map(findings::conflicting_entry));
+        self.entries = group_by_origin(&selected.extents);
+        Ok(selected
+            .extents
+            .last()
+            .map(|extent| (Index(extent.last), extent.term)))
     }
 
-    /// Saves the log of the other meta; returns its last entry.
-    fn add_older_log(&mut self, place: &mut Place, progress: &dyn Progress) -> Result<Last, Error> {
-        let path = &place.dir.log_path();
-        let fail = |source| Error::Bolt {
-            path: path.to_owned(),
-            source,
-        };
-        let database = Database::open(path, progress).map_err(fail)?;
-        let Some((database, older)) = database
-            .as_ref()
-            .and_then(|it| Some((it, it.before.as_ref()?)))
+    /// Stages the log as it was before the last transaction. Returns the index and term of its last
+    /// entry.
+    fn salvage_previous_log(
+        &mut self,
+        output: &mut SalvageOutput,
+        progress: &dyn Progress,
+    ) -> Result<Option<(Index, Term)>, Error> {
+        let path = output.source.log_path();
+        let Some(database) = CorruptDatabase::open(&path, progress).map_err(Error::bolt(&path))?
         else {
-            return Err(Error::NoOlder {
-                path: path.to_owned(),
-            });
+            return Err(Error::NoOlder { path });
         };
-        cut::copy_to(
-            &older.reader,
-            Index(u64::MAX),
-            place.create_file(LOG_FILE)?,
-            progress,
-        )
-        .map_err(fail)?;
-        self.add_damage(database, LOG_FILE);
-        let ends = [Some(older), database.last.as_ref()]
-            .map(|state| last_transaction::ends(state?).ok()?);
-        self.doubts.push(findings::older(ends).in_file(LOG_FILE));
-        let Some([first, last]) = ends[0] else {
+        let Some(previous) = &database.previous else {
+            return Err(Error::NoOlder { path });
+        };
+        let file = output.create_database(LOG_FILE)?;
+        cut::copy_up_to(&previous.reader, KEEP_ALL, file, progress).map_err(Error::bolt(&path))?;
+        self.add_corruption(&database, LOG_FILE);
+
+        let previous_bounds = LogBounds::read(Some(previous));
+        let current_bounds = LogBounds::read(database.current.as_ref());
+        self.add_losses(
+            LOG_FILE,
+            [findings::previous_version_used(
+                previous_bounds,
+                current_bounds,
+            )],
+        );
+
+        let LogBounds::Entries { first, last } = previous_bounds else {
             return Ok(None);
         };
         self.entries = vec![Span {
@@ -138,87 +136,107 @@ impl Salvaged {
         Ok(Some((last.index, last.term)))
     }
 
-    /// Saves term and vote; `newest` is the entry with the highest term.
-    fn add_stable(
+    /// Stages the stable store. `highest_term_entry` is the log entry or snapshot with the highest
+    /// term.
+    fn salvage_stable_store(
         &mut self,
-        newest: Last,
-        place: &mut Place,
+        highest_term_entry: Option<(Index, Term)>,
+        output: &mut SalvageOutput,
         progress: &dyn Progress,
     ) -> Result<(), Error> {
-        let path = &place.dir.stable_path();
-        let fail = |source| Error::Bolt {
-            path: path.to_owned(),
-            source,
-        };
-        let database = Database::open(path, progress).map_err(fail)?;
-        let found = FoundStable::read(database.as_ref(), newest).map_err(fail)?;
+        let path = output.source.stable_path();
+        let bolt_error = Error::bolt(&path);
+        let database = CorruptDatabase::open(&path, progress).map_err(&bolt_error)?;
+        let stable = term_and_vote::salvage_term_and_vote(database.as_ref(), highest_term_entry)
+            .map_err(&bolt_error)?;
+
         let page_size = database
             .as_ref()
-            .map_or(tolerant_file::PAGE_SIZE, Database::page_size);
-        write_stable_store(&found.state, place.create_file(STABLE_FILE)?, page_size)
-            .map_err(fail)?;
+            .map_or(DEFAULT_PAGE_SIZE, CorruptDatabase::page_size);
+        let file = output.create_database(STABLE_FILE)?;
+        write_stable_store(&stable.state, file, page_size).map_err(&bolt_error)?;
+
         if let Some(database) = &database {
-            self.add_damage(database, STABLE_FILE);
+            self.add_corruption(database, STABLE_FILE);
         }
-        self.doubts.extend(
-            found
-                .doubts
-                .into_iter()
-                .map(|doubt| doubt.in_file(STABLE_FILE)),
-        );
-        self.current_term = found.state.term();
-        self.vote = found.state.last_vote();
+        self.add_losses(STABLE_FILE, stable.possible_losses);
+        self.current_term = stable.state.term();
+        self.vote = stable.state.last_vote();
         Ok(())
     }
 
-    fn add_damage(&mut self, database: &Database<'_>, file: &str) {
-        self.damage.extend(
-            findings::damage(&database.check)
-                .into_iter()
-                .map(|damage| damage.in_file(file)),
-        );
-        let unreadable = Some(database.unreadable()).filter(|bytes| *bytes > 0);
-        self.doubts
-            .extend(unreadable.map(|bytes| findings::unreadable(bytes).in_file(file)));
+    /// Tries to rebuild the corrupt file of `snapshot` from the staged log, and reports the
+    /// outcome.
+    fn repair_snapshot(
+        &mut self,
+        snapshot: &NewestSnapshot,
+        output: &mut SalvageOutput,
+    ) -> Result<(), Error> {
+        let rebuilt = snapshot
+            .rebuild(&output.open_staged_log()?)
+            .map_err(Error::bolt(&output.source.log_path()))?;
+        self.doubts.push(findings::corrupt_snapshot(
+            &snapshot.name,
+            rebuilt.as_ref(),
+            output.is_in_place,
+        ));
+        output.rebuilt_file = rebuilt;
+        Ok(())
     }
 
-    /// The mark for the new directory.
-    pub(super) fn mark(&self) -> SalvageMark {
+    /// Records the corrupt pages and the unreadable sectors of the database `file`.
+    fn add_corruption(&mut self, database: &CorruptDatabase<'_>, file: &str) {
+        for finding in findings::corruption(&database.check) {
+            self.damage.push(finding.in_file(file));
+        }
+        let unreadable_len = database.unreadable_len();
+        if unreadable_len > 0 {
+            self.add_losses(file, [findings::unreadable_bytes(unreadable_len)]);
+        }
+    }
+
+    /// Records possible losses in the database `file`.
+    fn add_losses(&mut self, file: &str, losses: impl IntoIterator<Item = Finding>) {
+        self.doubts
+            .extend(losses.into_iter().map(|finding| finding.in_file(file)));
+    }
+
+    /// Returns the mark that records this salvage in the new directory.
+    pub(super) fn to_mark(&self) -> SalvageMark {
         let doubts = self
             .doubts
             .iter()
-            .map(|doubt| format!("{}: {}", doubt.place, doubt.message))
+            .map(|finding| format!("{}: {}", finding.place, finding.message))
             .collect();
-        let nothing_lost = self.nothing_lost;
         SalvageMark {
             format_version: SalvageMark::VERSION,
-            nothing_lost,
+            nothing_lost: self.nothing_lost,
             doubts,
             is_replaced: false,
         }
     }
 }
 
-/// The doubt from an earlier salvage of the state, if there is one.
-fn of_mark(dir: &StateDir) -> Option<Finding> {
-    let is_whole = match SalvageMark::read(dir.path()) {
-        Ok(mark) => mark?.nothing_lost,
-        Err(_) => false,
-    };
-    (!is_whole).then(|| findings::salvaged_before().in_file(SALVAGE_FILE))
+/// Reports an earlier salvage of `dir`, unless its mark proves that nothing was lost.
+fn check_earlier_salvage(dir: &StateDir) -> Option<Finding> {
+    match SalvageMark::read(dir.path()) {
+        Ok(None) => None,
+        Ok(Some(mark)) if mark.nothing_lost => None,
+        Ok(Some(_)) | Err(_) => Some(findings::salvaged_before().in_file(SALVAGE_FILE)),
+    }
 }
 
-/// Neighbours of one origin together.
-fn spans(taken: &[Piece]) -> Vec<Span> {
+/// Merges consecutive extents that have the same origin.
+fn group_by_origin(extents: &[Extent]) -> Vec<Span> {
     let mut spans: Vec<Span> = Vec::new();
-    for piece in taken {
-        let last_index = Index(piece.last);
+    for extent in extents {
+        let last_index = Index(extent.last);
         match spans.last_mut() {
-            Some(span) if span.origin == piece.origin => span.last_index = last_index,
+            Some(span) if span.origin == extent.origin => span.last_index = last_index,
             _ => spans.push(Span {
-                first_index: Index(piece.first),
+                first_index: Index(extent.first),
                 last_index,
-                origin: piece.origin,
+                origin: extent.origin,
             }),
         }
     }

@@ -1,9 +1,9 @@
-//! The newest snapshot, when one of its two files is gone or changed: rebuilt from the log, where
-//! the bytes prove it.
+//! Rebuilds a missing or corrupt file of the newest snapshot from the log, if a checksum or a block
+//! hash proves the result.
 
 use std::fs::{self, File};
 
-use super::block_check::Block;
+use super::block_check::EntryIntegrity;
 use crate::bolt::{self, Reader};
 use crate::durable::read_file;
 use crate::raft::codec::{decode_configuration, decode_log, encode_peers};
@@ -14,84 +14,88 @@ use crate::raft::{
 use crate::state::StateDir;
 use crate::state::snapshots::parse_snapshot_name;
 
-/// Bytes of the longest file that is read: a state is one block.
-const MOST_LEN: u64 = 64 << 20;
+/// Maximum length of a snapshot file. state.bin holds a single block.
+const MAX_FILE_LEN: u64 = 64 << 20;
 
-/// The newest snapshot by its name.
+/// The newest snapshot of a server according to the directory names. Its files may be missing or
+/// corrupt.
 #[derive(Debug)]
-pub(super) struct Snapshot {
-    /// `<term>-<index>-<milliseconds>`.
+pub(super) struct NewestSnapshot {
+    /// The directory name, which is `<term>-<index>-<milliseconds>`.
     pub(super) name: String,
     pub(super) index: Index,
     pub(super) term: Term,
+    /// The decoded meta.json, or `None` if it is missing or invalid.
     meta: Option<SnapshotMeta>,
+    /// The content of state.bin, or `None` if it cannot be read.
     state: Option<Vec<u8>>,
 }
 
-/// A file that is made anew.
+/// A snapshot file that was rebuilt.
 #[derive(Debug)]
-pub(super) struct Rebuilt {
-    /// Its path in the snapshots directory.
+pub(super) struct RebuiltFile {
+    /// The path relative to the snapshots directory.
     pub(super) path: String,
     pub(super) bytes: Vec<u8>,
 }
 
-impl Snapshot {
-    /// Reads the newest snapshot of a server, as far as it is there.
-    pub(super) fn newest(dir: &StateDir) -> Option<Snapshot> {
+impl NewestSnapshot {
+    /// Reads the files of the newest snapshot in `dir`, as far as they are readable.
+    pub(super) fn read(dir: &StateDir) -> Option<NewestSnapshot> {
         let entries = fs::read_dir(dir.snapshots_path()).ok()?.flatten();
         let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
         let ([term, index, _], name) = names
             .filter_map(|name| Some((parse_snapshot_name(&name)?, name)))
             .max()?;
-        let read = |file| read_file(&dir.snapshots_path().join(&name).join(file), MOST_LEN).ok();
-        let meta = read(META_FILE).and_then(|text| decode_meta(&text, &name).ok());
-        Some(Snapshot {
+
+        let directory = dir.snapshots_path().join(&name);
+        let meta = read_file(&directory.join(META_FILE), MAX_FILE_LEN)
+            .ok()
+            .and_then(|text| decode_meta(&text, &name).ok());
+        let state = read_file(&directory.join(STATE_FILE), MAX_FILE_LEN).ok();
+        Some(NewestSnapshot {
+            name,
             index: Index(index),
             term: Term(term),
             meta,
-            state: read(STATE_FILE),
-            name,
+            state,
         })
     }
 
-    /// Whether raft can load it.
-    pub(super) fn is_whole(&self) -> bool {
+    /// Returns whether Raft can load the snapshot.
+    pub(super) fn is_intact(&self) -> bool {
         let (Some(meta), Some(state)) = (&self.meta, &self.state) else {
             return false;
         };
         meta.crc == checksum(state) && meta.id == self.name
     }
 
-    /// Makes the file anew that is gone or changed, from the entries of `log`.
-    pub(super) fn rebuild(&self, log: &Reader<File>) -> Result<Option<Rebuilt>, bolt::Error> {
+    /// Rebuilds the missing or corrupt file from the entries of `log`. Returns `None` if that is
+    /// impossible.
+    pub(super) fn rebuild(&self, log: &Reader<File>) -> Result<Option<RebuiltFile>, bolt::Error> {
         let (file, bytes) = match (&self.meta, &self.state) {
-            (Some(meta), _) => (STATE_FILE, state_of(meta, log)?),
-            (None, Some(state)) if Block::of_command(state) == Block::Right => {
-                (META_FILE, self.meta_of(state, log)?)
+            (Some(meta), _) => (STATE_FILE, find_state_in_log(meta, log)?),
+            (None, Some(state))
+                if EntryIntegrity::from_payload(state) == EntryIntegrity::ValidBlock =>
+            {
+                (META_FILE, self.rebuild_meta(state, log)?)
             }
             _ => return Ok(None),
         };
-        Ok(bytes.map(|bytes| Rebuilt {
+        Ok(bytes.map(|bytes| RebuiltFile {
             path: format!("{}/{file}", self.name),
             bytes,
         }))
     }
 
-    /// The meta.json of a state whose block is right: the members are those of the log at the
+    /// Builds the meta.json for the valid `state`, with the configuration that `log` has at the
     /// snapshot's index.
-    fn meta_of(&self, state: &[u8], log: &Reader<File>) -> Result<Option<Vec<u8>>, bolt::Error> {
-        let (mut members, mut is_reached): (Option<(Index, Configuration)>, _) = (None, false);
-        each_log(log, &mut |log| {
-            is_reached |= log.index == self.index && log.term == self.term;
-            if log.kind == LogType::Configuration && log.index <= self.index {
-                let data = log.data.as_deref().unwrap_or_default();
-                members = decode_configuration(data)
-                    .ok()
-                    .map(|members| (log.index, members));
-            }
-        })?;
-        let Some((configuration_index, configuration)) = members.filter(|_| is_reached) else {
+    fn rebuild_meta(
+        &self,
+        state: &[u8],
+        log: &Reader<File>,
+    ) -> Result<Option<Vec<u8>>, bolt::Error> {
+        let Some((configuration_index, configuration)) = self.find_configuration(log)? else {
             return Ok(None);
         };
         let mut peers = Vec::new();
@@ -109,30 +113,59 @@ impl Snapshot {
             version: 1,
         })))
     }
+
+    /// Returns the last configuration up to the snapshot's index, together with its own index.
+    /// Returns `None` unless `log` contains the entry at which the snapshot was taken.
+    fn find_configuration(
+        &self,
+        log: &Reader<File>,
+    ) -> Result<Option<(Index, Configuration)>, bolt::Error> {
+        let mut latest = None;
+        let mut has_snapshot_entry = false;
+        visit_entries(log, &mut |entry| {
+            has_snapshot_entry |= entry.index == self.index && entry.term == self.term;
+            if entry.kind == LogType::Configuration && entry.index <= self.index {
+                let data = entry.data.as_deref().unwrap_or_default();
+                latest = decode_configuration(data)
+                    .ok()
+                    .map(|configuration| (entry.index, configuration));
+            }
+        })?;
+        Ok(if has_snapshot_entry { latest } else { None })
+    }
 }
 
-/// The block that has the length and the checksum of a snapshot's state.
-fn state_of(meta: &SnapshotMeta, log: &Reader<File>) -> Result<Option<Vec<u8>>, bolt::Error> {
-    let mut found = None;
-    each_log(log, &mut |log| {
-        let data = log
-            .data
-            .as_deref()
-            .filter(|data| log.kind == LogType::Command && data.len() as u64 == meta.size);
-        if let Some(data) = data.filter(|data| meta.crc == checksum(data)) {
-            found = Some(data.to_vec());
+/// Returns the data of the last command in `log` that has the size and the checksum in `meta`.
+fn find_state_in_log(
+    meta: &SnapshotMeta,
+    log: &Reader<File>,
+) -> Result<Option<Vec<u8>>, bolt::Error> {
+    let mut state = None;
+    visit_entries(log, &mut |entry| {
+        if entry.kind == LogType::Command
+            && let Some(data) = entry.data.as_deref()
+            && data.len() as u64 == meta.size
+            && meta.crc == checksum(data)
+        {
+            state = Some(data.to_vec());
         }
     })?;
-    Ok(found)
+    Ok(state)
 }
 
-fn each_log(reader: &Reader<File>, each: &mut dyn FnMut(&Log<'_>)) -> Result<(), bolt::Error> {
+/// Calls `visit` for every entry of the log store that can be decoded.
+fn visit_entries(
+    reader: &Reader<File>,
+    visit: &mut dyn FnMut(&Log<'_>),
+) -> Result<(), bolt::Error> {
     let Some(logs) = reader.bucket(LOGS_BUCKET)? else {
         return Ok(());
     };
     let mut cursor = logs.cursor();
     while let Some(entry) = cursor.next()? {
-        decode_log(entry.value).iter().for_each(&mut *each);
+        if let Ok(log) = decode_log(entry.value) {
+            visit(&log);
+        }
     }
     Ok(())
 }

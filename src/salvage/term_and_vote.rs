@@ -1,7 +1,9 @@
-//! Term and vote. Neither ever goes back, so the highest that any page has is the newest, whichever
-//! state it is of.
+//! Salvages the current term and the last vote from a corrupt stable store.
+//!
+//! Neither value ever decreases, so the highest one on any page is the newest, even if that page is
+//! unreachable.
 
-use super::database::{Database, State};
+use super::database::{CorruptDatabase, DatabaseVersion};
 use super::extents::Origin;
 use super::findings;
 use crate::bolt::{self, ElementView, FoundLeaf};
@@ -11,190 +13,204 @@ use crate::raft::{
 };
 use crate::report::Finding;
 
-/// Versions that are kept: each page of a small database is one.
-const MOST_VERSIONS: usize = 10_000;
+/// Maximum number of pages whose keys are kept in memory. A stable store is small, and has at most
+/// one set of keys on each page.
+const MAX_STABLE_PAGES: usize = 10_000;
 
-/// Term and vote on one page.
+/// The term and vote that were found on one page.
 #[derive(Debug, Clone)]
-struct Version {
+struct StablePage {
     origin: Origin,
     state: StableState,
 }
 
-/// Term and vote, as far as they can be proven.
+/// The salvaged content of a stable store.
 #[derive(Debug, Clone, Default)]
-pub(super) struct FoundStable {
+pub(super) struct SalvagedStable {
     pub(super) state: StableState,
-    /// Origin of the highest term; none when only entries have it.
-    pub(super) origin: Option<Origin>,
-    pub(super) doubts: Vec<Finding>,
+    pub(super) possible_losses: Vec<Finding>,
 }
 
-impl FoundStable {
-    /// Finds the highest term and vote in `database`; `last` is the newest entry of log and
-    /// snapshots.
-    pub(super) fn read(
-        database: Option<&Database<'_>>,
-        last: Option<(Index, Term)>,
-    ) -> Result<Self, bolt::Error> {
-        let mut versions = Vec::new();
-        let mut doubts = Vec::new();
-        if let Some(database) = database {
-            database.each_page(&mut |leaves, page, origin| {
-                let leaf = leaves
-                    .leaf(page)?
-                    .filter(|_| versions.len() < MOST_VERSIONS);
-                let state = leaf.and_then(|leaf| version(leaves.run(), &leaf));
-                versions.extend(state.map(|state| Version { origin, state }));
-                Ok(())
-            })?;
-            doubts = findings::of_damage(&database.check);
-            doubts.extend(wrong_step(database));
-        } else {
-            doubts.push(findings::no_file());
-        }
-        let mut found = highest(&versions);
-        found.state.other = database
-            .and_then(|it| pairs(it.last.as_ref()?))
-            .map(|it| it.other)
-            .unwrap_or_default();
-        let is_proven = found.origin == Some(Origin::LastState);
-        found.doubts = doubts;
-        if !is_proven && found.doubts.is_empty() && found.origin.is_some() {
-            let message =
-                "a newer term or vote was found on a page outside the current database version";
-            found.doubts.push(findings::vote(message));
-        }
-        found.raise(last);
-        Ok(found)
-    }
+/// Finds the highest term and vote in `database`, which is `None` if the file is missing.
+/// `highest_term_entry` is the log entry or snapshot with the highest term.
+pub(super) fn salvage_term_and_vote(
+    database: Option<&CorruptDatabase<'_>>,
+    highest_term_entry: Option<(Index, Term)>,
+) -> Result<SalvagedStable, bolt::Error> {
+    let mut salvaged = match database {
+        Some(database) => salvage_database(database)?,
+        None => SalvagedStable {
+            state: StableState::default(),
+            possible_losses: vec![findings::missing_file()],
+        },
+    };
 
-    /// raft stores a term before the first entry of that term.
-    fn raise(&mut self, last: Option<(Index, Term)>) {
-        let Some((index, term)) = last.filter(|(_, term)| *term > self.state.term()) else {
-            return;
-        };
-        let found = self.state.term();
+    // Raft stores a term before the first entry of that term, so a lower stored term is outdated.
+    let stored_term = salvaged.state.term();
+    if let Some((index, term)) = highest_term_entry
+        && term > stored_term
+    {
         let message = format!(
-            "entry {index} has term {term}, but the highest stored term is {found}. The current term was set to {term}, and the vote in that term is unknown"
+            "entry {index} has term {term}, but the highest stored term is {stored_term}. The current term was set to {term}, and the vote in that term is unknown"
         );
-        self.doubts.push(findings::vote(message));
-        (self.state.current_term, self.origin) = (Some(term), None);
+        salvaged
+            .possible_losses
+            .push(findings::unproven_vote(message));
+        salvaged.state.current_term = Some(term);
     }
+    Ok(salvaged)
 }
 
-/// The stable keys on a leaf; none if it has none.
-fn version(run: &[u8], leaf: &FoundLeaf) -> Option<StableState> {
-    let mut state = StableState::default();
-    let mut take = |element: &ElementView| {
-        let key = &run[element.key.clone()];
-        let is_known = [CURRENT_TERM, LAST_VOTE_TERM, LAST_VOTE_CAND]
-            .iter()
-            .any(|known| known.as_bytes() == key);
-        // A key that can't be read is left out.
-        let _ = is_known.then(|| state.insert(key, &run[element.value.clone()]));
-    };
-    for element in &leaf.elements {
-        if !element.is_bucket {
-            take(element);
-        } else if run[element.key.clone()] == *CONF_BUCKET {
-            let inline = FoundLeaf::inline(run, &element.value);
-            inline
-                .iter()
-                .flat_map(|leaf| &leaf.elements)
-                .for_each(&mut take);
-        }
-    }
-    let is_possible = |term: &Term| term.0 <= LAST_NUMBER;
-    state.current_term = state.current_term.filter(is_possible);
-    state.last_vote_term = state.last_vote_term.filter(is_possible);
-    (state != StableState::default()).then_some(state)
-}
+/// Combines the keys on all pages of `database`, and reports a possible loss unless its current
+/// version is intact and has exactly those values.
+fn salvage_database(database: &CorruptDatabase<'_>) -> Result<SalvagedStable, bolt::Error> {
+    let pages = read_stable_pages(database)?;
+    let mut possible_losses = findings::losses_from_corruption(&database.check);
+    possible_losses.extend(check_last_transaction(database));
 
-fn highest(versions: &[Version]) -> FoundStable {
-    let newest = versions
+    let mut state = merge_pages(&pages);
+    let is_in_current_version = pages
         .iter()
-        .max_by_key(|it| (it.state.last_vote_term, it.state.current_term, it.origin));
-    let current_term = versions.iter().filter_map(|it| it.state.current_term).max();
-    let Some(newest) = newest else {
-        return FoundStable::default();
-    };
-    let last_vote_term = newest.state.last_vote_term;
-    let last_vote_cand = candidate(versions, last_vote_term);
-    let state = StableState {
-        current_term,
-        last_vote_term,
-        last_vote_cand,
-        other: Vec::new(),
-    };
-    let has_all = |it: &&Version| {
-        let StableState {
-            current_term,
-            last_vote_term,
-            last_vote_cand,
-            ..
-        } = &it.state;
-        (current_term, last_vote_term, last_vote_cand)
-            == (
-                &state.current_term,
-                &state.last_vote_term,
-                &state.last_vote_cand,
-            )
-    };
-    let origin = versions.iter().filter(has_all).map(|it| it.origin).max();
-    FoundStable {
-        origin: Some(origin.unwrap_or(Origin::LostPages)),
+        .any(|page| page.origin == Origin::LastState && page.state == state);
+    if possible_losses.is_empty() && !pages.is_empty() && !is_in_current_version {
+        let message =
+            "a newer term or vote was found on a page outside the current database version";
+        possible_losses.push(findings::unproven_vote(message));
+    }
+
+    // Keys that Raft does not know have no order, so only those of the current version are kept.
+    if let Some(current) = database.current.as_ref().and_then(read_version) {
+        state.other = current.other;
+    }
+    Ok(SalvagedStable {
         state,
-        doubts: Vec::new(),
-    }
-}
-
-/// The candidate that got the vote of a term. raft writes the term first, so one page may still
-/// have the candidate of the vote before.
-fn candidate(versions: &[Version], term: Option<Term>) -> Option<Vec<u8>> {
-    let of = |it: &&Version| it.state.last_vote_term == term && it.state.last_vote_cand.is_some();
-    let is_older = |it: &&Version| {
-        let same = |other: &Version| {
-            other.state.last_vote_term < term
-                && other.state.last_vote_cand == it.state.last_vote_cand
-        };
-        versions.iter().any(same)
-    };
-    let best = versions
-        .iter()
-        .filter(of)
-        .max_by_key(|it| (!is_older(it), it.origin))?;
-    best.state.last_vote_cand.clone()
-}
-
-/// Whether the last state can follow the one before: raft writes one key in a transaction, and
-/// never a lower number.
-fn wrong_step(database: &Database<'_>) -> Option<Finding> {
-    let (last, before) = (database.last.as_ref()?, database.before.as_ref()?);
-    if last.root() == before.root() {
-        return None;
-    }
-    let (last, before) = (pairs(last)?, pairs(before)?);
-    let changes = [
-        last.current_term != before.current_term,
-        last.last_vote_term != before.last_vote_term,
-        last.last_vote_cand != before.last_vote_cand,
-    ];
-    let is_lower =
-        last.current_term < before.current_term || last.last_vote_term < before.last_vote_term;
-    let is_wrong = is_lower || changes.iter().filter(|changed| **changed).count() > 1;
-    is_wrong.then(|| {
-        findings::step(
-            "the last transaction lowered a term, or changed several stable store keys at once",
-        )
+        possible_losses,
     })
 }
 
-fn pairs(state: &State) -> Option<StableState> {
-    let bucket = state.reader.bucket(CONF_BUCKET).ok()??;
-    let (mut cursor, mut found) = (bucket.cursor(), StableState::default());
-    while let Some(element) = cursor.next().ok()? {
-        found.insert(element.key, element.value).ok()?;
+/// Returns the term and vote of every leaf that has any.
+fn read_stable_pages(database: &CorruptDatabase<'_>) -> Result<Vec<StablePage>, bolt::Error> {
+    let mut pages = Vec::new();
+    database.visit_pages(&mut |leaves, page, origin| {
+        if let Some(leaf) = leaves.leaf(page)?
+            && pages.len() < MAX_STABLE_PAGES
+            && let Some(state) = decode_leaf(leaves.run(), &leaf)
+        {
+            pages.push(StablePage { origin, state });
+        }
+        Ok(())
+    })?;
+    Ok(pages)
+}
+
+/// Decodes Raft's keys from `leaf` and from an inline `conf` bucket in it. `run` holds the bytes of
+/// the leaf. Returns `None` if there is no valid key.
+fn decode_leaf(run: &[u8], leaf: &FoundLeaf) -> Option<StableState> {
+    let mut state = StableState::default();
+    for element in &leaf.elements {
+        if !element.is_bucket {
+            insert_raft_key(&mut state, run, element);
+        } else if run[element.key.clone()] == *CONF_BUCKET
+            && let Some(inline_leaf) = FoundLeaf::inline(run, &element.value)
+        {
+            for element in &inline_leaf.elements {
+                insert_raft_key(&mut state, run, element);
+            }
+        }
     }
-    Some(found)
+    state.current_term = state.current_term.filter(is_plausible);
+    state.last_vote_term = state.last_vote_term.filter(is_plausible);
+    (state != StableState::default()).then_some(state)
+}
+
+/// Adds `element` to `state` if it is one of Raft's three keys.
+fn insert_raft_key(state: &mut StableState, run: &[u8], element: &ElementView) {
+    let key = &run[element.key.clone()];
+    if [CURRENT_TERM, LAST_VOTE_TERM, LAST_VOTE_CAND]
+        .map(str::as_bytes)
+        .contains(&key)
+    {
+        // A value that cannot be decoded is skipped.
+        let _ = state.insert(key, &run[element.value.clone()]);
+    }
+}
+
+/// Returns whether a real cluster can have reached `term`.
+fn is_plausible(term: &Term) -> bool {
+    term.0 <= LAST_NUMBER
+}
+
+/// Returns the highest current term and the newest vote of all `pages`.
+fn merge_pages(pages: &[StablePage]) -> StableState {
+    let current_term = pages
+        .iter()
+        .filter_map(|page| page.state.current_term)
+        .max();
+    let last_vote_term = pages
+        .iter()
+        .filter_map(|page| page.state.last_vote_term)
+        .max();
+    StableState {
+        current_term,
+        last_vote_term,
+        last_vote_cand: find_candidate(pages, last_vote_term),
+        other: Vec::new(),
+    }
+}
+
+/// Returns the candidate that received the vote in `vote_term`.
+///
+/// Raft writes the term of a vote before its candidate, so a page can combine the new term with the
+/// previous candidate. A candidate that appears in no earlier vote is therefore preferred.
+fn find_candidate(pages: &[StablePage], vote_term: Option<Term>) -> Option<Vec<u8>> {
+    let best = pages
+        .iter()
+        .filter(|page| {
+            page.state.last_vote_term == vote_term && page.state.last_vote_cand.is_some()
+        })
+        .max_by_key(|page| (!repeats_earlier_candidate(&page.state, pages), page.origin))?;
+    best.state.last_vote_cand.clone()
+}
+
+/// Returns whether one of the `pages` has the candidate of `state` in an earlier term.
+fn repeats_earlier_candidate(state: &StableState, pages: &[StablePage]) -> bool {
+    pages.iter().any(|page| {
+        page.state.last_vote_term < state.last_vote_term
+            && page.state.last_vote_cand == state.last_vote_cand
+    })
+}
+
+/// Reports a last transaction that Raft cannot have made. Raft writes one key in each transaction,
+/// and never lowers a term.
+fn check_last_transaction(database: &CorruptDatabase<'_>) -> Option<Finding> {
+    let current = database.current.as_ref()?;
+    let previous = database.previous.as_ref()?;
+    if current.root_page() == previous.root_page() {
+        return None;
+    }
+    let after = read_version(current)?;
+    let before = read_version(previous)?;
+
+    let changed_key_count = u8::from(after.current_term != before.current_term)
+        + u8::from(after.last_vote_term != before.last_vote_term)
+        + u8::from(after.last_vote_cand != before.last_vote_cand);
+    let lowers_term =
+        after.current_term < before.current_term || after.last_vote_term < before.last_vote_term;
+    if !lowers_term && changed_key_count <= 1 {
+        return None;
+    }
+    Some(findings::implausible_transaction(
+        "the last transaction lowered a term, or changed several stable store keys at once",
+    ))
+}
+
+/// Reads all stable store keys of `version`. Returns `None` if any of them cannot be read.
+fn read_version(version: &DatabaseVersion) -> Option<StableState> {
+    let bucket = version.reader.bucket(CONF_BUCKET).ok()??;
+    let mut cursor = bucket.cursor();
+    let mut state = StableState::default();
+    while let Some(element) = cursor.next().ok()? {
+        state.insert(element.key, element.value).ok()?;
+    }
+    Some(state)
 }

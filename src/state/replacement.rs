@@ -432,8 +432,8 @@ impl Stage {
     }
 }
 
-/// Describes the replacement that `staging` is about to commit. The old entries must be in their
-/// targets.
+/// Describes the replacement that `staging` is about to commit. The old entries must not have been
+/// moved yet.
 fn describe_replacement(
     staging: &Staging,
     targets: &ReplacementTargets,

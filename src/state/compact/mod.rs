@@ -10,8 +10,8 @@ use std::fs::{self, Metadata};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rewrite::{KEEP_ALL, rewrite};
-pub(crate) use rewrite::{copy_pairs, index_after, open_for_rewrite, verify_copy};
+use rewrite::rewrite;
+pub(crate) use rewrite::{KEEP_ALL, copy_pairs, index_after, open_for_rewrite, verify_copy};
 use serde::Serialize;
 
 use crate::durable::{Committed, IoError, Recovery, Root};

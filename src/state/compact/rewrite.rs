@@ -10,8 +10,8 @@ use crate::raft::{Index, LOGS_BUCKET};
 use crate::report::Progress;
 use crate::state::IntegrityScan;
 
-/// The `last_index` that should_keep every entry.
-pub(super) const KEEP_ALL: Index = Index(u64::MAX);
+/// The `last_index` that keeps every entry.
+pub(crate) const KEEP_ALL: Index = Index(u64::MAX);
 
 /// Opens a database whose entries up to `last_index` can be rewritten without losing anything.
 pub(crate) fn open_for_rewrite(

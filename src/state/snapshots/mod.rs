@@ -77,8 +77,9 @@ impl Ignored {
 
 /// Lists the snapshots in `directory`. A missing directory has none.
 ///
-/// Raft ignores names that end in `.tmp`, unreadable meta.json files and versions other than 0 and
-/// 1. It sorts by term, index and id, newest first. (file_snapshot.go List, getSnapshots)
+/// Raft ignores names that end in `.tmp`, unreadable meta.json files, and all format versions other
+/// than 0 and 1. It sorts by term, index and id, newest first. (file_snapshot.go List,
+/// getSnapshots)
 pub fn list(directory: &Path) -> Result<Snapshots, IoError> {
     let mut snapshots = list_once(directory)?;
     // A running server removes a snapshot after it has taken the next one, which this listing may
