@@ -1,45 +1,29 @@
-//! Checks that need the directories of several servers, and the findings of each: do they fit together?
+//! Checks that need the directories of several servers, and the findings of each: do they fit
+//! together?
 
-mod access;
+use checks::permissions as access;
 mod advice;
 mod causes;
-mod cluster;
-mod described;
-mod directories;
-mod files;
-mod forked;
-mod go_tool;
-mod heads;
+mod servers;
+use checks::{
+    cluster_file as described, files, forks as forked, go_tool, heads, layout as directories,
+};
+use servers as cluster;
 mod history;
-mod identity;
-mod leaders;
-mod leftover;
-mod log_matching;
-mod looked;
-mod majority;
-mod members;
-mod membership;
-mod outlook;
+use checks::{identity, leaders, leftover_copies as leftover, log_matching};
+mod scan;
+use checks::{expected_members as members, majority, membership};
+use scan as looked;
+mod checks;
+mod forecast;
+use forecast as outlook;
 mod preflight;
-mod quorum;
-mod snapshot_log;
+use checks::{quorum, snapshots as snapshot_log};
 #[cfg(test)]
 mod tests;
-mod witness;
-
+mod vote_records;
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
-
-use serde::Serialize;
-
-use crate::durable;
-use crate::payload::Release;
-use crate::raft::ConfigurationAt;
-use crate::report::{Finding, FindingId, Progress, Severity, worst_first};
-use crate::state::dir::is_backup;
-use crate::state::{Depth, Error, Node, Servers, StateDir};
-use looked::{Looked, of_one_cluster, steady_look, strangers};
-use outlook::PendingChange;
 
 pub use access::User;
 pub(crate) use access::owner_of;
@@ -51,17 +35,27 @@ pub(crate) use directories::replaced_state;
 pub(crate) use heads::latest as latest_head;
 pub use history::TermSpan;
 pub use looked::Course;
+use looked::{Looked, of_one_cluster, steady_look, strangers};
 #[doc(hidden)]
 #[expect(deprecated, reason = "who uses it is warned")]
 pub use members::{Expected, compare_members};
+use outlook::PendingChange;
 pub(crate) use outlook::VolumeFault;
 pub use outlook::{Client, Lead, Needed, OneLost, OnlyOn, Outlook, Sequence, Start, Unreached};
 pub(crate) use preflight::Objection;
 pub use preflight::{Site, VolumeForecast};
+use serde::Serialize;
+use vote_records as witness;
 pub(crate) use witness::{Proof, Votes};
 
 #[doc(hidden)]
 pub use crate::cluster::MembersError;
+use crate::durable;
+use crate::payload::Release;
+use crate::raft::ConfigurationAt;
+use crate::report::{Finding, FindingId, Progress, Severity, worst_first};
+use crate::state::dir::is_backup;
+use crate::state::{Depth, Error, Node, Servers, StateDir};
 
 /// Result of a verification: the servers, the findings and the outlook.
 #[derive(Debug)]
@@ -115,7 +109,8 @@ impl Report {
         worst_first(&mut self.findings);
     }
 
-    /// The members of the cluster: the configuration that the server with the last entry acts by, of those that have one.
+    /// The members of the cluster: the configuration that the server with the last entry acts by,
+    /// of those that have one.
     pub fn members(&self) -> Option<ConfigurationAt> {
         cluster::members(self.kin())
     }
@@ -125,8 +120,9 @@ impl Report {
         of_one_cluster(&self.nodes, &self.findings)
     }
 
-    /// Whether a release of op-conductor reads all entries and keys of these stores; none when one could not be read. Every
-    /// release with raft-boltdb v2 (from v0.1.0-rc.1 on) reads each form that can be decoded here.
+    /// Whether a release of op-conductor reads all entries and keys of these stores; none when one
+    /// could not be read. Every release with raft-boltdb v2 (from v0.1.0-rc.1 on) reads each
+    /// form that can be decoded here.
     pub fn stores_are_read(&self) -> Option<bool> {
         let is_undecodable = |finding: &Finding| {
             finding.is_any(&[
@@ -195,7 +191,8 @@ impl Report {
             _ => members.voters().any(|voter| voter.id == *id),
         };
         let can_lead = |client: &Client| client.server.as_ref().is_none_or(is_leader);
-        // Beside one server alone, a client ahead of it may have what the others confirmed while this one was down.
+        // Beside one server alone, a client ahead of it may have what the others confirmed while
+        // this one was down.
         let head = self
             .outlook
             .sequence
@@ -282,8 +279,8 @@ impl Report {
     }
 }
 
-/// Verifies the server's directory `path`, or all servers' directories in it; with a release, also whether that release
-/// can read the payloads.
+/// Verifies the server's directory `path`, or all servers' directories in it; with a release, also
+/// whether that release can read the payloads.
 pub fn verify(
     path: &Path,
     release: Option<Release>,
@@ -292,7 +289,8 @@ pub fn verify(
     verify_all(&[path], release, progress)
 }
 
-/// Verifies the servers in several such paths as one cluster, as of copies from each machine: no two have one id.
+/// Verifies the servers in several such paths as one cluster, as of copies from each machine: no
+/// two have one id.
 pub fn verify_all(
     paths: &[impl AsRef<Path>],
     release: Option<Release>,
@@ -317,7 +315,8 @@ pub fn verify_all(
     Ok(report)
 }
 
-/// Verifies servers that need not be a whole cluster, such as those in a backup, no deeper than `depth`.
+/// Verifies servers that need not be a whole cluster, such as those in a backup, no deeper than
+/// `depth`.
 pub(crate) fn verify_to(
     path: &Path,
     depth: Depth,
@@ -342,8 +341,8 @@ pub(crate) struct Doubts {
     pub set_back: Vec<(String, String)>,
 }
 
-/// Servers of the directories `dirs` that can't have all that they had, and why: the others know more. For a recovery,
-/// whose proof needs servers that have forgotten nothing.
+/// Servers of the directories `dirs` that can't have all that they had, and why: the others know
+/// more. For a recovery, whose proof needs servers that have forgotten nothing.
 pub(crate) fn doubtful(dirs: &[StateDir]) -> Result<Doubts, Error> {
     let looked = Looked::at(dirs, Depth::Content, &())?;
     if let Some(Finding { message, place, .. }) = looked.of_other_clusters()?.into_iter().next() {

@@ -1,5 +1,5 @@
-//! Findings about the directories around the state: interrupted calls, state that op-conductor doesn't look at, volumes that aren't mounted,
-//! and newer state that was replaced.
+//! Findings about the directories around the state: interrupted calls, state that op-conductor
+//! doesn't look at, volumes that aren't mounted, and newer state that was replaced.
 
 use std::collections::HashSet;
 use std::fs;
@@ -13,12 +13,13 @@ use crate::state::entries::Entries;
 use crate::state::{Node, Servers, has_state, heads_of_snapshots, is_empty};
 
 /// Whether `path` has a staging directory.
-pub(super) fn is_pending(path: &Path) -> bool {
+pub(in crate::verify) fn is_pending(path: &Path) -> bool {
     durable::pending(path).is_ok_and(|pending| !pending.is_empty())
 }
 
-/// Reports what interrupted calls left where these servers are; the next command that writes there settles it.
-pub(super) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
+/// Reports what interrupted calls left where these servers are; the next command that writes there
+/// settles it.
+pub(in crate::verify) fn interruptions(path: &Path, servers: &Servers) -> Vec<Finding> {
     // The files of a server that has a volume of its own are replaced within that.
     let within = servers.dirs().iter().map(|it| (it.path(), Some(it.id())));
     let others = if servers.is_one() {
@@ -92,9 +93,9 @@ fn interruption(pending: &Pending) -> Finding {
         .hint(hint)
 }
 
-/// Reports directories such as `n1/n1` beside other state: who copies `n1` to where an `n1` is makes one, and so does an op-conductor
-/// whose storage directory is `n1`.
-pub(super) fn nested(path: &Path, servers: &Servers, findings: &mut Vec<Finding>) {
+/// Reports directories such as `n1/n1` beside other state: who copies `n1` to where an `n1` is
+/// makes one, and so does an op-conductor whose storage directory is `n1`.
+pub(in crate::verify) fn nested(path: &Path, servers: &Servers, findings: &mut Vec<Finding>) {
     findings.extend(beside(&servers.strays()));
     let real = path.canonicalize().unwrap_or_default();
     match servers.dirs() {
@@ -154,9 +155,10 @@ fn too_deep(id: &str) -> Finding {
         .hint(hint)
 }
 
-/// Reports members whose directories are beside those of `servers` without any state, as where a volume isn't mounted, in place of what `findings` say of absent members. Who is no member yet has an
-/// empty directory until the leader sends it the log.
-pub(super) fn unmounted(
+/// Reports members whose directories are beside those of `servers` without any state, as where a
+/// volume isn't mounted, in place of what `findings` say of absent members. Who is no member yet
+/// has an empty directory until the leader sends it the log.
+pub(in crate::verify) fn unmounted(
     servers: &Servers,
     nodes: &[Node],
     members: &Configuration,
@@ -182,7 +184,8 @@ pub(super) fn unmounted(
     findings.extend(found);
 }
 
-/// Reports what is in the place of a server's directory, when that has no state; none when nothing is there.
+/// Reports what is in the place of a server's directory, when that has no state; none when nothing
+/// is there.
 fn without_state(path: &Path) -> Option<Finding> {
     let is_link = path.symlink_metadata().ok()?.is_symlink();
     let (id, what) = match path.metadata() {
@@ -224,9 +227,9 @@ fn without_state(path: &Path) -> Option<Finding> {
 /// Entries at the end of a log in which its last block is looked for: the log is not read again.
 const MOST_AFTER_BLOCK: u64 = 1_000;
 
-/// Reports servers that would go on from an older block than they had, or from none: a restore, a recovery or `generate` was forced, or
-/// meant for another one.
-pub(super) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports servers that would go on from an older block than they had, or from none: a restore, a
+/// recovery or `generate` was forced, or meant for another one.
+pub(in crate::verify) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Finding>) {
     for node in servers
         .dirs()
         .iter()
@@ -260,7 +263,8 @@ pub(super) fn replaced(servers: &Servers, nodes: &[Node], findings: &mut Vec<Fin
     }
 }
 
-/// The newest state that was replaced in the place of this server's: its last block, and its directory.
+/// The newest state that was replaced in the place of this server's: its last block, and its
+/// directory.
 pub(crate) fn replaced_state(node: &Node) -> Option<(Head, PathBuf)> {
     let own = if node.path.file_name().is_some() {
         node.path.clone()

@@ -6,7 +6,8 @@ use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::verify::witness::{Proof, Votes};
 
-/// Maximum number of members that are named, each in a finding; a damaged list can have a hundred thousand.
+/// Maximum number of members that are named, each in a finding; a damaged list can have a hundred
+/// thousand.
 const MOST: usize = 100;
 
 /// A member that the others can't reach.
@@ -23,7 +24,8 @@ pub struct Unreached {
     pub meant: Option<String>,
     /// Whether each of the others reaches itself there, so that no leader stays.
     pub is_own: bool,
-    /// Id of the member that has the same address, perhaps in another spelling. Which of the two is there, the state doesn't say.
+    /// Id of the member that has the same address, perhaps in another spelling. Which of the two
+    /// is there, the state doesn't say.
     pub twin: Option<String>,
     /// Whether another member answered there in the last election.
     pub is_taken: bool,

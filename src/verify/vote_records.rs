@@ -1,4 +1,5 @@
-//! What servers prove about each other by their votes, read from their directories or from facts that were collected.
+//! What servers prove about each other by their votes, read from their directories or from facts
+//! that were collected.
 
 use std::collections::HashMap;
 
@@ -10,14 +11,16 @@ use crate::state::Node;
 pub(crate) struct Proof<'a> {
     /// Its id.
     pub id: &'a str,
-    /// The last term that it knows. Its own vote says so too, when a heartbeat has set the term back since.
+    /// The last term that it knows. Its own vote says so too, when a heartbeat has set the term
+    /// back since.
     pub term: Term,
     /// Term of its last vote, and the candidate's id. A vote that a plan wrote was never cast.
     pub vote: Option<(Term, String)>,
 }
 
 impl<'a> Proof<'a> {
-    /// Of a server that stored this term and a vote with the candidate's address, and knows these members.
+    /// Of a server that stored this term and a vote with the candidate's address, and knows these
+    /// members.
     pub(crate) fn new(
         id: &'a str,
         term: Term,
@@ -83,8 +86,8 @@ impl<'a> Votes<'a> {
                 .or_default()
                 .push((*term, proof.id));
         }
-        // A candidate votes for itself. Who got votes and gave its own to another was not the one at its address, so the votes of that
-        // term say nothing about anybody.
+        // A candidate votes for itself. Who got votes and gave its own to another was not the one
+        // at its address, so the votes of that term say nothing about anybody.
         let is_mixed_up = |proof: &Proof<'_>| {
             let (term, candidate) = proof.vote.as_ref()?;
             let has_votes = received.get(proof.id)?.iter().any(|(of, _)| of == term);
@@ -115,8 +118,9 @@ impl<'a> Votes<'a> {
         Votes { received, taken }
     }
 
-    /// The latest term after `known` in which others voted for the server `id`, and who did: a candidate stores the term before it asks for
-    /// votes, so it has forgotten this one. (hashicorp/raft raft.go electSelf, setCurrentTerm)
+    /// The latest term after `known` in which others voted for the server `id`, and who did: a
+    /// candidate stores the term before it asks for votes, so it has forgotten this one.
+    /// (hashicorp/raft raft.go electSelf, setCurrentTerm)
     pub(crate) fn forgotten(&self, id: &str, known: Term) -> Option<(Term, Vec<&'a str>)> {
         let votes = self.received.get(id)?;
         let latest = votes

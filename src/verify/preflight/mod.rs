@@ -1,4 +1,5 @@
-//! Conditions of a start besides the state: the user that op-conductor runs as, the volume, and the kernel.
+//! Conditions of a start besides the state: the user that op-conductor runs as, the volume, and the
+//! kernel.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
@@ -202,7 +203,8 @@ impl Report {
         self.add_objections(kept);
     }
 
-    /// Adds the findings, and updates the forecast for the servers that an error keeps from starting.
+    /// Adds the findings, and updates the forecast for the servers that an error keeps from
+    /// starting.
     fn add_objections(&mut self, objections: Vec<Objection>) {
         for Objection {
             servers,
@@ -287,7 +289,8 @@ fn check_parts(node: &Node) -> Vec<(Finding, VolumeFault)> {
             faults.push((finding, volume_fault(&volume)));
         }
     }
-    // raft tries its rights in snapshots/ with a new file. (hashicorp/raft file_snapshot.go testPermissions)
+    // raft tries its rights in snapshots/ with a new file. (hashicorp/raft file_snapshot.go
+    // testPermissions)
     let snapshots = node.path.join(SNAPSHOTS_DIR);
     let directory = if snapshots.is_dir() {
         &snapshots
@@ -401,8 +404,8 @@ fn file_system(volume: &Volume) -> Option<Finding> {
     )
 }
 
-/// Linux 5.10 brought fast commits to ext4, and they lost what was flushed until 5.10.94, 5.15.27 and 5.17. (bbolt
-/// README, Known Issues; bbolt #562)
+/// Linux 5.10 brought fast commits to ext4, and they lost what was flushed until 5.10.94, 5.15.27
+/// and 5.17. (bbolt README, Known Issues; bbolt #562)
 fn fast_commits(volume: &Volume, kernel: &str) -> Option<Finding> {
     let is_ext4 = volume.file_system.as_deref() == Some("ext4");
     if !is_ext4 || volume.has_fast_commits == Some(false) || !loses_fast_commits(kernel) {

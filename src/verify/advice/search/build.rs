@@ -8,15 +8,15 @@ use super::{Cluster, HeadProblem, Move, Unchecked, has_error, ids, is_named_afte
 use crate::raft::{Server, Term};
 use crate::report::{FindingId, Severity};
 use crate::state::Node;
-use crate::verify::Report;
 use crate::verify::advice::{Advice, Newest, Unseen};
 use crate::verify::cluster::{ahead, members, rank, recorded_vote, went_on_after};
 use crate::verify::forked::{known, renamed};
 use crate::verify::outlook::{Lead, Unreached};
-use crate::verify::{go_tool, heads};
+use crate::verify::{Report, go_tool, heads};
 
 impl Cluster<'_> {
-    /// Advice for directories that have no member's name, and never had, while members have none: they are copies with other names.
+    /// Advice for directories that have no member's name, and never had, while members have none:
+    /// they are copies with other names.
     pub(super) fn name_by_id(&self) -> Option<Advice> {
         let was_member =
             |node: &Node| known(node).any(|(_, members)| members.server(&node.id).is_some());
@@ -33,7 +33,8 @@ impl Cluster<'_> {
             .into_iter()
             .filter(|node| !was_member(node))
             .collect();
-        // One that was added and removed later may be unknown, too, and one without an entry may be new.
+        // One that was added and removed later may be unknown, too, and one without an entry may be
+        // new.
         if copies.len() < self.report.nodes.len() {
             let has_named = copies.iter().any(|node| of_absent(node));
             copies.retain(|node| {
@@ -54,7 +55,8 @@ impl Cluster<'_> {
         })
     }
 
-    /// Advice that comes before moves that take something from a server: whose state is it, and is a recovery under way?
+    /// Advice that comes before moves that take something from a server: whose state is it, and is
+    /// a recovery under way?
     pub(super) fn identify(&self, best: Move) -> Option<Advice> {
         let Report { nodes, .. } = self.report;
         if best < Move::AddAgain {
@@ -110,7 +112,8 @@ impl Cluster<'_> {
         })
     }
 
-    /// Advice for several clusters, unless the strangers are only in the way of a quorum that has the latest block.
+    /// Advice for several clusters, unless the strangers are only in the way of a quorum that has
+    /// the latest block.
     fn separate(&self, strangers: Vec<String>) -> Option<Advice> {
         let latest = |of_strangers: bool| {
             let these = self
@@ -138,7 +141,8 @@ impl Cluster<'_> {
         (!strangers.is_empty() && is_open).then_some(Advice::Separate { strangers, others })
     }
 
-    /// Advice for servers with recovered state beside others with older state. None when these went on without the recovered ones.
+    /// Advice for servers with recovered state beside others with older state. None when these went
+    /// on without the recovered ones.
     fn half_recovered(&self) -> Option<Advice> {
         let kin = self.report.kin();
         let (recovered, ran): (Vec<&Node>, Vec<&Node>) = kin
@@ -348,8 +352,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// The servers to start first, and the others: one has entries that a leader elected without it would lack. A quorum with it elects no
-    /// other.
+    /// The servers to start first, and the others: one has entries that a leader elected without it
+    /// would lack. A quorum with it elects no other.
     fn order(&self) -> (Vec<String>, Vec<String>) {
         let Some(holder) = named(self.report, FindingId::LogEndUnderReplicated)
             .into_iter()
@@ -384,7 +388,8 @@ impl Cluster<'_> {
             .then(|| node.id.clone())
     }
 
-    /// Whether fewer than a quorum of the members have the entry that removed this server: if it isn't confirmed, another leader drops it.
+    /// Whether fewer than a quorum of the members have the entry that removed this server: if it
+    /// isn't confirmed, another leader drops it.
     fn may_stay(&self, id: &str) -> bool {
         let own = self
             .report
@@ -427,7 +432,8 @@ impl Cluster<'_> {
         }
     }
 
-    /// All servers again: the leader is the one that most of the state names, or the only one that could have led.
+    /// All servers again: the leader is the one that most of the state names, or the only one that
+    /// could have led.
     pub(super) fn generate(&self) -> Advice {
         let mut votes: BTreeMap<String, usize> = BTreeMap::new();
         let planned = self

@@ -54,8 +54,9 @@ impl User {
     }
 }
 
-/// Checks modes and owners in a server's directory, on the assumption that op-conductor runs as its owner.
-pub(super) fn check(node: &Node) -> Vec<Finding> {
+/// Checks modes and owners in a server's directory, on the assumption that op-conductor runs as its
+/// owner.
+pub(in crate::verify) fn check(node: &Node) -> Vec<Finding> {
     let Ok(directory) = node.path.metadata() else {
         return Vec::new();
     };
@@ -67,8 +68,8 @@ pub(super) fn check(node: &Node) -> Vec<Finding> {
     closed_to(&owner, node, Severity::Warning, &who)
 }
 
-/// The owner of a server's directory, as whom op-conductor runs if nothing else is known. Root's own directories say nothing about
-/// that.
+/// The owner of a server's directory, as whom op-conductor runs if nothing else is known. Root's
+/// own directories say nothing about that.
 pub(crate) fn owner_of(node: &Node) -> Option<User> {
     let directory = node
         .path
@@ -79,7 +80,7 @@ pub(crate) fn owner_of(node: &Node) -> Option<User> {
 }
 
 /// Checks them for the user that op-conductor will run as.
-pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
+pub(in crate::verify) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
     let who = format!("op-conductor running as {}", user.owner());
     let mut found = closed_to(user, node, Severity::Error, &who);
     let real = node.path.canonicalize().unwrap_or_default();
@@ -105,9 +106,10 @@ pub(super) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
     found
 }
 
-/// Compares the owner of the server's files with that of the directory around it: who restores as root may leave files that
-/// op-conductor can't open. Root's own directories say nothing about who it runs as.
-pub(super) fn against_parent(node: &Node) -> Option<Finding> {
+/// Compares the owner of the server's files with that of the directory around it: who restores as
+/// root may leave files that op-conductor can't open. Root's own directories say nothing about who
+/// it runs as.
+pub(in crate::verify) fn against_parent(node: &Node) -> Option<Finding> {
     let above = node
         .path
         .join("..")
@@ -191,7 +193,8 @@ fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Fin
     found
 }
 
-/// The newest snapshot and its files. raft passes over one that it can't read, and then lacks the entries before its log.
+/// The newest snapshot and its files. raft passes over one that it can't read, and then lacks the
+/// entries before its log.
 fn of_snapshot(node: &Node) -> Vec<(String, u32)> {
     let Some(newest) = node.snapshots.listed.first() else {
         return Vec::new();

@@ -9,7 +9,8 @@ use crate::report::{Finding, FindingId};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OneLost {
-    /// Number of checked voters that can be lost while the others still elect a leader that can sequence.
+    /// Number of checked voters that can be lost while the others still elect a leader that can
+    /// sequence.
     pub spare: usize,
     /// Number of voters that a leader needs, with itself.
     pub quorum: usize,
@@ -48,8 +49,8 @@ pub(super) fn fault_tolerance(members: &Configuration, capabilities: &Capabiliti
 }
 
 impl OneLost {
-    /// Describes a cluster that can lose `spare` voters. If `must_be_first`, no other server can win
-    /// while the only candidate is down.
+    /// Describes a cluster that can lose `spare` voters. If `must_be_first`, no other server can
+    /// win while the only candidate is down.
     pub(super) fn of(
         spare: usize,
         members: &Configuration,
@@ -94,7 +95,8 @@ mod tests {
     use crate::raft::{Server, Suffrage};
     use crate::state::Node;
 
-    /// Returns the fault tolerance of `voters`, of which `working` have entries and `empty` have none.
+    /// Returns the fault tolerance of `voters`, of which `working` have entries and `empty` have
+    /// none.
     fn tolerance(voters: usize, working: usize, empty: usize) -> usize {
         let members: Configuration = (0..voters)
             .map(|id| Server {

@@ -1,11 +1,11 @@
 //! Directories that were left behind when a host was cloned from another server's disk.
 
-use super::cluster::ahead;
-use super::history::History;
 use crate::durable::parent;
 use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
+use crate::verify::cluster::ahead;
+use crate::verify::history::History;
 
 /// A sequencer builds a block only after its parent is committed, so a server that is this many
 /// blocks behind lacks a committed one.
@@ -15,7 +15,7 @@ const MIN_BLOCKS_BEHIND: u64 = 2;
 ///
 /// The storage directory then holds one live server, and the others run on their own hosts.
 /// `histories` has one element for each of `nodes`.
-pub(super) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
+pub(in crate::verify) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
     let Some(newest) = ahead(nodes) else {
         return Vec::new();
     };

@@ -15,15 +15,18 @@ use crate::verify::history::{History, has_entry};
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Lead {
-    /// One of these: the votes of servers that are here are enough for one, and perhaps others can win with votes from elsewhere.
+    /// One of these: the votes of servers that are here are enough for one, and perhaps others can
+    /// win with votes from elsewhere.
     One(Vec<String>),
-    /// Nobody for long: whoever leads reaches itself at the address of these members, and steps down.
+    /// Nobody for long: whoever leads reaches itself at the address of these members, and steps
+    /// down.
     Turns(Vec<String>),
     /// Nobody without the votes of servers that were not looked at.
     Votes(Vec<Needed>),
     /// Voters that were not looked at, by themselves; no server that is here can win.
     Elsewhere(Vec<String>),
-    /// Nobody: no voter that can start has a log at least as up-to-date as those of a quorum that it reaches.
+    /// Nobody: no voter that can start has a log at least as up-to-date as those of a quorum that
+    /// it reaches.
     Nobody,
 }
 
@@ -123,8 +126,8 @@ pub(in crate::verify) struct Rival {
     pub members: Index,
 }
 
-/// Servers that can be elected without any of those that elect the newest one, each with that: their members were not changed by
-/// raft, which lets two quorums share a server.
+/// Servers that can be elected without any of those that elect the newest one, each with that:
+/// their members were not changed by raft, which lets two quorums share a server.
 pub(in crate::verify) fn rivals(nodes: &[Node]) -> Vec<[Rival; 2]> {
     let own: Vec<Option<ConfigurationAt>> = nodes.iter().map(Node::latest_configuration).collect();
     let electors = Elector::all(nodes, &own, &Capabilities::new(nodes, &[], []));
@@ -168,8 +171,9 @@ pub(in crate::verify) fn rivals(nodes: &[Node]) -> Vec<[Rival; 2]> {
         .collect()
 }
 
-/// Outcome of the next election: it is won by voters whose log is at least as up-to-date as the logs of a quorum that
-/// knows them as voters, and that they reach. (hashicorp/raft raft.go requestVote, runCandidate)
+/// Outcome of the next election: it is won by voters whose log is at least as up-to-date as the
+/// logs of a quorum that knows them as voters, and that they reach. (hashicorp/raft raft.go
+/// requestVote, runCandidate)
 ///
 /// A winner counts only if a quorum also stores its entries, because it commits nothing otherwise.
 pub(super) fn next(
@@ -188,7 +192,8 @@ pub(super) fn next(
         .iter()
         .filter_map(|it| Some((it.address()?, it)))
         .collect();
-    // Where no server here has the id, one with its address gets what is sent to that: a restore gives servers other ids.
+    // Where no server here has the id, one with its address gets what is sent to that: a restore
+    // gives servers other ids.
     let answering = |voter: &Server| {
         by_id
             .get(voter.id.as_str())
@@ -233,7 +238,8 @@ pub(super) fn next(
             .quorum()
             .saturating_sub(here.min(acknowledging));
         let id = &elector.node.id;
-        // One that knows better votes for it, too, if it comes back without its state; but who was removed isn't asked back.
+        // One that knows better votes for it, too, if it comes back without its state; but who was
+        // removed isn't asked back.
         let is_possible = unknown.len()
             + if better > 0 && is_voter(id) {
                 better
@@ -250,14 +256,16 @@ pub(super) fn next(
     };
     let mut able: Vec<Needed> = electors.iter().filter_map(votes).collect();
     if able.iter().all(|it| it.count > 0) {
-        // The first one is named: rather a voter than one that may have been removed, and the one with the newest log.
+        // The first one is named: rather a voter than one that may have been removed, and the one
+        // with the newest log.
         let last = |id: &String| nodes.iter().find(|node| node.id == *id).map(rank);
         able.sort_by_cached_key(|it| (!is_voter(&it.candidate), Reverse(last(&it.candidate))));
     }
     judge(able, itself, able_elsewhere(nodes, &members, &silent))
 }
 
-/// The voters that were not looked at, if they can elect one of them: a quorum, or the one that must lead first.
+/// The voters that were not looked at, if they can elect one of them: a quorum, or the one that
+/// must lead first.
 fn able_elsewhere(nodes: &[Node], members: &Configuration, silent: &HashSet<&str>) -> Vec<String> {
     let here: HashSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let absent = members
@@ -274,7 +282,8 @@ fn able_elsewhere(nodes: &[Node], members: &Configuration, silent: &HashSet<&str
     }
 }
 
-/// The server that must lead first, on state that never ran: each has voted for it, and votes for it again.
+/// The server that must lead first, on state that never ran: each has voted for it, and votes for
+/// it again.
 fn named_leader(nodes: &[Node]) -> Option<String> {
     // raft itself begins with one entry, and a vote beside that was cast in an election.
     let is_planned =
@@ -287,8 +296,9 @@ fn named_leader(nodes: &[Node]) -> Option<String> {
     vote.map(|(id, _)| id)
 }
 
-/// Outcome of an election among servers that need votes from elsewhere, or none. `itself` are members at whose address
-/// each server reaches itself, and `others` a quorum that was not looked at.
+/// Outcome of an election among servers that need votes from elsewhere, or none. `itself` are
+/// members at whose address each server reaches itself, and `others` a quorum that was not looked
+/// at.
 fn judge(able: Vec<Needed>, itself: Vec<String>, others: Vec<String>) -> Lead {
     if !itself.is_empty() {
         return Lead::Turns(itself);
@@ -310,8 +320,8 @@ fn judge(able: Vec<Needed>, itself: Vec<String>, others: Vec<String>) -> Lead {
 /// Term and index of the last entry that voters elsewhere are known to have, by id.
 pub(super) type KnownElsewhere = HashMap<String, (Term, Index)>;
 
-/// The last entries that voters elsewhere must have: a leader all of its term, and others a committed one, when there was no quorum for it
-/// without them.
+/// The last entries that voters elsewhere must have: a leader all of its term, and others a
+/// committed one, when there was no quorum for it without them.
 pub(super) fn known_elsewhere<'h>(nodes: &[Node], histories: &'h [History]) -> KnownElsewhere {
     let is_elsewhere = |id: &str| nodes.iter().all(|node| node.id != id);
     // The later of two terms that one server led comes last.

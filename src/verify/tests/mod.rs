@@ -159,7 +159,8 @@ fn a_sound_cluster_is_told_with_its_newest_entry_and_who_was_not_seen() {
         advice(vec![a, b], vec![]),
         Advice::Nothing { newest, unseen }
     );
-    // Nothing has run on generated state, so nobody can know of a newer entry, and who isn't here has lost nothing.
+    // Nothing has run on generated state, so nobody can know of a newer entry, and who isn't here
+    // has lost nothing.
     let unseen = Unseen {
         servers: vec![],
         others: owned(&["a", "b"]),
@@ -189,7 +190,8 @@ fn a_damaged_server_is_added_again_where_a_sound_one_can_lead_with_one_that_is_e
     };
     let expected = (members(&["b"]), owned(&["c"]), owned(&["a"]));
     assert_eq!(added(vec![error("BOLT-017", "b")]), Some(expected));
-    // Too much was lost for that, or only the damaged one has the last entries. One of them may have been on its way.
+    // Too much was lost for that, or only the damaged one has the last entries. One of them may
+    // have been on its way.
     assert_eq!(
         added(vec![error("BOLT-017", "b"), error("CLUSTER-014", "a")]),
         None
@@ -356,7 +358,7 @@ fn a_payload_that_a_release_cannot_read_is_named_with_its_place() {
     fs::create_dir_all(&of_snapshot).unwrap();
     fs::write(
         of_snapshot.join("state.bin"),
-        include_bytes!("../../tests/vectors/payload/v4.ssz"),
+        include_bytes!("../../../tests/vectors/payload/v4.ssz"),
     )
     .unwrap();
     let mut findings = Vec::new();
@@ -666,7 +668,8 @@ fn only_a_log_without_its_beginning_can_never_follow_another() {
     assert_eq!(found(2), [("CLUSTER-018", Some(2))]);
 }
 
-/// Returns the findings about a staging directory that has no journal and belongs to `owner`, or else to this user.
+/// Returns the findings about a staging directory that has no journal and belongs to `owner`, or
+/// else to this user.
 fn findings_of_stage_without_journal(owner: Option<u32>) -> Vec<(&'static str, Severity, String)> {
     let dir = tempfile::tempdir().unwrap();
     let stage = dir.path().join(".op-conductor-init-x");
@@ -707,7 +710,8 @@ fn numbers_in(message: &str) -> Vec<u64> {
         .collect()
 }
 
-/// 1,000 entries of a page each in 999 seconds, which are 14,745,600 bytes an hour; 17,432 are to come until logs are cut off.
+/// 1,000 entries of a page each in 999 seconds, which are 14,745,600 bytes an hour; 17,432 are to
+/// come until logs are cut off.
 fn growing(id: &str) -> Node {
     let mut node = ran(id, 1000, 3);
     node.log.dated = 1000;
@@ -1129,7 +1133,8 @@ fn a_recovery_reads_servers_with_both_databases_and_salvages_what_is_damaged() {
     assert_eq!(lists(4096), (owned(&["a"]), owned(&["c"])));
 }
 
-/// In a plan for a named leader each server ends with a term of its own, and the leader with its own vote alone.
+/// In a plan for a named leader each server ends with a term of its own, and the leader with its
+/// own vote alone.
 #[test]
 fn servers_of_an_open_election_are_alike_and_no_copies() {
     let copies = |term| {
@@ -1180,7 +1185,8 @@ fn a_recovery_is_not_to_be_finished_because_something_else_is_wrong() {
     ));
 }
 
-/// A server whose log is cut off before its last entries, and which has lost the snapshots that say the rest.
+/// A server whose log is cut off before its last entries, and which has lost the snapshots that say
+/// the rest.
 #[test]
 fn who_lost_its_snapshots_hides_no_members() {
     let mut c = ran("c", 9, 3);

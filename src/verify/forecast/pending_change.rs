@@ -87,7 +87,8 @@ impl PendingChange {
     }
 }
 
-/// Returns the previous configuration and the last one, unless the log proves the last one committed.
+/// Returns the previous configuration and the last one, unless the log proves the last one
+/// committed.
 fn uncommitted_change<'a>(
     node: &'a Node,
     history: &'a History,

@@ -7,8 +7,9 @@ use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node, Servers, read_cluster_file};
 
-/// Compares `nodes` and their `winners` with cluster.json of the directory `path`, or with the one beside a single server's directory.
-pub(super) fn check(
+/// Compares `nodes` and their `winners` with cluster.json of the directory `path`, or with the one
+/// beside a single server's directory.
+pub(in crate::verify) fn check(
     path: &Path,
     servers: &Servers,
     (nodes, winners): (&[Node], Option<&[String]>),

@@ -42,7 +42,8 @@ struct ServerFacts {
     client: Option<ClientPosition>,
 }
 
-/// The capabilities of each checked server. A server that was not checked can neither vote nor sequence.
+/// The capabilities of each checked server. A server that was not checked can neither vote nor
+/// sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Capabilities {
     servers: BTreeMap<String, ServerFacts>,

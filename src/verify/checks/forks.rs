@@ -1,18 +1,23 @@
-//! Servers that look like one cluster and are two, or the other way round: a volume of a chain that was reset, a copy that ran elsewhere, a
-//! backup that was restored with new names on some servers.
+//! Servers that look like one cluster and are two, or the other way round: a volume of a chain that
+//! was reset, a copy that ran elsewhere, a backup that was restored with new names on some servers.
 
-use super::cluster::{ahead, members_of};
-use super::history::{History, Successive, has_entry, walk};
-use super::log_matching::content_at;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, Index, LogType, Server, StableState, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
+use crate::verify::cluster::{ahead, members_of};
+use crate::verify::history::{History, Successive, has_entry, walk};
+use crate::verify::log_matching::content_at;
 
-/// Reports servers that lack what a quorum of the others has confirmed, and have what no leader of these others can have sent. Servers
-/// that were rolled back are none: all that they have is in the newer logs. (Leader Completeness, Raft paper, 5.4.3)
-pub(super) fn forked(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+/// Reports servers that lack what a quorum of the others has confirmed, and have what no leader of
+/// these others can have sent. Servers that were rolled back are none: all that they have is in the
+/// newer logs. (Leader Completeness, Raft paper, 5.4.3)
+pub(in crate::verify) fn forked(
+    nodes: &[Node],
+    histories: &[History],
+    findings: &mut Vec<Finding>,
+) {
     let all: Vec<(&Node, &History)> = nodes.iter().zip(histories).collect();
     let Some(Confirmed {
         index,
@@ -147,8 +152,9 @@ impl<'a> Confirmed<'a> {
 /// Entries at the end of a log among which a block is looked for.
 const END: u64 = 1000;
 
-/// The servers that were restored with new names: they have the members under other names than the first one, in an entry that both have, and the same blocks.
-pub(super) fn renamed(nodes: &[Node]) -> Vec<String> {
+/// The servers that were restored with new names: they have the members under other names than the
+/// first one, in an entry that both have, and the same blocks.
+pub(in crate::verify) fn renamed(nodes: &[Node]) -> Vec<String> {
     let Some(first) = nodes.iter().find(|node| known(node).next().is_some()) else {
         return Vec::new();
     };
@@ -168,7 +174,7 @@ pub(super) fn renamed(nodes: &[Node]) -> Vec<String> {
 }
 
 /// The members that a server knows of, each with the index of their entry.
-pub(super) fn known(node: &Node) -> impl Iterator<Item = (Index, &Configuration)> {
+pub(in crate::verify) fn known(node: &Node) -> impl Iterator<Item = (Index, &Configuration)> {
     let logged = [
         &node.log.first_configuration,
         &node.log.latest_configuration,
@@ -205,8 +211,8 @@ fn has_same_ids(one: &Configuration, other: &Configuration) -> bool {
         .eq(other.servers.iter().map(|server| &server.id))
 }
 
-/// Whether the last block of a log that ends with, or before, the other one is also in that. `or_none`: whether logs without a block
-/// will do, which differ in none.
+/// Whether the last block of a log that ends with, or before, the other one is also in that.
+/// `or_none`: whether logs without a block will do, which differ in none.
 fn has_its_blocks(one: &Node, other: &Node, or_none: bool) -> bool {
     let (older, newer) = if one.last().0 <= other.last().0 {
         (one, other)
@@ -223,9 +229,10 @@ fn has_its_blocks(one: &Node, other: &Node, or_none: bool) -> bool {
     })
 }
 
-/// Reports members of other clusters than that of `kin` at an address that one of its members has: raft doesn't check who sends entries, so
-/// both leaders write to the server there. Where all addresses are the same, it is one site under other names.
-pub(super) fn shared_addresses(nodes: &[Node], kin: &[&Node]) -> Vec<Finding> {
+/// Reports members of other clusters than that of `kin` at an address that one of its members has:
+/// raft doesn't check who sends entries, so both leaders write to the server there. Where all
+/// addresses are the same, it is one site under other names.
+pub(in crate::verify) fn shared_addresses(nodes: &[Node], kin: &[&Node]) -> Vec<Finding> {
     let own = members_of(kin.iter().copied());
     let strangers = nodes
         .iter()

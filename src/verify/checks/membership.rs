@@ -1,19 +1,22 @@
-//! Each server against the configuration of the one with the last entry, and configurations against each other.
+//! Each server against the configuration of the one with the last entry, and configurations against
+//! each other.
 
 use std::sync::Arc;
 
-use super::cluster::{members, rank};
-use super::history::{History, has_entry, joined_at};
-use super::log_matching::{self, Logs};
 use crate::cluster::have_common_member;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Suffrage, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node};
+use crate::verify::cluster::{members, rank};
+use crate::verify::history::{History, has_entry, joined_at};
+use crate::verify::log_matching::{self, Logs};
 
-/// Reports servers that the newest configuration has removed, demoted or moved while they were away.
-pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+/// Reports servers that the newest configuration has removed, demoted or moved while they were
+/// away.
+pub(in crate::verify) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
     let known = |node: &&Node| node.known_log().is_some();
-    // Not the newest configuration: a leader that was cut off may have one that another leader's entries have replaced.
+    // Not the newest configuration: a leader that was cut off may have one that another leader's
+    // entries have replaced.
     let Some(newest) = members(nodes.iter().filter(known)) else {
         return;
     };
@@ -64,7 +67,8 @@ fn recovered_apart(own: &ConfigurationAt, newest: &ConfigurationAt) -> Finding {
     Finding::error(FindingId::ConfigurationsDiffer, message)
 }
 
-/// Whether both have the same members, in whatever order: raft doesn't look at that, and people write peers.json by hand.
+/// Whether both have the same members, in whatever order: raft doesn't look at that, and people
+/// write peers.json by hand.
 fn are_same(one: &Configuration, other: &Configuration) -> bool {
     let sorted = |members: &Configuration| {
         let mut servers: Vec<Arc<Server>> = members.servers.clone();
@@ -153,9 +157,14 @@ struct Held<'a> {
     in_snapshot: bool,
 }
 
-/// Reports servers of another cluster than most: their configurations of one index differ and can't both be right, which are
-/// the first ones and those of snapshots. `raft.RecoverCluster` with different peers.json on two servers causes this, too.
-pub(super) fn compare(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+/// Reports servers of another cluster than most: their configurations of one index differ and can't
+/// both be right, which are the first ones and those of snapshots. `raft.RecoverCluster` with
+/// different peers.json on two servers causes this, too.
+pub(in crate::verify) fn compare(
+    nodes: &[Node],
+    histories: &[History],
+    findings: &mut Vec<Finding>,
+) {
     let mut sources: Vec<Held<'_>> = Vec::new();
     for (node, history) in nodes.iter().zip(histories) {
         let newest = node.snapshots.listed.first();
@@ -199,9 +208,9 @@ pub(super) fn compare(nodes: &[Node], histories: &[History], findings: &mut Vec<
     }
 }
 
-/// Reports servers whose members have none in common with those that most have, and whose logs are not one log. All members may
-/// have moved while a server was away, or by a recovery.
-pub(super) fn strangers(
+/// Reports servers whose members have none in common with those that most have, and whose logs are
+/// not one log. All members may have moved while a server was away, or by a recovery.
+pub(in crate::verify) fn strangers(
     logs @ (nodes, ..): Logs<'_>,
     findings: &mut Vec<Finding>,
 ) -> Result<(), Error> {
@@ -250,7 +259,8 @@ pub(super) fn strangers(
     Ok(())
 }
 
-/// Whether the newer of two logs has the end of the other one, and they contradict each other nowhere.
+/// Whether the newer of two logs has the end of the other one, and they contradict each other
+/// nowhere.
 fn is_one_log(
     one: &Node,
     other: &Node,
@@ -277,7 +287,8 @@ fn is_one_log(
     Ok(log_matching::find((&nodes, &histories, &both.map(|at| digests[at].clone())))?.is_empty())
 }
 
-/// Each configuration by the newest server that has it, and how many have it: comparing all with all takes long with 1,000 servers.
+/// Each configuration by the newest server that has it, and how many have it: comparing all with
+/// all takes long with 1,000 servers.
 fn distinct<'a, 'n>(sources: &'a [Held<'n>]) -> Vec<(&'a Held<'n>, usize)> {
     let mut distinct: Vec<(&Held<'_>, usize)> = Vec::new();
     for source in sources {
@@ -302,7 +313,8 @@ fn weight(node: &Node) -> (bool, (Term, Index)) {
     (node.has_run(), rank(node))
 }
 
-/// The one that most have of those that ran, or of all; of those that as many have, that of the newest log, and the first.
+/// The one that most have of those that ran, or of all; of those that as many have, that of the
+/// newest log, and the first.
 fn usual<'a, 'n>(distinct: &[(&'a Held<'n>, usize)]) -> Option<&'a Held<'n>> {
     distinct
         .iter()

@@ -1,11 +1,11 @@
 //! Snapshots against logs: what a snapshot says of an entry must be what the logs say of it.
 
-use super::history::{History, blocks};
 use crate::payload::{Head, StoredHead};
 use crate::raft::{Index, SnapshotMeta};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
+use crate::verify::history::{History, blocks};
 
 /// Milliseconds by which the clocks of two servers may differ.
 const CLOCKS: i64 = 60_000;
@@ -15,7 +15,7 @@ const FIRST_TIME: i64 = 1_000_000_000_000;
 const MAX_COMPARED_LOGS: usize = 5;
 
 /// Compares the newest snapshot of each server with its own log and with those of the others.
-pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+pub(in crate::verify) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
     for (at, node) in nodes.iter().enumerate() {
         let Some(meta) = node.snapshots.listed.first() else {
             continue;
@@ -39,8 +39,9 @@ pub(super) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Fi
     }
 }
 
-/// A snapshot that was taken before the log beside it began, which is whole: new databases were put over an old directory. raft keeps the
-/// snapshot of the highest term and throws newer ones away, and cuts the log all the same. (hashicorp/raft file_snapshot.go ReapSnapshots)
+/// A snapshot that was taken before the log beside it began, which is whole: new databases were put
+/// over an old directory. raft keeps the snapshot of the highest term and throws newer ones away,
+/// and cuts the log all the same. (hashicorp/raft file_snapshot.go ReapSnapshots)
 fn of_earlier_log(node: &Node, meta: &SnapshotMeta) -> Option<Finding> {
     let log = node
         .known_log()
@@ -59,7 +60,7 @@ fn of_earlier_log(node: &Node, meta: &SnapshotMeta) -> Option<Finding> {
 }
 
 /// Milliseconds since 1970 at which a server took the snapshot; none of a plan's.
-pub(super) fn taken_at(meta: &SnapshotMeta) -> Option<i64> {
+pub(in crate::verify) fn taken_at(meta: &SnapshotMeta) -> Option<i64> {
     meta.id
         .rsplit('-')
         .next()?
@@ -68,8 +69,8 @@ pub(super) fn taken_at(meta: &SnapshotMeta) -> Option<i64> {
         .filter(|time| *time > FIRST_TIME)
 }
 
-/// raft compares the term of the log's last entry, and never that of the snapshot beside it. (hashicorp/raft raft.go
-/// appendEntries)
+/// raft compares the term of the log's last entry, and never that of the snapshot beside it.
+/// (hashicorp/raft raft.go appendEntries)
 fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Finding> {
     let term = node
         .known_log()
@@ -111,7 +112,8 @@ fn others_term(
     ))
 }
 
-/// raft takes the snapshot's members when the log has no newer ones. (hashicorp/raft raft.go restoreSnapshot)
+/// raft takes the snapshot's members when the log has no newer ones. (hashicorp/raft raft.go
+/// restoreSnapshot)
 fn members(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Finding> {
     node.known_log()?;
     let logged = history.configuration_at(meta.configuration_index)?;

@@ -25,7 +25,8 @@ pub enum Sequence {
     NoHead,
     /// It ends at its next snapshot, since no head is stored.
     Crashes,
-    /// Not on this block, unless the clients have it again: the chain went back from it, and op-conductor keeps it.
+    /// Not on this block, unless the clients have it again: the chain went back from it, and
+    /// op-conductor keeps it.
     WentBack { head: Head, last: Head },
     /// Not on this block: execution clients are elsewhere.
     Apart { head: Head, clients: Vec<Client> },
@@ -65,8 +66,8 @@ impl Sequence {
         }
     }
 
-    /// The outlook with execution clients that were asked: one that fits is enough for a leader that sequences, if its server is one
-    /// of those who `can_lead`.
+    /// The outlook with execution clients that were asked: one that fits is enough for a leader
+    /// that sequences, if its server is one of those who `can_lead`.
     #[must_use]
     pub(in crate::verify) fn with_clients(
         self,
@@ -164,8 +165,8 @@ pub(in crate::verify) fn ahead_of_one(head: &Head, client: &Client) -> Finding {
         .fold(finding, |finding, id| finding.in_node(id))
 }
 
-/// Whether the newest log has the client's block; none where it has no block of that number. With another one, the client never gets to the end
-/// of that log.
+/// Whether the newest log has the client's block; none where it has no block of that number. With
+/// another one, the client never gets to the end of that log.
 pub(in crate::verify) fn is_in_log(nodes: &[Node], client: &Head) -> Option<bool> {
     let same =
         blocks(&ahead(nodes)?.path, Index(0)).filter(|(head, _)| head.number == client.number);
@@ -207,8 +208,8 @@ pub(in crate::verify) fn check_last(sequence: &Sequence, findings: &mut Vec<Find
     findings.push(Finding::error(FindingId::ChainReorged, message).hint(hint));
 }
 
-/// Reports a server that crashed at its first snapshot: raft asks a state machine without a block for one, and op-conductor
-/// panics. What it had begun is left. (optimism #13363)
+/// Reports a server that crashed at its first snapshot: raft asks a state machine without a block
+/// for one, and op-conductor panics. What it had begun is left. (optimism #13363)
 pub(in crate::verify) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
     if nodes.iter().any(|node| node.head.is_some()) {
         return;
@@ -271,7 +272,8 @@ mod tests {
             found.into_iter().next().map(|it| it.message)
         };
         assert_eq!((at(head(10, 10, 9)), at(head(9, 9, 8))), (None, None));
-        // Without the numbers and hashes, only the client's position relative to the unsafe head remains.
+        // Without the numbers and hashes, only the client's position relative to the unsafe head
+        // remains.
         let position = |latest| {
             at(latest)
                 .unwrap()

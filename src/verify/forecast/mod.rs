@@ -1,26 +1,27 @@
-//! Forecast for the start of these servers, in the order of events: who starts, whom the others reach, who leads, on
-//! which block, and what the loss of one more server means.
+//! Forecast for the start of these servers, in the order of events: who starts, whom the others
+//! reach, who leads, on which block, and what the loss of one more server means.
 
 mod capability;
-mod lead;
-mod lost;
+mod election;
+use election as lead;
+mod fault_tolerance;
+use fault_tolerance as lost;
 mod pending_change;
-mod reach;
-mod sequence;
-
-pub use lead::{Lead, Needed};
-pub use lost::{OneLost, OnlyOn};
-pub use reach::Unreached;
-pub use sequence::{Client, Sequence};
-
-pub(crate) use pending_change::PendingChange;
+mod reachability;
+use reachability as reach;
+mod sequencing;
+use std::sync::Arc;
 
 pub(super) use capability::Capabilities;
+pub use lead::{Lead, Needed};
 pub(super) use lead::{Rival, rivals};
+pub use lost::{OneLost, OnlyOn};
+pub(crate) use pending_change::PendingChange;
+pub use reach::Unreached;
 pub(super) use reach::{check as check_addresses, unreached};
+pub use sequence::{Client, Sequence};
 pub(super) use sequence::{ahead_of_one, check as check_first_snapshot, check_last, is_in_log};
-
-use std::sync::Arc;
+use sequencing as sequence;
 
 use self::capability::ClientPosition;
 use self::lead::KnownElsewhere;
@@ -45,7 +46,8 @@ pub struct Outlook {
     pub lead: Lead,
     /// Whether the leader sequences.
     pub sequence: Sequence,
-    /// The lowest block on which one of those who can lead would sequence, when it isn't the same for all.
+    /// The lowest block on which one of those who can lead would sequence, when it isn't the same
+    /// for all.
     pub lowest: Option<Head>,
     /// Effect of the loss of one more server.
     pub one_lost: OneLost,
@@ -152,7 +154,8 @@ impl Outlook {
         }
         let mut one_lost = OneLost::of(0, &members, &lead, must_be_first, findings);
         if let Some(only_on) = &one_lost.only_on {
-            // Logs that end with the same entry are equal, so a second such voter has the entries too.
+            // Logs that end with the same entry are equal, so a second such voter has the entries
+            // too.
             let last = kin
                 .iter()
                 .find(|node| node.id == only_on.id)
@@ -275,8 +278,9 @@ impl Outlook {
         !self.has_errors && self.is_ready()
     }
 
-    /// Returns whether all servers start, append and are reachable, one of them leads and sequences, no execution client lowers the
-    /// fault tolerance, and no entry is on one disk alone. For a single server, returns whether it takes its part in that.
+    /// Returns whether all servers start, append and are reachable, one of them leads and
+    /// sequences, no execution client lowers the fault tolerance, and no entry is on one disk
+    /// alone. For a single server, returns whether it takes its part in that.
     pub fn is_ready(&self) -> bool {
         let leads = match &self.lead {
             Lead::One(_) => true,

@@ -1,4 +1,5 @@
-//! Databases that were copied as text, files that are much longer than what is in them, and one that op-conductor doesn't read.
+//! Databases that were copied as text, files that are much longer than what is in them, and one
+//! that op-conductor doesn't read.
 
 use std::fs::File;
 use std::io::Read;
@@ -12,15 +13,18 @@ use crate::state::{Node, Store, is_damage};
 const LEAST_PAGE: u64 = 1024;
 /// Bytes from the start of a file that show whether it is text.
 const SAMPLE: u64 = 1 << 20;
-/// A file that is longer than its pages by this wasn't made so by bbolt, which adds 16 MiB at a time.
+/// A file that is longer than its pages by this wasn't made so by bbolt, which adds 16 MiB at a
+/// time.
 const MOST_SPARE: u64 = 1 << 30;
-/// Linux maps no longer files for a process: the system refuses, or bbolt does. (bbolt internal/common maxMapSize)
+/// Linux maps no longer files for a process: the system refuses, or bbolt does. (bbolt
+/// internal/common maxMapSize)
 const LONGEST_MAPPED: u64 = 90 << 40;
 /// The file by which other programs with hashicorp/raft recover a cluster.
 const PEERS_FILE: &str = "peers.json";
 
-/// Reports databases that were copied as text, those that are much longer than what is in them, and a peers.json.
-pub(super) fn check(nodes: &[Node]) -> Vec<Finding> {
+/// Reports databases that were copied as text, those that are much longer than what is in them, and
+/// a peers.json.
+pub(in crate::verify) fn check(nodes: &[Node]) -> Vec<Finding> {
     let mut found = Vec::new();
     for node in nodes {
         for (name, store) in [
@@ -64,7 +68,7 @@ enum TextChange {
 }
 
 /// Returns whether the file is a text that never was a database, such as a git-lfs pointer.
-pub(super) fn is_text_instead(path: &Path) -> bool {
+pub(in crate::verify) fn is_text_instead(path: &Path) -> bool {
     read_sample(path).is_some_and(|sample| text_instead(&sample).is_some())
 }
 
@@ -99,8 +103,8 @@ fn as_text(path: &Path) -> Option<Finding> {
     )
 }
 
-/// Kind of a text that somebody brought in place of a database, and the way to that; none for bytes that may be a database which was
-/// changed on the way.
+/// Kind of a text that somebody brought in place of a database, and the way to that; none for bytes
+/// that may be a database which was changed on the way.
 fn text_instead(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     let text = text_of(bytes)?;
     // Each database has zeros, and what isn't UTF-8 in it becomes this character.
@@ -154,7 +158,8 @@ fn text_of(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(&bytes[..end.map_or(bytes.len(), |error| error.valid_up_to())]).ok()
 }
 
-/// Whether a file has whole pages but for a carriage return before each line feed: a short log can have such a pair by chance.
+/// Whether a file has whole pages but for a carriage return before each line feed: a short log can
+/// have such a pair by chance.
 fn has_grown_by_returns(path: &Path) -> bool {
     let (mut len, mut feeds, mut buffer) = (0_u64, 0_u64, vec![0; 1 << 16]);
     let Ok(mut file) = File::open(path) else {

@@ -86,7 +86,8 @@ impl Looked {
         Ok(looked)
     }
 
-    /// Compares the servers with each other. Those of another cluster say nothing about these, but take part in the election.
+    /// Compares the servers with each other. Those of another cluster say nothing about these, but
+    /// take part in the election.
     fn compare(&self) -> Result<Vec<Finding>, Error> {
         if self.nodes.len() < 2 {
             let mut findings = Vec::new();
@@ -207,8 +208,9 @@ impl Looked {
     }
 }
 
-/// Looks at the servers, and compares them. They are read one after the other, so what running ones did meanwhile looks like
-/// a contradiction. Such a thing isn't found again by a second look: the others had it before a leader went on.
+/// Looks at the servers, and compares them. They are read one after the other, so what running ones
+/// did meanwhile looks like a contradiction. Such a thing isn't found again by a second look: the
+/// others had it before a leader went on.
 pub(super) fn steady_look(
     dirs: &[StateDir],
     depth: Depth,
@@ -250,7 +252,8 @@ const MOST_TERMS: usize = 1000;
 pub struct Course {
     /// The terms of its entries, in order.
     pub terms: Vec<TermSpan>,
-    /// The last entry that the newest log of the cluster has too; none for a server of another cluster.
+    /// The last entry that the newest log of the cluster has too; none for a server of another
+    /// cluster.
     pub shared: Option<Index>,
 }
 

@@ -10,7 +10,8 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::STABLE_FILE;
 use crate::state::{Node, is_beyond, stable_state};
 
-/// Maximum number of members without a directory that are named, each in a finding; more are counted.
+/// Maximum number of members without a directory that are named, each in a finding; more are
+/// counted.
 const MOST_ABSENT: usize = 100;
 
 /// `all` are the ids of the directories that are here, also of other clusters.
@@ -100,9 +101,10 @@ fn unused_state_finding(node: &Node, used: &Node, nodes: &[Node]) -> Option<Find
     )
 }
 
-/// Whether a server that never ran is safe to start beside those that have: a quorum of the others has all entries and the newest term,
-/// and their log begins with its first entries. So it is with the old sequencer of a chain whose new servers have taken over, and with a
-/// server that is started last after a recovery.
+/// Whether a server that never ran is safe to start beside those that have: a quorum of the others
+/// has all entries and the newest term, and their log begins with its first entries. So it is with
+/// the old sequencer of a chain whose new servers have taken over, and with a server that is
+/// started last after a recovery.
 fn nothing_depends_on(node: &Node, nodes: &[Node]) -> bool {
     let Some(newest) = ahead(nodes.iter().filter(|node| node.has_run())) else {
         return false;
@@ -142,8 +144,9 @@ pub(super) fn begins_alike(node: &Node, other: &Node) -> bool {
             .is_some_and(|at| Some((at.index, at.term)) == other.log.first)
 }
 
-/// The newest server that has run on without what was recovered for `node`: from there, since a recovery is above all that it was made
-/// from, or on the state from before, as a quorum that was not replaced. Voters that are not here may be part of that.
+/// The newest server that has run on without what was recovered for `node`: from there, since a
+/// recovery is above all that it was made from, or on the state from before, as a quorum that was
+/// not replaced. Voters that are not here may be part of that.
 fn gone_on<'a>(node: &Node, nodes: &'a [Node]) -> Option<&'a Node> {
     let ran: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
     let newest = ahead(ran.iter().copied())?;
@@ -232,8 +235,8 @@ fn forgotten_candidacies(nodes: &[Node], histories: &[History], findings: &mut V
     }
 }
 
-/// The id of the candidate that `voter` recorded a vote for, and the term. A vote has the candidate's address. A vote
-/// that a plan wrote was never cast.
+/// The id of the candidate that `voter` recorded a vote for, and the term. A vote has the
+/// candidate's address. A vote that a plan wrote was never cast.
 fn vote_of(voter: &Node) -> Option<(String, Term)> {
     if voter.is_planned() {
         None
@@ -264,7 +267,8 @@ pub(super) struct Elected<'a> {
     pub newest: &'a Node,
 }
 
-/// The servers that led a term of which there are entries here. Of one that isn't here, its own vote counts too.
+/// The servers that led a term of which there are entries here. Of one that isn't here, its own
+/// vote counts too.
 pub(super) fn elected(nodes: &[Node]) -> Vec<Elected<'_>> {
     let mut votes: BTreeMap<(String, Term), usize> = BTreeMap::new();
     nodes
@@ -285,7 +289,8 @@ pub(super) fn elected(nodes: &[Node]) -> Vec<Elected<'_>> {
     votes.into_iter().filter_map(won).collect()
 }
 
-/// Whether the number of voters is even: the last one makes the quorum larger without making anything safer.
+/// Whether the number of voters is even: the last one makes the quorum larger without making
+/// anything safer.
 pub(super) fn even_voters(members: &Configuration) -> Option<Finding> {
     let voters = members.voters().count();
     let message = || {
@@ -298,10 +303,11 @@ pub(super) fn even_voters(members: &Configuration) -> Option<Finding> {
     is_even.then(|| Finding::warning(FindingId::EvenVoterCount, message()))
 }
 
-/// Returns the server with the most up-to-date log. Its members are those that count. (hashicorp/raft raft.go
-/// requestVote)
+/// Returns the server with the most up-to-date log. Its members are those that count.
+/// (hashicorp/raft raft.go requestVote)
 ///
-/// Of equally recent servers, one without errors is preferred, because callers go on to read its log.
+/// Of equally recent servers, one without errors is preferred, because callers go on to read its
+/// log.
 pub(super) fn ahead<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<&'a Node> {
     nodes
         .into_iter()
@@ -315,7 +321,8 @@ pub(super) fn has_errors(node: &Node) -> bool {
         .any(|finding| finding.severity == Severity::Error)
 }
 
-/// The newest server of those that know the members: one that lost its snapshots may have the last entry of all, and knows none.
+/// The newest server of those that know the members: one that lost its snapshots may have the last
+/// entry of all, and knows none.
 pub(super) fn knowing<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<&'a Node> {
     let knows =
         |node: &&Node| node.log.latest_configuration.is_some() || !node.snapshots.listed.is_empty();

@@ -1,12 +1,10 @@
-//! Who a server is: directories that are one server's, one that runs under another id, and one that takes itself for the only member.
+//! Who a server is: directories that are one server's, one that runs under another id, and one that
+//! takes itself for the only member.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::sync::Arc;
 
-use super::cluster::recorded_vote;
-use super::history::walk;
-use super::snapshot_log::taken_at;
 use crate::bolt::TxId;
 use crate::raft::{
     Configuration, ConfigurationAt, Index, LogType, Server, SnapshotMeta, StableState, Term,
@@ -15,10 +13,14 @@ use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::entries::Entries;
+use crate::verify::cluster::recorded_vote;
+use crate::verify::history::walk;
+use crate::verify::snapshot_log::taken_at;
 
-/// Reports each server that has the files of one before it, or a copy. Neither store says whose it is, and the followers of a calm cluster can
-/// have the very same bytes: servers are told apart by what each does at its own time.
-pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports each server that has the files of one before it, or a copy. Neither store says whose it
+/// is, and the followers of a calm cluster can have the very same bytes: servers are told apart by
+/// what each does at its own time.
+pub(in crate::verify) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut seen: Vec<(&Node, Trace<'_>)> = Vec::new();
     for node in nodes {
         if let Some(id) = planned_for_other(node) {
@@ -37,8 +39,9 @@ pub(super) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
     }
 }
 
-/// Id of the voter that a plan made this state for, when the directory has the name of another member. The log of a named plan ends with
-/// an entry by which its server waits for the leader, and on the leader without.
+/// Id of the voter that a plan made this state for, when the directory has the name of another
+/// member. The log of a named plan ends with an entry by which its server waits for the leader, and
+/// on the leader without.
 fn planned_for_other(node: &Node) -> Option<String> {
     let ((_, first), (_, last)) = node
         .log
@@ -71,7 +74,8 @@ struct Trace<'a> {
     files: Vec<(&'static str, (u64, u64))>,
     /// The newest snapshot that the server took at a time of its own.
     snapshot: Option<&'a SnapshotMeta>,
-    /// Its votes, and how often it stored any: two followers can get a snapshot in one millisecond.
+    /// Its votes, and how often it stored any: two followers can get a snapshot in one
+    /// millisecond.
     stable: (&'a StableState, TxId),
 }
 
@@ -79,7 +83,8 @@ impl Trace<'_> {
     fn of(node: &Node) -> Trace<'_> {
         let id = |metadata: Metadata| (metadata.dev(), metadata.ino());
         let file = |name: &'static str| Some((name, id(node.path.join(name).metadata().ok()?)));
-        // A leader sends its snapshot to all at once: a log that begins after it may have got it that way.
+        // A leader sends its snapshot to all at once: a log that begins after it may have got it
+        // that way.
         let is_own = |meta: &&SnapshotMeta| {
             taken_at(meta).is_some() && node.log.first.is_some_and(|(first, _)| first <= meta.index)
         };
@@ -112,9 +117,14 @@ impl Trace<'_> {
     }
 }
 
-/// Reports empty directories of no member beside that of a member whose id is the same but for case, signs or blanks, or that is alone
-/// here: op-conductor runs under another id than its state's.
-pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut Vec<Finding>) {
+/// Reports empty directories of no member beside that of a member whose id is the same but for
+/// case, signs or blanks, or that is alone here: op-conductor runs under another id than its
+/// state's.
+pub(in crate::verify) fn check_ids(
+    nodes: &[Node],
+    members: &Configuration,
+    findings: &mut Vec<Finding>,
+) {
     let is_member = |node: &&Node| members.server(&node.id).is_some();
     let plain_id = |id: &str| {
         id.to_lowercase()
@@ -155,10 +165,12 @@ pub(super) fn check_ids(nodes: &[Node], members: &Configuration, findings: &mut 
     }
 }
 
-/// Reports servers that were bootstrapped anew, on an empty disk, in a cluster that a release up to 0.3.0 generated; or else that it can happen.
-/// The cluster's first entry is that of raft's own bootstrap but for the members, and raft compares only index and term: such a server keeps its
-/// own, gets every block, and takes itself for the only member. When the leader pauses it leads alone, and what it confirms then is lost.
-pub(super) fn bootstrapped(nodes: &[Node]) -> Vec<Finding> {
+/// Reports servers that were bootstrapped anew, on an empty disk, in a cluster that a release up to
+/// 0.3.0 generated; or else that it can happen. The cluster's first entry is that of raft's own
+/// bootstrap but for the members, and raft compares only index and term: such a server keeps its
+/// own, gets every block, and takes itself for the only member. When the leader pauses it leads
+/// alone, and what it confirms then is lost.
+pub(in crate::verify) fn bootstrapped(nodes: &[Node]) -> Vec<Finding> {
     // Any later configuration reaches such a server, too.
     let first = |node: &Node| {
         node.latest_configuration()
@@ -179,7 +191,8 @@ pub(super) fn bootstrapped(nodes: &[Node]) -> Vec<Finding> {
     }
 }
 
-/// The finding, if the server has what it can't have written alone: a leader votes for itself in each term in which it appends something.
+/// The finding, if the server has what it can't have written alone: a leader votes for itself in
+/// each term in which it appends something.
 fn alone(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
     if !at.voters().map(|voter| &voter.id).eq([&node.id]) {
         return None;
@@ -230,8 +243,8 @@ fn unprotected(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
     Some(Finding::note(FindingId::BootstrapCouldLeadAlone, message).hint(hint))
 }
 
-/// The Noop that `generate` wrote at the end of the leader's log up to 0.3.0, while the log still has it. Its term is that of the first entry
-/// and the number of voters.
+/// The Noop that `generate` wrote at the end of the leader's log up to 0.3.0, while the log still
+/// has it. Its term is that of the first entry and the number of voters.
 fn planned_end(node: &Node) -> Option<(Index, Term)> {
     let entries = Entries::open(&node.path, Index(0)).ok().map(Entries::few);
     let planned = walk(entries, |log| {

@@ -1,30 +1,31 @@
-//! State that a majority must have had, by the entries that a leader appended, the snapshots and the configurations of
-//! all servers.
+//! State that a majority must have had, by the entries that a leader appended, the snapshots and
+//! the configurations of all servers.
 //!
-//! Each of these is a fact about more servers than the one that holds it. An entry of term T was appended by a leader,
-//! so a majority had stored term T. A snapshot ends with a committed entry, so a majority had that entry. A server that
-//! lacks what it must have had was rolled back: by an older image, a restore or a disk that lied. raft survives that on
-//! fewer servers than half, which is also what a server looks like that was down. On more of them, committed entries
-//! are lost, and servers can vote a second time in terms that they forgot.
+//! Each of these is a fact about more servers than the one that holds it. An entry of term T was
+//! appended by a leader, so a majority had stored term T. A snapshot ends with a committed entry,
+//! so a majority had that entry. A server that lacks what it must have had was rolled back: by an
+//! older image, a restore or a disk that lied. raft survives that on fewer servers than half, which
+//! is also what a server looks like that was down. On more of them, committed entries are lost, and
+//! servers can vote a second time in terms that they forgot.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::cluster::{ahead, knowing, members, rank, usable};
-use super::history::{History, Successive, has_entry, walk};
 use crate::raft::{Configuration, ConfigurationAt, Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::entries::Entries;
+use crate::verify::cluster::{ahead, knowing, members, rank, usable};
+use crate::verify::history::{History, Successive, has_entry, walk};
 
-/// A leader that hears from no quorum steps down after its lease, 500 ms in op-conductor: entries that one server
-/// appended over a longer time than this were sent to others that ran.
+/// A leader that hears from no quorum steps down after its lease, 500 ms in op-conductor: entries
+/// that one server appended over a longer time than this were sent to others that ran.
 const LONGEST_LEASE: Duration = Duration::from_secs(10);
 const HAVE_NOT: [&str; 2] = ["does not have it", "do not have it"];
 
-/// Whether fewer than a quorum of the voters are here: then what the others have confirmed is unknown. `is_one`: a
-/// single server was asked for, and the others may be fine elsewhere.
-pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
+/// Whether fewer than a quorum of the voters are here: then what the others have confirmed is
+/// unknown. `is_one`: a single server was asked for, and the others may be fine elsewhere.
+pub(in crate::verify) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
     let newest = knowing(nodes.iter().copied())?;
     let at = newest.members()?;
     let (here, voters) = (
@@ -63,7 +64,8 @@ pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
         here.len(),
         at.index,
     );
-    // A voter that was added since the log began may have got nothing yet, and others may lead with those that are here.
+    // A voter that was added since the log began may have got nothing yet, and others may lead with
+    // those that are here.
     let was_there = |id: &&str| {
         newest
             .log
@@ -89,7 +91,7 @@ pub(super) fn too_few(nodes: &[&Node], is_one: bool) -> Option<Finding> {
 }
 
 /// All servers with what their logs say.
-pub(super) struct Quorums<'a> {
+pub(in crate::verify) struct Quorums<'a> {
     pub nodes: &'a [Node],
     pub histories: &'a [History],
     /// Whether each may be of another moment.
@@ -97,9 +99,9 @@ pub(super) struct Quorums<'a> {
 }
 
 impl<'a> Quorums<'a> {
-    /// Reports what a majority must have had and hasn't. Whether the servers that end before the newest one may have been rolled
-    /// back, and by which finding.
-    pub(super) fn check(&self, findings: &mut Vec<Finding>) -> Option<&'static str> {
+    /// Reports what a majority must have had and hasn't. Whether the servers that end before the
+    /// newest one may have been rolled back, and by which finding.
+    pub(in crate::verify) fn check(&self, findings: &mut Vec<Finding>) -> Option<&'static str> {
         let at = members(self.nodes)?;
         if !self.nodes.iter().any(Node::has_run) {
             return None;
@@ -123,8 +125,8 @@ impl<'a> Quorums<'a> {
         self.nodes.iter().zip(self.histories)
     }
 
-    /// A leader appends entries of term T only after a majority stored term T. (hashicorp/raft raft.go runCandidate,
-    /// requestVote)
+    /// A leader appends entries of term T only after a majority stored term T. (hashicorp/raft
+    /// raft.go runCandidate, requestVote)
     fn terms(&self) -> Option<Finding> {
         let elected = |(node, history): (&'a Node, &'a History)| {
             let (index, term) = node.known_log().and(history.last_elected())?;
@@ -160,9 +162,9 @@ impl<'a> Quorums<'a> {
 
     /// A snapshot ends with a committed entry.
     fn snapshots(&self) -> Option<Finding> {
-        // The snapshot of our recovery was never on a majority. One of raft's own need not have been either, but each server
-        // makes that of its own log, so those that end earlier can elect a leader without the rest. (hashicorp/raft api.go
-        // RecoverCluster)
+        // The snapshot of our recovery was never on a majority. One of raft's own need not have
+        // been either, but each server makes that of its own log, so those that end earlier
+        // can elect a leader without the rest. (hashicorp/raft api.go RecoverCluster)
         let newest = |(node, history): (&'a Node, &'a History)| {
             Some((
                 node.snapshots
@@ -221,8 +223,8 @@ impl<'a> Quorums<'a> {
         )
     }
 
-    /// A leader stores an entry before it sends it, so what a nonvoter has received was on a voter. (hashicorp/raft raft.go
-    /// dispatchLogs)
+    /// A leader stores an entry before it sends it, so what a nonvoter has received was on a voter.
+    /// (hashicorp/raft raft.go dispatchLogs)
     fn received(&self, at: &ConfigurationAt) -> Option<Finding> {
         let (holder, history) = self.pairs().max_by_key(|(node, _)| rank(node))?;
         let is_voter =
@@ -254,7 +256,8 @@ impl<'a> Quorums<'a> {
         let (first, _) = self
             .beyond_quorum(at, holder)
             .filter(|_| holder.known_log().is_some())?;
-        // The last copy of running servers has the blocks that were made since the first, also when it was restored.
+        // The last copy of running servers has the blocks that were made since the first, also when
+        // it was restored.
         appended_over(holder, first).filter(|seconds| *seconds > LONGEST_LEASE.as_secs())?;
         let Successive {
             first,
@@ -296,7 +299,8 @@ impl<'a> Quorums<'a> {
         self.set_back(&configurations, &Vec::from_iter(behind), &proof, HAVE_NOT)
     }
 
-    /// The first entry of `holder` that fewer than a quorum of the voters have here, and the voters that are here and lack the last one.
+    /// The first entry of `holder` that fewer than a quorum of the voters have here, and the voters
+    /// that are here and lack the last one.
     fn beyond_quorum(&self, at: &ConfigurationAt, holder: &Node) -> Option<(Index, Vec<&'a str>)> {
         let position = self.nodes.iter().position(|node| node.id == holder.id)?;
         let history = &self.histories[position];
@@ -333,9 +337,10 @@ impl<'a> Quorums<'a> {
         (on_quorum < last).then_some((Index(on_quorum.0 + 1), lacking))
     }
 
-    /// Finding about entries that only the newest log has. Entries that a leader was about to confirm when it stopped
-    /// look the same as those that others have lost, except for the time that went into them; and that passes, too,
-    /// when the others' disks are full: a leader is heard by servers that can't store its entries. (hashicorp/raft
+    /// Finding about entries that only the newest log has. Entries that a leader was about to
+    /// confirm when it stopped look the same as those that others have lost, except for the
+    /// time that went into them; and that passes, too, when the others' disks are full: a
+    /// leader is heard by servers that can't store its entries. (hashicorp/raft
     /// raft.go appendEntries, checkLeaderLease)
     fn end_of_log(&self, at: &ConfigurationAt) -> Option<(Finding, bool)> {
         // What only others have was never on a quorum, and they can't lead.
@@ -400,7 +405,8 @@ impl<'a> Quorums<'a> {
             .collect()
     }
 
-    /// The finding, when by each of the configurations too many servers are `behind` for a majority of the others.
+    /// The finding, when by each of the configurations too many servers are `behind` for a majority
+    /// of the others.
     fn set_back(
         &self,
         configurations: &[&Configuration],
@@ -426,8 +432,8 @@ impl<'a> Quorums<'a> {
     }
 }
 
-/// Seconds between the times at which a leader appended the entry `first` and the last one; none for entries that no
-/// leader appended.
+/// Seconds between the times at which a leader appended the entry `first` and the last one; none
+/// for entries that no leader appended.
 fn appended_over(node: &Node, first: Index) -> Option<u64> {
     let mut times = walk(Entries::open(&node.path, first).ok(), |log| {
         log.appended_at.timestamp()

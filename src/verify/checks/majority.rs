@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::hash::Hash;
 
-use super::cluster::{has_errors, rank};
 use crate::state::Node;
+use crate::verify::cluster::{has_errors, rank};
 
 /// Returns the position of the claim that the others are compared with.
 ///
 /// The value that most servers hold wins. Ties go to a server without errors, then to the most
 /// up-to-date log, and only then to the lowest id.
-pub(super) fn reference<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<usize> {
+pub(in crate::verify) fn reference<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<usize> {
     let mut counts: HashMap<&T, usize> = HashMap::new();
     for (_, value) in claims {
         *counts.entry(value).or_default() += 1;

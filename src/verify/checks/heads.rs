@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use super::majority::reference;
 use crate::payload::{Hash, Head, Release};
 use crate::raft::{Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
+use crate::verify::majority::reference;
 
 /// The highest block that these servers have stored.
 pub(crate) fn highest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
@@ -18,7 +18,8 @@ pub(crate) fn highest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<H
         .max_by_key(|head| head.number)
 }
 
-/// The block that these servers have stored of the latest time: of two chains, that of the one that ran later.
+/// The block that these servers have stored of the latest time: of two chains, that of the one that
+/// ran later.
 pub(crate) fn latest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
     let heads = nodes
         .into_iter()
@@ -28,7 +29,11 @@ pub(crate) fn latest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<He
 }
 
 /// Whether sequencing could start on what the servers hold, with `release` when one is named.
-pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec<Finding>) {
+pub(in crate::verify) fn check(
+    nodes: &[Node],
+    release: Option<Release>,
+    findings: &mut Vec<Finding>,
+) {
     let headless: Vec<&Node> = nodes
         .iter()
         .filter(|node| node.known_log().is_some_and(|log| log.count > 0) && node.head.is_none())
@@ -77,7 +82,8 @@ pub(super) fn check(nodes: &[Node], release: Option<Release>, findings: &mut Vec
     }
 }
 
-/// Returns the warning that the `headless` servers, which are some or all of `nodes`, have no unsafe head.
+/// Returns the warning that the `headless` servers, which are some or all of `nodes`, have no
+/// unsafe head.
 fn no_unsafe_head(headless: &[&Node], nodes: &[Node]) -> Finding {
     let has_snapshot = headless
         .iter()
@@ -105,7 +111,7 @@ fn no_unsafe_head(headless: &[&Node], nodes: &[Node]) -> Finding {
 }
 
 /// Reports servers whose highest block has the number of another server's, but not its hash.
-pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(in crate::verify) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut by_number: BTreeMap<u64, Vec<(&Node, [u8; 32])>> = BTreeMap::new();
     for node in nodes {
         if let Some(stored) = node.head {
@@ -135,7 +141,7 @@ pub(super) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
 
 /// Reports snapshots that hold another state than other snapshots of the same entry. All servers
 /// apply entries in the same order, so their states must be equal.
-pub(super) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(in crate::verify) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut by_entry: BTreeMap<(Index, Term), Vec<(&Node, &SnapshotMeta)>> = BTreeMap::new();
     for node in nodes {
         for meta in &node.snapshots.listed {

@@ -1,7 +1,7 @@
 //! Log matching: entries of one index and term are the same on all servers. (raft paper 5.3)
 //!
-//! While the logs are read, each gets a digest of its blocks of adjacent entries. Only blocks whose digests differ are read again and
-//! compared entry by entry: that of a log's end, as a rule.
+//! While the logs are read, each gets a digest of its blocks of adjacent entries. Only blocks whose
+//! digests differ are read again and compared entry by entry: that of a log's end, as a rule.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::BuildHasher;
@@ -9,16 +9,16 @@ use std::sync::LazyLock;
 
 use foldhash::quality::RandomState;
 
-use super::history::{History, joined_at};
-use super::majority::reference;
 use crate::raft::codec::decode_configuration;
 use crate::raft::{ConfigurationAt, Index, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::entries::{self, Entries};
 use crate::state::{Error, Node};
+use crate::verify::history::{History, joined_at};
+use crate::verify::majority::reference;
 
 /// Servers, and in the same order what was kept of each one's log.
-pub(super) type Logs<'a> = (&'a [Node], &'a [History], &'a [Digest]);
+pub(in crate::verify) type Logs<'a> = (&'a [Node], &'a [History], &'a [Digest]);
 
 /// Number of adjacent indexes in a block: this bounds the memory of the comparison.
 const BLOCK: u64 = 1 << 12;
@@ -30,12 +30,12 @@ static HASHES: LazyLock<RandomState> = LazyLock::new(RandomState::default);
 
 /// Digests of the blocks of a log, by index divided by [`BLOCK`]: the sum of their entries' hashes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Digest {
+pub(in crate::verify) struct Digest {
     blocks: BTreeMap<u64, u64>,
 }
 
 impl Digest {
-    pub(super) fn add(&mut self, log: &Log<'_>) {
+    pub(in crate::verify) fn add(&mut self, log: &Log<'_>) {
         let sum = self.blocks.entry(log.index.0 / BLOCK).or_default();
         *sum = sum.wrapping_add(HASHES.hash_one((log.index, log.term, hash(log))));
     }
@@ -93,7 +93,8 @@ fn compare(
                     continue;
                 }
                 Err(entries::Error::Io(error)) => return Err(error.into()),
-                // Damaged from here on, which has its own finding, or replaced by another leader's entries.
+                // Damaged from here on, which has its own finding, or replaced by another leader's
+                // entries.
                 Ok(_) | Err(_) => break,
             };
             let (index, term) = (log.index.0, log.term.0);
@@ -133,19 +134,19 @@ fn compare(
 
 /// A server whose entry differs from that of others.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Odd {
+pub(in crate::verify) struct Odd {
     /// Position of the server.
-    pub(super) node: usize,
+    pub(in crate::verify) node: usize,
     /// Position of one that has what most have, or the other one.
     usual: usize,
     index: u64,
     term: u64,
     /// Whether most of the servers that have the entry agree against this one.
-    pub(super) is_overruled: bool,
+    pub(in crate::verify) is_overruled: bool,
 }
 
 /// Every difference of the logs; there are a history and a digest for each of `nodes`.
-pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Error> {
+pub(in crate::verify) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Error> {
     let mut different = Vec::new();
     for block in different_blocks(digests) {
         compare(nodes, histories, block, &mut different)?;
@@ -164,7 +165,7 @@ pub(super) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Er
 }
 
 /// Returns every difference of the logs as a finding.
-pub(super) fn check(
+pub(in crate::verify) fn check(
     logs @ (nodes, ..): Logs<'_>,
     findings: &mut Vec<Finding>,
 ) -> Result<(), Error> {
@@ -190,8 +191,8 @@ pub(super) fn check(
     Ok(())
 }
 
-/// Returns the servers that differ from the others in the entry of `difference`, or else in the term
-/// of the entry before it.
+/// Returns the servers that differ from the others in the entry of `difference`, or else in the
+/// term of the entry before it.
 fn odd_ones(nodes: &[Node], histories: &[History], difference: Difference) -> Vec<Odd> {
     let Difference {
         index,
@@ -247,14 +248,15 @@ fn odd_ones(nodes: &[Node], histories: &[History], difference: Difference) -> Ve
 }
 
 /// A hash of what the entry says, when the server has it in this term.
-pub(super) fn content_at(node: &Node, index: u64, term: u64) -> Option<u64> {
+pub(in crate::verify) fn content_at(node: &Node, index: u64, term: u64) -> Option<u64> {
     let mut entries = Entries::open(&node.path, Index(index)).ok()?.one();
     let log = entries.next_log().ok()??;
     (log.index == Index(index) && log.term == Term(term)).then(|| content(&log, node))
 }
 
-/// A hash of an entry of `node`. `generate` ends the leader's log with the members of entry 1, and did so with a Noop up to 0.3.0: after
-/// a server was generated anew, it has one where the others have the other, which is the same to raft.
+/// A hash of an entry of `node`. `generate` ends the leader's log with the members of entry 1, and
+/// did so with a Noop up to 0.3.0: after a server was generated anew, it has one where the others
+/// have the other, which is the same to raft.
 fn content(log: &Log<'_>, node: &Node) -> u64 {
     let is_again = |first: &ConfigurationAt| {
         let members = decode_configuration(log.data.as_deref().unwrap_or_default());

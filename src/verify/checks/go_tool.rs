@@ -1,7 +1,8 @@
 //! State written by releases 0.1.0 to 0.1.3 of the Go tool, on which no server can ever have led.
 //!
 //! Up to 0.1.2 the only log entry is not msgpack. In 0.1.3 it is, but has the type Noop, so Raft
-//! finds no configuration. These releases also wrote a `FirstIndex` key, which raft-boltdb never does.
+//! finds no configuration. These releases also wrote a `FirstIndex` key, which raft-boltdb never
+//! does.
 
 use crate::raft::codec::{decode_configuration, decode_log};
 use crate::raft::{CONF_BUCKET, Configuration, Index, LOGS_BUCKET, Server, Suffrage};
@@ -14,7 +15,7 @@ const MARKER_KEY: &[u8] = b"FirstIndex";
 const LEGACY_HEADER_LEN: usize = 18;
 
 /// Reports a server whose state is from one of these releases.
-pub(super) fn check(node: &Node) -> Option<Finding> {
+pub(in crate::verify) fn check(node: &Node) -> Option<Finding> {
     read_only_entry(node)?;
     let message = "this state was written by release 0.1.3 or earlier of the Go tool. Raft cannot read the members from it, so \
          no leader was ever elected on this state";
@@ -29,7 +30,7 @@ pub(super) fn check(node: &Node) -> Option<Finding> {
 }
 
 /// Returns the members that the Go tool meant to write.
-pub(super) fn intended_members(node: &Node) -> Option<Configuration> {
+pub(in crate::verify) fn intended_members(node: &Node) -> Option<Configuration> {
     let entry = read_only_entry(node)?;
     let members = match decode_log(&entry) {
         Ok(log) => decode_configuration(log.data.as_deref()?).ok()?,

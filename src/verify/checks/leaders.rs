@@ -1,17 +1,18 @@
 //! Whether the servers agree with those who led them, and can follow the next one.
 
-use super::cluster::{Elected, ahead, elected};
-use super::history::History;
-use super::outlook::{Rival, rivals};
 use crate::cluster::is_own_machine;
 use crate::raft::{Configuration, Index, StableState};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
+use crate::verify::cluster::{Elected, ahead, elected};
+use crate::verify::history::History;
+use crate::verify::outlook::{Rival, rivals};
 
-/// Reports leaders without any entry of the term in which others have some from them: a leader stores an entry before it sends it, and
-/// nobody cuts its log before the next term. (hashicorp/raft raft.go dispatchLogs)
-pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports leaders without any entry of the term in which others have some from them: a leader
+/// stores an entry before it sends it, and nobody cuts its log before the next term.
+/// (hashicorp/raft raft.go dispatchLogs)
+pub(in crate::verify) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
     for Elected { id, term, newest } in elected(nodes) {
         let is_short = |node: &&Node| {
             let is_current = node
@@ -41,7 +42,7 @@ pub(super) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
 }
 
 /// Reports servers that can lead while another one leads, each elected by its own members.
-pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
+pub(in crate::verify) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
     for [
         Rival {
             id,
@@ -67,9 +68,9 @@ pub(super) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
     }
 }
 
-/// Reports votes for an address that means another machine on each server. Voters can't tell two such candidates apart, and vote for
-/// both. (hashicorp/raft raft.go requestVote)
-pub(super) fn votes_for_own_machine(
+/// Reports votes for an address that means another machine on each server. Voters can't tell two
+/// such candidates apart, and vote for both. (hashicorp/raft raft.go requestVote)
+pub(in crate::verify) fn votes_for_own_machine(
     nodes: &[Node],
     members: &Configuration,
     findings: &mut Vec<Finding>,
@@ -102,11 +103,15 @@ pub(super) fn votes_for_own_machine(
     }
 }
 
-/// Reports servers whose log diverges from the newest one right after their snapshot. A follower looks up the entry
-/// before the ones that it receives in its log, not in its snapshot, and has truncated that entry; a leader sends its
-/// snapshot only for entries that it has truncated itself. So they never agree. (hashicorp/raft raft.go appendEntries,
-/// replication.go setupAppendEntries)
-pub(super) fn cannot_follow(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
+/// Reports servers whose log diverges from the newest one right after their snapshot. A follower
+/// looks up the entry before the ones that it receives in its log, not in its snapshot, and has
+/// truncated that entry; a leader sends its snapshot only for entries that it has truncated itself.
+/// So they never agree. (hashicorp/raft raft.go appendEntries, replication.go setupAppendEntries)
+pub(in crate::verify) fn cannot_follow(
+    nodes: &[Node],
+    histories: &[History],
+    findings: &mut Vec<Finding>,
+) {
     let Some(newest) = ahead(nodes) else { return };
     let Some(position) = nodes.iter().position(|node| node.id == newest.id) else {
         return;
