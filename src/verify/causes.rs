@@ -1,239 +1,317 @@
-//! Reasons for findings that are no faults of the servers: copies that are not whole or not of one moment, and directories that were
-//! made for other machines. They come first in the advice, since whatever else it has stops a cluster that may run.
+//! Explanations for findings that are not faults of the servers, such as incomplete copies.
+//!
+//! These are shown before the advice, because most repairs stop a cluster that may be healthy.
 
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use super::cluster::{begins_alike, behind, went_on_after};
-use super::files::is_text_instead;
-use super::looked::of_one_cluster;
+use super::checks::text_copies::is_placeholder_text;
+use super::servers::{
+    current_term, has_run_since_recovery, is_about_server, lagging_servers, last_index,
+    newest_snapshot, node_ids, start_with_same_configuration, without_foreign,
+};
 use crate::bolt::{PageHeader, PageKind};
-use crate::raft::StableState;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::dir::LOG_FILE;
 use crate::state::{Node, Store, is_damage};
 
-/// Findings of a directory that lacks a file, the end of one, or the snapshots.
-const OF_PARTS: [FindingId; 4] = [
+/// Findings about a directory that lacks a file, the end of a file, or its snapshots.
+const INCOMPLETE_COPY_FINDINGS: [FindingId; 4] = [
     FindingId::DatabaseMissing,
     FindingId::NotARegularFile,
     FindingId::FileTruncated,
     FindingId::LogStartUncovered,
 ];
-/// Findings of a server that has forgotten a term or entries, which the others know of.
-const OF_MOMENTS: [FindingId; 2] = [FindingId::CandidacyLost, FindingId::LeaderEntryMissing];
+/// Findings about a server that lacks a term or entries that other servers prove it had.
+const OUTDATED_COPY_FINDINGS: [FindingId; 2] =
+    [FindingId::CandidacyLost, FindingId::LeaderEntryMissing];
 
-/// A reason for findings that is no fault of the servers.
+/// A possible explanation for findings that lies outside the servers themselves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields say what they are")]
 pub enum Cause {
-    /// They were copied as text.
-    CopiedAsText { servers: Vec<String> },
-    /// A text was copied in place of a database: a pointer to it, an encoded form, or an error's page.
-    TextInstead { servers: Vec<String> },
-    /// They were copied in part, or are still compressed, or a volume of theirs isn't mounted.
-    CopiedInPart { servers: Vec<String> },
-    /// They were copied while the servers ran, or at different moments.
-    CopiedWhileRunning { servers: Vec<String> },
-    /// They were copied from another chain or site, whose servers have the same ids.
-    OfOtherChain { servers: Vec<String> },
-    /// Their databases are older than their snapshots: an older copy was put over them.
-    OlderThanSnapshots { servers: Vec<String> },
-    /// A leader of another cluster writes to them, since one of its members has the same address.
-    WrittenByOthers { servers: Vec<String> },
-    /// They run on other machines, and their directories here are unused copies of what was generated for them.
-    RunElsewhere { servers: Vec<String> },
-}
-
-/// The causes that fit what was found, the likeliest first.
-pub(super) fn find(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
-    let ids = |is: &dyn Fn(&Node) -> bool| -> Vec<String> {
-        nodes
-            .iter()
-            .filter(|node| is(node))
-            .map(|node| node.id.clone())
-            .collect()
-    };
-    let has = |node: &Node, ids: &[FindingId]| {
-        findings.iter().any(|it| {
-            it.is_any(ids)
-                && it.place.node.as_ref() == Some(&node.id)
-                && it.severity == Severity::Error
-        })
-    };
-    let instead = ids(&|node| has_text_instead(node, findings));
-    let as_text =
-        ids(&|node| !instead.contains(&node.id) && has(node, &[FindingId::DatabaseCopiedAsText]));
-    let in_part = ids(&|node| {
-        !instead.contains(&node.id)
-            && !as_text.contains(&node.id)
-            && (has(node, &OF_PARTS) || node.is_compressed())
-    });
-    let elsewhere = run_elsewhere(nodes, findings);
-    let of_other_chain = ids(&|node| has(node, &[FindingId::ConfigurationsDiffer]));
-    let set_back = if nodes.len() > 1 {
-        set_back(nodes, findings)
-    } else {
-        BTreeSet::new()
-    };
-    // Who took a snapshot had its entries, and one server of all took it.
-    let are_older = nodes.iter().all(Node::log_ends_below_snapshot);
-    let older = ids(&|node| are_older && set_back.contains(node.id.as_str()));
-    let explained = [
-        &as_text,
-        &instead,
-        &in_part,
-        &elsewhere,
-        &of_other_chain,
-        &older,
-    ];
-    let is_explained = |node: &Node| explained.iter().any(|ids| ids.contains(&node.id));
-    let mut running =
-        ids(&|node| !is_explained(node) && (is_stable_older(node) || is_of_two_moments(node)));
-    if running.is_empty() {
-        running = ids(&|node| {
-            !is_explained(node) && (has(node, &OF_MOMENTS) || set_back.contains(node.id.as_str()))
-        });
-    }
-    let found = [
-        Cause::CopiedAsText { servers: as_text },
-        Cause::TextInstead { servers: instead },
-        Cause::CopiedInPart { servers: in_part },
-        Cause::RunElsewhere { servers: elsewhere },
-        Cause::WrittenByOthers {
-            servers: ids(&|node| is_equal_again(node, nodes, findings)),
-        },
-        Cause::OfOtherChain {
-            servers: of_other_chain,
-        },
-        Cause::OlderThanSnapshots { servers: older },
-        Cause::CopiedWhileRunning { servers: running },
-    ];
-    found
-        .into_iter()
-        .filter(|cause| !cause.servers().is_empty())
-        .collect()
+    /// A database was copied in text mode, which changed its line endings or its encoding.
+    CopiedAsText {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// A text file is in the place of a database, such as a Git LFS pointer, an encoded database or
+    /// an error page.
+    TextInstead {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// The copy is incomplete or still compressed, or one of the server's volumes is not mounted.
+    CopiedInPart {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// The files were copied while the servers were running, or at different times.
+    CopiedWhileRunning {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// The directories were copied from another chain or site that uses the same server ids.
+    OfOtherChain {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// The databases are older than the snapshots beside them, so an old copy overwrote them.
+    OlderThanSnapshots {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// The leader of another cluster replicates to these servers, because one of its members has
+    /// the same address.
+    WrittenByOthers {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
+    /// The servers run on other hosts. Their local directories are unused copies of the state that
+    /// was generated for them.
+    RunElsewhere {
+        /// Ids of the affected servers.
+        servers: Vec<String>,
+    },
 }
 
 impl Cause {
-    /// Ids of the servers.
+    /// Returns the ids of the affected servers.
     pub(crate) fn servers(&self) -> &[String] {
-        let (Cause::CopiedAsText { servers }
-        | Cause::TextInstead { servers }
-        | Cause::CopiedInPart { servers }
-        | Cause::CopiedWhileRunning { servers }
-        | Cause::OfOtherChain { servers }
-        | Cause::OlderThanSnapshots { servers }
-        | Cause::WrittenByOthers { servers }
-        | Cause::RunElsewhere { servers }) = self;
-        servers
+        match self {
+            Cause::CopiedAsText { servers }
+            | Cause::TextInstead { servers }
+            | Cause::CopiedInPart { servers }
+            | Cause::CopiedWhileRunning { servers }
+            | Cause::OfOtherChain { servers }
+            | Cause::OlderThanSnapshots { servers }
+            | Cause::WrittenByOthers { servers }
+            | Cause::RunElsewhere { servers } => servers,
+        }
     }
 }
 
-/// Returns whether a text that never was a database is in the place of one of the server's databases.
-fn has_text_instead(node: &Node, findings: &[Finding]) -> bool {
+/// Returns the causes that fit the findings, the most likely first.
+pub(super) fn find_causes(nodes: &[Node], findings: &[Finding]) -> Vec<Cause> {
+    let mut placeholders = Vec::new();
+    let mut copied_as_text = Vec::new();
+    let mut incomplete = Vec::new();
+    for node in nodes {
+        if has_placeholder_text(node, findings) {
+            placeholders.push(node.id.clone());
+        } else if has_error(node, findings, &[FindingId::DatabaseCopiedAsText]) {
+            copied_as_text.push(node.id.clone());
+        } else if has_error(node, findings, &INCOMPLETE_COPY_FINDINGS) || node.is_compressed() {
+            incomplete.push(node.id.clone());
+        }
+    }
+    let running_elsewhere = servers_running_elsewhere(nodes, findings);
+    let foreign = node_ids(
+        nodes
+            .iter()
+            .filter(|node| has_error(node, findings, &[FindingId::ConfigurationsDiffer])),
+    );
+
+    let rolled_back = if nodes.len() > 1 {
+        rolled_back_servers(nodes, findings)
+    } else {
+        BTreeSet::new()
+    };
+    // Some server took the snapshot, so at least one log must reach the snapshot's index.
+    let all_logs_are_older = nodes.iter().all(Node::log_ends_below_snapshot);
+    let overwritten = node_ids(
+        nodes
+            .iter()
+            .filter(|node| all_logs_are_older && rolled_back.contains(node.id.as_str())),
+    );
+
+    let explained = [
+        &copied_as_text,
+        &placeholders,
+        &incomplete,
+        &running_elsewhere,
+        &foreign,
+        &overwritten,
+    ];
+    let unexplained: Vec<&Node> = nodes
+        .iter()
+        .filter(|node| !explained.iter().any(|ids| ids.contains(&node.id)))
+        .collect();
+    let copied_while_running = servers_copied_while_running(&unexplained, findings, &rolled_back);
+    let written_by_others = node_ids(
+        nodes
+            .iter()
+            .filter(|node| diverges_only_before_log_end(node, nodes, findings)),
+    );
+
+    let mut causes = vec![
+        Cause::CopiedAsText {
+            servers: copied_as_text,
+        },
+        Cause::TextInstead {
+            servers: placeholders,
+        },
+        Cause::CopiedInPart {
+            servers: incomplete,
+        },
+        Cause::RunElsewhere {
+            servers: running_elsewhere,
+        },
+        Cause::WrittenByOthers {
+            servers: written_by_others,
+        },
+        Cause::OfOtherChain { servers: foreign },
+        Cause::OlderThanSnapshots {
+            servers: overwritten,
+        },
+        Cause::CopiedWhileRunning {
+            servers: copied_while_running,
+        },
+    ];
+    causes.retain(|cause| !cause.servers().is_empty());
+    causes
+}
+
+/// Returns whether `findings` has an error about `node` with one of the `ids`.
+fn has_error(node: &Node, findings: &[Finding], ids: &[FindingId]) -> bool {
+    findings.iter().any(|finding| {
+        finding.is_any(ids)
+            && is_about_server(finding, &node.id)
+            && finding.severity == Severity::Error
+    })
+}
+
+/// Returns whether a text that never was a database is in the place of one of the server's
+/// databases.
+fn has_placeholder_text(node: &Node, findings: &[Finding]) -> bool {
     findings
         .iter()
         .filter(|finding| {
-            finding.is(FindingId::DatabaseCopiedAsText)
-                && finding.place.node.as_ref() == Some(&node.id)
+            finding.is(FindingId::DatabaseCopiedAsText) && is_about_server(finding, &node.id)
         })
         .filter_map(|finding| finding.place.file.as_ref())
-        .any(|file| is_text_instead(&node.path.join(file)))
+        .any(|file| is_placeholder_text(&node.path.join(file)))
 }
 
-/// Whether the log differs from the others in entries before its last one, which others have too.
-fn is_equal_again(node: &Node, nodes: &[Node], findings: &[Finding]) -> bool {
-    let of_log =
-        |it: &&Finding| it.is(FindingId::LogsDiverge) && it.place.node.as_ref() == Some(&node.id);
-    let last = findings
+/// Returns whether the log diverges from the others, but ends with the same entry as at least two
+/// of them. This happens when two leaders take turns writing to one server.
+fn diverges_only_before_log_end(node: &Node, nodes: &[Node], findings: &[Finding]) -> bool {
+    let last_divergence = findings
         .iter()
-        .filter(of_log)
-        .filter_map(|it| it.place.last_index)
+        .filter(|finding| finding.is(FindingId::LogsDiverge) && is_about_server(finding, &node.id))
+        .filter_map(|finding| finding.place.last_index)
         .max();
-    let has_end = |other: &&Node| other.id != node.id && other.last() == node.last();
-    last.is_some_and(|last| last < node.last().0.0) && nodes.iter().filter(has_end).count() > 1
-}
-
-/// Servers without what a majority must have had, beside others that have it.
-pub(super) fn set_back<'a>(nodes: &'a [Node], findings: &[Finding]) -> BTreeSet<&'a str> {
-    let is_found = findings
+    let with_same_end = nodes
         .iter()
-        .any(|finding| finding.is(FindingId::ServersRolledBack));
-    let kin = if is_found {
-        of_one_cluster(nodes, findings)
-    } else {
-        Vec::new()
-    };
-    behind(kin).map(|node| node.id.as_str()).collect()
+        .filter(|other| other.id != node.id && other.last() == node.last());
+    last_divergence.is_some_and(|index| index < last_index(node).0) && with_same_end.count() > 1
 }
 
-/// Servers that never ran on what was made for them, beside others that have: the directories of a whole cluster may have been copied to
-/// each machine.
-fn run_elsewhere(nodes: &[Node], findings: &[Finding]) -> Vec<String> {
-    let ran: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
-    let is_error =
-        |it: &Finding| it.is(FindingId::FreshServerInUsedCluster) && it.severity == Severity::Error;
-    if ran.is_empty() || !findings.iter().any(is_error) {
+/// Returns the ids of the lagging servers, if the findings prove that servers were rolled back.
+pub(super) fn rolled_back_servers<'a>(
+    nodes: &'a [Node],
+    findings: &[Finding],
+) -> BTreeSet<&'a str> {
+    if !findings
+        .iter()
+        .any(|finding| finding.is(FindingId::ServersRolledBack))
+    {
+        return BTreeSet::new();
+    }
+    lagging_servers(without_foreign(nodes, findings))
+        .map(|node| node.id.as_str())
+        .collect()
+}
+
+/// Returns the servers whose state is unused, but was written together with that of all servers
+/// that have run. This happens when the directories of all servers are copied to every host.
+fn servers_running_elsewhere(nodes: &[Node], findings: &[Finding]) -> Vec<String> {
+    let used: Vec<&Node> = nodes.iter().filter(|node| node.has_run()).collect();
+    let is_reported = findings.iter().any(|finding| {
+        finding.is(FindingId::FreshServerInUsedCluster) && finding.severity == Severity::Error
+    });
+    if used.is_empty() || !is_reported {
         return Vec::new();
     }
-    let members = |node: &Node| node.members().map(|at| at.configuration);
-    // What was made for one that has run is in its log, or was cut off after a snapshot.
-    let is_of_one_call = |node: &Node, ran: &Node| {
-        begins_alike(node, ran)
-            || (members(node) == members(ran)
-                && if node.is_recovered() {
-                    went_on_after(ran, node)
-                } else {
-                    !ran.snapshots.listed.is_empty()
-                })
-    };
-    let unused = nodes
-        .iter()
-        .filter(|node| node.is_planned() && ran.iter().all(|ran| is_of_one_call(node, ran)));
-    unused.map(|node| node.id.clone()).collect()
+    node_ids(
+        nodes
+            .iter()
+            .filter(|node| node.is_planned() && used.iter().all(|used| may_share_plan(node, used))),
+    )
 }
 
-/// Whether the log has entries of a later term than the stable store, which is written first.
-fn is_stable_older(node: &Node) -> bool {
-    let stored = node.known_stable().map(StableState::term);
-    stored
-        .zip(node.known_log().and_then(|log| log.last))
-        .is_some_and(|(stored, (_, last))| stored < last)
+/// Returns whether the state of both servers can come from the same plan. The plan's entries are
+/// then either still in the log of `used`, or were compacted.
+fn may_share_plan(unused: &Node, used: &Node) -> bool {
+    if start_with_same_configuration(unused, used) {
+        return true;
+    }
+    if unused.members().map(|entry| entry.configuration)
+        != used.members().map(|entry| entry.configuration)
+    {
+        return false;
+    }
+    if unused.is_recovered() {
+        has_run_since_recovery(used, unused)
+    } else {
+        newest_snapshot(used).is_some()
+    }
 }
 
-/// Whether a page that can't be used is a whole one of another moment: it has its own number and a known kind, and not the content
-/// that the other pages expect of it. A damaged page seldom looks like this.
-fn is_of_two_moments(node: &Node) -> bool {
-    let is_whole = |finding: &Finding| {
+/// Returns the servers whose own files are from different times or, if there is none, those that
+/// are older than the other servers allow.
+fn servers_copied_while_running(
+    nodes: &[&Node],
+    findings: &[Finding],
+    rolled_back: &BTreeSet<&str>,
+) -> Vec<String> {
+    let inconsistent = node_ids(nodes.iter().copied().filter(|node| {
+        is_stable_store_older_than_log(node) || has_page_of_other_transaction(node)
+    }));
+    if !inconsistent.is_empty() {
+        return inconsistent;
+    }
+    node_ids(nodes.iter().copied().filter(|node| {
+        has_error(node, findings, &OUTDATED_COPY_FINDINGS) || rolled_back.contains(node.id.as_str())
+    }))
+}
+
+/// Returns whether the log has a later term than the stable store. Raft writes the term first.
+fn is_stable_store_older_than_log(node: &Node) -> bool {
+    let last_entry = node.known_log().and_then(|log| log.last);
+    current_term(node)
+        .zip(last_entry)
+        .is_some_and(|(stored_term, (_, log_term))| stored_term < log_term)
+}
+
+/// Returns whether a page that is reported as corrupt has a valid header, with its own id and a
+/// known kind. Corruption rarely looks like this, but a page from another transaction does.
+fn has_page_of_other_transaction(node: &Node) -> bool {
+    node.findings.iter().any(|finding| {
         let (Some(file), Some(page)) = (&finding.place.file, finding.place.page) else {
             return false;
         };
+        // Pages 0 and 1 are the meta pages.
+        if !is_damage(finding) || page <= 1 {
+            return false;
+        }
         let store = if file == LOG_FILE {
             &node.log_store
         } else {
             &node.stable_store
         };
-        let is_page = |it: PageHeader| {
-            it.id.0 == page && it.kind().is_some_and(|kind| kind != PageKind::Meta)
-        };
-        is_damage(finding)
-            && page > 1
-            && header(&node.path.join(file), page, store).is_some_and(is_page)
-    };
-    node.findings.iter().any(is_whole)
+        read_page_header(&node.path.join(file), page, store).is_some_and(|header| {
+            header.id.0 == page && header.kind().is_some_and(|kind| kind != PageKind::Meta)
+        })
+    })
 }
 
-/// The header that is in the place of this page.
-fn header(path: &Path, page: u64, store: &Store) -> Option<PageHeader> {
-    let mut bytes = [0; 16];
+fn read_page_header(path: &Path, page: u64, store: &Store) -> Option<PageHeader> {
     let offset = page.checked_mul(store.page_size as u64)?;
-    File::open(path)
-        .ok()?
-        .read_exact_at(&mut bytes, offset)
-        .ok()?;
+    let file = File::open(path).ok()?;
+    let mut bytes = [0; 16];
+    file.read_exact_at(&mut bytes, offset).ok()?;
     PageHeader::decode(&bytes)
 }

@@ -1,246 +1,271 @@
-//! History of one server, from its log: the term of each index, and every configuration.
+//! A compact summary of one server's log: the term at each index, and the configuration entries.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use crate::payload::Head;
+use super::servers::{last_index, newest_snapshot};
 use crate::raft::codec::decode_configuration;
 use crate::raft::{Configuration, ConfigurationAt, Index, Log, LogType, Term};
 use crate::state::Node;
-use crate::state::entries::{Entries, head};
 
-/// Maximum number of configurations of a log that are kept, the newest: no cluster changes its members more often
-/// between snapshots.
-const MOST_CONFIGURATIONS: usize = 1000;
+/// Only this many of a log's last configurations are kept. No real cluster changes its members
+/// more often between two snapshots.
+const MAX_CONFIGURATIONS: usize = 1000;
 
-/// Adjacent entries of one term.
+/// A range of consecutive entries that have the same term.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TermSpan {
-    /// Index of the first.
+    /// The index of the first entry.
     pub first: u64,
-    /// Index of the last.
+    /// The index of the last entry.
     pub last: u64,
-    /// Their term.
+    /// The term of the entries.
     pub term: Term,
 }
 
-/// Filled entry by entry, while the log is read.
+/// The summary of one log. It is built entry by entry during the scan.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct History {
+pub(crate) struct LogHistory {
     spans: Vec<TermSpan>,
     configurations: Vec<ConfigurationAt>,
-    last_elected: Option<(Index, Term)>,
+    last_leader_start: Option<(Index, Term)>,
 }
 
-impl History {
-    /// Adds the next entry.
+impl LogHistory {
+    /// Adds the next entry of the log.
     #[inline]
-    pub(super) fn add(&mut self, log: &Log<'_>) {
+    pub(super) fn add(&mut self, entry: &Log<'_>) {
+        let Log { index, term, .. } = *entry;
         match self.spans.last_mut() {
-            Some(span)
-                if span.term == log.term && span.last.checked_add(1) == Some(log.index.0) =>
-            {
-                span.last = log.index.0;
+            Some(span) if span.term == term && span.last.checked_add(1) == Some(index.0) => {
+                span.last = index.0
             }
             _ => self.spans.push(TermSpan {
-                first: log.index.0,
-                last: log.index.0,
-                term: log.term,
+                first: index.0,
+                last: index.0,
+                term,
             }),
         }
-        // Entries that no leader appended have the zero time: those of a bootstrap and those of plans.
-        if !log.appended_at.is_zero() && self.last_elected.is_none_or(|(_, term)| log.term > term) {
-            self.last_elected = Some((log.index, log.term));
-        }
-        if log.kind == LogType::Configuration
-            && let Ok(configuration) = decode_configuration(log.data.as_deref().unwrap_or_default())
+
+        // Only leaders set a timestamp. Entries of a bootstrap or a plan have the zero time.
+        let is_from_leader = !entry.appended_at.is_zero();
+        if is_from_leader
+            && self
+                .last_leader_start
+                .is_none_or(|(_, last_term)| term > last_term)
         {
-            if self.configurations.len() == MOST_CONFIGURATIONS {
+            self.last_leader_start = Some((index, term));
+        }
+
+        if entry.kind == LogType::Configuration
+            && let Ok(members) = decode_configuration(entry.data.as_deref().unwrap_or_default())
+        {
+            if self.configurations.len() == MAX_CONFIGURATIONS {
                 self.configurations.remove(0);
             }
-            let (index, term, configuration) = (log.index, log.term, Arc::new(configuration));
             self.configurations.push(ConfigurationAt {
                 index,
                 term,
-                configuration,
+                configuration: Arc::new(members),
             });
         }
     }
 
-    /// The terms of all entries, in order.
+    /// Returns the term spans in log order.
     pub(super) fn spans(&self) -> &[TermSpan] {
         &self.spans
     }
 
-    /// The term of the entry at `index`, when the log has it.
+    /// Returns the term of the entry at `index`, if the log has that entry.
     pub(super) fn term_at(&self, index: Index) -> Option<Term> {
-        self.span_of(index).map(|span| span.term)
+        self.span_at(index).map(|span| span.term)
     }
 
-    /// The configuration that the log has at `index`.
+    /// Returns the entry at `index`, if it is a configuration.
     pub(super) fn configuration_at(&self, index: Index) -> Option<&ConfigurationAt> {
-        self.configurations.iter().find(|at| at.index == index)
+        self.configurations
+            .iter()
+            .find(|entry| entry.index == index)
     }
 
-    /// All configurations that the log has, in its order.
+    /// Returns the configuration entries in log order.
     pub(super) fn configurations(&self) -> &[ConfigurationAt] {
         &self.configurations
     }
 
-    /// The last configuration that must be committed, and the one that a leader appended after it: it changes the members only then.
-    /// (hashicorp/raft raft.go configurationChangeChIfStable)
-    pub(super) fn committed_members(&self) -> Option<(&ConfigurationAt, &ConfigurationAt)> {
-        let [.., committed, last] = self.configurations() else {
+    /// Returns the first entry of the last term in which an elected leader appended entries.
+    pub(super) fn last_leader_start(&self) -> Option<(Index, Term)> {
+        self.last_leader_start
+    }
+
+    fn span_at(&self, index: Index) -> Option<&TermSpan> {
+        let position = self.spans.partition_point(|span| span.last < index.0);
+        self.spans
+            .get(position)
+            .filter(|span| span.first <= index.0)
+    }
+
+    /// Returns the first index of the span that contains `index`, or `index` if there is none.
+    fn span_start(&self, index: Index) -> u64 {
+        self.span_at(index).map_or(index.0, |span| span.first)
+    }
+}
+
+/// The last two configurations of a log, of which the earlier one is known to be committed.
+pub(super) struct MembershipChange<'a> {
+    pub committed: &'a ConfigurationAt,
+    pub latest: &'a ConfigurationAt,
+}
+
+/// A checked server together with the summary of its log.
+#[derive(Clone, Copy)]
+pub(crate) struct ServerLog<'a> {
+    pub node: &'a Node,
+    pub history: &'a LogHistory,
+}
+
+/// Pairs each of `nodes` with the history at the same position.
+pub(super) fn server_logs<'a>(
+    nodes: &'a [Node],
+    histories: &'a [LogHistory],
+) -> impl Iterator<Item = ServerLog<'a>> {
+    nodes
+        .iter()
+        .zip(histories)
+        .map(|(node, history)| ServerLog { node, history })
+}
+
+/// Returns the log of the server `id`, if that server was checked.
+pub(super) fn find_server_log<'a>(
+    nodes: &'a [Node],
+    histories: &'a [LogHistory],
+    id: &str,
+) -> Option<ServerLog<'a>> {
+    server_logs(nodes, histories).find(|log| log.id() == id)
+}
+
+impl<'a> ServerLog<'a> {
+    pub(super) fn id(self) -> &'a str {
+        &self.node.id
+    }
+
+    /// Returns whether the content of the log is known, which it is not if the file is corrupt.
+    pub(super) fn is_known(self) -> bool {
+        self.node.known_log().is_some()
+    }
+
+    /// Returns whether the server's newest snapshot covers the entry with this index and term.
+    pub(super) fn snapshot_covers(self, index: Index, term: Term) -> bool {
+        newest_snapshot(self.node)
+            .is_some_and(|snapshot| snapshot.index >= index && snapshot.term >= term)
+    }
+
+    /// Returns whether the server has stored the entry, in its log or before a compaction.
+    ///
+    /// A snapshot that ends beyond the log does not count. A leader sent it, so its entries were
+    /// only ever in the logs of other servers.
+    pub(super) fn has_entry(self, index: Index, term: Term) -> bool {
+        let was_compacted =
+            self.snapshot_covers(index, term) && !self.node.log_ends_below_snapshot();
+        was_compacted || self.history.term_at(index) == Some(term)
+    }
+
+    /// Returns whether the log is known and the server has not stored the entry.
+    pub(super) fn lacks_entry(self, index: Index, term: Term) -> bool {
+        self.is_known() && !self.has_entry(index, term)
+    }
+
+    /// Returns the last membership change, if a leader made it. A leader appends a configuration
+    /// only after the previous one is committed. (hashicorp/raft raft.go
+    /// configurationChangeChIfStable)
+    pub(super) fn last_membership_change(self) -> Option<MembershipChange<'a>> {
+        self.node.known_log()?;
+        let [.., committed, latest] = self.history.configurations() else {
             return None;
         };
-        // Those of plans were not appended by a leader.
-        let is_elected = self
-            .last_elected
-            .is_some_and(|(index, _)| index <= last.index);
-        is_elected.then_some((committed, last))
+        // The configurations that a plan wrote precede the first leader, and prove nothing.
+        let (leader_start, _) = self.history.last_leader_start?;
+        (leader_start <= latest.index).then_some(MembershipChange { committed, latest })
     }
 
-    /// The first entry of the last term in which a leader appended one.
-    pub(super) fn last_elected(&self) -> Option<(Index, Term)> {
-        self.last_elected
-    }
-
-    /// The last index up to which the logs of both servers are one, by log matching; 0 when they share nothing that
-    /// can be compared.
-    pub(super) fn matched(&self, node: &Node, other: &History, other_node: &Node) -> Index {
-        let mut index = node.last().0.min(other_node.last().0);
+    /// Returns the last index up to which both logs are equal, or 0 if they differ from the start.
+    ///
+    /// By the Log Matching property, logs that have the same term at an index are equal up to it.
+    pub(super) fn last_shared_index(self, other: ServerLog<'_>) -> Index {
+        let mut index = last_index(self.node).min(last_index(other.node));
         while index > Index(0) {
-            let start =
-                |history: &History| history.span_of(index).map_or(index.0, |span| span.first);
-            match (
-                term_of(node, self, index),
-                term_of(other_node, other, index),
-            ) {
-                (Some(mine), Some(theirs)) if mine != theirs => {
-                    index = Index(start(self).max(start(other)).saturating_sub(1));
+            match (self.term_at(index), other.term_at(index)) {
+                (Some(own_term), Some(other_term)) if own_term != other_term => {
+                    let conflict_start = self
+                        .history
+                        .span_start(index)
+                        .max(other.history.span_start(index));
+                    index = Index(conflict_start.saturating_sub(1));
                 }
-                // What is before a snapshot was committed, and can't differ between servers of one cluster.
+                // A compacted entry was committed, so it cannot differ within a cluster.
                 _ => return index,
             }
         }
         index
     }
 
-    fn span_of(&self, index: Index) -> Option<&TermSpan> {
-        self.spans
-            .get(self.spans.partition_point(|span| span.last < index.0))
-            .filter(|span| span.first <= index.0)
-    }
-}
+    /// Returns the index at which one of two separately bootstrapped servers joined the cluster of
+    /// the other, if that has happened.
+    ///
+    /// That index is the newest configuration that both servers have. The logs may differ before
+    /// it, because the joining server's earlier state was superseded.
+    pub(super) fn join_index(self, other: ServerLog<'_>) -> Option<Index> {
+        let own_initial = self.initial_configuration()?;
+        let other_initial = other.initial_configuration()?;
+        if own_initial.configuration == other_initial.configuration {
+            return None;
+        }
 
-/// The configurations of a server's log and of its newest snapshot, with their indexes.
-fn known<'a>(
-    (node, history): (&'a Node, &'a History),
-) -> impl Iterator<Item = (Index, &'a Configuration)> {
-    let snapshot = node
-        .snapshots
-        .listed
-        .first()
-        .map(|meta| (meta.configuration_index, &meta.configuration));
-    history
-        .configurations()
-        .iter()
-        .map(|at| (at.index, &*at.configuration))
-        .chain(snapshot)
-}
-
-/// The entry from which on two servers have one log, though each began with members of its own: the newest configuration that both know,
-/// by which one was added to the cluster of the other. What they had before was replaced.
-pub(super) fn joined_at(one: (&Node, &History), other: (&Node, &History)) -> Option<Index> {
-    let first = |(node, _): (&'_ Node, _)| {
-        node.log
-            .first_configuration
-            .clone()
-            .filter(|at| at.index == Index(1))
-    };
-    let are_apart = first(one)
-        .zip(first(other))
-        .is_some_and(|(a, b)| a.configuration != b.configuration);
-    let is_known = |index| known(other).any(|(at, _)| at == index);
-    let (index, members) = known(one)
-        .filter(|(index, _)| is_known(*index))
-        .max_by_key(|(index, _)| *index)?;
-    let terms = [one, other].map(|(_, history)| history.term_at(index));
-    let is_one_entry = known(other).any(|at| at == (index, members))
-        && !matches!(terms, [Some(a), Some(b)] if a != b);
-    (are_apart && is_one_entry && index > Index(1)).then_some(index)
-}
-
-/// The term of an entry by the log, or by the snapshot that ends with it.
-fn term_of(node: &Node, history: &History, index: Index) -> Option<Term> {
-    let snapshot = node
-        .snapshots
-        .listed
-        .first()
-        .filter(|meta| meta.index == index)
-        .map(|meta| meta.term);
-    snapshot.or_else(|| history.term_at(index))
-}
-
-/// Whether a server has the entry `index` of term `term`, in its log or in its snapshot. A snapshot that ends above the log was
-/// received from a leader: its entries were in the logs of others.
-pub(super) fn has_entry(node: &Node, history: &History, index: Index, term: Term) -> bool {
-    let in_snapshot = node
-        .snapshots
-        .listed
-        .first()
-        .is_some_and(|meta| meta.index >= index && meta.term >= term);
-    (in_snapshot && !node.log_ends_below_snapshot()) || history.term_at(index) == Some(term)
-}
-
-/// What `see` makes of each entry, as far as they can be read.
-pub(super) fn walk<T>(
-    mut entries: Option<Entries>,
-    see: impl Fn(&Log<'_>) -> T,
-) -> impl Iterator<Item = T> {
-    std::iter::from_fn(move || Some(see(&entries.as_mut()?.next_log().ok()??)))
-}
-
-/// The blocks in the log of `dir` from entry `from` on, each with index and term of its entry.
-pub(super) fn blocks(
-    dir: &Path,
-    from: Index,
-) -> impl Iterator<Item = (Head, (Index, Term))> + use<> {
-    walk(Entries::open(dir, from).ok(), |log| {
-        Some((head(log)?, (log.index, log.term)))
-    })
-    .flatten()
-}
-
-/// Blocks of a log, each on the one before. They must have been confirmed: a sequencer makes none before the last one is. (op-node
-/// rollup/sequencing/sequencer.go onBuildSealed)
-pub(super) struct Successive {
-    /// Number of the first.
-    pub first: u64,
-    /// Number of the last, which alone may not have been confirmed.
-    pub last: u64,
-    /// The entry of the one before the last.
-    pub confirmed: (Index, Term),
-}
-
-impl Successive {
-    /// Those in the entries of `node` from `from` on.
-    pub(super) fn from(node: &Node, from: Index) -> Option<Successive> {
-        let mut before = None;
-        let pairs = blocks(&node.path, from).filter_map(|block| {
-            let (parent, confirmed) = before
-                .replace(block)
-                .filter(|(it, _)| it.hash == block.0.parent_hash)?;
-            Some(Successive {
-                first: parent.number,
-                last: block.0.number,
-                confirmed,
+        let (index, members) = self
+            .configurations()
+            .filter(|(index, _)| {
+                other
+                    .configurations()
+                    .any(|(other_index, _)| other_index == *index)
             })
-        });
-        pairs.reduce(|all, next| Successive {
-            first: all.first,
-            ..next
-        })
+            .max_by_key(|(index, _)| *index)?;
+        let has_same_members = other
+            .configurations()
+            .any(|entry| entry == (index, members));
+        let terms_conflict = matches!(
+            (self.history.term_at(index), other.history.term_at(index)),
+            (Some(own_term), Some(other_term)) if own_term != other_term
+        );
+        (has_same_members && !terms_conflict && index > Index(1)).then_some(index)
+    }
+
+    /// Returns the configuration at index 1, if the log still has it.
+    pub(super) fn initial_configuration(self) -> Option<&'a ConfigurationAt> {
+        self.node
+            .log
+            .first_configuration
+            .as_ref()
+            .filter(|entry| entry.index == Index(1))
+    }
+
+    /// Returns the configurations in the log and in the newest snapshot, each with its index.
+    fn configurations(self) -> impl Iterator<Item = (Index, &'a Configuration)> {
+        let in_log = self
+            .history
+            .configurations()
+            .iter()
+            .map(|entry| (entry.index, &*entry.configuration));
+        let in_snapshot = newest_snapshot(self.node)
+            .map(|snapshot| (snapshot.configuration_index, &snapshot.configuration));
+        in_log.chain(in_snapshot)
+    }
+
+    /// Returns the term at `index`, from the snapshot if that ends there and otherwise from the
+    /// log.
+    fn term_at(self, index: Index) -> Option<Term> {
+        match newest_snapshot(self.node) {
+            Some(snapshot) if snapshot.index == index => Some(snapshot.term),
+            _ => self.history.term_at(index),
+        }
     }
 }
 
@@ -250,33 +275,27 @@ mod tests {
     use crate::raft::AppendedAt;
     use crate::raft::codec::encode_configuration;
 
-    fn history(terms: &[u64]) -> History {
-        let mut history = History::default();
-        add(&mut history, 3, terms);
+    /// Returns the history of a log that starts at index 3 and has a configuration at each even
+    /// index.
+    fn history_with_terms(terms: &[u64]) -> LogHistory {
+        let mut history = LogHistory::default();
+        for (index, &term) in (3_u64..).zip(terms) {
+            let mut entry = Log::new(Index(index), Term(term), LogType::Noop, None);
+            entry.appended_at = AppendedAt::from_unix(1, 0);
+            if index.is_multiple_of(2) {
+                let mut members = Vec::new();
+                encode_configuration(&Configuration::default(), &mut members);
+                entry.kind = LogType::Configuration;
+                entry.data = Some(members.into());
+            }
+            history.add(&entry);
+        }
         history
     }
 
-    /// Each second entry is a configuration.
-    fn add(history: &mut History, first: u64, terms: &[u64]) {
-        for (index, term) in (first..).zip(terms) {
-            let (index, term, appended_at) =
-                (Index(index), Term(*term), AppendedAt::from_unix(1, 0));
-            let (mut kind, mut data) = (LogType::Noop, None);
-            if index.0.is_multiple_of(2) {
-                let mut members = Vec::new();
-                encode_configuration(&Configuration::default(), &mut members);
-                (kind, data) = (LogType::Configuration, Some(members.into()));
-            }
-            history.add(&Log {
-                appended_at,
-                ..Log::new(index, term, kind, data)
-            });
-        }
-    }
-
     #[test]
-    fn each_index_has_its_term_and_none_outside_of_the_log() {
-        let history = history(&[1, 1, 4, 4, 4, 6]);
+    fn term_is_known_only_for_indexes_in_the_log() {
+        let history = history_with_terms(&[1, 1, 4, 4, 4, 6]);
         let terms: Vec<_> = (2..10)
             .map(|index| history.term_at(Index(index)).map(|term| term.0))
             .collect();
@@ -293,18 +312,18 @@ mod tests {
                 None
             ]
         );
-        assert_eq!(history.last_elected(), Some((Index(8), Term(6))));
+        assert_eq!(history.last_leader_start(), Some((Index(8), Term(6))));
     }
 
     #[test]
-    fn the_newest_configurations_are_kept() {
-        let terms = vec![1; 2 * MOST_CONFIGURATIONS + 4];
-        let whole = history(&terms);
-        assert_eq!(whole.configurations().len(), MOST_CONFIGURATIONS);
+    fn oldest_configurations_are_dropped_beyond_the_limit() {
+        let terms = vec![1; 2 * MAX_CONFIGURATIONS + 4];
+        let history = history_with_terms(&terms);
+        assert_eq!(history.configurations().len(), MAX_CONFIGURATIONS);
         assert_eq!(
-            whole.configurations()[0].index,
+            history.configurations()[0].index,
             Index(8),
-            "those of 4 and 6 are gone"
+            "the entries at 4 and 6 are dropped"
         );
     }
 }

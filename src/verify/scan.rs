@@ -1,156 +1,261 @@
-//! The content of several servers' directories, read and compared with each other.
+//! Reads the servers' directories and compares them with each other.
 
 use std::collections::HashSet;
+use std::slice;
 
-use super::history::{History, TermSpan};
-use super::log_matching::{self, Digest};
-use super::membership::{self};
-use super::quorum::Quorums;
-use super::{access, cluster, forked, heads, identity, leaders, snapshot_log};
-use crate::raft::{Index, Log};
+use super::checks::log_matching::{self, LogDigest, ScannedLogs};
+use super::checks::quorum::QuorumCheck;
+use super::checks::{
+    foreign_servers, forks, heads, identity, leaders, membership, missing_servers, permissions,
+    snapshots, unused_state, votes,
+};
+use super::history::LogHistory;
+use super::servers::{databases, foreign_ids};
+use crate::raft::Log;
 use crate::report::{Finding, FindingId, Progress, Severity};
-use crate::state::dir::{LOG_FILE, STABLE_FILE};
 use crate::state::{Depth, Error, Node, StateDir, Store, is_no_file};
 
-/// The servers without those that a finding says to be of another cluster.
-pub(super) fn of_one_cluster<'a>(nodes: &'a [Node], findings: &[Finding]) -> Vec<&'a Node> {
-    let strangers = strangers(findings);
-    nodes
-        .iter()
-        .filter(|node| !strangers.contains(node.id.as_str()))
-        .collect()
+/// Whether the directories are the ones that the servers run on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum StateOrigin {
+    /// The servers are started on these directories.
+    InPlace,
+    /// The directories are copies, as in a backup. Each may have been taken at a different time.
+    Copied,
 }
 
-pub(super) fn strangers(findings: &[Finding]) -> HashSet<&str> {
-    let found = findings
-        .iter()
-        .filter(|finding| finding.is(FindingId::ConfigurationsDiffer));
-    found
-        .filter_map(|finding| finding.place.node.as_deref())
-        .collect()
-}
-
-/// Content of several servers' directories.
-#[derive(Default)]
-pub(super) struct Looked {
+/// The contents of the servers' directories. `nodes`, `histories` and `digests` are parallel.
+pub(super) struct ClusterScan {
     pub nodes: Vec<Node>,
-    pub histories: Vec<History>,
-    /// One for each of the nodes; without entries when there is nothing to compare.
-    pub digests: Vec<Digest>,
+    pub histories: Vec<LogHistory>,
+    /// A digest is empty if there is no second server to compare with.
+    digests: Vec<LogDigest>,
+    /// Findings about file permissions.
     pub findings: Vec<Finding>,
-    /// Whether each may be of another moment, as in a backup of running servers.
-    pub are_copies: bool,
+    pub origin: StateOrigin,
 }
 
-impl Looked {
-    pub(super) fn at(
+/// Summarizes one log while it is being read.
+#[derive(Default)]
+struct LogCollector {
+    history: LogHistory,
+    digest: LogDigest,
+    needs_digest: bool,
+}
+
+impl LogCollector {
+    /// Adds the next entry. `None` means that the reader starts over.
+    fn visit(&mut self, entry: Option<&Log<'_>>, progress: &dyn Progress) {
+        let Some(entry) = entry else {
+            self.history = LogHistory::default();
+            self.digest = LogDigest::default();
+            return;
+        };
+        self.history.add(entry);
+        if self.needs_digest {
+            self.digest.add(entry);
+        }
+        progress.advance(entry.data.as_ref().map_or(0, |data| data.len() as u64));
+    }
+}
+
+/// Scans the servers and compares them. Returns the scan and the findings of the comparison.
+///
+/// Running servers are read one after another, so writes between the reads can look like a
+/// contradiction. If a server has written since it was read, the scan is repeated, and only errors
+/// and warnings that both scans found are kept. A false one does not repeat, because a leader
+/// continues only after a quorum has caught up.
+pub(super) fn scan_with_retry(
+    dirs: &[StateDir],
+    depth: Depth,
+    origin: StateOrigin,
+    progress: &dyn Progress,
+) -> Result<(ClusterScan, Vec<Finding>), Error> {
+    let first_scan = ClusterScan::read(dirs, depth, origin, progress)?;
+    let first_findings = first_scan.compare_servers()?;
+    if first_findings.iter().all(is_note) || !first_scan.has_changed_on_disk() {
+        return Ok((first_scan, first_findings));
+    }
+    drop(first_scan);
+
+    let scan = ClusterScan::read(dirs, depth, origin, &())?;
+    let mut findings = scan.compare_servers()?;
+    findings.retain(|finding| {
+        // In a running cluster, the leader's last entry is normally still being replicated.
+        let is_transient =
+            finding.is(FindingId::LogEndUnderReplicated) || !first_findings.contains(finding);
+        is_note(finding) || !is_transient
+    });
+    Ok((scan, findings))
+}
+
+fn is_note(finding: &Finding) -> bool {
+    finding.severity == Severity::Note
+}
+
+impl ClusterScan {
+    fn empty(origin: StateOrigin) -> ClusterScan {
+        ClusterScan {
+            nodes: Vec::new(),
+            histories: Vec::new(),
+            digests: Vec::new(),
+            findings: Vec::new(),
+            origin,
+        }
+    }
+
+    /// Reads each directory once. An I/O error becomes a finding of its server, unless no server
+    /// can be read.
+    pub(super) fn read(
         dirs: &[StateDir],
         depth: Depth,
+        origin: StateOrigin,
         progress: &dyn Progress,
-    ) -> Result<Looked, Error> {
-        let compares = dirs.len() > 1;
-        let mut looked = Looked::default();
-        let mut closed = Vec::new();
+    ) -> Result<ClusterScan, Error> {
+        let mut scan = ClusterScan::empty(origin);
+        let mut unreadable = Vec::new();
         for dir in dirs {
-            let fresh = || (History::default(), compares.then(Digest::default));
-            let (mut history, mut digest) = fresh();
-            let mut each = |log: Option<&Log<'_>>| match log {
-                Some(log) => {
-                    history.add(log);
-                    digest.iter_mut().for_each(|digest| digest.add(log));
-                    progress.advance(log.data.as_ref().map_or(0, |data| data.len() as u64));
-                }
-                None => (history, digest) = fresh(),
+            let mut collector = LogCollector {
+                needs_digest: dirs.len() > 1,
+                ..LogCollector::default()
             };
-            let seen = match dir.other_store() {
+            let result = match dir.other_store() {
                 Some(store) => Ok(Node::elsewhere(dir, &store)),
-                None => Node::read(dir, depth, &mut each),
+                None => Node::read(dir, depth, &mut |entry: Option<&Log<'_>>| {
+                    collector.visit(entry, progress)
+                }),
             };
-            match seen {
+            match result {
                 Ok(node) => {
-                    looked.findings.extend(access::check(&node));
-                    looked.push(node, history, digest);
+                    scan.findings
+                        .extend(permissions::check_as_directory_owner(&node));
+                    scan.push(node, collector.history, collector.digest);
                 }
-                // The others can be looked at all the same.
-                Err(Error::Io(error)) => closed.push((dir, error)),
+                Err(Error::Io(error)) => unreadable.push((dir, error)),
                 Err(error) => return Err(error),
             }
         }
-        for (dir, error) in closed {
-            // Something else in a file's place is known, also of a single server.
-            if looked.nodes.is_empty() && !is_no_file(&error) {
+
+        for (dir, error) in unreadable {
+            // A database that is not a regular file is a finding, even for a single server.
+            if scan.nodes.is_empty() && !is_no_file(&error) {
                 return Err(error.into());
             }
-            looked.push(Node::closed(dir, &error), History::default(), None);
+            scan.push(
+                Node::closed(dir, &error),
+                LogHistory::default(),
+                LogDigest::default(),
+            );
         }
-        Ok(looked)
+        Ok(scan)
     }
 
-    /// Compares the servers with each other. Those of another cluster say nothing about these, but
-    /// take part in the election.
-    fn compare(&self) -> Result<Vec<Finding>, Error> {
+    fn push(&mut self, node: Node, history: LogHistory, digest: LogDigest) {
+        self.nodes.push(node);
+        self.histories.push(history);
+        self.digests.push(digest);
+    }
+
+    pub(super) fn logs(&self) -> ScannedLogs<'_> {
+        ScannedLogs {
+            nodes: &self.nodes,
+            histories: &self.histories,
+            digests: &self.digests,
+        }
+    }
+
+    pub(super) fn quorum_check(&self) -> QuorumCheck<'_> {
+        QuorumCheck {
+            nodes: &self.nodes,
+            histories: &self.histories,
+            are_copies: self.origin == StateOrigin::Copied,
+        }
+    }
+
+    /// Compares the servers with each other.
+    ///
+    /// Servers of another cluster are left out of most comparisons, because their logs prove
+    /// nothing about this cluster. They still take part in elections.
+    fn compare_servers(&self) -> Result<Vec<Finding>, Error> {
         if self.nodes.len() < 2 {
             let mut findings = Vec::new();
-            self.quorums().check(&mut findings);
-            identity::copies(&self.nodes, &mut findings);
+            findings.extend(self.quorum_check().run().map(|violation| violation.finding));
+            identity::check_copied_directories(&self.nodes, &mut findings);
             return Ok(findings);
         }
-        let mut findings = self.of_other_clusters()?;
-        let strangers = strangers(&findings);
-        let all = self.nodes.iter().map(|node| node.id.as_str()).collect();
-        let more = self
-            .without(&strangers)
-            .as_ref()
-            .unwrap_or(self)
-            .compare_kin(&all)?;
-        findings.extend(more);
-        identity::copies(&self.nodes, &mut findings);
-        // Whoever was set back can be such a server, too, and that says more.
+
+        let mut findings = self.check_foreign_servers()?;
+        let checked_ids = self.nodes.iter().map(|node| node.id.as_str()).collect();
+        let filtered = self.without_servers(&foreign_ids(&findings));
+        findings.extend(
+            filtered
+                .as_ref()
+                .unwrap_or(self)
+                .compare_within_cluster(&checked_ids)?,
+        );
+        identity::check_copied_directories(&self.nodes, &mut findings);
+
+        // A rollback can also allow two leaders, and its own error is the more precise one.
         if findings
             .iter()
             .all(|finding| finding.severity < Severity::Error)
         {
-            leaders::two_at_once(&self.nodes, &mut findings);
+            leaders::check_split_brain(&self.nodes, &mut findings);
         }
         Ok(findings)
     }
 
-    pub(super) fn logs(&self) -> log_matching::Logs<'_> {
-        (&self.nodes, &self.histories, &self.digests)
-    }
-
-    pub(super) fn quorums(&self) -> Quorums<'_> {
-        Quorums {
-            nodes: &self.nodes,
-            histories: &self.histories,
-            are_copies: self.are_copies,
-        }
-    }
-
-    /// Reports the servers of another cluster than most.
-    pub(super) fn of_other_clusters(&self) -> Result<Vec<Finding>, Error> {
+    /// Compares servers that all belong to one cluster. `checked_ids` also has the ids of the
+    /// checked servers of other clusters.
+    fn compare_within_cluster(&self, checked_ids: &HashSet<&str>) -> Result<Vec<Finding>, Error> {
+        let ClusterScan {
+            nodes, histories, ..
+        } = self;
         let mut findings = Vec::new();
-        membership::compare(&self.nodes, &self.histories, &mut findings);
+        log_matching::check(self.logs(), &mut findings)?;
+        unused_state::check(nodes, &mut findings);
+        votes::check_lost_candidacies(nodes, histories, &mut findings);
+        missing_servers::check_unchecked_members(nodes, checked_ids, &mut findings);
+        membership::check_outdated(nodes, histories, &mut findings);
+        leaders::check_unrepairable_logs(nodes, histories, &mut findings);
+        leaders::check_leader_entries(nodes, &mut findings);
+        heads::check_conflicting_heads(nodes, &mut findings);
+        heads::check_conflicting_snapshots(nodes, &mut findings);
+        findings.extend(self.quorum_check().run().map(|violation| violation.finding));
+        Ok(findings)
+    }
+
+    /// Reports the servers that belong to another cluster than the majority. Three kinds of
+    /// evidence are tried, and the first that finds a server is used.
+    pub(super) fn check_foreign_servers(&self) -> Result<Vec<Finding>, Error> {
+        let mut findings = Vec::new();
+        foreign_servers::check_committed_configurations(
+            &self.nodes,
+            &self.histories,
+            &mut findings,
+        );
         if findings.is_empty() {
-            membership::strangers(self.logs(), &mut findings)?;
+            foreign_servers::check_disjoint_members(self.logs(), &mut findings)?;
         }
         if findings.is_empty() {
-            forked::forked(&self.nodes, &self.histories, &mut findings);
+            forks::check_forked_logs(&self.nodes, &self.histories, &mut findings);
         }
         Ok(findings)
     }
 
-    /// Compares snapshots with logs: those of `strangers` with their own alone.
-    pub(super) fn snapshots(&self, strangers: &HashSet<&str>) -> Vec<Finding> {
+    /// Compares snapshots with logs. The snapshot of a `foreign` server is compared only with that
+    /// server's own log.
+    pub(super) fn check_snapshots(&self, foreign: &HashSet<&str>) -> Vec<Finding> {
         let mut findings = Vec::new();
-        let without = self.without(strangers);
-        let kin = without.as_ref().unwrap_or(self);
-        snapshot_log::check(&kin.nodes, &kin.histories, &mut findings);
+        let filtered = self.without_servers(foreign);
+        let cluster = filtered.as_ref().unwrap_or(self);
+        snapshots::check(&cluster.nodes, &cluster.histories, &mut findings);
+
         for (node, history) in self.nodes.iter().zip(&self.histories) {
-            if strangers.contains(node.id.as_str()) {
-                snapshot_log::check(
-                    std::slice::from_ref(node),
-                    std::slice::from_ref(history),
+            if foreign.contains(node.id.as_str()) {
+                snapshots::check(
+                    slice::from_ref(node),
+                    slice::from_ref(history),
                     &mut findings,
                 );
             }
@@ -158,123 +263,35 @@ impl Looked {
         findings
     }
 
-    /// The look without these servers, if there are any.
-    fn without(&self, ids: &HashSet<&str>) -> Option<Looked> {
-        let mut rest = (!ids.is_empty()).then(|| Looked {
-            are_copies: self.are_copies,
-            ..Looked::default()
-        })?;
-        for ((node, history), digest) in self.nodes.iter().zip(&self.histories).zip(&self.digests) {
+    /// Returns a copy of the scan without the servers `ids`, or `None` if `ids` is empty.
+    fn without_servers(&self, ids: &HashSet<&str>) -> Option<ClusterScan> {
+        if ids.is_empty() {
+            return None;
+        }
+        let mut rest = ClusterScan::empty(self.origin);
+        for (position, node) in self.nodes.iter().enumerate() {
             if !ids.contains(node.id.as_str()) {
-                rest.push(node.clone(), history.clone(), Some(digest.clone()));
+                rest.push(
+                    node.clone(),
+                    self.histories[position].clone(),
+                    self.digests[position].clone(),
+                );
             }
         }
         Some(rest)
     }
 
-    /// Compares servers of one cluster; `all` are the ids of those that are here.
-    fn compare_kin(&self, all: &HashSet<&str>) -> Result<Vec<Finding>, Error> {
-        let (nodes, histories, _) = self.logs();
-        let mut findings = Vec::new();
-        log_matching::check(self.logs(), &mut findings)?;
-        cluster::check(nodes, histories, all, &mut findings);
-        membership::check(nodes, histories, &mut findings);
-        leaders::cannot_follow(nodes, histories, &mut findings);
-        leaders::short_logs(nodes, &mut findings);
-        heads::highest_blocks(nodes, &mut findings);
-        heads::snapshot_states(nodes, &mut findings);
-        self.quorums().check(&mut findings);
-        Ok(findings)
-    }
-
-    /// Whether a server has written something since it was read.
-    fn has_moved(&self) -> bool {
-        let has_moved = |node: &Node| {
-            let stores = [
-                (LOG_FILE, &node.log_store),
-                (STABLE_FILE, &node.stable_store),
-            ];
-            stores.iter().any(|(file, read)| {
-                Store::read(&node.path.join(file)).is_ok_and(|store| store.txid != read.txid)
-            })
-        };
-        self.nodes.iter().any(has_moved)
-    }
-
-    fn push(&mut self, node: Node, history: History, digest: Option<Digest>) {
-        self.nodes.push(node);
-        self.histories.push(history);
-        self.digests.push(digest.unwrap_or_default());
-    }
-}
-
-/// Looks at the servers, and compares them. They are read one after the other, so what running ones
-/// did meanwhile looks like a contradiction. Such a thing isn't found again by a second look: the
-/// others had it before a leader went on.
-pub(super) fn steady_look(
-    dirs: &[StateDir],
-    depth: Depth,
-    are_copies: bool,
-    progress: &dyn Progress,
-) -> Result<(Looked, Vec<Finding>), Error> {
-    let looked = Looked {
-        are_copies,
-        ..Looked::at(dirs, depth, progress)?
-    };
-    let first = looked.compare()?;
-    if first.iter().all(is_note) || !looked.has_moved() {
-        return Ok((looked, first));
-    }
-    drop(looked);
-    let looked = Looked {
-        are_copies,
-        ..Looked::at(dirs, depth, &())?
-    };
-    let mut between = looked.compare()?;
-    // The leader's last entry is on its way to the others.
-    let is_lasting = |finding: &Finding| {
-        !finding.is(FindingId::LogEndUnderReplicated) && first.contains(finding)
-    };
-    between.retain(|finding| is_note(finding) || is_lasting(finding));
-    Ok((looked, between))
-}
-
-fn is_note(finding: &Finding) -> bool {
-    finding.severity == Severity::Note
-}
-
-/// Terms of a log that are kept, the newest: a damaged one can have a new term in each entry.
-const MOST_TERMS: usize = 1000;
-
-/// The course of a server's log.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-#[non_exhaustive]
-pub struct Course {
-    /// The terms of its entries, in order.
-    pub terms: Vec<TermSpan>,
-    /// The last entry that the newest log of the cluster has too; none for a server of another
-    /// cluster.
-    pub shared: Option<Index>,
-}
-
-/// One course for each of `nodes`; `kin` are those that belong to one cluster.
-pub(super) fn courses(nodes: &[Node], histories: &[History], kin: &[&Node]) -> Vec<Course> {
-    let newest = cluster::ahead(kin.iter().copied());
-    let kin: HashSet<&str> = kin.iter().map(|node| node.id.as_str()).collect();
-    let newest = newest.and_then(|newest| {
-        nodes
-            .iter()
-            .zip(histories)
-            .find(|(node, _)| node.id == newest.id)
-    });
-    let course = |(node, history): (&Node, &History)| {
-        let spans = history.spans();
-        let newest = newest.filter(|_| kin.contains(node.id.as_str()));
-        let shared = newest.map(|(newest, theirs)| theirs.matched(newest, history, node));
-        Course {
-            terms: spans[spans.len().saturating_sub(MOST_TERMS)..].to_vec(),
-            shared,
+    /// Returns whether any database has committed a transaction since it was read.
+    fn has_changed_on_disk(&self) -> bool {
+        for node in &self.nodes {
+            for (file, scanned) in databases(node) {
+                if Store::read(&node.path.join(file))
+                    .is_ok_and(|current| current.txid != scanned.txid)
+                {
+                    return true;
+                }
+            }
         }
-    };
-    nodes.iter().zip(histories).map(course).collect()
+        false
+    }
 }

@@ -1,140 +1,277 @@
-//! What servers prove about each other by their votes, read from their directories or from facts
-//! that were collected.
+//! The votes that servers have stored, and what these votes prove about the candidates.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
+use super::servers::{current_configuration, is_checked, last_term, most_up_to_date};
 use crate::raft::{Configuration, Term};
 use crate::state::Node;
 
-/// What a server proves about others.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Proof<'a> {
-    /// Its id.
-    pub id: &'a str,
-    /// The last term that it knows. Its own vote says so too, when a heartbeat has set the term
-    /// back since.
+/// A server's last vote.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Vote {
+    /// The id of the server that received the vote.
+    pub candidate: String,
     pub term: Term,
-    /// Term of its last vote, and the candidate's id. A vote that a plan wrote was never cast.
-    pub vote: Option<(Term, String)>,
 }
 
-impl<'a> Proof<'a> {
-    /// Of a server that stored this term and a vote with the candidate's address, and knows these
-    /// members.
+impl Vote {
+    /// Resolves a stored vote, which names the candidate by address. Returns `None` if no member
+    /// has that address.
+    fn resolve(term: Term, address: &str, members: &Configuration) -> Option<Vote> {
+        let candidate = members
+            .servers
+            .iter()
+            .find(|server| server.address == address)?;
+        Some(Vote {
+            candidate: candidate.id.clone(),
+            term,
+        })
+    }
+}
+
+/// Returns the vote in the server's stable store, even if a plan wrote it.
+pub(super) fn stored_vote(voter: &Node) -> Option<Vote> {
+    let (term, address) = voter.known_stable()?.vote()?;
+    Vote::resolve(term, &address, &voter.latest_configuration()?.configuration)
+}
+
+/// Returns the vote that the server cast in an election. A vote that a plan wrote was never cast.
+pub(super) fn cast_vote(voter: &Node) -> Option<Vote> {
+    if voter.is_planned() {
+        None
+    } else {
+        stored_vote(voter)
+    }
+}
+
+/// A server that won an election, according to the stored votes.
+pub(super) struct PastLeader<'a> {
+    pub id: String,
+    pub term: Term,
+    /// The checked server that has the last known entry of `term`.
+    pub newest_holder: &'a Node,
+}
+
+/// Returns the leaders of the terms in which a checked log ends, sorted by id and then by term.
+pub(super) fn past_leaders(nodes: &[Node]) -> Vec<PastLeader<'_>> {
+    let mut vote_counts: BTreeMap<Vote, usize> = BTreeMap::new();
+    for vote in nodes.iter().filter_map(cast_vote) {
+        *vote_counts.entry(vote).or_default() += 1;
+    }
+
+    let mut leaders = Vec::new();
+    for (Vote { candidate, term }, count) in vote_counts {
+        let Some(newest_holder) =
+            most_up_to_date(nodes.iter().filter(|node| last_term(node) == term))
+        else {
+            continue;
+        };
+        let Some(members) = newest_holder
+            .members()
+            .or_else(|| current_configuration(nodes))
+        else {
+            continue;
+        };
+        // A candidate votes for itself. That vote is already counted if the candidate was checked.
+        let own_vote = usize::from(!is_checked(nodes, &candidate));
+        if count + own_vote >= members.configuration.quorum() {
+            leaders.push(PastLeader {
+                id: candidate,
+                term,
+                newest_holder,
+            });
+        }
+    }
+    leaders
+}
+
+/// The term and the vote of one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct VoteRecord<'a> {
+    /// The server's id.
+    pub id: &'a str,
+    /// The highest term that the server has stored. This is the term of its vote if a heartbeat
+    /// has lowered `CurrentTerm` since.
+    pub term: Term,
+    /// The last vote that the server cast.
+    vote: Option<Vote>,
+}
+
+impl<'a> VoteRecord<'a> {
+    /// Builds a record from the stored `term` and `vote`. The vote has the candidate's address,
+    /// which is looked up in `members`. If `is_planned`, a plan wrote the vote, so it is ignored.
     pub(crate) fn new(
         id: &'a str,
         term: Term,
         vote: Option<(Term, &str)>,
         members: Option<&Configuration>,
         is_planned: bool,
-    ) -> Proof<'a> {
-        let known = term.max(vote.map(|(term, _)| term).unwrap_or_default());
-        let candidate = |(term, address): (Term, &str)| {
-            let candidate = members?
-                .servers
-                .iter()
-                .find(|server| server.address == address)?;
-            Some((term, candidate.id.clone()))
+    ) -> VoteRecord<'a> {
+        let Some((vote_term, address)) = vote else {
+            return VoteRecord {
+                id,
+                term,
+                vote: None,
+            };
         };
-        Proof {
+        let vote = match members {
+            Some(members) if !is_planned => Vote::resolve(vote_term, address, members),
+            _ => None,
+        };
+        VoteRecord {
             id,
-            term: known,
-            vote: vote.filter(|_| !is_planned).and_then(candidate),
+            term: term.max(vote_term),
+            vote,
         }
     }
 
-    /// Of a server's directory, when its stable store can be read.
-    pub(super) fn of(node: &'a Node) -> Option<Proof<'a>> {
+    /// Returns the record of a checked server, if its stable store could be read.
+    pub(super) fn from_node(node: &'a Node) -> Option<VoteRecord<'a>> {
         let stable = node.known_stable()?;
-        let planned = node.planned_term();
-        let (vote, members) = (
-            stable.vote().filter(|_| planned.is_none()),
-            node.latest_configuration(),
-        );
+        if let Some(term) = node.planned_term() {
+            return Some(VoteRecord {
+                id: &node.id,
+                term,
+                vote: None,
+            });
+        }
+        let vote = stable.vote();
         let vote = vote
             .as_ref()
             .map(|(term, address)| (*term, address.as_str()));
-        let members = members.as_ref().map(|at| at.configuration.as_ref());
-        Some(Proof::new(
+        let members = node.latest_configuration().map(|entry| entry.configuration);
+        Some(VoteRecord::new(
             &node.id,
-            planned.unwrap_or(stable.term()),
+            stable.term(),
             vote,
-            members,
+            members.as_deref(),
             node.is_planned(),
         ))
     }
+
+    fn voted_for_itself_in(&self, term: Term) -> bool {
+        self.vote
+            .as_ref()
+            .is_some_and(|vote| vote.term == term && vote.candidate == self.id)
+    }
 }
 
-/// The votes that members got.
+/// A vote from the candidate's point of view.
+#[derive(Debug)]
+struct ReceivedVote<'a> {
+    voter: &'a str,
+    term: Term,
+}
+
+/// The stored votes of all servers, grouped by candidate.
 #[derive(Debug, Default)]
-pub(crate) struct Votes<'a> {
-    /// By the candidate's id: of a thousand servers, all others may have voted for each.
-    received: HashMap<String, Vec<(Term, &'a str)>>,
-    /// Members at whose addresses others answered, in the last term of all.
-    pub(super) taken: Vec<(String, Term)>,
+pub(crate) struct VoteTally<'a> {
+    /// The votes that each candidate received, by the candidate's id.
+    received: HashMap<String, Vec<ReceivedVote<'a>>>,
+    /// Votes of the latest term for members that did not stand for election. Another server must
+    /// have used such a member's address.
+    pub(super) misattributed: Vec<Vote>,
 }
 
-impl<'a> Votes<'a> {
-    pub(crate) fn of(proofs: &[Proof<'a>]) -> Votes<'a> {
-        let mut received: HashMap<String, Vec<(Term, &str)>> = HashMap::new();
-        for (proof, (term, candidate)) in proofs
-            .iter()
-            .filter_map(|proof| Some((proof, proof.vote.as_ref()?)))
-        {
-            received
-                .entry(candidate.clone())
-                .or_default()
-                .push((*term, proof.id));
+impl<'a> VoteTally<'a> {
+    /// Groups the votes in `records`. Terms in which addresses were mixed up are left out, because
+    /// their votes prove nothing about any candidate.
+    pub(crate) fn new(records: &[VoteRecord<'a>]) -> VoteTally<'a> {
+        let mut tally = VoteTally::default();
+        for record in records {
+            if let Some(vote) = &record.vote {
+                let received = ReceivedVote {
+                    voter: record.id,
+                    term: vote.term,
+                };
+                tally
+                    .received
+                    .entry(vote.candidate.clone())
+                    .or_default()
+                    .push(received);
+            }
         }
-        // A candidate votes for itself. Who got votes and gave its own to another was not the one
-        // at its address, so the votes of that term say nothing about anybody.
-        let is_mixed_up = |proof: &Proof<'_>| {
-            let (term, candidate) = proof.vote.as_ref()?;
-            let has_votes = received.get(proof.id)?.iter().any(|(of, _)| of == term);
-            (candidate != proof.id && has_votes).then_some(*term)
-        };
-        let mixed_up: Vec<Term> = proofs.iter().filter_map(is_mixed_up).collect();
-        let last = proofs.iter().map(|proof| proof.term).max();
-        let was_candidate = |id: &str, term| {
-            let own = proofs.iter().find(|proof| proof.id == id);
-            own.is_none_or(|own| {
-                own.vote
-                    .as_ref()
-                    .is_some_and(|(of, candidate)| (*of, candidate.as_str()) == (term, id))
-            })
-        };
-        let taken = received
+
+        let mixed_up_terms: Vec<Term> = records
             .iter()
-            .flat_map(|(id, votes)| votes.iter().map(|(term, _)| (id.clone(), *term)));
-        let taken = taken.filter(|(id, term)| {
-            mixed_up.contains(term) && Some(*term) == last && !was_candidate(id, *term)
-        });
-        let mut taken: Vec<(String, Term)> = taken.collect();
-        taken.sort();
-        taken.dedup();
-        received
-            .values_mut()
-            .for_each(|votes| votes.retain(|(term, _)| !mixed_up.contains(term)));
-        Votes { received, taken }
+            .filter_map(|record| tally.mixed_up_term(record))
+            .collect();
+        if let Some(latest_term) = records.iter().map(|record| record.term).max()
+            && mixed_up_terms.contains(&latest_term)
+        {
+            tally.misattributed = tally.votes_for_non_candidates(records, latest_term);
+        }
+        for votes in tally.received.values_mut() {
+            votes.retain(|vote| !mixed_up_terms.contains(&vote.term));
+        }
+        tally
     }
 
-    /// The latest term after `known` in which others voted for the server `id`, and who did: a
-    /// candidate stores the term before it asks for votes, so it has forgotten this one.
-    /// (hashicorp/raft raft.go electSelf, setCurrentTerm)
-    pub(crate) fn forgotten(&self, id: &str, known: Term) -> Option<(Term, Vec<&'a str>)> {
-        let votes = self.received.get(id)?;
-        let latest = votes
+    /// The former name of [`VoteTally::new`].
+    #[deprecated(since = "TEMP", note = "renamed to `new`")]
+    pub(crate) fn of(records: &[VoteRecord<'a>]) -> VoteTally<'a> {
+        VoteTally::new(records)
+    }
+
+    /// Returns the term in which this server received votes but voted for another server.
+    ///
+    /// A candidate always votes for itself, so the real candidate was another server that used this
+    /// server's address.
+    fn mixed_up_term(&self, record: &VoteRecord<'_>) -> Option<Term> {
+        let own_vote = record.vote.as_ref()?;
+        let received_votes = self
+            .received
+            .get(record.id)?
             .iter()
-            .map(|(term, _)| *term)
-            .max()
-            .filter(|term| *term > known)?;
-        Some((
-            latest,
-            votes
-                .iter()
-                .filter(|(term, _)| *term == latest)
-                .map(|(_, voter)| *voter)
-                .collect(),
-        ))
+            .any(|vote| vote.term == own_vote.term);
+        (received_votes && own_vote.candidate != record.id).then_some(own_vote.term)
+    }
+
+    /// Returns one vote for each server that received votes in `term` although its own record shows
+    /// that it was no candidate. The result is sorted by id.
+    fn votes_for_non_candidates(&self, records: &[VoteRecord<'_>], term: Term) -> Vec<Vote> {
+        let mut found = Vec::new();
+        for (id, votes) in &self.received {
+            let record = records.iter().find(|record| record.id == id);
+            if votes.iter().any(|vote| vote.term == term)
+                && record.is_some_and(|record| !record.voted_for_itself_in(term))
+            {
+                found.push(Vote {
+                    candidate: id.clone(),
+                    term,
+                });
+            }
+        }
+        found.sort();
+        found
+    }
+
+    /// Returns the latest term after `stored_term` in which the server `id` received votes, and the
+    /// ids of the voters.
+    ///
+    /// A candidate stores the new term before it requests votes, so the server has lost that term.
+    /// (hashicorp/raft raft.go electSelf, setCurrentTerm)
+    pub(crate) fn lost_candidacy(
+        &self,
+        id: &str,
+        stored_term: Term,
+    ) -> Option<(Term, Vec<&'a str>)> {
+        let votes = self.received.get(id)?;
+        let latest_term = votes.iter().map(|vote| vote.term).max()?;
+        if latest_term <= stored_term {
+            return None;
+        }
+        let voters = votes
+            .iter()
+            .filter(|vote| vote.term == latest_term)
+            .map(|vote| vote.voter)
+            .collect();
+        Some((latest_term, voters))
+    }
+
+    /// The former name of [`VoteTally::lost_candidacy`].
+    #[deprecated(since = "TEMP", note = "renamed to `lost_candidacy`")]
+    pub(crate) fn forgotten(&self, id: &str, stored_term: Term) -> Option<(Term, Vec<&'a str>)> {
+        self.lost_candidacy(id, stored_term)
     }
 }

@@ -1,9 +1,16 @@
-//! Everything that has to be done for the cluster to work, given all findings.
+//! Combines the advice with everything else that has to be done for the cluster to work.
 //!
 //! An [`Advice`] repairs the Raft state, and assumes that the hosts, the release and the execution
 //! clients are in order. The prerequisites make that true.
 
+use std::collections::BTreeSet;
+
 use super::Advice;
+use super::findings::{HeadProblem, has_error};
+use super::lossless::find_lossless_repair;
+use super::model::ClusterModel;
+use crate::report::{Category, Finding, FindingId, Severity};
+use crate::verify::Report;
 
 /// An advice, with what has to be done before and after it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,30 +39,97 @@ pub(crate) enum Prerequisite {
     CatchUpClients { head: u64 },
 }
 
-/// Where a recovery must take its unsafe head from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RecoveryHead {
-    /// The stored head.
-    Stored,
-    /// An execution client, because the logs are lost and a snapshot can be hours old.
-    NewerThanSnapshot,
-    /// An execution client, even if its latest block is below the stored head.
-    ExecutionClient,
+/// Returns what has to be done about all findings together.
+pub(crate) fn remediate(report: &Report) -> Remediation {
+    if let Some(advice) = find_lossless_repair(report) {
+        return Remediation {
+            prerequisites: Vec::new(),
+            advice,
+            unresolved: Vec::new(),
+        };
+    }
+    let cluster = ClusterModel::new(report);
+    let remedy = cluster.choose_remedy();
+    let advice = cluster
+        .special_case_advice(remedy)
+        .unwrap_or_else(|| cluster.build_advice(remedy));
+    Remediation {
+        prerequisites: cluster.prerequisites(&advice),
+        unresolved: cluster.unresolved_errors(&advice),
+        advice,
+    }
 }
 
-/// How a subset of the checked servers can continue as a cluster of its own.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Continuation {
-    /// A quorum works as it is.
-    Start {
-        /// Servers that can be started on their directories.
-        intact: Vec<String>,
-        /// Servers that must be removed and re-added.
-        broken: Vec<String>,
-    },
-    /// No quorum works.
-    Recover {
-        /// Servers from whose corrupt logs `salvage` may read more than a recovery does.
-        corrupt: Vec<String>,
-    },
+impl ClusterModel<'_> {
+    /// Returns the repairs outside the Raft state that `advice` depends on.
+    fn prerequisites(&self, advice: &Advice) -> Vec<Prerequisite> {
+        let mut prerequisites = Vec::new();
+        if has_error(self.report, FindingId::VolumeFullOrReadOnly) {
+            prerequisites.push(Prerequisite::FixVolume);
+        }
+        if has_error(self.report, FindingId::FilesNotAccessible) {
+            prerequisites.push(Prerequisite::FixPermissions);
+        }
+        if let Some(readers) = self.releases_that_read_heads()
+            && !matches!(advice, Advice::OtherRelease { .. })
+        {
+            prerequisites.push(Prerequisite::ChangeRelease { readers });
+        }
+        if let Some(head) = self.report.outlook.sequence.head()
+            && self.head_problem == Some(HeadProblem::ClientsLag)
+            && !matches!(advice, Advice::GiveHead { .. })
+        {
+            prerequisites.push(Prerequisite::CatchUpClients { head: head.number });
+        }
+        let non_members: Vec<String> = self
+            .faulty
+            .iter()
+            .filter(|id| !self.is_member(id))
+            .cloned()
+            .collect();
+        // Only a healthy quorum proves who the members are.
+        if matches!(advice, Advice::AddAgain { .. }) && !non_members.is_empty() {
+            prerequisites.push(Prerequisite::MoveAway {
+                servers: non_members,
+            });
+        }
+        prerequisites
+    }
+
+    /// Returns the sorted codes of the errors that remain if `advice` re-adds the faulty servers.
+    fn unresolved_errors(&self, advice: &Advice) -> Vec<&'static str> {
+        if !matches!(
+            advice,
+            Advice::AddAgain { .. }
+                | Advice::AddAgainElsewhere { .. }
+                | Advice::AddAgainWith { .. }
+        ) {
+            return Vec::new();
+        }
+        let errors = self
+            .report
+            .findings
+            .iter()
+            .filter(|finding| finding.severity == Severity::Error);
+        let codes: BTreeSet<&str> = errors
+            .filter(|error| !self.is_resolved_by_rejoin(error))
+            .map(|error| error.id)
+            .collect();
+        codes.into_iter().collect()
+    }
+
+    /// Returns whether re-adding the faulty servers, with its prerequisites, addresses `error`.
+    fn is_resolved_by_rejoin(&self, error: &Finding) -> bool {
+        if error.is(FindingId::ExecutionClientMismatch) {
+            return self.head_problem == Some(HeadProblem::ClientsLag);
+        }
+        error
+            .place
+            .node
+            .as_ref()
+            .is_some_and(|id| self.faulty.contains(id))
+            || error.is_in(Category::Availability)
+            || error.is_in(Category::Host)
+            || error.is(FindingId::PayloadUnreadableByRelease)
+    }
 }

@@ -1,4 +1,4 @@
-//! Whether the state is what cluster.json says was generated.
+//! Checks that the state matches the `cluster.json` that was written with it.
 
 use std::path::Path;
 
@@ -7,90 +7,102 @@ use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::{Error, Node, Servers, read_cluster_file};
 
-/// Compares `nodes` and their `winners` with cluster.json of the directory `path`, or with the one
-/// beside a single server's directory.
-pub(in crate::verify) fn check(
+/// Compares `nodes` and the forecast `winners` of the election with the `cluster.json` in `path`.
+/// If `path` is a single server's directory, the file may also be beside it.
+pub(crate) fn check(
     path: &Path,
     servers: &Servers,
-    (nodes, winners): (&[Node], Option<&[String]>),
-    findings: &mut Vec<Finding>,
-) -> Result<(), Error> {
-    let mut dirs = [Some(path), servers.is_one().then(|| servers.root())]
-        .into_iter()
-        .flatten();
-    let reason = match dirs
-        .find_map(|dir| read_cluster_file(&dir.join(CLUSTER_FILE)).transpose())
-        .transpose()?
-    {
-        None => return Ok(()),
-        Some(Ok(description)) => {
-            compare(&description, nodes, winners, findings);
-            return Ok(());
-        }
-        Some(Err(reason)) => reason,
-    };
-    let message = format!("the file is invalid, so the state was not compared with it: {reason}");
-    findings.push(Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE));
-    Ok(())
-}
-
-fn compare(
-    description: &ClusterFile,
     nodes: &[Node],
     winners: Option<&[String]>,
     findings: &mut Vec<Finding>,
-) {
-    let described = Configuration {
-        servers: description.servers.clone(),
-    };
-    let first = description.first_index();
-    // Each recovery has an index of its own.
-    let is_other = |node: &Node| {
-        node.is_recovered() && node.log.first.is_some_and(|(index, _)| index != first)
-    };
-    if nodes.iter().any(is_other) {
-        let message = "the file describes the cluster before its recovery, so the state was not compared with it";
-        let finding =
-            Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE);
-        findings.push(
-            finding.hint("delete the file, or replace it with the one that `recover apply` wrote"),
-        );
-        return;
+) -> Result<(), Error> {
+    let mut parsed = read_cluster_file(&path.join(CLUSTER_FILE))?;
+    if parsed.is_none() && servers.is_one() {
+        parsed = read_cluster_file(&servers.root().join(CLUSTER_FILE))?;
     }
-    for node in nodes {
-        let at_first = node
-            .log
-            .first_configuration
-            .as_ref()
-            .filter(|at| at.index == first);
-        if at_first.is_some_and(|at| *at.configuration != described) {
-            let message = format!(
-                "the members at index {first} differ from those in {CLUSTER_FILE}, so the state and that file belong \
-                 to different clusters"
+    match parsed {
+        None => {}
+        Some(Err(reason)) => {
+            let message =
+                format!("the file is invalid, so the state was not compared with it: {reason}");
+            findings.push(
+                Finding::warning(FindingId::ClusterFileUnusable, message).in_file(CLUSTER_FILE),
             );
-            let finding = Finding::error(FindingId::ForeignState, message)
-                .in_node(&node.id)
-                .at_index(first.0);
-            findings.push(finding.hint(
-                "move either cluster.json or the server directories away, whichever belongs to the other cluster",
-            ));
+        }
+        Some(Ok(file)) if predates_recovery(&file, nodes) => {
+            let message = "the file describes the cluster before its recovery, so the state was not compared with it";
+            let hint = "delete the file, or replace it with the one that `recover apply` wrote";
+            findings.push(
+                Finding::warning(FindingId::ClusterFileUnusable, message)
+                    .in_file(CLUSTER_FILE)
+                    .hint(hint),
+            );
+        }
+        Some(Ok(file)) => {
+            check_initial_members(&file, nodes, findings);
+            findings
+                .extend(winners.and_then(|winners| check_initial_leader(&file, nodes, winners)));
         }
     }
-    let whole = nodes.iter().all(Node::is_planned) && nodes.len() == description.servers.len();
-    if let Some(winners) = winners
-        && whole
-        && description.election == Election::Named
-        // That nobody can win has a finding of its own.
-        && winners.iter().any(|id| *id != description.leader)
-    {
-        let message = format!(
-            "{CLUSTER_FILE} names {:?} as the initial leader, but the stored logs let these servers win the first election: {}",
-            description.leader,
-            winners.join(", ")
-        );
-        findings.push(
-            Finding::error(FindingId::InitialLeaderUncertain, message)
-                .hint("generate the state of all servers again with a single `generate` command"),
-        );
+    Ok(())
+}
+
+/// Returns whether a server comes from a recovery that `file` does not describe. Each recovery
+/// starts the log at a new index.
+fn predates_recovery(file: &ClusterFile, nodes: &[Node]) -> bool {
+    let first_index = file.first_index();
+    nodes.iter().any(|node| {
+        node.is_recovered()
+            && node
+                .log
+                .first
+                .is_some_and(|(index, _)| index != first_index)
+    })
+}
+
+/// Reports servers whose first configuration differs from the members in `file`. One command wrote
+/// both, and a committed entry never changes.
+fn check_initial_members(file: &ClusterFile, nodes: &[Node], findings: &mut Vec<Finding>) {
+    let expected = Configuration {
+        servers: file.servers.clone(),
+    };
+    let first_index = file.first_index();
+    for node in nodes {
+        if let Some(entry) = &node.log.first_configuration
+            && entry.index == first_index
+            && *entry.configuration != expected
+        {
+            let message = format!(
+                "the members at index {first_index} differ from those in {CLUSTER_FILE}, so the state and that file belong \
+                 to different clusters"
+            );
+            let hint = "move either cluster.json or the server directories away, whichever belongs to the other cluster";
+            findings.push(
+                Finding::error(FindingId::ForeignState, message)
+                    .in_node(&node.id)
+                    .at_index(first_index.0)
+                    .hint(hint),
+            );
+        }
     }
+}
+
+/// Reports unused state on which a server other than the initial leader can win the first election.
+/// An election that no server can win has a finding of its own.
+fn check_initial_leader(file: &ClusterFile, nodes: &[Node], winners: &[String]) -> Option<Finding> {
+    let is_complete_and_unused =
+        nodes.iter().all(Node::is_planned) && nodes.len() == file.servers.len();
+    if !is_complete_and_unused
+        || file.election != Election::Named
+        || winners.iter().all(|id| *id == file.leader)
+    {
+        return None;
+    }
+    let message = format!(
+        "{CLUSTER_FILE} names {:?} as the initial leader, but the stored logs let these servers win the first election: {}",
+        file.leader,
+        winners.join(", ")
+    );
+    let hint = "generate the state of all servers again with a single `generate` command";
+    Some(Finding::error(FindingId::InitialLeaderUncertain, message).hint(hint))
 }

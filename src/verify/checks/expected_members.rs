@@ -1,121 +1,112 @@
-//! Whether the cluster has the members that a file of the operator's names.
+//! Checks that the cluster has exactly the members that the operator's members file lists.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use crate::cluster::{MembersError, MembersFile, canonical_address};
-use crate::raft::{Configuration, ConfigurationAt, Server};
+use crate::raft::{ConfigurationAt, Server};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 
-/// Compares the members that the servers have with those that `file` names.
+/// Compares each server's configuration with the members that `file` lists.
+///
+/// If all servers have the same differences, these are reported once, for the whole cluster.
 ///
 /// # Errors
-/// Fails if the list that concerns these servers can't be one of a cluster.
+/// Fails if `file` has no valid member list for these servers.
 pub fn compare_members(file: &MembersFile, nodes: &[Node]) -> Result<Vec<Finding>, MembersError> {
     let ids: Vec<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
     let expected = file.list_of(&ids)?;
-    // A server that has lost its snapshots may know no members: that isn't another list.
-    let nodes: Vec<(&Node, ConfigurationAt)> = nodes
-        .iter()
-        .filter_map(|node| Some((node, node.members()?)))
-        .collect();
-    let found: Vec<Vec<Finding>> = nodes
-        .iter()
-        .map(|(_, at)| differences(at, &expected.servers))
-        .collect();
-    if found.windows(2).all(|pair| pair[0] == pair[1]) {
-        return Ok(found.into_iter().next().unwrap_or_default());
+
+    let mut by_server = Vec::new();
+    for node in nodes {
+        // A server that lost its snapshots may have no configuration. That is not a difference.
+        if let Some(actual) = node.members() {
+            by_server.push((&node.id, find_differences(&actual, &expected.servers)));
+        }
     }
-    let named = |((node, _), list): (&(&Node, ConfigurationAt), Vec<Finding>)| {
-        list.into_iter()
-            .map(|finding| finding.in_node(&node.id))
-            .collect::<Vec<_>>()
+    let Some((_, first)) = by_server.first() else {
+        return Ok(Vec::new());
     };
-    Ok(nodes.iter().zip(found).flat_map(named).collect())
-}
-
-/// The members that a cluster should have, as 0.1.0 had them.
-#[doc(hidden)]
-#[deprecated(since = "0.2.0", note = "use cluster::MembersFile and compare_members")]
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Expected(MembersFile);
-
-#[expect(deprecated, reason = "it is its own")]
-impl Expected {
-    /// As [`MembersFile::parse`].
-    pub fn parse(text: &str) -> Result<Expected, MembersError> {
-        MembersFile::parse(text).map(Expected)
+    if by_server
+        .iter()
+        .all(|(_, differences)| differences == first)
+    {
+        return Ok(first.clone());
     }
 
-    /// As [`compare_members`].
-    pub fn compare(&self, nodes: &[Node]) -> Result<Vec<Finding>, MembersError> {
-        compare_members(&self.0, nodes)
+    let mut findings = Vec::new();
+    for (id, differences) in by_server {
+        findings.extend(differences.into_iter().map(|finding| finding.in_node(id)));
     }
+    Ok(findings)
 }
 
-fn differences(at: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
-    let Configuration { servers } = at.configuration.as_ref();
-    let hint = "correct the file of expected members, or change the cluster's members by calling conductor_addServerAsVoter \
-         or conductor_removeServer on the leader";
-    let mut found = Vec::new();
-    let mut add = |id, message: String| found.push(Finding::error(id, message).hint(hint));
-    let members: HashMap<&str, &Server> = servers
+/// Reports the members that are missing from `actual`, differ in it, or are not `expected`.
+fn find_differences(actual: &ConfigurationAt, expected: &[Arc<Server>]) -> Vec<Finding> {
+    let members = &actual.configuration.servers;
+    let members_by_id: HashMap<&str, &Server> = members
         .iter()
         .map(|server| (server.id.as_str(), server.as_ref()))
         .collect();
-    for Server {
-        id,
-        address,
-        suffrage,
-    } in expected.iter().map(Arc::as_ref)
-    {
-        match members.get(id.as_str()) {
-            None => add(
-                FindingId::ExpectedMemberMissing,
-                format!(
-                    "server {id} ({address}) is an expected member, but is missing from the configuration at index {}",
-                    at.index
-                ),
-            ),
-            Some(found) => {
-                if found.address != *address
-                    && canonical_address(&found.address) != canonical_address(address)
-                {
-                    let message = format!(
-                        "server {id} has the address {}, but the expected address is {address}",
-                        found.address
-                    );
-                    add(FindingId::UnexpectedAddress, message);
-                }
-                if found.suffrage != *suffrage {
-                    add(
-                        FindingId::UnexpectedSuffrage,
-                        format!(
-                            "server {id} is a {}, but is expected to be a {suffrage}",
-                            found.suffrage
-                        ),
-                    );
-                }
-            }
+    let expected_ids: HashSet<&str> = expected.iter().map(|server| server.id.as_str()).collect();
+
+    let mut findings = Vec::new();
+    for server in expected {
+        let Server { id, address, .. } = server.as_ref();
+        if let Some(member) = members_by_id.get(id.as_str()) {
+            compare_member(member, server, &mut findings);
+        } else {
+            let message = format!(
+                "server {id} ({address}) is an expected member, but is missing from the configuration at index {}",
+                actual.index
+            );
+            findings.push(mismatch_error(FindingId::ExpectedMemberMissing, message));
         }
     }
-    let expected: HashSet<&str> = expected.iter().map(|server| server.id.as_str()).collect();
-    for Server {
+    for member in members {
+        let Server {
+            id,
+            address,
+            suffrage,
+        } = member.as_ref();
+        if !expected_ids.contains(id.as_str()) {
+            let message = format!(
+                "server {id} ({address}, {suffrage}) is a cluster member, but is not in the list of expected members"
+            );
+            findings.push(mismatch_error(FindingId::UnexpectedMember, message));
+        }
+    }
+    findings
+}
+
+/// Reports a member whose address or suffrage is not the expected one.
+fn compare_member(actual: &Server, expected: &Server, findings: &mut Vec<Finding>) {
+    let Server {
         id,
         address,
         suffrage,
-    } in servers
-        .iter()
-        .map(Arc::as_ref)
-        .filter(|it| !expected.contains(&*it.id))
+    } = expected;
+    if actual.address != *address
+        && canonical_address(&actual.address) != canonical_address(address)
     {
-        add(
-            FindingId::UnexpectedMember,
-            format!(
-                "server {id} ({address}, {suffrage}) is a cluster member, but is not in the list of expected members"
-            ),
+        let message = format!(
+            "server {id} has the address {}, but the expected address is {address}",
+            actual.address
         );
+        findings.push(mismatch_error(FindingId::UnexpectedAddress, message));
     }
-    found
+    if actual.suffrage != *suffrage {
+        let message = format!(
+            "server {id} is a {}, but is expected to be a {suffrage}",
+            actual.suffrage
+        );
+        findings.push(mismatch_error(FindingId::UnexpectedSuffrage, message));
+    }
+}
+
+fn mismatch_error(id: FindingId, message: String) -> Finding {
+    let hint = "correct the file of expected members, or change the cluster's members by calling conductor_addServerAsVoter \
+         or conductor_removeServer on the leader";
+    Finding::error(id, message).hint(hint)
 }

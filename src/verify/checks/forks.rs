@@ -1,271 +1,282 @@
-//! Servers that look like one cluster and are two, or the other way round: a volume of a chain that
-//! was reset, a copy that ran elsewhere, a backup that was restored with new names on some servers.
+//! Checks for clusters that have forked, so that servers with the same members have two histories.
+//!
+//! Examples are a volume from before a chain was reset, a copy that ran elsewhere, and a backup
+//! that was restored under new names on only some servers.
 
+use std::collections::BTreeSet;
+
+use super::log_matching::read_content_hash;
 use crate::cluster::canonical_address;
-use crate::raft::{Configuration, Index, LogType, Server, StableState, Term};
+use crate::raft::{Configuration, Index, LogType, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::entries::Entries;
-use crate::verify::cluster::{ahead, members_of};
-use crate::verify::history::{History, Successive, has_entry, walk};
-use crate::verify::log_matching::content_at;
+use crate::verify::blocks::{ConsecutiveBlocks, map_entries};
+use crate::verify::history::{LogHistory, ServerLog, server_logs};
+use crate::verify::servers::{
+    current_term, is_voter, last_index, last_term, members_of, most_up_to_date, newest_snapshot,
+    node_ids,
+};
 
-/// Reports servers that lack what a quorum of the others has confirmed, and have what no leader of
-/// these others can have sent. Servers that were rolled back are none: all that they have is in the
-/// newer logs. (Leader Completeness, Raft paper, 5.4.3)
-pub(in crate::verify) fn forked(
+/// The last block of a log is searched for among this many of its last entries.
+const LAST_BLOCK_SEARCH_LEN: u64 = 1000;
+
+/// Reports servers that lack a committed entry and also have committed state of their own.
+///
+/// By the Leader Completeness property, every later leader has each committed entry, so no leader
+/// of this cluster can have sent that state. (Raft paper, section 5.4.3) A server that was merely
+/// rolled back is not reported, because all that it has is also in the newer logs.
+pub(crate) fn check_forked_logs(
     nodes: &[Node],
-    histories: &[History],
+    histories: &[LogHistory],
     findings: &mut Vec<Finding>,
 ) {
-    let all: Vec<(&Node, &History)> = nodes.iter().zip(histories).collect();
-    let Some(Confirmed {
-        index,
-        term,
-        holders,
-    }) = Confirmed::of(&all)
-    else {
+    let logs: Vec<ServerLog<'_>> = server_logs(nodes, histories).collect();
+    let Some(committed) = CommittedEntry::find_latest(&logs) else {
         return;
     };
-    for (node, history) in &all {
-        // What a snapshot covers was confirmed, though the log below it was cut off or replaced.
-        let is_covered = node
-            .snapshots
-            .listed
-            .first()
-            .is_some_and(|meta| meta.index >= index && meta.term >= term);
-        if !node.has_run()
-            || node.known_log().is_none()
-            || is_covered
-            || has_entry(node, history, index, term)
+    let CommittedEntry { index, term, .. } = committed;
+    for log in logs {
+        // A snapshot that covers the entry counts even if the log before it is gone.
+        if !log.node.has_run() || log.snapshot_covers(index, term) || !log.lacks_entry(index, term)
         {
             continue;
         }
-        let lack = |index, term| {
-            holders
-                .iter()
-                .all(|(holder, history)| !has_entry(holder, history, index, term))
-        };
-        let elected = history
-            .last_elected()
-            .filter(|(_, own)| *own > term)
-            .map(|(_, own)| format!("entries of term {own}"));
-        let snapshot = node
-            .snapshots
-            .listed
-            .first()
-            .filter(|meta| lack(meta.index, meta.term));
-        let snapshot = || {
-            snapshot.map(|meta| {
-                format!(
-                    "a snapshot up to entry {} of term {}",
-                    meta.index, meta.term
-                )
-            })
-        };
-        let Some(own) = elected
-            .or_else(snapshot)
-            .or_else(|| confirmed_blocks(node, history, &holders))
-        else {
+        let Some(own_state) = committed.describe_conflicting_state(log) else {
             continue;
         };
+        let holder_ids: Vec<&str> = committed.holders.iter().map(|holder| holder.id()).collect();
         let message = format!(
-            "this server has {own}, but lacks entry {index} of term {term}, which is committed on {}. Either it ran \
+            "this server has {own_state}, but lacks entry {index} of term {term}, which is committed on {}. Either it ran \
              in another cluster or in a copy of this one, or the other servers were restored and continued without \
              it",
-            holders
-                .iter()
-                .map(|(holder, _)| holder.id.as_str())
-                .collect::<Vec<_>>()
-                .join(", ")
+            holder_ids.join(", ")
         );
         findings.push(
             Finding::error(FindingId::ConfigurationsDiffer, message)
-                .in_node(&node.id)
+                .in_node(log.id())
                 .at_index(index.0),
         );
     }
 }
 
-/// The blocks that only `node` has and that were confirmed, in words.
-fn confirmed_blocks(
-    node: &Node,
-    history: &History,
-    holders: &[(&Node, &History)],
-) -> Option<String> {
-    let shared = holders
-        .iter()
-        .map(|(holder, its)| history.matched(node, its, holder))
-        .max()?;
-    let blocks = Successive::from(node, Index(shared.0.saturating_add(1)))?;
-    Some(format!(
-        "consecutive blocks {} to {}",
-        blocks.first, blocks.last
-    ))
-}
-
-/// An entry that a quorum stored in the term in which it was appended: each later leader has it.
-struct Confirmed<'a> {
+/// An entry that a quorum stored during the term in which it was appended, which commits it.
+struct CommittedEntry<'a> {
     index: Index,
     term: Term,
-    holders: Vec<(&'a Node, &'a History)>,
+    /// The voters that have the entry.
+    holders: Vec<ServerLog<'a>>,
 }
 
-impl<'a> Confirmed<'a> {
-    /// The last one that some servers have, which have seen no later term.
-    fn of(all: &[(&'a Node, &'a History)]) -> Option<Confirmed<'a>> {
-        let is_steady = |node: &Node| {
-            let term = node.known_stable().map(StableState::term);
-            node.has_run() && node.known_log().is_some() && term == Some(node.last().1)
-        };
-        let steady: Vec<(&Node, &History)> = all
+impl<'a> CommittedEntry<'a> {
+    /// Returns the latest entry that `logs` prove to be committed.
+    ///
+    /// Only servers that have seen no later term than that of their last entry count, because they
+    /// must have stored the entry during its own term.
+    fn find_latest(logs: &[ServerLog<'a>]) -> Option<CommittedEntry<'a>> {
+        let witnesses: Vec<ServerLog<'a>> = logs
             .iter()
             .copied()
-            .filter(|(node, _)| is_steady(node))
-            .collect();
-        let mut terms: Vec<Term> = steady.iter().map(|(node, _)| node.last().1).collect();
-        terms.sort_unstable();
-        terms.dedup();
-        terms.into_iter().rev().find_map(|term| {
-            let holders = || {
-                steady
-                    .iter()
-                    .copied()
-                    .filter(|(node, _)| node.last().1 == term)
-            };
-            let members = ahead(holders().map(|(node, _)| node))?
-                .members()?
-                .configuration;
-            let holders: Vec<_> = holders()
-                .filter(|(node, _)| members.voters().any(|it| it.id == node.id))
-                .collect();
-            let index = holders.iter().map(|(node, _)| node.last().0).min()?;
-            (holders.len() >= members.quorum()).then_some(Confirmed {
-                index,
-                term,
-                holders,
+            .filter(|log| {
+                log.node.has_run()
+                    && log.is_known()
+                    && current_term(log.node) == Some(last_term(log.node))
             })
+            .collect();
+        let terms: BTreeSet<Term> = witnesses.iter().map(|log| last_term(log.node)).collect();
+        terms
+            .into_iter()
+            .rev()
+            .find_map(|term| CommittedEntry::find_in_term(&witnesses, term))
+    }
+
+    /// Returns the last entry that all voters whose logs end in `term` have, if they are a quorum.
+    fn find_in_term(witnesses: &[ServerLog<'a>], term: Term) -> Option<CommittedEntry<'a>> {
+        let mut holders: Vec<ServerLog<'a>> = witnesses
+            .iter()
+            .copied()
+            .filter(|log| last_term(log.node) == term)
+            .collect();
+        let members = most_up_to_date(holders.iter().map(|log| log.node))?
+            .members()?
+            .configuration;
+        holders.retain(|log| is_voter(&members, log.id()));
+
+        let index = holders.iter().map(|log| last_index(log.node)).min()?;
+        (holders.len() >= members.quorum()).then_some(CommittedEntry {
+            index,
+            term,
+            holders,
         })
+    }
+
+    /// Describes the state in `log` that a server without this entry cannot have: entries of a
+    /// later leader, or a snapshot or committed blocks that the holders lack.
+    fn describe_conflicting_state(&self, log: ServerLog<'_>) -> Option<String> {
+        if let Some((_, leader_term)) = log.history.last_leader_start()
+            && leader_term > self.term
+        {
+            return Some(format!("entries of term {leader_term}"));
+        }
+        if let Some(snapshot) = newest_snapshot(log.node)
+            && !self
+                .holders
+                .iter()
+                .any(|holder| holder.has_entry(snapshot.index, snapshot.term))
+        {
+            return Some(format!(
+                "a snapshot up to entry {} of term {}",
+                snapshot.index, snapshot.term
+            ));
+        }
+        let last_shared = self
+            .holders
+            .iter()
+            .map(|holder| log.last_shared_index(*holder))
+            .max()?;
+        let blocks = ConsecutiveBlocks::find(log.node, Index(last_shared.0.saturating_add(1)))?;
+        Some(format!(
+            "consecutive blocks {} to {}",
+            blocks.first_number, blocks.last_number
+        ))
     }
 }
 
-/// Entries at the end of a log among which a block is looked for.
-const END: u64 = 1000;
-
-/// The servers that were restored with new names: they have the members under other names than the
-/// first one, in an entry that both have, and the same blocks.
-pub(in crate::verify) fn renamed(nodes: &[Node]) -> Vec<String> {
-    let Some(first) = nodes.iter().find(|node| known(node).next().is_some()) else {
+/// Returns the ids of the servers that were restored with other member names than the first server
+/// that has a configuration.
+pub(crate) fn renamed_servers(nodes: &[Node]) -> Vec<String> {
+    let Some(reference) = nodes
+        .iter()
+        .find(|node| stored_configurations(node).next().is_some())
+    else {
         return Vec::new();
     };
-    let is_renamed = |node: &&Node| {
-        let pairs = known(first).flat_map(|one| known(node).map(move |other| (one, other)));
-        let mut pairs = pairs.filter(|((index, _), (other, _))| index == other);
-        pairs.any(|((_, one), (_, other))| {
-            are_renamed(one, other) && has_its_blocks(first, node, has_same_ids(one, other))
-        })
-    };
-    nodes
-        .iter()
-        .filter(|node| node.id != first.id)
-        .filter(is_renamed)
-        .map(|node| node.id.clone())
-        .collect()
-}
-
-/// The members that a server knows of, each with the index of their entry.
-pub(in crate::verify) fn known(node: &Node) -> impl Iterator<Item = (Index, &Configuration)> {
-    let logged = [
-        &node.log.first_configuration,
-        &node.log.latest_configuration,
-    ]
-    .into_iter()
-    .flatten();
-    let logged = logged.map(|at| (at.index, &*at.configuration));
-    logged.chain(
-        node.snapshots
-            .listed
+    node_ids(
+        nodes
             .iter()
-            .map(|meta| (meta.configuration_index, &meta.configuration)),
+            .filter(|node| node.id != reference.id && is_renamed_copy(reference, node)),
     )
 }
 
-/// Whether they can be the same members, some under other names: a restore keeps their order.
-fn are_renamed(one: &Configuration, other: &Configuration) -> bool {
-    let suffrages = |members: &Configuration| {
-        members
-            .servers
-            .iter()
-            .map(|server| server.suffrage)
-            .collect::<Vec<_>>()
-    };
-    // Of a cluster of one there are no other servers.
-    one != other && one.servers.len() > 1 && suffrages(one) == suffrages(other)
+/// Returns whether both servers have the same blocks, but name the members differently in a
+/// configuration at the same index.
+fn is_renamed_copy(reference: &Node, node: &Node) -> bool {
+    for (reference_index, reference_members) in stored_configurations(reference) {
+        for (index, members) in stored_configurations(node) {
+            if index != reference_index || !differ_only_in_names(reference_members, members) {
+                continue;
+            }
+            // Without a block to compare, equal ids are the only sign of a common origin.
+            if share_last_block(reference, node)
+                .unwrap_or_else(|| have_same_ids(reference_members, members))
+            {
+                return true;
+            }
+        }
+    }
+    false
 }
 
-/// Whether all members have the same ids in both.
-fn has_same_ids(one: &Configuration, other: &Configuration) -> bool {
-    one.servers
+/// Returns the first and the last configuration of the log and those of all snapshots, each with
+/// its index.
+pub(crate) fn stored_configurations(node: &Node) -> impl Iterator<Item = (Index, &Configuration)> {
+    let in_log = node
+        .log
+        .first_configuration
+        .iter()
+        .chain(&node.log.latest_configuration)
+        .map(|entry| (entry.index, &*entry.configuration));
+    let in_snapshots = node
+        .snapshots
+        .listed
+        .iter()
+        .map(|snapshot| (snapshot.configuration_index, &snapshot.configuration));
+    in_log.chain(in_snapshots)
+}
+
+/// Returns whether the configurations can list the same members under different ids or addresses.
+/// A restore keeps the members' order and suffrage.
+fn differ_only_in_names(left: &Configuration, right: &Configuration) -> bool {
+    let left_suffrages = left.servers.iter().map(|server| server.suffrage);
+    let right_suffrages = right.servers.iter().map(|server| server.suffrage);
+    // A cluster with one member has no second server that could have been restored differently.
+    left != right && left.servers.len() > 1 && left_suffrages.eq(right_suffrages)
+}
+
+fn have_same_ids(left: &Configuration, right: &Configuration) -> bool {
+    left.servers
         .iter()
         .map(|server| &server.id)
-        .eq(other.servers.iter().map(|server| &server.id))
+        .eq(right.servers.iter().map(|server| &server.id))
 }
 
-/// Whether the last block of a log that ends with, or before, the other one is also in that.
-/// `or_none`: whether logs without a block will do, which differ in none.
-fn has_its_blocks(one: &Node, other: &Node, or_none: bool) -> bool {
-    let (older, newer) = if one.last().0 <= other.last().0 {
-        (one, other)
+/// Returns whether the last block of the shorter log is also in the longer log, or `None` if no
+/// block is found in the shorter log.
+fn share_last_block(left: &Node, right: &Node) -> Option<bool> {
+    let (shorter, longer) = if last_index(left) <= last_index(right) {
+        (left, right)
     } else {
-        (other, one)
+        (right, left)
     };
-    let start = Index(older.last().0.0.saturating_sub(END));
-    let entries = walk(Entries::open(&older.path, start).ok(), |log| {
-        (log.kind == LogType::Command).then_some((log.index.0, log.term.0))
+    let start = Index(last_index(shorter).0.saturating_sub(LAST_BLOCK_SEARCH_LEN));
+    let entries = Entries::open(&shorter.path, start).ok();
+    let block_entries = map_entries(entries, |entry| {
+        (entry.kind == LogType::Command).then_some((entry.index, entry.term))
     });
-    let last = entries.flatten().last();
-    last.map_or(or_none, |(index, term)| {
-        content_at(older, index, term) == content_at(newer, index, term)
-    })
+    let (index, term) = block_entries.flatten().last()?;
+    Some(read_content_hash(shorter, index, term) == read_content_hash(longer, index, term))
 }
 
-/// Reports members of other clusters than that of `kin` at an address that one of its members has:
-/// raft doesn't check who sends entries, so both leaders write to the server there. Where all
-/// addresses are the same, it is one site under other names.
-pub(in crate::verify) fn shared_addresses(nodes: &[Node], kin: &[&Node]) -> Vec<Finding> {
-    let own = members_of(kin.iter().copied());
-    let strangers = nodes
+/// Reports members of another cluster that have the same address as a member of `cluster_nodes`.
+///
+/// Raft does not check who sends it entries, so both leaders write to the server at that address.
+pub(crate) fn check_shared_addresses(nodes: &[Node], cluster_nodes: &[&Node]) -> Vec<Finding> {
+    let members = members_of(cluster_nodes.iter().copied());
+    let foreign_nodes = nodes
         .iter()
-        .filter(|node| node.has_run() && kin.iter().all(|it| it.id != node.id));
-    let at = |it: &Server| {
-        own.servers
+        .filter(|node| node.has_run() && cluster_nodes.iter().all(|own| own.id != node.id));
+
+    let mut findings = Vec::new();
+    for node in foreign_nodes {
+        let foreign_members = members_of([node]);
+        // If all addresses are shared, these are the same hosts under other names.
+        if foreign_members
+            .servers
             .iter()
-            .find(|own| canonical_address(&own.address) == canonical_address(&it.address))
-    };
-    let shared = |other: &Server| {
-        let Server { id, address, .. } = &**at(other).filter(|own| own.id != other.id)?;
-        let message = format!(
-            "{id} and {} belong to different clusters but have the same address, {address}. Both leaders replicate \
-             to the server at that address, so blocks can be lost",
-            other.id
-        );
-        let hint = format!(
-            "find out whether {id} or {} listens at {address}, and remove the other one by calling \
-             conductor_removeServer on the leader of its cluster",
-            other.id
-        );
-        Some(Finding::error(FindingId::AddressSharedByClusters, message).hint(hint))
-    };
-    let theirs = strangers
-        .map(|node| members_of([node]))
-        .filter(|it| it.servers.iter().any(|it| at(it).is_none()));
-    theirs
-        .flat_map(|theirs| {
-            theirs
-                .servers
-                .iter()
-                .filter_map(|it| shared(it))
-                .collect::<Vec<_>>()
-        })
-        .collect()
+            .all(|foreign| member_at(&members, &foreign.address).is_some())
+        {
+            continue;
+        }
+        for foreign in &foreign_members.servers {
+            if let Some(member) = member_at(&members, &foreign.address)
+                && member.id != foreign.id
+            {
+                findings.push(shared_address_error(member, &foreign.id));
+            }
+        }
+    }
+    findings
+}
+
+/// Returns the member that has `address`, in any spelling.
+fn member_at<'a>(members: &'a Configuration, address: &str) -> Option<&'a Server> {
+    let address = canonical_address(address);
+    members
+        .servers
+        .iter()
+        .map(AsRef::as_ref)
+        .find(|server: &&Server| canonical_address(&server.address) == address)
+}
+
+fn shared_address_error(member: &Server, foreign_id: &str) -> Finding {
+    let Server { id, address, .. } = member;
+    let message = format!(
+        "{id} and {foreign_id} belong to different clusters but have the same address, {address}. Both leaders replicate \
+         to the server at that address, so blocks can be lost"
+    );
+    let hint = format!(
+        "find out whether {id} or {foreign_id} listens at {address}, and remove the other one by calling \
+         conductor_removeServer on the leader of its cluster"
+    );
+    Finding::error(FindingId::AddressSharedByClusters, message).hint(hint)
 }

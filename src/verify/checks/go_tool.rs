@@ -15,8 +15,8 @@ const MARKER_KEY: &[u8] = b"FirstIndex";
 const LEGACY_HEADER_LEN: usize = 18;
 
 /// Reports a server whose state is from one of these releases.
-pub(in crate::verify) fn check(node: &Node) -> Option<Finding> {
-    read_only_entry(node)?;
+pub(crate) fn check(node: &Node) -> Option<Finding> {
+    read_sole_entry(node)?;
     let message = "this state was written by release 0.1.3 or earlier of the Go tool. Raft cannot read the members from it, so \
          no leader was ever elected on this state";
     let hint = "generate the state of all servers again. If the other servers already have a leader, remove and re-add this \
@@ -30,8 +30,8 @@ pub(in crate::verify) fn check(node: &Node) -> Option<Finding> {
 }
 
 /// Returns the members that the Go tool meant to write.
-pub(in crate::verify) fn intended_members(node: &Node) -> Option<Configuration> {
-    let entry = read_only_entry(node)?;
+pub(crate) fn intended_members(node: &Node) -> Option<Configuration> {
+    let entry = read_sole_entry(node)?;
     let members = match decode_log(&entry) {
         Ok(log) => decode_configuration(log.data.as_deref()?).ok()?,
         Err(_) => decode_legacy_servers(entry.get(LEGACY_HEADER_LEN..)?)?,
@@ -41,7 +41,7 @@ pub(in crate::verify) fn intended_members(node: &Node) -> Option<Configuration> 
 }
 
 /// Returns the encoded entry, if the log is unused, has no configuration and has the Go tool's key.
-fn read_only_entry(node: &Node) -> Option<Vec<u8>> {
+fn read_sole_entry(node: &Node) -> Option<Vec<u8>> {
     if !node.is_untouched() || node.log.count != 1 || node.latest_configuration().is_some() {
         return None;
     }

@@ -1,35 +1,19 @@
-//! Whether op-conductor could sequence on what the servers hold, and whether they hold the same.
+//! Checks that the servers have an unsafe head that op-conductor can decode, and that they agree
+//! on it.
 
 use std::collections::BTreeMap;
 
-use crate::payload::{Hash, Head, Release};
+use super::majority::reference_position;
+use crate::payload::{Hash, Release, Version};
 use crate::raft::{Index, SnapshotMeta, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::verify::majority::reference;
+use crate::verify::servers::{newest_snapshot, unsafe_head};
 
-/// The highest block that these servers have stored.
-pub(crate) fn highest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
-    nodes
-        .into_iter()
-        .filter_map(|node| node.head)
-        .map(|stored| stored.head)
-        .max_by_key(|head| head.number)
-}
-
-/// The block that these servers have stored of the latest time: of two chains, that of the one that
-/// ran later.
-pub(crate) fn latest<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
-    let heads = nodes
-        .into_iter()
-        .filter_map(|node| node.head)
-        .map(|stored| stored.head);
-    heads.max_by_key(|head| (head.timestamp, head.number))
-}
-
-/// Whether sequencing could start on what the servers hold, with `release` when one is named.
-pub(in crate::verify) fn check(
+/// Reports servers that have entries but no unsafe head, and payloads that `release` cannot decode.
+/// op-conductor starts sequencing only on a stored block.
+pub(crate) fn check_payloads(
     nodes: &[Node],
     release: Option<Release>,
     findings: &mut Vec<Finding>,
@@ -39,56 +23,56 @@ pub(in crate::verify) fn check(
         .filter(|node| node.known_log().is_some_and(|log| log.count > 0) && node.head.is_none())
         .collect();
     if headless.len() == nodes.len() && !headless.is_empty() {
-        findings.push(no_unsafe_head(&headless, nodes));
+        findings.push(no_unsafe_head_warning(&headless, nodes));
     } else {
-        findings.extend(
-            headless
-                .iter()
-                .map(|node| no_unsafe_head(&[*node], nodes).in_node(&node.id)),
-        );
+        for node in headless {
+            findings.push(no_unsafe_head_warning(&[node], nodes).in_node(&node.id));
+        }
     }
-    let Some(release) = release else { return };
-    for node in nodes {
-        let in_snapshot = node.head_of_snapshot().map(|stored| stored.head.version);
-        let versions = node
-            .payload_versions
-            .iter()
-            .map(|version| (*version, false));
-        let versions = versions.chain(in_snapshot.map(|version| (version, true)));
-        for (version, is_snapshot) in versions.filter(|(version, _)| !release.can_read(*version)) {
-            let tag = release.name;
-            let message = if is_snapshot {
-                format!(
-                    "op-conductor {tag} cannot decode the {version} payload in the snapshot, so it will not start"
-                )
-            } else {
-                format!(
-                    "op-conductor {tag} cannot decode the {version} payloads in the log, so it will not start \
-                     sequencing on them and will not log the reason"
-                )
-            };
-            let finding =
-                Finding::error(FindingId::PayloadUnreadableByRelease, message).in_node(&node.id);
-            let finding = if is_snapshot {
-                finding.in_file(SNAPSHOTS_DIR)
-            } else {
-                finding
-            };
-            findings.push(finding.hint(format!(
-                "use a release that supports {version}: {}",
-                Release::that_read(version)
-            )));
+
+    if let Some(release) = release {
+        for node in nodes {
+            check_payload_versions(node, release, findings);
         }
     }
 }
 
+/// Reports the payload versions in the log and in the newest snapshot that `release` cannot decode.
+fn check_payload_versions(node: &Node, release: Release, findings: &mut Vec<Finding>) {
+    let tag = release.name;
+    for &version in &node.payload_versions {
+        if !release.can_read(version) {
+            let message = format!(
+                "op-conductor {tag} cannot decode the {version} payloads in the log, so it will not start \
+                 sequencing on them and will not log the reason"
+            );
+            findings.push(unsupported_version_error(node, version, message));
+        }
+    }
+    if let Some(version) = node.head_of_snapshot().map(|stored| stored.head.version)
+        && !release.can_read(version)
+    {
+        let message = format!(
+            "op-conductor {tag} cannot decode the {version} payload in the snapshot, so it will not start"
+        );
+        findings.push(unsupported_version_error(node, version, message).in_file(SNAPSHOTS_DIR));
+    }
+}
+
+fn unsupported_version_error(node: &Node, version: Version, message: String) -> Finding {
+    let hint = format!(
+        "use a release that supports {version}: {}",
+        Release::that_read(version)
+    );
+    Finding::error(FindingId::PayloadUnreadableByRelease, message)
+        .in_node(&node.id)
+        .hint(hint)
+}
+
 /// Returns the warning that the `headless` servers, which are some or all of `nodes`, have no
 /// unsafe head.
-fn no_unsafe_head(headless: &[&Node], nodes: &[Node]) -> Finding {
-    let has_snapshot = headless
-        .iter()
-        .any(|node| !node.snapshots.listed.is_empty());
-    let evidence = if has_snapshot {
+fn no_unsafe_head_warning(headless: &[&Node], nodes: &[Node]) -> Finding {
+    let evidence = if headless.iter().any(|node| newest_snapshot(node).is_some()) {
         "neither the log nor the latest snapshot contains a readable block"
     } else {
         "the state contains no block and no snapshot"
@@ -110,67 +94,73 @@ fn no_unsafe_head(headless: &[&Node], nodes: &[Node]) -> Finding {
     Finding::warning(FindingId::NoUnsafeHead, message).hint(hint)
 }
 
-/// Reports servers whose highest block has the number of another server's, but not its hash.
-pub(in crate::verify) fn highest_blocks(nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports servers whose unsafe head has the same number as another server's, but another hash.
+/// A chain has one block at each height, so at most one of the two was committed.
+pub(crate) fn check_conflicting_heads(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut by_number: BTreeMap<u64, Vec<(&Node, [u8; 32])>> = BTreeMap::new();
     for node in nodes {
-        if let Some(stored) = node.head {
+        if let Some(head) = unsafe_head(node) {
             by_number
-                .entry(stored.head.number)
+                .entry(head.number)
                 .or_default()
-                .push((node, stored.head.hash.0));
+                .push((node, head.hash.0));
         }
     }
-    for (number, claims) in by_number {
-        let Some(position) = reference(&claims) else {
+    for (number, hashes) in by_number {
+        let Some(position) = reference_position(&hashes) else {
             continue;
         };
-        let (usual, usual_hash) = claims[position];
-        for (node, hash) in claims.iter().filter(|(_, hash)| *hash != usual_hash) {
+        let (reference, reference_hash) = hashes[position];
+        for (node, hash) in hashes.iter().filter(|(_, hash)| *hash != reference_hash) {
             let message = format!(
-                "the latest block, {number}, has hash {0} on this server but hash {2} on server {1}, so one of the two \
+                "the latest block, {number}, has hash {} on this server but hash {} on server {}, so one of the two \
                  blocks was never committed",
                 Hash(*hash),
-                usual.id,
-                Hash(usual_hash)
+                Hash(reference_hash),
+                reference.id
             );
             findings.push(Finding::warning(FindingId::HeadsConflict, message).in_node(&node.id));
         }
     }
 }
 
-/// Reports snapshots that hold another state than other snapshots of the same entry. All servers
-/// apply entries in the same order, so their states must be equal.
-pub(in crate::verify) fn snapshot_states(nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports snapshots that differ from other servers' snapshots of the same entry. All servers apply
+/// the same entries in the same order, so their states at one index must be equal.
+pub(crate) fn check_conflicting_snapshots(nodes: &[Node], findings: &mut Vec<Finding>) {
     let mut by_entry: BTreeMap<(Index, Term), Vec<(&Node, &SnapshotMeta)>> = BTreeMap::new();
     for node in nodes {
-        for meta in &node.snapshots.listed {
+        for snapshot in &node.snapshots.listed {
             by_entry
-                .entry((meta.index, meta.term))
+                .entry((snapshot.index, snapshot.term))
                 .or_default()
-                .push((node, meta));
+                .push((node, snapshot));
         }
     }
     for ((index, term), snapshots) in by_entry {
         let checksums: Vec<(&Node, &[u8])> = snapshots
             .iter()
-            .map(|(node, meta)| (*node, &meta.crc[..]))
+            .map(|(node, snapshot)| (*node, &snapshot.crc[..]))
             .collect();
-        let Some(position) = reference(&checksums) else {
+        let Some(position) = reference_position(&checksums) else {
             continue;
         };
-        let (usual, usual_crc) = checksums[position];
-        for (node, meta) in snapshots.iter().filter(|(_, meta)| meta.crc != usual_crc) {
+        let (reference, reference_crc) = checksums[position];
+        for (node, snapshot) in snapshots
+            .iter()
+            .filter(|(_, snapshot)| snapshot.crc != reference_crc)
+        {
             let message = format!(
                 "the snapshot at index {index} (term {term}) differs from the snapshot of server {} at the same index, so \
                  the state of the two servers has diverged",
-                usual.id
+                reference.id
             );
+            let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
+            let hint = "run `snapshot show` on both servers, and compare the blocks with the chain";
             findings.push(
                 Finding::error(FindingId::SnapshotsConflict, message)
                     .in_node(&node.id)
-                    .in_file(&format!("{SNAPSHOTS_DIR}/{}", meta.directory))
-                    .hint("run `snapshot show` on both servers, and compare the blocks with the chain"),
+                    .in_file(&file)
+                    .hint(hint),
             );
         }
     }

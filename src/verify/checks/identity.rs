@@ -1,113 +1,145 @@
-//! Who a server is: directories that are one server's, one that runs under another id, and one that
-//! takes itself for the only member.
+//! Checks that each directory holds the state of the server that it is named after.
+//!
+//! Raft's files do not record which server they belong to, and the followers of an idle cluster can
+//! have identical files. The checks therefore rely on indirect evidence.
 
-use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::sync::Arc;
 
+use super::snapshots::creation_time_ms;
 use crate::bolt::TxId;
-use crate::raft::{
-    Configuration, ConfigurationAt, Index, LogType, Server, SnapshotMeta, StableState, Term,
-};
+use crate::raft::{Configuration, SnapshotMeta, StableState};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
-use crate::state::entries::Entries;
-use crate::verify::cluster::recorded_vote;
-use crate::verify::history::walk;
-use crate::verify::snapshot_log::taken_at;
+use crate::verify::servers::newest_snapshot;
+use crate::verify::vote_records::stored_vote;
 
-/// Reports each server that has the files of one before it, or a copy. Neither store says whose it
-/// is, and the followers of a calm cluster can have the very same bytes: servers are told apart by
-/// what each does at its own time.
-pub(in crate::verify) fn copies(nodes: &[Node], findings: &mut Vec<Finding>) {
-    let mut seen: Vec<(&Node, Trace<'_>)> = Vec::new();
+/// Reports each directory that holds another server's files, or a copy of them. A server that
+/// starts on such a directory has lost its own votes.
+pub(crate) fn check_copied_directories(nodes: &[Node], findings: &mut Vec<Finding>) {
+    let mut earlier: Vec<Fingerprint<'_>> = Vec::new();
     for node in nodes {
-        if let Some(id) = planned_for_other(node) {
+        if let Some(id) = generated_for_other_server(node) {
             let message =
                 format!("this directory contains the state that was generated for server {id}");
             findings
                 .push(Finding::error(FindingId::DirectoryOfOtherServer, message).in_node(&node.id));
             continue;
         }
-        let trace = Trace::of(node);
-        let found = seen
+        let fingerprint = Fingerprint::new(node);
+        if let Some(finding) = earlier
             .iter()
-            .find_map(|(other, known)| trace.compare(known, &other.id));
-        findings.extend(found.map(|finding| finding.in_node(&node.id)));
-        seen.push((node, trace));
+            .find_map(|other| fingerprint.check_distinct_from(other))
+        {
+            findings.push(finding.in_node(&node.id));
+        }
+        earlier.push(fingerprint);
     }
 }
 
-/// Id of the voter that a plan made this state for, when the directory has the name of another
-/// member. The log of a named plan ends with an entry by which its server waits for the leader, and
-/// on the leader without.
-fn planned_for_other(node: &Node) -> Option<String> {
-    let ((_, first), (_, last)) = node
-        .log
-        .first
-        .zip(node.log.last)
-        .filter(|_| node.is_planned())?;
-    let (members, latest) = (
-        node.members()?.configuration,
-        node.latest_configuration()?.configuration,
-    );
-    // Both list the members in one order.
-    let waits = |(member, latest): &(&Arc<Server>, &Arc<Server>)| {
-        member.id == latest.id && member.suffrage != latest.suffrage
-    };
-    let waiting = members
+/// Returns the id of the voter that a plan wrote this state for, if the directory is named after
+/// another member.
+///
+/// In a plan with an initial leader, each follower's log ends with a configuration that demotes
+/// that follower, so that it waits for the leader. The leader's log has no such entry, and its vote
+/// identifies it.
+fn generated_for_other_server(node: &Node) -> Option<String> {
+    let (_, first_term) = node.log.first?;
+    let (_, last_term) = node.log.last?;
+    let has_initial_leader = first_term < last_term;
+    if !node.is_planned() || !has_initial_leader {
+        return None;
+    }
+    let members = node.members()?.configuration;
+    let latest = node.latest_configuration()?.configuration;
+    members.server(&node.id)?;
+
+    // Both configurations list the members in the same order.
+    let demoted = members
         .servers
         .iter()
         .zip(&latest.servers)
-        .find(waits)
-        .map(|(member, _)| member.id.clone());
-    let of = waiting
-        .or_else(|| recorded_vote(node).map(|(id, _)| id))
-        .filter(|id| first < last && *id != node.id)?;
-    members.server(&node.id).map(|_| of)
+        .find(|(before, after)| before.id == after.id && before.suffrage != after.suffrage);
+    let owner = match demoted {
+        Some((follower, _)) => follower.id.clone(),
+        None => stored_vote(node)?.candidate,
+    };
+    (owner != node.id).then_some(owner)
 }
 
-/// Facts that no two servers have in common.
-struct Trace<'a> {
-    /// Device and inode of both databases, as far as they are there.
-    files: Vec<(&'static str, (u64, u64))>,
-    /// The newest snapshot that the server took at a time of its own.
-    snapshot: Option<&'a SnapshotMeta>,
-    /// Its votes, and how often it stored any: two followers can get a snapshot in one
-    /// millisecond.
-    stable: (&'a StableState, TxId),
+/// Identifies one of a server's databases in the file system.
+#[derive(PartialEq, Eq)]
+struct DatabaseInode {
+    name: &'static str,
+    device: u64,
+    inode: u64,
 }
 
-impl Trace<'_> {
-    fn of(node: &Node) -> Trace<'_> {
-        let id = |metadata: Metadata| (metadata.dev(), metadata.ino());
-        let file = |name: &'static str| Some((name, id(node.path.join(name).metadata().ok()?)));
-        // A leader sends its snapshot to all at once: a log that begins after it may have got it
-        // that way.
-        let is_own = |meta: &&SnapshotMeta| {
-            taken_at(meta).is_some() && node.log.first.is_some_and(|(first, _)| first <= meta.index)
-        };
-        Trace {
-            files: [LOG_FILE, STABLE_FILE]
-                .into_iter()
-                .filter_map(file)
-                .collect(),
-            stable: (&node.stable, node.stable_store.txid),
-            snapshot: node.snapshots.listed.first().filter(is_own),
+/// Facts that no two independent servers have in common.
+struct Fingerprint<'a> {
+    id: &'a str,
+    databases: Vec<DatabaseInode>,
+    /// The newest snapshot, if the server took it itself. Its id contains the time in
+    /// milliseconds.
+    own_snapshot: Option<&'a SnapshotMeta>,
+    /// The stable store and its transaction id tell apart two servers that took a snapshot in the
+    /// same millisecond.
+    stable: &'a StableState,
+    stable_txid: TxId,
+}
+
+impl<'a> Fingerprint<'a> {
+    fn new(node: &'a Node) -> Fingerprint<'a> {
+        let mut databases = Vec::new();
+        for name in [LOG_FILE, STABLE_FILE] {
+            if let Ok(metadata) = node.path.join(name).metadata() {
+                databases.push(DatabaseInode {
+                    name,
+                    device: metadata.dev(),
+                    inode: metadata.ino(),
+                });
+            }
+        }
+        // If the log starts after the snapshot, a leader may have sent it to all followers at once.
+        let own_snapshot = newest_snapshot(node).filter(|snapshot| {
+            creation_time_ms(snapshot).is_some()
+                && node
+                    .log
+                    .first
+                    .is_some_and(|(first, _)| first <= snapshot.index)
+        });
+        Fingerprint {
+            id: &node.id,
+            databases,
+            own_snapshot,
+            stable: &node.stable,
+            stable_txid: node.stable_store.txid,
         }
     }
 
-    fn compare(&self, other: &Trace<'_>, id: &str) -> Option<Finding> {
-        if let Some((name, _)) = self.files.iter().find(|file| other.files.contains(file)) {
+    /// Returns an error if both servers share a database file, or a warning if one directory looks
+    /// like a copy of the other.
+    fn check_distinct_from(&self, other: &Fingerprint<'_>) -> Option<Finding> {
+        let id = other.id;
+        if let Some(shared) = self
+            .databases
+            .iter()
+            .find(|database| other.databases.contains(database))
+        {
             let message = format!(
-                "this server and server {id} share one {name} file, but each server needs its own database"
+                "this server and server {id} share one {} file, but each server needs its own database",
+                shared.name
             );
             return Some(Finding::error(FindingId::DirectoryOfOtherServer, message));
         }
-        let snapshot = self.snapshot.filter(|_| self.stable == other.stable);
-        let snapshot =
-            snapshot.filter(|meta| other.snapshot.is_some_and(|known| known.id == meta.id))?;
+
+        let snapshot = self.own_snapshot?;
+        if snapshot.id != other.own_snapshot?.id
+            || self.stable != other.stable
+            || self.stable_txid != other.stable_txid
+        {
+            return None;
+        }
         let message = format!(
             "this snapshot was taken in the same millisecond as the snapshot of server {id}, so the directory may be a \
              copy. If it is, this server has lost its own votes"
@@ -117,45 +149,42 @@ impl Trace<'_> {
     }
 }
 
-/// Reports empty directories of no member beside that of a member whose id is the same but for
-/// case, signs or blanks, or that is alone here: op-conductor runs under another id than its
-/// state's.
-pub(in crate::verify) fn check_ids(
+/// Reports empty directories that op-conductor probably created because of a wrong server id.
+///
+/// Such a directory is named after no member. Either its name resembles a member's id, or the only
+/// other directory is a member's.
+pub(crate) fn check_server_ids(
     nodes: &[Node],
     members: &Configuration,
     findings: &mut Vec<Finding>,
 ) {
-    let is_member = |node: &&Node| members.server(&node.id).is_some();
-    let plain_id = |id: &str| {
-        id.to_lowercase()
-            .replace(|it: char| !it.is_alphanumeric(), "")
-    };
-    let known: Vec<&Node> = nodes
+    let members_with_state: Vec<&Node> = nodes
         .iter()
-        .filter(is_member)
-        .filter(|node| !node.is_empty())
+        .filter(|node| members.server(&node.id).is_some() && !node.is_empty())
         .collect();
+    let sole_neighbor = match members_with_state[..] {
+        [only] if nodes.len() == 2 => Some(only),
+        _ => None,
+    };
     for node in nodes
         .iter()
-        .filter(|node| !is_member(node) && node.is_empty())
+        .filter(|node| members.server(&node.id).is_none() && node.is_empty())
     {
-        let alike = known
+        let similar = members_with_state
             .iter()
-            .find(|known| plain_id(&known.id) == plain_id(&node.id));
-        let only = known
-            .first()
-            .filter(|_| known.len() == 1 && nodes.len() == 2);
-        let Some(known) = alike.or(only) else {
+            .copied()
+            .find(|member| normalize_id(&member.id) == normalize_id(&node.id));
+        let Some(intended) = similar.or(sole_neighbor) else {
             continue;
         };
         let message = format!(
             "this directory has no log entries and is not named after a member, so op-conductor was probably started \
              with the wrong server id. The existing state belongs to server {}",
-            known.id
+            intended.id
         );
         let hint = format!(
             "restart op-conductor with --raft.server.id={}, unless this is a new server that you are adding",
-            known.id
+            intended.id
         );
         findings.push(
             Finding::error(FindingId::ServerIdMismatch, message)
@@ -165,95 +194,8 @@ pub(in crate::verify) fn check_ids(
     }
 }
 
-/// Reports servers that were bootstrapped anew, on an empty disk, in a cluster that a release up to
-/// 0.3.0 generated; or else that it can happen. The cluster's first entry is that of raft's own
-/// bootstrap but for the members, and raft compares only index and term: such a server keeps its
-/// own, gets every block, and takes itself for the only member. When the leader pauses it leads
-/// alone, and what it confirms then is lost.
-pub(in crate::verify) fn bootstrapped(nodes: &[Node]) -> Vec<Finding> {
-    // Any later configuration reaches such a server, too.
-    let first = |node: &Node| {
-        node.latest_configuration()
-            .filter(|at| at.index == Index(1) && node.has_run())
-    };
-    let known: Vec<(&Node, ConfigurationAt)> = nodes
-        .iter()
-        .filter_map(|node| Some((node, first(node)?)))
-        .collect();
-    let alone: Vec<Finding> = known
-        .iter()
-        .filter_map(|(node, at)| alone(node, at))
-        .collect();
-    if alone.is_empty() {
-        Vec::from_iter(known.iter().find_map(|(node, at)| unprotected(node, at)))
-    } else {
-        alone
-    }
-}
-
-/// The finding, if the server has what it can't have written alone: a leader votes for itself in
-/// each term in which it appends something.
-fn alone(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
-    if !at.voters().map(|voter| &voter.id).eq([&node.id]) {
-        return None;
-    }
-    let (last, term) = node.known_log()?.last?;
-    let vote = node.known_stable()?.last_vote_term.unwrap_or_default();
-    let is_of_several = |end: &(Index, Term)| {
-        node.log
-            .first
-            .is_some_and(|(_, first)| end.1.0 > first.0 + 1)
-    };
-    let received = match planned_end(node).filter(is_of_several) {
-        Some((index, _)) => format!("entry {index} was generated for several servers"),
-        None if term > vote => {
-            format!("entry {last} has term {term}, although the server last voted in term {vote}")
-        }
-        None => return None,
-    };
-    let message = format!(
-        "entry 1 lists this server as the only member, but {received}. The server was started on an empty disk with \
-         --raft.bootstrap=true and now follows another leader. If it loses contact with that leader, it will elect \
-         itself, and the blocks that it commits will be lost"
-    );
-    let hint = "if another server is the leader, remove this server from the cluster and re-add it with an empty directory \
-         and --raft.bootstrap=false. Otherwise, change nothing, because this may be the only copy of the state";
-    Some(
-        Finding::error(FindingId::BootstrappedAlone, message)
-            .in_node(&node.id)
-            .at_index(1)
-            .hint(hint),
-    )
-}
-
-/// What to do before it happens.
-fn unprotected(node: &Node, at: &ConfigurationAt) -> Option<Finding> {
-    let is_early = node.log.first.is_some_and(|(_, term)| term <= Term(2));
-    let voter = at
-        .voters()
-        .next()
-        .filter(|_| is_early && at.voters().count() > 1)?;
-    planned_end(node)?;
-    let message = "this cluster was generated by release 0.3.0 or earlier. If a server restarts on an empty disk with \
-         --raft.bootstrap=true, it will consider itself the only member, and blocks could be lost";
-    let call = serde_json::json!([voter.id, voter.address, 0]);
-    let hint = format!(
-        "to prevent this without changing the members, call conductor_addServerAsVoter {call} on the leader"
-    );
-    Some(Finding::note(FindingId::BootstrapCouldLeadAlone, message).hint(hint))
-}
-
-/// The Noop that `generate` wrote at the end of the leader's log up to 0.3.0, while the log still
-/// has it. Its term is that of the first entry and the number of voters.
-fn planned_end(node: &Node) -> Option<(Index, Term)> {
-    let entries = Entries::open(&node.path, Index(0)).ok().map(Entries::few);
-    let planned = walk(entries, |log| {
-        log.appended_at
-            .is_zero()
-            .then_some((log.kind, (log.index, log.term)))
-    });
-    planned
-        .map_while(|it| it)
-        .find(|(kind, _)| *kind == LogType::Noop)
-        .map(|(_, end)| end)
+/// Returns `id` in lower case, without punctuation and spaces.
+fn normalize_id(id: &str) -> String {
+    id.to_lowercase()
+        .replace(|character: char| !character.is_alphanumeric(), "")
 }

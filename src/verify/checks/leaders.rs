@@ -1,143 +1,119 @@
-//! Whether the servers agree with those who led them, and can follow the next one.
+//! Checks that past leaders have their own entries, and that there can be only one next leader,
+//! which every server can follow.
 
-use crate::cluster::is_own_machine;
-use crate::raft::{Configuration, Index, StableState};
+use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::state::dir::{LOG_FILE, STABLE_FILE};
-use crate::verify::cluster::{Elected, ahead, elected};
-use crate::verify::history::History;
-use crate::verify::outlook::{Rival, rivals};
+use crate::state::dir::LOG_FILE;
+use crate::verify::forecast::election::{SplitBrain, find_split_brains};
+use crate::verify::history::{LogHistory, find_server_log, server_logs};
+use crate::verify::servers::{current_term, last_index, last_term, most_up_to_date};
+use crate::verify::vote_records::{PastLeader, past_leaders};
 
-/// Reports leaders without any entry of the term in which others have some from them: a leader
-/// stores an entry before it sends it, and nobody cuts its log before the next term.
-/// (hashicorp/raft raft.go dispatchLogs)
-pub(in crate::verify) fn short_logs(nodes: &[Node], findings: &mut Vec<Finding>) {
-    for Elected { id, term, newest } in elected(nodes) {
-        let is_short = |node: &&Node| {
-            let is_current = node
-                .known_stable()
-                .is_some_and(|stable| stable.term() == term);
-            node.id == id && node.known_log().is_some() && is_current && node.last().1 < term
-        };
-        let Some(node) = nodes.iter().find(is_short) else {
+/// Reports a leader that has no entry of its own term, although another server has one.
+///
+/// A leader stores an entry before it replicates it, and its log cannot be truncated until it has
+/// seen a later term. (hashicorp/raft raft.go dispatchLogs)
+pub(crate) fn check_leader_entries(nodes: &[Node], findings: &mut Vec<Finding>) {
+    for PastLeader {
+        id,
+        term,
+        newest_holder,
+    } in past_leaders(nodes)
+    {
+        let outdated = nodes.iter().find(|node| {
+            node.id == id
+                && node.known_log().is_some()
+                && current_term(node) == Some(term)
+                && last_term(node) < term
+        });
+        let Some(leader) = outdated else {
             continue;
         };
         let message = format!(
             "this server was the leader of term {term}, and server {} has entry {} of that term, but this log ends at entry \
              {} of term {}. A leader stores each entry before it replicates it, so this log is outdated",
-            newest.id,
-            newest.last().0,
-            node.last().0,
-            node.last().1
+            newest_holder.id,
+            last_index(newest_holder),
+            last_index(leader),
+            last_term(leader)
         );
         let hint = "if this directory is a copy, copy it again with `backup`. Otherwise, remove and re-add the server";
         findings.push(
             Finding::error(FindingId::LeaderEntryMissing, message)
-                .in_node(&node.id)
+                .in_node(&leader.id)
                 .in_file(LOG_FILE)
                 .hint(hint),
         );
     }
 }
 
-/// Reports servers that can lead while another one leads, each elected by its own members.
-pub(in crate::verify) fn two_at_once(nodes: &[Node], findings: &mut Vec<Finding>) {
-    for [
-        Rival {
-            id,
-            voters,
-            members,
-        },
-        newest,
-    ] in rivals(nodes)
-    {
+/// Reports servers that can be elected at the same time as the most up-to-date candidate.
+///
+/// Raft changes one member at a time, so the quorums of any two candidates overlap. If they do not,
+/// the configurations were changed outside Raft.
+pub(crate) fn check_split_brain(nodes: &[Node], findings: &mut Vec<Finding>) {
+    for SplitBrain { rival, newest } in find_split_brains(nodes) {
         let message = format!(
-            "the servers form two clusters that can each elect a leader. This server can win with the votes of {0} \
-             (configuration at index {members}), and {2} can win with the votes of {1} (configuration at index {3})",
-            voters.join(", "),
-            newest.voters.join(", "),
+            "the servers form two clusters that can each elect a leader. This server can win with the votes of {} \
+             (configuration at index {}), and {} can win with the votes of {} (configuration at index {})",
+            rival.voters.join(", "),
+            rival.configuration_index,
             newest.id,
-            newest.members
+            newest.voters.join(", "),
+            newest.configuration_index
         );
         findings.push(
             Finding::error(FindingId::ConfigurationsDiffer, message)
-                .in_node(&id)
-                .at_index(members.0),
+                .in_node(&rival.id)
+                .at_index(rival.configuration_index.0),
         );
     }
 }
 
-/// Reports votes for an address that means another machine on each server. Voters can't tell two
-/// such candidates apart, and vote for both. (hashicorp/raft raft.go requestVote)
-pub(in crate::verify) fn votes_for_own_machine(
+/// Reports servers whose compacted log diverges from the most up-to-date log at its first entry.
+///
+/// A leader repairs a log from the last entry that both have. The follower looks for that entry in
+/// its log and not in its snapshot, so it rejects every attempt. The leader would send a snapshot
+/// only if it had compacted that entry too. (hashicorp/raft raft.go appendEntries, replication.go
+/// setupAppendEntries)
+pub(crate) fn check_unrepairable_logs(
     nodes: &[Node],
-    members: &Configuration,
+    histories: &[LogHistory],
     findings: &mut Vec<Finding>,
 ) {
-    let is_member = |address: &str| {
-        members
-            .servers
-            .iter()
-            .any(|server| server.address == address)
-    };
-    for node in nodes.iter().filter(|_| members.voters().count() > 1) {
-        let Some((term, address)) = node.known_stable().and_then(StableState::vote) else {
-            continue;
-        };
-        if is_member(&address) || !is_own_machine(&address) {
-            continue;
-        }
-        let message = format!(
-            "in term {term}, this server voted for {address}, which refers to a different host on each server. If \
-             two servers advertise this address, both can become the leader in one term, and blocks can be lost"
-        );
-        let hint = "on every host, make --consensus.advertised resolve to the address that the other servers use. Check \
-             /etc/hosts";
-        findings.push(
-            Finding::warning(FindingId::VotesForLocalAddress, message)
-                .in_node(&node.id)
-                .in_file(STABLE_FILE)
-                .hint(hint),
-        );
-    }
-}
-
-/// Reports servers whose log diverges from the newest one right after their snapshot. A follower
-/// looks up the entry before the ones that it receives in its log, not in its snapshot, and has
-/// truncated that entry; a leader sends its snapshot only for entries that it has truncated itself.
-/// So they never agree. (hashicorp/raft raft.go appendEntries, replication.go setupAppendEntries)
-pub(in crate::verify) fn cannot_follow(
-    nodes: &[Node],
-    histories: &[History],
-    findings: &mut Vec<Finding>,
-) {
-    let Some(newest) = ahead(nodes) else { return };
-    let Some(position) = nodes.iter().position(|node| node.id == newest.id) else {
+    let Some(newest) =
+        most_up_to_date(nodes).and_then(|node| find_server_log(nodes, histories, &node.id))
+    else {
         return;
     };
-    for (node, history) in nodes
-        .iter()
-        .zip(histories)
-        .filter(|(node, _)| node.id != newest.id)
-    {
-        let first = |node: &Node| {
-            node.known_log()
-                .and_then(|log| log.first)
-                .map(|(index, _)| index)
-        };
-        let (Some(mine), Some(theirs)) = (first(node), first(newest)) else {
+    let Some(newest_start) = first_index(newest.node) else {
+        return;
+    };
+    for log in server_logs(nodes, histories).filter(|log| log.id() != newest.id()) {
+        let Some(start) = first_index(log.node) else {
             continue;
         };
-        let matched = histories[position].matched(newest, history, node);
-        if mine > Index(1) && matched < mine && theirs.0 <= matched.0.saturating_add(1) {
+        let last_shared = newest.last_shared_index(log);
+        let has_compacted_shared_entry = start > Index(1) && last_shared < start;
+        let leader_sends_entries = newest_start.0 <= last_shared.0.saturating_add(1);
+        if has_compacted_shared_entry && leader_sends_entries {
             let message = format!(
-                "the log starts at index {mine} and diverges from the log of server {} at that index. Raft needs the preceding entry \
+                "the log starts at index {start} and diverges from the log of server {} at that index. Raft needs the preceding entry \
                  to repair the log, so this server cannot replicate from a leader that has the other log",
-                newest.id
+                newest.id()
             );
-            let finding = Finding::warning(FindingId::LogUnrepairable, message);
-            findings.push(finding.in_node(&node.id).at_index(mine.0));
+            findings.push(
+                Finding::warning(FindingId::LogUnrepairable, message)
+                    .in_node(log.id())
+                    .at_index(start.0),
+            );
         }
     }
+}
+
+/// Returns the index of the first entry, if the log is readable and not empty.
+fn first_index(node: &Node) -> Option<Index> {
+    let (index, _) = node.known_log()?.first?;
+    Some(index)
 }

@@ -1,11 +1,10 @@
 //! Directories that were left behind when a host was cloned from another server's disk.
 
 use crate::durable::parent;
-use crate::raft::Index;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::cluster::ahead;
-use crate::verify::history::History;
+use crate::verify::history::{LogHistory, ServerLog, find_server_log};
+use crate::verify::servers::{is_checked, last_index, most_up_to_date};
 
 /// A sequencer builds a block only after its parent is committed, so a server that is this many
 /// blocks behind lacks a committed one.
@@ -15,24 +14,18 @@ const MIN_BLOCKS_BEHIND: u64 = 2;
 ///
 /// The storage directory then holds one live server, and the others run on their own hosts.
 /// `histories` has one element for each of `nodes`.
-pub(in crate::verify) fn check(nodes: &[Node], histories: &[History]) -> Vec<Finding> {
-    let Some(newest) = ahead(nodes) else {
+pub(crate) fn check(nodes: &[Node], histories: &[LogHistory]) -> Vec<Finding> {
+    let Some(newest) = most_up_to_date(nodes) else {
         return Vec::new();
     };
-    let Some((_, history)) = nodes
-        .iter()
-        .zip(histories)
-        .find(|(node, _)| node.id == newest.id)
-    else {
+    let Some(newest_log) = find_server_log(nodes, histories, &newest.id) else {
         return Vec::new();
     };
     let members = newest
         .members()
-        .map(|at| at.configuration)
+        .map(|entry| entry.configuration)
         .unwrap_or_default();
-    let has_absent_voters = members
-        .voters()
-        .any(|voter| nodes.iter().all(|node| node.id != voter.id));
+    let has_absent_voters = members.voters().any(|voter| !is_checked(nodes, &voter.id));
     if !has_absent_voters {
         return Vec::new();
     }
@@ -43,7 +36,7 @@ pub(in crate::verify) fn check(nodes: &[Node], histories: &[History]) -> Vec<Fin
         let is_leftover = members.server(&node.id).is_some()
             && parent(&node.path) == parent(&newest.path)
             && blocks_behind >= MIN_BLOCKS_BEHIND
-            && joined_after(newest, history, node);
+            && joined_after(newest_log, node);
         if !is_leftover {
             return Vec::new();
         }
@@ -76,14 +69,14 @@ fn blocks_behind(node: &Node, newest: &Node) -> u64 {
 }
 
 /// Returns whether `newest` was added, or removed and re-added, after the last entry of `older`.
-fn joined_after(newest: &Node, history: &History, older: &Node) -> bool {
-    let last_index: Index = older.last().0;
+fn joined_after(newest: ServerLog<'_>, older: &Node) -> bool {
+    let older_end = last_index(older);
     let is_unknown = older
         .members()
-        .is_some_and(|at| at.configuration.server(&newest.id).is_none());
-    let was_removed = history
-        .configurations()
-        .iter()
-        .any(|at| at.index > last_index && at.configuration.server(&newest.id).is_none());
+        .is_some_and(|entry| entry.configuration.server(newest.id()).is_none());
+    let was_removed =
+        newest.history.configurations().iter().any(|entry| {
+            entry.index > older_end && entry.configuration.server(newest.id()).is_none()
+        });
     is_unknown || was_removed
 }

@@ -1,7 +1,11 @@
-//! Log matching: entries of one index and term are the same on all servers. (raft paper 5.3)
+//! Checks the Log Matching property: if two logs have an entry with the same index and term, that
+//! entry and all entries before it are identical. (Raft paper, section 5.3)
 //!
-//! While the logs are read, each gets a digest of its blocks of adjacent entries. Only blocks whose
-//! digests differ are read again and compared entry by entry: that of a log's end, as a rule.
+//! The property holds because a term has one leader, which creates one entry for each index, and a
+//! follower accepts an entry only if it has the leader's previous entry.
+//!
+//! The scan computes a digest for each chunk of consecutive indexes. Only chunks whose digests
+//! differ are read again and compared entry by entry. Usually that is just the last chunk.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::BuildHasher;
@@ -9,275 +13,319 @@ use std::sync::LazyLock;
 
 use foldhash::quality::RandomState;
 
+use super::majority::reference_position;
 use crate::raft::codec::decode_configuration;
-use crate::raft::{ConfigurationAt, Index, Log, LogType, Term};
+use crate::raft::{Index, Log, LogType, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::entries::{self, Entries};
 use crate::state::{Error, Node};
-use crate::verify::history::{History, joined_at};
-use crate::verify::majority::reference;
+use crate::verify::history::{LogHistory, ServerLog};
 
-/// Servers, and in the same order what was kept of each one's log.
-pub(in crate::verify) type Logs<'a> = (&'a [Node], &'a [History], &'a [Digest]);
+/// The number of indexes in a chunk. It bounds the memory that a comparison uses.
+const CHUNK_LEN: u64 = 1 << 12;
+/// The search stops after this many conflicts.
+const MAX_CONFLICTS: usize = 100;
 
-/// Number of adjacent indexes in a block: this bounds the memory of the comparison.
-const BLOCK: u64 = 1 << 12;
-/// Maximum number of differences that are looked for.
-const MOST: usize = 100;
+/// All logs use the same hasher, so that their hashes can be compared.
+static HASHER: LazyLock<RandomState> = LazyLock::new(RandomState::default);
 
-/// One for all logs: their hashes are compared.
-static HASHES: LazyLock<RandomState> = LazyLock::new(RandomState::default);
-
-/// Digests of the blocks of a log, by index divided by [`BLOCK`]: the sum of their entries' hashes.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(in crate::verify) struct Digest {
-    blocks: BTreeMap<u64, u64>,
+/// The servers with the summaries of their logs. The slices are parallel, and this module refers to
+/// a server by its position in them.
+#[derive(Clone, Copy)]
+pub(crate) struct ScannedLogs<'a> {
+    pub nodes: &'a [Node],
+    pub histories: &'a [LogHistory],
+    pub digests: &'a [LogDigest],
 }
 
-impl Digest {
-    pub(in crate::verify) fn add(&mut self, log: &Log<'_>) {
-        let sum = self.blocks.entry(log.index.0 / BLOCK).or_default();
-        *sum = sum.wrapping_add(HASHES.hash_one((log.index, log.term, hash(log))));
+impl<'a> ScannedLogs<'a> {
+    pub(super) fn server_log(self, position: usize) -> ServerLog<'a> {
+        ServerLog {
+            node: &self.nodes[position],
+            history: &self.histories[position],
+        }
     }
 }
 
-/// The blocks that several servers have, and not all alike.
-fn different_blocks(digests: &[Digest]) -> BTreeSet<u64> {
-    let mut known: BTreeMap<u64, u64> = BTreeMap::new();
-    let blocks = digests.iter().flat_map(|digest| &digest.blocks);
-    blocks
-        .filter(|(block, sum)| *known.entry(**block).or_insert(**sum) != **sum)
-        .map(|(block, _)| *block)
-        .collect()
+/// The digests of one log's chunks.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct LogDigest {
+    /// The sum of the entries' hashes, by index divided by [`CHUNK_LEN`].
+    chunks: BTreeMap<u64, u64>,
 }
 
-/// Two servers whose entries of one index and term differ.
+impl LogDigest {
+    pub(crate) fn add(&mut self, entry: &Log<'_>) {
+        let sum = self.chunks.entry(entry.index.0 / CHUNK_LEN).or_default();
+        *sum = sum.wrapping_add(HASHER.hash_one((entry.index, entry.term, hash_entry(entry))));
+    }
+}
+
+/// Two servers whose entries have the same index and term, but differ.
 #[derive(Debug, Clone, Copy)]
-struct Difference {
-    index: u64,
-    term: u64,
-    nodes: (usize, usize),
+struct Conflict {
+    index: Index,
+    term: Term,
+    first_server: usize,
+    second_server: usize,
 }
 
-/// An entry of the first server that has it.
+/// An entry as it was read from the first server that has it.
 #[derive(Debug, Clone, Copy)]
-struct Known {
-    /// A hash.
-    content: u64,
-    /// Term of the entry right before it, when a server has that.
-    before: Option<u64>,
-    node: usize,
+struct EntryVersion {
+    content_hash: u64,
+    /// The term of the preceding entry, if it is known.
+    previous_term: Option<Term>,
+    server: usize,
 }
 
-/// Compares the entries of a block, and the term that the entry after it has before it.
-fn compare(
-    nodes: &[Node],
-    histories: &[History],
-    block: u64,
-    different: &mut Vec<Difference>,
-) -> Result<(), Error> {
-    let (start, end) = (block * BLOCK, (block * BLOCK).saturating_add(BLOCK));
-    let mut known: HashMap<(u64, u64), Known> = HashMap::new();
-    for (node, state) in nodes.iter().enumerate() {
-        if state.log.last.is_none_or(|(last, _)| last.0 < start) {
-            continue;
-        }
-        let mut entries = Entries::open(&state.path, Index(start.saturating_sub(1)))?;
-        let mut previous: Option<(u64, u64)> = None;
-        loop {
-            let log = match entries.next_log() {
-                Ok(Some(log)) if log.index.0 <= end => log,
-                // It has its own finding.
-                Err(entries::Error::Entry { .. }) => {
-                    previous = None;
-                    continue;
-                }
-                Err(entries::Error::Io(error)) => return Err(error.into()),
-                // Damaged from here on, which has its own finding, or replaced by another leader's
-                // entries.
-                Ok(_) | Err(_) => break,
-            };
-            let (index, term) = (log.index.0, log.term.0);
-            let previous = previous.replace((index, term));
-            if index < start {
-                continue;
-            }
-            let before = previous
-                .filter(|(last, _)| last.checked_add(1) == Some(index))
-                .map(|(_, term)| term);
-            let content = content(&log, state);
-            let known = known.entry((index, term)).or_insert(Known {
-                content,
-                before,
-                node,
-            });
-            let differs = known.content != content
-                || matches!((known.before, before), (Some(a), Some(b)) if a != b);
-            known.before = known.before.or(before);
-            let joined = || {
-                joined_at(
-                    (&nodes[known.node], &histories[known.node]),
-                    (state, &histories[node]),
-                )
-            };
-            if differs && joined().is_none_or(|from| from.0 <= index) {
-                different.push(Difference {
-                    index,
-                    term,
-                    nodes: (known.node, node),
-                });
-            }
-        }
+impl EntryVersion {
+    fn conflicts_with(&self, other: &EntryVersion) -> bool {
+        let previous_terms = self.previous_term.zip(other.previous_term);
+        self.content_hash != other.content_hash
+            || previous_terms.is_some_and(|(own, other)| own != other)
+    }
+}
+
+/// A server whose entry differs from the same entry on other servers.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LogMismatch {
+    /// The position of the server that is reported.
+    pub server: usize,
+    /// The position of a server that has the most common version of the entry.
+    reference_server: usize,
+    index: Index,
+    term: Term,
+    /// Whether a majority of the servers that have the entry agree on another version.
+    pub is_outvoted: bool,
+}
+
+/// Reports each violation of the Log Matching property.
+pub(crate) fn check(logs: ScannedLogs<'_>, findings: &mut Vec<Finding>) -> Result<(), Error> {
+    for mismatch in find_mismatches(logs)? {
+        let message = format!(
+            "the log diverges from the log of server {} at this entry of term {}, or at the entry before it. Raft will not detect \
+             this, because it compares only the index and the term",
+            logs.nodes[mismatch.reference_server].id, mismatch.term.0
+        );
+        let id = &logs.nodes[mismatch.server].id;
+        findings.push(
+            Finding::error(FindingId::LogsDiverge, message)
+                .in_node(id)
+                .at_index(mismatch.index.0),
+        );
     }
     Ok(())
 }
 
-/// A server whose entry differs from that of others.
-#[derive(Debug, Clone, Copy)]
-pub(in crate::verify) struct Odd {
-    /// Position of the server.
-    pub(in crate::verify) node: usize,
-    /// Position of one that has what most have, or the other one.
-    usual: usize,
-    index: u64,
-    term: u64,
-    /// Whether most of the servers that have the entry agree against this one.
-    pub(in crate::verify) is_overruled: bool,
-}
-
-/// Every difference of the logs; there are a history and a digest for each of `nodes`.
-pub(in crate::verify) fn find((nodes, histories, digests): Logs<'_>) -> Result<Vec<Odd>, Error> {
-    let mut different = Vec::new();
-    for block in different_blocks(digests) {
-        compare(nodes, histories, block, &mut different)?;
-        if different.len() >= MOST {
+/// Returns the violations of the Log Matching property, at most one for each server and entry.
+pub(crate) fn find_mismatches(logs: ScannedLogs<'_>) -> Result<Vec<LogMismatch>, Error> {
+    let mut conflicts = Vec::new();
+    for chunk in differing_chunks(logs.digests) {
+        compare_chunk(logs, chunk, &mut conflicts)?;
+        if conflicts.len() >= MAX_CONFLICTS {
             break;
         }
     }
-    different.truncate(MOST);
-    let mut known = HashSet::new();
-    let odd = different
+    conflicts.truncate(MAX_CONFLICTS);
+
+    let mut seen = HashSet::new();
+    Ok(conflicts
         .into_iter()
-        .flat_map(|difference| odd_ones(nodes, histories, difference));
-    Ok(odd
-        .filter(|odd| known.insert((odd.index, odd.term, odd.node)))
+        .flat_map(|conflict| attribute_conflict(logs, conflict))
+        .filter(|mismatch| seen.insert((mismatch.index, mismatch.term, mismatch.server)))
         .collect())
 }
 
-/// Returns every difference of the logs as a finding.
-pub(in crate::verify) fn check(
-    logs @ (nodes, ..): Logs<'_>,
-    findings: &mut Vec<Finding>,
+/// Returns the numbers of the chunks for which two servers have different digests.
+fn differing_chunks(digests: &[LogDigest]) -> BTreeSet<u64> {
+    let mut first_sums = BTreeMap::new();
+    let mut differing = BTreeSet::new();
+    for (&chunk, &sum) in digests.iter().flat_map(|digest| &digest.chunks) {
+        if *first_sums.entry(chunk).or_insert(sum) != sum {
+            differing.insert(chunk);
+        }
+    }
+    differing
+}
+
+/// Compares a chunk of all logs entry by entry, and adds the conflicts to `conflicts`.
+fn compare_chunk(
+    logs: ScannedLogs<'_>,
+    chunk: u64,
+    conflicts: &mut Vec<Conflict>,
 ) -> Result<(), Error> {
-    for Odd {
-        node,
-        usual,
-        index,
-        term,
-        ..
-    } in find(logs)?
-    {
-        let message = format!(
-            "the log diverges from the log of server {} at this entry of term {term}, or at the entry before it. Raft will not detect \
-             this, because it compares only the index and the term",
-            nodes[usual].id
-        );
-        findings.push(
-            Finding::error(FindingId::LogsDiverge, message)
-                .in_node(&nodes[node].id)
-                .at_index(index),
-        );
+    let mut first_versions: HashMap<(Index, Term), EntryVersion> = HashMap::new();
+    for (server, node) in logs.nodes.iter().enumerate() {
+        visit_chunk(node, chunk, |entry, previous_term| {
+            let Log { index, term, .. } = *entry;
+            let version = EntryVersion {
+                content_hash: content_hash(entry, node),
+                previous_term,
+                server,
+            };
+            let first = first_versions.entry((index, term)).or_insert(version);
+            if first.conflicts_with(&version) {
+                // Logs may differ before the index at which one server joined the other's cluster.
+                let join_index = logs
+                    .server_log(first.server)
+                    .join_index(logs.server_log(server));
+                if join_index.is_none_or(|joined| joined <= index) {
+                    conflicts.push(Conflict {
+                        index,
+                        term,
+                        first_server: first.server,
+                        second_server: server,
+                    });
+                }
+            }
+            first.previous_term = first.previous_term.or(previous_term);
+        })?;
     }
     Ok(())
 }
 
-/// Returns the servers that differ from the others in the entry of `difference`, or else in the
-/// term of the entry before it.
-fn odd_ones(nodes: &[Node], histories: &[History], difference: Difference) -> Vec<Odd> {
-    let Difference {
-        index,
-        term,
-        nodes: (first, second),
-    } = difference;
-    let mut values: Vec<Option<u64>> = nodes
-        .iter()
-        .map(|node| content_at(node, index, term))
-        .collect();
-    if values[first] == values[second] {
-        for (value, history) in values.iter_mut().zip(histories) {
-            let previous_term = history.term_at(Index(index.saturating_sub(1)));
-            *value = value.and(previous_term).map(|term| term.0);
+/// Calls `visit` with each readable entry of a chunk and the term of the entry before it.
+///
+/// The first entry of the next chunk is included, because its previous term is in this chunk.
+fn visit_chunk(
+    node: &Node,
+    chunk: u64,
+    mut visit: impl FnMut(&Log<'_>, Option<Term>),
+) -> Result<(), Error> {
+    let start = chunk * CHUNK_LEN;
+    let end = start.saturating_add(CHUNK_LEN);
+    if node.log.last.is_none_or(|(last, _)| last.0 < start) {
+        return Ok(());
+    }
+
+    let mut entries = Entries::open(&node.path, Index(start.saturating_sub(1)))?;
+    let mut previous: Option<(Index, Term)> = None;
+    loop {
+        match entries.next_log() {
+            Ok(Some(entry)) if entry.index.0 <= end => {
+                let adjacent =
+                    previous.filter(|(index, _)| index.0.checked_add(1) == Some(entry.index.0));
+                if entry.index.0 >= start {
+                    visit(&entry, adjacent.map(|(_, term)| term));
+                }
+                previous = Some((entry.index, entry.term));
+            }
+            // An undecodable entry has a finding of its own.
+            Err(entries::Error::Entry { .. }) => previous = None,
+            Err(entries::Error::Io(error)) => return Err(error.into()),
+            // The chunk or the log ends here. Or the rest is corrupt, which has a finding of its
+            // own, or a new leader has overwritten it since the scan.
+            Ok(_) | Err(_) => return Ok(()),
         }
     }
-    if values[first].is_none() || values[second].is_none() || values[first] == values[second] {
-        // The difference cannot be read again, as when a running server has replaced the entry.
-        return vec![Odd {
-            node: second,
-            usual: first,
+}
+
+/// Decides which servers to report for a conflict: all that differ from the most common version.
+fn attribute_conflict(logs: ScannedLogs<'_>, conflict: Conflict) -> Vec<LogMismatch> {
+    let Conflict {
+        index,
+        term,
+        first_server,
+        second_server,
+    } = conflict;
+
+    // A server's version is the entry's content or, if that is equal, the previous entry's term.
+    let mut versions: Vec<Option<u64>> = logs
+        .nodes
+        .iter()
+        .map(|node| read_content_hash(node, index, term))
+        .collect();
+    if versions[first_server] == versions[second_server] {
+        for (version, history) in versions.iter_mut().zip(logs.histories) {
+            let previous_term = history.term_at(Index(index.0.saturating_sub(1)));
+            *version = version.and(previous_term).map(|term| term.0);
+        }
+    }
+    let is_reproduced = versions[first_server]
+        .zip(versions[second_server])
+        .is_some_and(|(first, second)| first != second);
+    if !is_reproduced {
+        // A running server may have overwritten the entry since it was compared.
+        return vec![LogMismatch {
+            server: second_server,
+            reference_server: first_server,
             index,
             term,
-            is_overruled: false,
+            is_outvoted: false,
         }];
     }
 
-    let holders: Vec<usize> = (0..nodes.len())
-        .filter(|&position| values[position].is_some())
+    let holders: Vec<usize> = (0..versions.len())
+        .filter(|&server| versions[server].is_some())
         .collect();
-    let claims: Vec<(&Node, Option<u64>)> = holders
+    let claims: Vec<_> = holders
         .iter()
-        .map(|&position| (&nodes[position], values[position]))
+        .map(|&server| (&logs.nodes[server], versions[server]))
         .collect();
-    let Some(usual) = reference(&claims).map(|claim| holders[claim]) else {
+    let Some(reference_server) = reference_position(&claims).map(|claim| holders[claim]) else {
         return Vec::new();
     };
-    let odd: Vec<usize> = holders
+    let dissenters: Vec<usize> = holders
         .iter()
         .copied()
-        .filter(|&position| values[position] != values[usual])
+        .filter(|&server| versions[server] != versions[reference_server])
         .collect();
-    let is_overruled = odd.len() * 2 < holders.len();
-    odd.into_iter()
-        .map(|node| Odd {
-            node,
-            usual,
+    let is_outvoted = dissenters.len() * 2 < holders.len();
+    dissenters
+        .into_iter()
+        .map(|server| LogMismatch {
+            server,
+            reference_server,
             index,
             term,
-            is_overruled,
+            is_outvoted,
         })
         .collect()
 }
 
-/// A hash of what the entry says, when the server has it in this term.
-pub(in crate::verify) fn content_at(node: &Node, index: u64, term: u64) -> Option<u64> {
-    let mut entries = Entries::open(&node.path, Index(index)).ok()?.one();
-    let log = entries.next_log().ok()??;
-    (log.index == Index(index) && log.term == Term(term)).then(|| content(&log, node))
+/// Reads the entry at `index` and returns its [`content_hash`], if the entry has this `term`.
+pub(super) fn read_content_hash(node: &Node, index: Index, term: Term) -> Option<u64> {
+    let mut entries = Entries::open(&node.path, index).ok()?.one();
+    let entry = entries.next_log().ok()??;
+    (entry.index == index && entry.term == term).then(|| content_hash(&entry, node))
 }
 
-/// A hash of an entry of `node`. `generate` ends the leader's log with the members of entry 1, and
-/// did so with a Noop up to 0.3.0: after a server was generated anew, it has one where the others
-/// have the other, which is the same to raft.
-fn content(log: &Log<'_>, node: &Node) -> u64 {
-    let is_again = |first: &ConfigurationAt| {
-        let members = decode_configuration(log.data.as_deref().unwrap_or_default());
-        log.index > first.index && members.is_ok_and(|members| members == *first.configuration)
-    };
-    let is_end = match log.kind {
+/// Hashes an entry of `node`, treating both forms of the last generated entry as equal.
+///
+/// `generate` ends the initial leader's log with a repetition of the first configuration, and
+/// releases up to 0.3.0 ended it with a Noop. A server that was generated again can therefore have
+/// the other form than its peers, which makes no difference to Raft.
+fn content_hash(entry: &Log<'_>, node: &Node) -> u64 {
+    let has_no_effect = match entry.kind {
         LogType::Noop => true,
-        LogType::Configuration => node.log.first_configuration.as_ref().is_some_and(is_again),
+        LogType::Configuration => repeats_first_configuration(entry, node),
         _ => false,
     };
-    if is_end && log.appended_at.is_zero() {
-        return hash(&Log {
+    if has_no_effect && entry.appended_at.is_zero() {
+        return hash_entry(&Log {
             kind: LogType::Noop,
             data: None,
-            ..log.clone()
+            ..entry.clone()
         });
     }
-    hash(log)
+    hash_entry(entry)
 }
 
-/// A hash without AppendedAt: raft compares neither, and a leader's clock is not a difference.
-fn hash(log: &Log<'_>) -> u64 {
-    HASHES.hash_one((log.kind, log.data.as_deref(), log.extensions.as_deref()))
+fn repeats_first_configuration(entry: &Log<'_>, node: &Node) -> bool {
+    let Some(first) = &node.log.first_configuration else {
+        return false;
+    };
+    let members = decode_configuration(entry.data.as_deref().unwrap_or_default());
+    entry.index > first.index && members.is_ok_and(|members| members == *first.configuration)
+}
+
+/// Hashes an entry's type, data and extensions. `AppendedAt` is left out, because a leader's clock
+/// is not part of the replicated state.
+fn hash_entry(entry: &Log<'_>) -> u64 {
+    HASHER.hash_one((
+        entry.kind,
+        entry.data.as_deref(),
+        entry.extensions.as_deref(),
+    ))
 }

@@ -5,13 +5,13 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use crate::state::Node;
-use crate::verify::cluster::{has_errors, rank};
+use crate::verify::servers::{has_errors, last_log_id};
 
 /// Returns the position of the claim that the others are compared with.
 ///
 /// The value that most servers hold wins. Ties go to a server without errors, then to the most
 /// up-to-date log, and only then to the lowest id.
-pub(in crate::verify) fn reference<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<usize> {
+pub(super) fn reference_position<T: Eq + Hash>(claims: &[(&Node, T)]) -> Option<usize> {
     let mut counts: HashMap<&T, usize> = HashMap::new();
     for (_, value) in claims {
         *counts.entry(value).or_default() += 1;
@@ -21,7 +21,7 @@ pub(in crate::verify) fn reference<T: Eq + Hash>(claims: &[(&Node, T)]) -> Optio
         (
             counts.get(value).copied(),
             !has_errors(node),
-            rank(node),
+            last_log_id(node),
             Reverse(&node.id),
         )
     })

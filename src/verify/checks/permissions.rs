@@ -1,33 +1,42 @@
-//! Whether a node could open its files: modes and owners. Access lists are not read.
+//! Checks that op-conductor can open a server's files, by their modes and owners. Access control
+//! lists are not read.
 
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
 
 use crate::raft::{META_FILE, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
+use crate::verify::servers::newest_snapshot;
 
-/// Reading and writing a file; a directory must be entered too.
-const FILE: u32 = 0o6;
-const DIRECTORY: u32 = 0o7;
 const READ: u32 = 0o4;
-/// Entering a directory on the way.
-const WAY: u32 = 0o1;
+const WRITE: u32 = 0o2;
+/// The permission to enter a directory.
+const SEARCH: u32 = 0o1;
+
+const ROOT_UID: u32 = 0;
 
 /// The user and the groups that op-conductor runs as.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct User {
-    /// Number of the user.
+    /// The numeric user id.
     pub uid: u32,
-    /// Numbers of all groups; the first one owns new files.
+    /// The numeric ids of all groups. The first is the primary group, which owns new files.
     pub gids: Vec<u32>,
 }
 
 impl User {
-    /// Whether the system lets this user do `needed`, in octal, with what has this metadata.
-    fn may(&self, needed: u32, metadata: &Metadata) -> bool {
+    /// Returns the owner of a file or directory.
+    fn from_metadata(metadata: &Metadata) -> User {
+        User {
+            uid: metadata.uid(),
+            gids: vec![metadata.gid()],
+        }
+    }
+
+    /// Returns whether the file's mode grants this user all of the `required` permission bits.
+    fn has_access(&self, required: u32, metadata: &Metadata) -> bool {
         let mode = metadata.mode();
         let granted = if self.uid == metadata.uid() {
             mode >> 6
@@ -36,102 +45,93 @@ impl User {
         } else {
             mode
         };
-        // root may do all.
-        self.uid == 0 || granted & needed == needed
+        self.uid == ROOT_UID || granted & required == required
     }
 
-    /// The owner of a file or a directory.
-    fn owning(metadata: &Metadata) -> User {
-        User {
-            uid: metadata.uid(),
-            gids: vec![metadata.gid()],
-        }
-    }
-
-    /// As `chown` takes it.
-    pub(crate) fn owner(&self) -> String {
+    /// Returns `uid:gid`, as `chown` accepts it.
+    pub(crate) fn uid_and_gid(&self) -> String {
         format!("{}:{}", self.uid, self.gids.first().unwrap_or(&0))
+    }
+
+    /// The former name of [`User::uid_and_gid`].
+    #[deprecated(since = "TEMP", note = "renamed to `uid_and_gid`")]
+    pub(crate) fn owner(&self) -> String {
+        self.uid_and_gid()
     }
 }
 
-/// Checks modes and owners in a server's directory, on the assumption that op-conductor runs as its
-/// owner.
-pub(in crate::verify) fn check(node: &Node) -> Vec<Finding> {
+/// Returns the owner of a server's directory, which is the best guess for op-conductor's user.
+/// Returns `None` for root, because root often creates directories for other users.
+pub(crate) fn owner_of(node: &Node) -> Option<User> {
+    let owner = User::from_metadata(&node.path.metadata().ok()?);
+    (owner.uid != ROOT_UID).then_some(owner)
+}
+
+/// Warns about files that op-conductor cannot open if it runs as the owner of the server's
+/// directory.
+pub(crate) fn check_as_directory_owner(node: &Node) -> Vec<Finding> {
     let Ok(directory) = node.path.metadata() else {
         return Vec::new();
     };
-    let owner = User::owning(&directory);
-    let who = format!(
+    let owner = User::from_metadata(&directory);
+    let process = format!(
         "op-conductor running as the directory's owner ({})",
-        owner.owner()
+        owner.uid_and_gid()
     );
-    closed_to(&owner, node, Severity::Warning, &who)
+    check_required_access(&owner, node, Severity::Warning, &process)
 }
 
-/// The owner of a server's directory, as whom op-conductor runs if nothing else is known. Root's
-/// own directories say nothing about that.
-pub(crate) fn owner_of(node: &Node) -> Option<User> {
-    let directory = node
-        .path
-        .metadata()
-        .ok()
-        .filter(|directory| directory.uid() != 0)?;
-    Some(User::owning(&directory))
-}
+/// Reports files that `user` cannot open, and a parent directory that `user` cannot enter.
+pub(crate) fn check_as_user(user: &User, node: &Node) -> Vec<Finding> {
+    let process = format!("op-conductor running as {}", user.uid_and_gid());
+    let mut findings = check_required_access(user, node, Severity::Error, &process);
 
-/// Checks them for the user that op-conductor will run as.
-pub(in crate::verify) fn check_for(user: &User, node: &Node) -> Vec<Finding> {
-    let who = format!("op-conductor running as {}", user.owner());
-    let mut found = closed_to(user, node, Severity::Error, &who);
-    let real = node.path.canonicalize().unwrap_or_default();
-    let closed = |above: &&Path| {
-        above
+    let real_path = node.path.canonicalize().unwrap_or_default();
+    let blocking = real_path.ancestors().skip(1).find(|ancestor| {
+        ancestor
             .metadata()
-            .is_ok_and(|metadata| !user.may(WAY, &metadata))
-    };
-    if let Some(above) = real.ancestors().skip(1).find(closed) {
+            .is_ok_and(|metadata| !user.has_access(SEARCH, &metadata))
+    });
+    if let Some(ancestor) = blocking {
         let message = format!(
-            "{who} cannot open the state because it cannot enter {}. This does not apply if a container mounts the \
+            "{process} cannot open the state because it cannot enter {}. This does not apply if a container mounts the \
              state directly",
-            above.display()
+            ancestor.display()
         );
         let hint = "unless op-conductor runs in a container, make its user the owner of that directory, or run `chmod o+x` \
              on the directory";
-        found.push(
+        findings.push(
             Finding::warning(FindingId::FilesNotAccessible, message)
                 .in_node(&node.id)
                 .hint(hint),
         );
     }
-    found
+    findings
 }
 
-/// Compares the owner of the server's files with that of the directory around it: who restores as
-/// root may leave files that op-conductor can't open. Root's own directories say nothing about who
-/// it runs as.
-pub(in crate::verify) fn against_parent(node: &Node) -> Option<Finding> {
-    let above = node
-        .path
-        .join("..")
-        .metadata()
-        .ok()
-        .filter(|above| above.uid() != 0)?;
-    let user = User::owning(&above);
-    let name = [LOG_FILE, STABLE_FILE].into_iter().find(|name| {
-        let metadata = node.path.join(name).metadata();
-        metadata.is_ok_and(|metadata| metadata.uid() != user.uid && !user.may(FILE, &metadata))
-    })?;
-    let metadata = node.path.join(name).metadata().ok()?;
+/// Warns about a database that the owner of the storage directory cannot open, as after a restore
+/// by root. A storage directory that belongs to root says nothing about op-conductor's user.
+pub(crate) fn check_as_parent_owner(node: &Node) -> Option<Finding> {
+    let user = User::from_metadata(&node.path.join("..").metadata().ok()?);
+    if user.uid == ROOT_UID {
+        return None;
+    }
+    let (name, metadata) = [LOG_FILE, STABLE_FILE]
+        .into_iter()
+        .filter_map(|name| Some((name, node.path.join(name).metadata().ok()?)))
+        .find(|(_, metadata)| {
+            metadata.uid() != user.uid && !user.has_access(READ | WRITE, metadata)
+        })?;
     let message = format!(
         "the file has owner {} and mode {:04o}, so op-conductor cannot open it if it runs as {}, the owner of the \
          storage directory",
-        User::owning(&metadata).owner(),
+        User::from_metadata(&metadata).uid_and_gid(),
         metadata.mode() & 0o777,
-        user.owner()
+        user.uid_and_gid()
     );
     let hint = format!(
         "pass op-conductor's user with --user, or run `chown -R {}` on the server's directory",
-        user.owner()
+        user.uid_and_gid()
     );
     Some(
         Finding::warning(FindingId::FilesNotAccessible, message)
@@ -141,126 +141,145 @@ pub(in crate::verify) fn against_parent(node: &Node) -> Option<Finding> {
     )
 }
 
-fn closed_to(user: &User, node: &Node, severity: Severity, who: &str) -> Vec<Finding> {
-    let mut found = Vec::new();
-    let needed = [
-        ("", DIRECTORY),
-        (LOG_FILE, FILE),
-        (STABLE_FILE, FILE),
-        (SNAPSHOTS_DIR, DIRECTORY),
-    ];
-    let needed = needed
-        .map(|(name, needed)| (name.to_owned(), needed))
-        .into_iter()
-        .chain(of_snapshot(node));
-    for (name, needed) in needed {
+/// Reports each path to which `user` lacks the access that Raft needs. `process` is the subject of
+/// the messages.
+fn check_required_access(
+    user: &User,
+    node: &Node,
+    severity: Severity,
+    process: &str,
+) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, required) in required_access(node) {
         // Missing files are reported elsewhere.
         let Ok(metadata) = node.path.join(&name).metadata() else {
             continue;
         };
-        if user.may(needed, &metadata) {
+        if user.has_access(required, &metadata) {
             continue;
         }
-        let owner = User::owning(&metadata).owner();
-        let subject = if metadata.is_dir() {
+        let owner = User::from_metadata(&metadata).uid_and_gid();
+        let kind = if metadata.is_dir() {
             "directory"
         } else {
             "file"
         };
-        let purpose = if needed & 0o2 == 0 {
+        let purpose = if required & WRITE == 0 {
             ""
         } else {
             " for writing"
         };
         let message = format!(
-            "{who} cannot open this {subject}{purpose}, because it has mode {:04o} and owner {owner}",
+            "{process} cannot open this {kind}{purpose}, because it has mode {:04o} and owner {owner}",
             metadata.mode() & 0o777
         );
         let hint = format!(
             "run `chown -R {}` and `chmod -R u+rwX` on the server's directory. If op-conductor runs as another user, \
              pass that user to chown",
-            user.owner()
+            user.uid_and_gid()
         );
         let finding = Finding::with_severity(FindingId::FilesNotAccessible, severity, message)
             .in_node(&node.id)
             .hint(hint);
-        found.push(if name.is_empty() {
+        findings.push(if name.is_empty() {
             finding
         } else {
             finding.in_file(&name)
         });
     }
-    found
+    findings
 }
 
-/// The newest snapshot and its files. raft passes over one that it can't read, and then lacks the
-/// entries before its log.
-fn of_snapshot(node: &Node) -> Vec<(String, u32)> {
-    let Some(newest) = node.snapshots.listed.first() else {
-        return Vec::new();
-    };
-    let place = format!("{SNAPSHOTS_DIR}/{}", newest.directory);
-    [("", READ | WAY), (META_FILE, READ), (STATE_FILE, READ)]
-        .map(|(name, needed)| {
-            (
-                format!("{place}/{name}").trim_end_matches('/').to_owned(),
-                needed,
-            )
-        })
-        .into()
+/// Returns the paths that Raft opens, relative to the server's directory, each with the permission
+/// bits that it needs. The empty path is the directory itself.
+fn required_access(node: &Node) -> Vec<(String, u32)> {
+    let mut required = vec![
+        (String::new(), READ | WRITE | SEARCH),
+        (LOG_FILE.to_owned(), READ | WRITE),
+        (STABLE_FILE.to_owned(), READ | WRITE),
+        (SNAPSHOTS_DIR.to_owned(), READ | WRITE | SEARCH),
+    ];
+    // Raft skips a snapshot that it cannot read, and then lacks the entries before its log.
+    if let Some(snapshot) = newest_snapshot(node) {
+        let directory = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
+        required.push((directory.clone(), READ | SEARCH));
+        required.push((format!("{directory}/{META_FILE}"), READ));
+        required.push((format!("{directory}/{STATE_FILE}"), READ));
+    }
+    required
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs::{self, File, Permissions};
     use std::os::unix::fs::{PermissionsExt, chown};
+    use std::path::Path;
 
     use super::*;
     use crate::state::{Depth, StateDir};
 
-    fn look(dir: &Path) -> Node {
+    fn read_node(dir: &Path) -> Node {
         Node::look(&StateDir::new(dir), Depth::Content).unwrap()
     }
 
+    fn set_mode(path: &Path, mode: u32) {
+        fs::set_permissions(path, Permissions::from_mode(mode)).unwrap();
+    }
+
+    fn severities_for_user(node: &Node, uid: u32, gids: &[u32]) -> Vec<Severity> {
+        let user = User {
+            uid,
+            gids: gids.to_vec(),
+        };
+        check_as_user(&user, node)
+            .into_iter()
+            .map(|finding| finding.severity)
+            .collect()
+    }
+
     #[test]
-    fn a_file_that_the_directories_owner_cannot_write_is_told() {
+    fn paths_that_the_directory_owner_cannot_write_are_reported() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join(LOG_FILE);
         File::create(&log).unwrap();
-        let node = look(dir.path());
-        let messages = || {
-            check(&node)
-                .into_iter()
-                .map(|found| found.message)
-                .collect::<Vec<_>>()
-        };
+        let node = read_node(dir.path());
         // Root can write to any file, so the directory must belong to another user.
-        if fs::metadata(&log).unwrap().uid() == 0 {
+        if fs::metadata(&log).unwrap().uid() == ROOT_UID {
             chown(dir.path(), Some(1000), Some(1000)).unwrap();
             chown(&log, Some(1000), Some(1000)).unwrap();
         }
-        assert_eq!(messages(), [""; 0]);
-        fs::set_permissions(&log, Permissions::from_mode(0o400)).unwrap();
-        assert_eq!(messages().len(), 1);
-        assert!(messages()[0].contains("0400"), "{:?}", messages());
-        let place = || check(&node)[0].place.file.clone();
-        assert_eq!(place().as_deref(), Some(LOG_FILE));
-        fs::set_permissions(dir.path(), Permissions::from_mode(0o500)).unwrap();
-        assert_eq!(place(), None, "the directory itself");
-        // It is removed in the end.
-        fs::set_permissions(dir.path(), Permissions::from_mode(0o700)).unwrap();
+        assert_eq!(check_as_directory_owner(&node), []);
+
+        set_mode(&log, 0o400);
+        let findings = check_as_directory_owner(&node);
+        assert_eq!(findings.len(), 1);
+        assert!(findings[0].message.contains("0400"), "{findings:?}");
+        assert_eq!(findings[0].place.file.as_deref(), Some(LOG_FILE));
+
+        set_mode(dir.path(), 0o500);
+        assert_eq!(
+            check_as_directory_owner(&node)[0].place.file,
+            None,
+            "the directory itself is reported"
+        );
+
+        // The temporary directory can be removed only if it is writable.
+        set_mode(dir.path(), 0o700);
     }
 
     #[test]
     #[ignore = "extended: needs root"]
-    fn a_file_of_root_is_reported_only_in_the_directory_of_another_user() {
+    fn file_of_root_is_reported_only_in_directory_of_another_user() {
         let dir = tempfile::tempdir().unwrap();
         File::create(dir.path().join(LOG_FILE)).unwrap();
-        let node = look(dir.path());
-        assert!(check(&node).is_empty(), "root can write to any file");
+        let node = read_node(dir.path());
+        assert!(
+            check_as_directory_owner(&node).is_empty(),
+            "root can write to any file"
+        );
 
         chown(dir.path(), Some(1000), Some(1000)).unwrap();
-        let [finding] = &check(&node)[..] else {
+        let [finding] = &check_as_directory_owner(&node)[..] else {
             panic!("expected one finding")
         };
         assert_eq!(
@@ -273,40 +292,26 @@ mod tests {
     }
 
     #[test]
-    fn a_user_needs_the_owners_bits_or_those_of_a_group() {
+    fn group_bits_apply_to_group_members_but_not_to_the_owner() {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join(LOG_FILE);
         File::create(&log).unwrap();
-        fs::set_permissions(dir.path(), Permissions::from_mode(0o777)).unwrap();
-        fs::set_permissions(&log, Permissions::from_mode(0o460)).unwrap();
-        let (uid, gid) = (
-            fs::metadata(&log).unwrap().uid(),
-            fs::metadata(&log).unwrap().gid(),
-        );
-        let node = look(dir.path());
-        let severities = |uid, gids: &[u32]| {
-            let found = check_for(
-                &User {
-                    uid,
-                    gids: gids.to_vec(),
-                },
-                &node,
-            );
-            found
-                .into_iter()
-                .map(|finding| finding.severity)
-                .collect::<Vec<_>>()
-        };
-        assert_eq!(severities(uid + 1, &[gid + 1]), [Severity::Error]);
-        assert_eq!(severities(uid + 1, &[gid + 1, gid]), []);
-        // The owner's own bits count for the owner, not those of the group.
+        set_mode(dir.path(), 0o777);
+        set_mode(&log, 0o460);
+        let uid = fs::metadata(&log).unwrap().uid();
+        let gid = fs::metadata(&log).unwrap().gid();
+        let node = read_node(dir.path());
+
         assert_eq!(
-            severities(uid, &[gid]),
-            if uid == 0 {
-                vec![]
-            } else {
-                vec![Severity::Error]
-            }
+            severities_for_user(&node, uid + 1, &[gid + 1]),
+            [Severity::Error]
         );
+        assert_eq!(severities_for_user(&node, uid + 1, &[gid + 1, gid]), []);
+        let expected_for_owner = if uid == ROOT_UID {
+            vec![]
+        } else {
+            vec![Severity::Error]
+        };
+        assert_eq!(severities_for_user(&node, uid, &[gid]), expected_for_owner);
     }
 }

@@ -1,85 +1,97 @@
-//! Snapshots against logs: what a snapshot says of an entry must be what the logs say of it.
+//! Checks snapshots against logs.
+//!
+//! A snapshot is the result of applying the committed entries up to its index. Its term, members
+//! and block must therefore agree with every log that still has those entries.
 
-use crate::payload::{Head, StoredHead};
+use crate::payload::Head;
 use crate::raft::{Index, SnapshotMeta};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
-use crate::verify::history::{History, blocks};
+use crate::verify::blocks::read_blocks;
+use crate::verify::history::{LogHistory, ServerLog, server_logs};
+use crate::verify::servers::{has_own_finding, newest_snapshot};
 
-/// Milliseconds by which the clocks of two servers may differ.
-const CLOCKS: i64 = 60_000;
-/// In milliseconds since 1970: 2001, before there was raft.
-const FIRST_TIME: i64 = 1_000_000_000_000;
+/// The clocks of two servers may differ by this much.
+const MAX_CLOCK_SKEW_MS: i64 = 60_000;
+/// A Unix time in 2001, before Raft existed. A lower number in a snapshot id is not a time.
+const MIN_SNAPSHOT_TIME_MS: i64 = 1_000_000_000_000;
 /// Maximum number of logs that one snapshot is compared with. Each is read from its start.
 const MAX_COMPARED_LOGS: usize = 5;
 
-/// Compares the newest snapshot of each server with its own log and with those of the others.
-pub(in crate::verify) fn check(nodes: &[Node], histories: &[History], findings: &mut Vec<Finding>) {
-    for (at, node) in nodes.iter().enumerate() {
-        let Some(meta) = node.snapshots.listed.first() else {
+/// Compares each server's newest snapshot with its own log and with the other servers' logs.
+pub(crate) fn check(nodes: &[Node], histories: &[LogHistory], findings: &mut Vec<Finding>) {
+    let logs: Vec<ServerLog<'_>> = server_logs(nodes, histories).collect();
+    for &log in &logs {
+        let Some(snapshot) = newest_snapshot(log.node) else {
             continue;
         };
-        let file = format!("{SNAPSHOTS_DIR}/{}", meta.directory);
-        if let Some(finding) = of_earlier_log(node, meta) {
-            findings.push(finding.in_node(&node.id).in_file(&file));
+        let file = format!("{SNAPSHOTS_DIR}/{}", snapshot.directory);
+        if let Some(finding) = check_older_than_log(log.node, snapshot) {
+            findings.push(finding.in_node(log.id()).in_file(&file));
             continue;
         }
-        let found = own_term(node, meta, &histories[at])
-            .or_else(|| others_term(node, meta, nodes, histories))
-            .into_iter()
-            .chain(members(node, meta, &histories[at]))
-            .chain(block(node, meta, nodes, histories));
-        findings.extend(found.map(|finding| {
-            finding
-                .in_node(&node.id)
-                .in_file(&file)
-                .at_index(meta.index.0)
-        }));
+        let mismatches = [
+            check_term_in_own_log(log, snapshot)
+                .or_else(|| check_term_in_other_logs(log.id(), snapshot, &logs)),
+            check_members(log, snapshot),
+            check_block(log.node, snapshot, &logs),
+        ];
+        for finding in mismatches.into_iter().flatten() {
+            findings.push(
+                finding
+                    .in_node(log.id())
+                    .in_file(&file)
+                    .at_index(snapshot.index.0),
+            );
+        }
     }
 }
 
-/// A snapshot that was taken before the log beside it began, which is whole: new databases were put
-/// over an old directory. raft keeps the snapshot of the highest term and throws newer ones away,
-/// and cuts the log all the same. (hashicorp/raft file_snapshot.go ReapSnapshots)
-fn of_earlier_log(node: &Node, meta: &SnapshotMeta) -> Option<Finding> {
-    let log = node
-        .known_log()
-        .filter(|log| log.first.is_some_and(|(first, _)| first == Index(1)))?;
-    let is_older = |(first, _): (jiff::Timestamp, _)| {
-        taken_at(meta).is_some_and(|taken| taken + CLOCKS < first.as_millisecond())
-    };
-    let is_earlier = log.times.map_or(taken_at(meta).is_some(), is_older);
+/// Returns the Unix time at which a server took the snapshot, or `None` if a plan wrote it.
+pub(super) fn creation_time_ms(snapshot: &SnapshotMeta) -> Option<i64> {
+    let time_ms = snapshot.id.rsplit('-').next()?.parse().ok()?;
+    (time_ms > MIN_SNAPSHOT_TIME_MS).then_some(time_ms)
+}
+
+/// Reports a snapshot that was taken before the complete log beside it was created, which happens
+/// when new databases are copied into an old directory.
+///
+/// Raft keeps the snapshot with the highest term and deletes the newer ones, but still compacts the
+/// log. (hashicorp/raft file_snapshot.go ReapSnapshots)
+fn check_older_than_log(node: &Node, snapshot: &SnapshotMeta) -> Option<Finding> {
+    let log = node.known_log()?;
+    let (first_index, _) = log.first?;
+    let snapshot_time_ms = creation_time_ms(snapshot)?;
+    // A log without timestamps has never been used, so no snapshot can have been taken of it.
+    let is_older = log.times.is_none_or(|(log_start, _)| {
+        snapshot_time_ms.saturating_add(MAX_CLOCK_SKEW_MS) < log_start.as_millisecond()
+    });
+    if first_index != Index(1) || !is_older {
+        return None;
+    }
     let message = format!(
         "the snapshot (index {}, term {}) belongs to an earlier cluster, because it was taken before this log was \
          created. After Raft compacts the log, op-conductor will fail to restart with \"log not found\"",
-        meta.index, meta.term
+        snapshot.index, snapshot.term
     );
     let hint = "stop the server, and move snapshots/ out of its directory. No data is lost, because the log is complete";
-    is_earlier.then(|| Finding::error(FindingId::SnapshotsOfEarlierCluster, message).hint(hint))
+    Some(Finding::error(FindingId::SnapshotsOfEarlierCluster, message).hint(hint))
 }
 
-/// Milliseconds since 1970 at which a server took the snapshot; none of a plan's.
-pub(in crate::verify) fn taken_at(meta: &SnapshotMeta) -> Option<i64> {
-    meta.id
-        .rsplit('-')
-        .next()?
-        .parse()
-        .ok()
-        .filter(|time| *time > FIRST_TIME)
-}
-
-/// raft compares the term of the log's last entry, and never that of the snapshot beside it.
+/// Reports a snapshot whose last entry has another term in the server's own log.
+///
+/// Raft does not notice this, because it never compares a snapshot's term with the log.
 /// (hashicorp/raft raft.go appendEntries)
-fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Finding> {
-    let term = node
-        .known_log()
-        .and_then(|_| history.term_at(meta.index))
-        .filter(|term| *term != meta.term)?;
+fn check_term_in_own_log(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<Finding> {
+    let term = log.history.term_at(snapshot.index)?;
+    if !log.is_known() || term == snapshot.term {
+        return None;
+    }
     let message = format!(
         "entry {} has term {} in the snapshot but term {term} in this server's log, so the snapshot does not belong \
          to this log",
-        meta.index, meta.term
+        snapshot.index, snapshot.term
     );
     Some(Finding::error(
         FindingId::SnapshotTermDiffersFromLog,
@@ -87,24 +99,24 @@ fn own_term(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Findi
     ))
 }
 
-/// A snapshot has only committed entries, and a leader of a later term has all of those.
-fn others_term(
-    node: &Node,
-    meta: &SnapshotMeta,
-    nodes: &[Node],
-    histories: &[History],
+/// Reports a snapshot whose last entry has a later term in another server's log.
+///
+/// The entry is committed, so every later leader has it and none can have overwritten it. An
+/// earlier term is harmless, because that entry was never committed.
+fn check_term_in_other_logs(
+    owner_id: &str,
+    snapshot: &SnapshotMeta,
+    logs: &[ServerLog<'_>],
 ) -> Option<Finding> {
-    let others = nodes
+    let (other_id, term) = logs
         .iter()
-        .zip(histories)
-        .filter(|(other, _)| other.id != node.id && other.known_log().is_some());
-    let mut terms =
-        others.filter_map(|(other, history)| Some((&other.id, history.term_at(meta.index)?)));
-    let (other, term) = terms.find(|(_, term)| *term > meta.term)?;
+        .filter(|log| log.id() != owner_id && log.is_known())
+        .filter_map(|log| Some((log.id(), log.history.term_at(snapshot.index)?)))
+        .find(|(_, term)| *term > snapshot.term)?;
     let message = format!(
-        "entry {} has term {} in the snapshot but term {term} in the log of server {other}, although a committed entry can \
+        "entry {} has term {} in the snapshot but term {term} in the log of server {other_id}, although a committed entry can \
          never change",
-        meta.index, meta.term
+        snapshot.index, snapshot.term
     );
     Some(Finding::error(
         FindingId::SnapshotTermDiffersFromLog,
@@ -112,64 +124,62 @@ fn others_term(
     ))
 }
 
-/// raft takes the snapshot's members when the log has no newer ones. (hashicorp/raft raft.go
-/// restoreSnapshot)
-fn members(node: &Node, meta: &SnapshotMeta, history: &History) -> Option<Finding> {
-    node.known_log()?;
-    let logged = history.configuration_at(meta.configuration_index)?;
-    let differs = *logged.configuration != meta.configuration && logged.term <= meta.term;
+/// Reports a snapshot whose members differ from the log entry that they were taken from.
+///
+/// Raft uses the snapshot's members unless the log has a newer configuration. (hashicorp/raft
+/// raft.go restoreSnapshot)
+fn check_members(log: ServerLog<'_>, snapshot: &SnapshotMeta) -> Option<Finding> {
+    let entry = log.history.configuration_at(snapshot.configuration_index)?;
+    if !log.is_known()
+        || *entry.configuration == snapshot.configuration
+        || entry.term > snapshot.term
+    {
+        return None;
+    }
     let message = format!(
         "the snapshot and the log list different members for the configuration at index {}. Raft uses the members in \
          the snapshot",
-        meta.configuration_index
+        snapshot.configuration_index
     );
-    differs.then(|| Finding::error(FindingId::SnapshotMembersDifferFromLog, message))
+    Some(Finding::error(
+        FindingId::SnapshotMembersDifferFromLog,
+        message,
+    ))
 }
 
-/// Reports a snapshot whose block none of the longest logs that have its entry leads to.
+/// Reports a snapshot whose block is not the result of replaying any of the longest logs that have
+/// its last entry.
 ///
 /// One matching log is enough, because the fault is then in the other logs.
-fn block(
-    node: &Node,
-    meta: &SnapshotMeta,
-    nodes: &[Node],
-    histories: &[History],
-) -> Option<Finding> {
-    let StoredHead { head: stored, .. } = node.head_of_snapshot()?;
-    let mut logs: Vec<(Index, &Node)> = Vec::new();
-    for (other, history) in nodes.iter().zip(histories) {
-        if let Some((first, _)) = other.known_log().and_then(|log| log.first)
-            && history.term_at(meta.index) == Some(meta.term)
-        {
-            logs.push((first, other));
-        }
-    }
-    let earliest = logs.iter().map(|(first, _)| *first).min()?;
-    logs.retain(|(first, _)| *first == earliest);
-    logs.sort_by_key(|(_, other)| other.id != node.id);
+fn check_block(owner: &Node, snapshot: &SnapshotMeta, logs: &[ServerLog<'_>]) -> Option<Finding> {
+    let stored = owner.head_of_snapshot()?.head;
+    let (first_index, mut sources) = longest_logs_with_entry(snapshot, logs)?;
+    // The owner's log is tried first.
+    sources.sort_by_key(|source| source.id != owner.id);
 
     let mut mismatch = None;
-    for (_, other) in logs.into_iter().take(MAX_COMPARED_LOGS) {
-        let Some((highest, last)) = highest_and_last_block(other, meta.index) else {
+    for source in sources.into_iter().take(MAX_COMPARED_LOGS) {
+        let Some(ReplayResult { highest, last }) = replay_log(source, snapshot.index) else {
             continue;
         };
-        // A log that begins later lacks any higher block from before its start.
-        let may_be_earlier = earliest > Index(1) && stored.number > highest.number;
-        // Releases differ in which block they keep when the numbers go back.
-        if may_be_earlier || stored.hash == highest.hash || stored.hash == last.hash {
+        // A compacted log may have had a higher block before its first entry.
+        let may_be_compacted = first_index > Index(1) && stored.number > highest.number;
+        // Releases differ in which block they keep when the block numbers decrease.
+        if may_be_compacted || stored.hash == highest.hash || stored.hash == last.hash {
             return None;
         }
-        mismatch.get_or_insert((other, highest));
+        mismatch.get_or_insert((source, highest));
     }
-    let (other, highest) = mismatch?;
-    let whose = if other.id == node.id {
+
+    let (source, replayed) = mismatch?;
+    let log_name = if source.id == owner.id {
         "this server's log".to_owned()
     } else {
-        format!("the log of {}", other.id)
+        format!("the log of {}", source.id)
     };
     let message = format!(
-        "the snapshot contains block {} ({}), but replaying {whose} up to index {} gives block {} ({})",
-        stored.number, stored.hash, meta.index, highest.number, highest.hash
+        "the snapshot contains block {} ({}), but replaying {log_name} up to index {} gives block {} ({})",
+        stored.number, stored.hash, snapshot.index, replayed.number, replayed.hash
     );
     Some(Finding::error(
         FindingId::SnapshotHeadDiffersFromLog,
@@ -177,18 +187,47 @@ fn block(
     ))
 }
 
-/// Returns the highest and the last block of the log up to `end`, if all entries can be decoded.
-fn highest_and_last_block(node: &Node, end: Index) -> Option<(Head, Head)> {
-    if node
-        .findings
+/// Returns the lowest first index among the logs that have the snapshot's last entry, and the
+/// servers whose logs start there.
+fn longest_logs_with_entry<'a>(
+    snapshot: &SnapshotMeta,
+    logs: &[ServerLog<'a>],
+) -> Option<(Index, Vec<&'a Node>)> {
+    let mut candidates = Vec::new();
+    for log in logs {
+        if let Some((first_index, _)) = log.node.known_log().and_then(|summary| summary.first)
+            && log.history.term_at(snapshot.index) == Some(snapshot.term)
+        {
+            candidates.push((first_index, log.node));
+        }
+    }
+    let lowest = candidates
         .iter()
-        .any(|finding| finding.is(FindingId::EntryUndecodable))
-    {
+        .map(|(first_index, _)| *first_index)
+        .min()?;
+    let longest = candidates
+        .into_iter()
+        .filter(|(first_index, _)| *first_index == lowest)
+        .map(|(_, node)| node)
+        .collect();
+    Some((lowest, longest))
+}
+
+/// The blocks that op-conductor can hold after it has applied a log.
+struct ReplayResult {
+    highest: Head,
+    last: Head,
+}
+
+/// Replays the log up to the index `end`. Returns `None` if it has no block or an undecodable
+/// entry.
+fn replay_log(node: &Node, end: Index) -> Option<ReplayResult> {
+    if has_own_finding(node, FindingId::EntryUndecodable) {
         return None;
     }
-    let mut heads = blocks(&node.path, Index(1))
-        .take_while(|(_, (index, _))| *index <= end)
-        .map(|(head, _)| head);
+    let mut heads = read_blocks(&node.path, Index(1))
+        .take_while(|block| block.index <= end)
+        .map(|block| block.head);
     let mut highest = heads.next()?;
     let mut last = highest;
     for head in heads {
@@ -197,5 +236,5 @@ fn highest_and_last_block(node: &Node, end: Index) -> Option<(Head, Head)> {
         }
         last = head;
     }
-    Some((highest, last))
+    Some(ReplayResult { highest, last })
 }

@@ -1,30 +1,32 @@
-//! The two predicates that the forecast and the advice are built on.
+//! Which servers can vote and which can sequence: the two predicates that the forecast and the
+//! advice are built on.
 //!
 //! A server *can vote* if it can start, can append entries and is reachable. It *can sequence* if,
 //! in addition, its execution client is at the unsafe head or its parent, or was not queried.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::reach::Unreached;
+use super::reachability::UnreachableMember;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
+use crate::verify::servers::has_known_stores;
 
 /// The outcome of starting op-conductor on a server's directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Startup {
-    /// It starts with its term, vote and log.
+    /// The server starts with its term, vote and log.
     Succeeds,
-    /// It starts, but a database is missing, unreadable or from another cluster. Raft lets such a
-    /// server take part in elections, although it must not be relied on.
+    /// The server starts, but a database is missing, unreadable or from another cluster. Raft lets
+    /// such a server take part in elections, although it must not be relied on.
     Unsafe,
-    /// It exits.
+    /// op-conductor exits.
     Fails,
 }
 
 /// Where an execution client is, relative to the unsafe head.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::verify) enum ClientPosition {
+pub(crate) enum ClientPosition {
     /// At the unsafe head or its parent.
     AtHead,
     /// At any other block, so op-conductor would not start sequencing.
@@ -55,9 +57,9 @@ pub(crate) struct Capabilities {
 
 impl Capabilities {
     /// Derives the capabilities of `nodes` from their own findings and the cluster's `findings`.
-    pub(in crate::verify) fn new<'a>(
+    pub(crate) fn new<'a>(
         nodes: impl IntoIterator<Item = &'a Node>,
-        unreached: &[Unreached],
+        unreachable_members: &[UnreachableMember],
         findings: impl IntoIterator<Item = &'a Finding>,
     ) -> Capabilities {
         let mut servers: BTreeMap<String, ServerFacts> = nodes
@@ -80,7 +82,10 @@ impl Capabilities {
                 facts.startup = Startup::Unsafe;
             }
         }
-        let unreachable = unreached.iter().map(|member| member.id.clone()).collect();
+        let unreachable = unreachable_members
+            .iter()
+            .map(|member| member.id.clone())
+            .collect();
         Capabilities {
             servers,
             unreachable,
@@ -153,7 +158,7 @@ impl Capabilities {
     /// A mismatched client without a server id is assumed to belong to a voter, unless the matching
     /// clients account for the voters. If clients were queried and none matches, the result is 0.
     pub(super) fn sequencing_count(&self, members: &Configuration) -> usize {
-        let able = members
+        let capable = members
             .voters()
             .filter(|voter| self.can_sequence(&voter.id) && self.has_entries(&voter.id))
             .count();
@@ -173,8 +178,9 @@ impl Capabilities {
             .iter()
             .filter(|position| **position == ClientPosition::Elsewhere)
             .count();
-        able.saturating_sub(unnamed_mismatches)
-            .max(matching.min(able))
+        capable
+            .saturating_sub(unnamed_mismatches)
+            .max(matching.min(capable))
     }
 
     fn has_entries(&self, id: &str) -> bool {
@@ -216,7 +222,7 @@ impl ServerFacts {
     fn new(node: &Node) -> ServerFacts {
         let startup = if node.start_failure().is_some() {
             Startup::Fails
-        } else if node.known_log().is_none() || node.known_stable().is_none() {
+        } else if !has_known_stores(node) {
             Startup::Unsafe
         } else {
             Startup::Succeeds

@@ -1,410 +1,479 @@
-//! Outcome of the next election.
+//! Predicts the outcome of the next election, by applying Raft's voting rules to the stored logs.
+//!
+//! A server grants its vote to a candidate that it knows as a voter and whose log is at least as
+//! up-to-date as its own. Each candidate counts the votes by its own configuration. (hashicorp/raft
+//! raft.go requestVote, runCandidate)
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use super::capability::Capabilities;
-use super::reach::Unreached;
+use super::reachability::UnreachableMember;
 use crate::cluster::canonical_address;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server, Term};
 use crate::state::Node;
-use crate::verify::cluster::{elected, members_of, rank, recorded_vote, usable};
-use crate::verify::history::{History, has_entry};
+use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::servers::{
+    find_node, is_checked, is_voter, last_log_id, members_of, usable_voters,
+};
+use crate::verify::vote_records::{past_leaders, stored_vote};
 
-/// Outcome of the next election.
+/// The predicted outcome of the next election.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Lead {
-    /// One of these: the votes of servers that are here are enough for one, and perhaps others can
-    /// win with votes from elsewhere.
+    /// The checked servers can elect a leader on their own. The list has the ids of all possible
+    /// winners, including those that would need votes from unchecked servers.
     One(Vec<String>),
-    /// Nobody for long: whoever leads reaches itself at the address of these members, and steps
-    /// down.
+    /// Leadership keeps changing. At the addresses of the listed members, every leader reaches
+    /// itself, receives its own heartbeat and steps down.
     Turns(Vec<String>),
-    /// Nobody without the votes of servers that were not looked at.
-    Votes(Vec<Needed>),
-    /// Voters that were not looked at, by themselves; no server that is here can win.
+    /// A checked server can win, but only with the votes of servers that were not checked. The most
+    /// likely winner comes first.
+    Votes(Vec<VotesNeeded>),
+    /// No checked server can win, but one of the listed voters, which were not checked, may.
     Elsewhere(Vec<String>),
-    /// Nobody: no voter that can start has a log at least as up-to-date as those of a quorum that
-    /// it reaches.
+    /// No leader can be elected. No voter that can start has a log at least as up-to-date as the
+    /// logs of a quorum that it can reach.
     Nobody,
 }
 
-/// Votes that a server that is here needs to win.
+/// The votes that a checked server needs from unchecked servers to win.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Needed {
-    /// Id of the server.
+pub struct VotesNeeded {
+    /// The candidate's id.
     pub candidate: String,
-    /// Ids of voters that were not looked at, and may vote for it.
+    /// Ids of the unchecked voters that may vote for the candidate.
     pub voters: Vec<String>,
-    /// Number of them that must vote for it.
+    /// How many of `voters` must vote for the candidate.
     pub count: usize,
 }
 
 impl Lead {
-    /// Ids of those who can win, perhaps with the votes of servers that were not looked at.
+    /// Returns the ids of the checked servers that can win, with or without unchecked servers.
     pub fn candidates(&self) -> Vec<String> {
         match self {
             Lead::One(ids) => ids.clone(),
-            Lead::Votes(needed) => needed
-                .iter()
-                .map(|needed| needed.candidate.clone())
-                .collect(),
+            Lead::Votes(needed) => needed.iter().map(|votes| votes.candidate.clone()).collect(),
             Lead::Turns(_) | Lead::Elsewhere(_) | Lead::Nobody => Vec::new(),
         }
     }
 }
 
-/// A server as an elector: its log, and the configuration that it acts by.
-struct Elector<'a> {
+/// A checked server in its roles as candidate and voter.
+struct Participant<'a> {
     node: &'a Node,
-    /// The configuration that it acts by.
-    own: Option<&'a ConfigurationAt>,
-    /// Ids of the voters in it.
-    voters: HashSet<&'a str>,
-    /// Whether raft can start on its directory.
-    starts: bool,
+    /// The configuration that the server acts on.
+    configuration: Option<&'a ConfigurationAt>,
+    /// Ids of the voters in that configuration.
+    voter_ids: HashSet<&'a str>,
+    can_start: bool,
 }
 
-impl<'a> Elector<'a> {
-    fn all(
-        nodes: &'a [Node],
-        own: &'a [Option<ConfigurationAt>],
-        capabilities: &Capabilities,
-    ) -> Vec<Elector<'a>> {
-        let elector = |(node, own): (&'a Node, &'a Option<ConfigurationAt>)| {
-            let voters = own
-                .iter()
-                .flat_map(|at| at.configuration.voters())
-                .map(|voter| voter.id.as_str())
-                .collect();
-            Elector {
-                node,
-                own: own.as_ref(),
-                voters,
-                starts: capabilities.starts(&node.id),
-            }
-        };
-        nodes.iter().zip(own).map(elector).collect()
+/// Pairs each of `nodes` with the configuration at the same position.
+fn participants<'a>(
+    nodes: &'a [Node],
+    configurations: &'a [Option<ConfigurationAt>],
+    capabilities: &Capabilities,
+) -> Vec<Participant<'a>> {
+    let mut participants = Vec::new();
+    for (node, configuration) in nodes.iter().zip(configurations) {
+        let voters = configuration
+            .iter()
+            .flat_map(|entry| entry.configuration.voters());
+        participants.push(Participant {
+            node,
+            configuration: configuration.as_ref(),
+            voter_ids: voters.map(|voter| voter.id.as_str()).collect(),
+            can_start: capabilities.starts(&node.id),
+        });
+    }
+    participants
+}
+
+impl<'a> Participant<'a> {
+    fn id(&self) -> &'a str {
+        &self.node.id
     }
 
-    /// Whether `other` is a voter for it. Who knows no members grants its vote to anybody.
-    fn knows(&self, other: &Elector<'_>) -> bool {
-        self.own.is_none() || self.voters.contains(other.node.id.as_str())
-    }
-
-    fn campaigns(&self) -> bool {
+    /// Returns the configuration under which this server campaigns, or `None` if it never does.
+    fn campaign_configuration(&self) -> Option<&'a ConfigurationAt> {
         // op-conductor replaces a missing or empty file with a new log, and Raft then campaigns on
         // its snapshot. The last entry of an unreadable log is unknown.
         let has_no_log = self.node.log_store.file_len.unwrap_or(0) == 0;
         let is_log_known = has_no_log || self.node.known_log().is_some();
-        self.starts && is_log_known && self.own.is_some() && self.knows(self)
+        if self.can_start && is_log_known && self.voter_ids.contains(self.id()) {
+            self.configuration
+        } else {
+            None
+        }
     }
 
-    /// Whether it votes for `candidate` in a new term. (hashicorp/raft raft.go requestVote)
-    fn grants(&self, candidate: &Elector<'_>) -> bool {
-        self.starts && self.knows(candidate) && rank(candidate.node) >= rank(self.node)
+    /// Returns whether this server grants `candidate` its vote in a new term.
+    fn grants_vote(&self, candidate: &Participant<'_>) -> bool {
+        // A server without any configuration accepts every candidate.
+        let accepts_candidate =
+            self.configuration.is_none() || self.voter_ids.contains(candidate.id());
+        self.can_start && accepts_candidate && last_log_id(candidate.node) >= last_log_id(self.node)
     }
 
-    /// The address at which it listens.
-    fn address(&self) -> Option<String> {
-        Some(canonical_address(
-            &self.own?.configuration.server(&self.node.id)?.address,
-        ))
+    /// Returns whether `candidate` requests this server's vote and receives it.
+    fn supports(&self, candidate: &Participant<'_>) -> bool {
+        candidate.voter_ids.contains(self.id()) && self.grants_vote(candidate)
+    }
+
+    /// Returns the address that the server listens at, according to its own configuration.
+    fn own_address(&self) -> Option<String> {
+        let member = self.configuration?.configuration.server(self.id())?;
+        Some(canonical_address(&member.address))
     }
 }
 
-/// A server that can lead at the same time as another one.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::verify) struct Rival {
-    /// Id of the server.
+/// A candidate and the checked servers that vote for it.
+pub(crate) struct ElectionWinner {
     pub id: String,
-    /// Ids of those that elect it.
     pub voters: Vec<String>,
-    /// Index of the members that it acts by.
-    pub members: Index,
+    /// The index of the configuration under which it wins.
+    pub configuration_index: Index,
 }
 
-/// Servers that can be elected without any of those that elect the newest one, each with that:
-/// their members were not changed by raft, which lets two quorums share a server.
-pub(in crate::verify) fn rivals(nodes: &[Node]) -> Vec<[Rival; 2]> {
-    let own: Vec<Option<ConfigurationAt>> = nodes.iter().map(Node::latest_configuration).collect();
-    let electors = Elector::all(nodes, &own, &Capabilities::new(nodes, &[], []));
-    let elects = |voter: &Elector<'_>, candidate: &Elector<'_>| {
-        candidate.voters.contains(voter.node.id.as_str()) && voter.grants(candidate)
-    };
-    let voters = |candidate: &Elector<'_>| {
-        electors
-            .iter()
-            .filter(|voter| elects(voter, candidate))
-            .count()
-    };
-    let wins = |candidate: &&Elector<'_>| {
-        candidate.campaigns()
-            && candidate
-                .own
-                .is_some_and(|own| voters(candidate) >= own.configuration.quorum())
-    };
-    let winners: Vec<&Elector<'_>> = electors.iter().filter(wins).collect();
-    let Some(newest) = winners.iter().max_by_key(|winner| rank(winner.node)) else {
+impl ElectionWinner {
+    fn new(winner: &Participant<'_>, participants: &[Participant<'_>]) -> ElectionWinner {
+        let supporters = participants.iter().filter(|voter| voter.supports(winner));
+        ElectionWinner {
+            id: winner.id().to_owned(),
+            voters: supporters.map(|voter| voter.id().to_owned()).collect(),
+            configuration_index: winner
+                .configuration
+                .map(|entry| entry.index)
+                .unwrap_or_default(),
+        }
+    }
+}
+
+/// Two servers that can both be elected, because their quorums have no server in common.
+pub(crate) struct SplitBrain {
+    pub rival: ElectionWinner,
+    /// The possible winner that has the most up-to-date log.
+    pub newest: ElectionWinner,
+}
+
+/// Returns each server that can be elected without any supporter of the most up-to-date winner.
+pub(crate) fn find_split_brains(nodes: &[Node]) -> Vec<SplitBrain> {
+    let configurations: Vec<_> = nodes.iter().map(Node::latest_configuration).collect();
+    let participants = participants(nodes, &configurations, &Capabilities::new(nodes, &[], []));
+
+    let mut winners = Vec::new();
+    for candidate in &participants {
+        if let Some(entry) = candidate.campaign_configuration()
+            && participants
+                .iter()
+                .filter(|voter| voter.supports(candidate))
+                .count()
+                >= entry.configuration.quorum()
+        {
+            winners.push(candidate);
+        }
+    }
+    let Some(&newest) = winners.iter().max_by_key(|winner| last_log_id(winner.node)) else {
         return Vec::new();
     };
-    let is_apart = |winner: &&&Elector<'_>| {
-        !electors
-            .iter()
-            .any(|it| elects(it, winner) && elects(it, newest))
-    };
-    let rival = |winner: &Elector<'_>| Rival {
-        id: winner.node.id.clone(),
-        voters: electors
-            .iter()
-            .filter(|it| elects(it, winner))
-            .map(|it| it.node.id.clone())
-            .collect(),
-        members: winner.own.map(|at| at.index).unwrap_or_default(),
-    };
+
     winners
-        .iter()
-        .filter(is_apart)
-        .map(|winner| [rival(winner), rival(newest)])
+        .into_iter()
+        .filter(|rival| {
+            !participants
+                .iter()
+                .any(|voter| voter.supports(rival) && voter.supports(newest))
+        })
+        .map(|rival| SplitBrain {
+            rival: ElectionWinner::new(rival, &participants),
+            newest: ElectionWinner::new(newest, &participants),
+        })
         .collect()
 }
 
-/// Outcome of the next election: it is won by voters whose log is at least as up-to-date as the
-/// logs of a quorum that knows them as voters, and that they reach. (hashicorp/raft raft.go
-/// requestVote, runCandidate)
+/// Returns the outcome of the next election.
 ///
 /// A winner counts only if a quorum also stores its entries, because it commits nothing otherwise.
-pub(super) fn next(
+pub(super) fn forecast_election(
     nodes: &[Node],
-    unreached: &[Unreached],
-    elsewhere: &KnownElsewhere,
+    unreachable: &[UnreachableMember],
+    inferred_logs: &InferredLogs,
     capabilities: &Capabilities,
 ) -> Lead {
-    let own: Vec<Option<ConfigurationAt>> = nodes.iter().map(Node::latest_configuration).collect();
-    let electors = Elector::all(nodes, &own, capabilities);
-    let by_id: HashMap<&str, &Elector<'_>> = electors
-        .iter()
-        .map(|it| (it.node.id.as_str(), it))
-        .collect();
-    let listening: HashMap<String, &Elector<'_>> = electors
-        .iter()
-        .filter_map(|it| Some((it.address()?, it)))
-        .collect();
-    // Where no server here has the id, one with its address gets what is sent to that: a restore
-    // gives servers other ids.
-    let answering = |voter: &Server| {
-        by_id
-            .get(voter.id.as_str())
-            .or_else(|| listening.get(&canonical_address(&voter.address)))
-            .copied()
-    };
+    let configurations: Vec<_> = nodes.iter().map(Node::latest_configuration).collect();
+    let participants = participants(nodes, &configurations, capabilities);
     let members = members_of(nodes);
-    let is_voter = |id: &str| members.voters().any(|voter| voter.id == id);
-    let itself: Vec<String> = unreached
+    let election = Election {
+        members: &members,
+        by_id: participants
+            .iter()
+            .map(|participant| (participant.id(), participant))
+            .collect(),
+        by_address: participants
+            .iter()
+            .filter_map(|participant| Some((participant.own_address()?, participant)))
+            .collect(),
+        unreachable_ids: unreachable
+            .iter()
+            .map(|member| member.id.as_str())
+            .collect(),
+        inferred_logs,
+        capabilities,
+    };
+
+    let mut candidates: Vec<VotesNeeded> = participants
         .iter()
-        .filter(|it| it.is_own)
-        .map(|it| it.id.clone())
+        .filter_map(|candidate| election.votes_needed(candidate))
         .collect();
-    let silent: HashSet<&str> = unreached.iter().map(|it| it.id.as_str()).collect();
-    let votes = |elector: &Elector<'_>| {
-        let own = elector.own.filter(|_| elector.campaigns())?;
-        let (mut here, mut unknown, mut better) = (0, Vec::new(), 0);
-        let mut acknowledging = 0;
-        for voter in own.configuration.voters() {
-            let id = voter.id.as_str();
-            let is_reached = id == elector.node.id || !silent.contains(id);
-            match answering(voter) {
-                _ if !is_reached => {}
-                Some(voter) => {
-                    here += usize::from(voter.grants(elector));
-                    let is_candidate = voter.node.id == elector.node.id;
-                    acknowledging += usize::from(
-                        is_candidate || capabilities.acknowledges_entries(&voter.node.id),
-                    );
-                }
-                None if elsewhere
-                    .get(id)
-                    .is_some_and(|last| *last > rank(elector.node)) =>
-                {
-                    better += 1
-                }
-                None => unknown.push(id.to_owned()),
+    if candidates.iter().all(|needed| needed.count > 0) {
+        // The output names the first candidate, so current voters and newer logs come first.
+        candidates.sort_by_cached_key(|needed| {
+            let last_entry = find_node(nodes, &needed.candidate).map(last_log_id);
+            (!is_voter(&members, &needed.candidate), Reverse(last_entry))
+        });
+    }
+    let loopback_members = unreachable
+        .iter()
+        .filter(|member| member.is_own)
+        .map(|member| member.id.clone())
+        .collect();
+    classify_outcome(
+        candidates,
+        loopback_members,
+        election.unchecked_winners(nodes),
+    )
+}
+
+/// The facts that decide the next election.
+struct Election<'a> {
+    /// The members according to the most up-to-date server.
+    members: &'a Configuration,
+    by_id: HashMap<&'a str, &'a Participant<'a>>,
+    by_address: HashMap<String, &'a Participant<'a>>,
+    unreachable_ids: HashSet<&'a str>,
+    inferred_logs: &'a InferredLogs,
+    capabilities: &'a Capabilities,
+}
+
+impl Election<'_> {
+    /// Counts the votes for `candidate`. Returns `None` if it cannot win even with unchecked
+    /// voters.
+    fn votes_needed(&self, candidate: &Participant<'_>) -> Option<VotesNeeded> {
+        let own_members = &candidate.campaign_configuration()?.configuration;
+        let mut granted_count = 0;
+        let mut appending_count = 0;
+        let mut unchecked_voters = Vec::new();
+        let mut unchecked_ahead_count = 0;
+        for voter in own_members.voters() {
+            if voter.id != candidate.id() && self.unreachable_ids.contains(voter.id.as_str()) {
+                continue;
             }
-        }
-        let count = own
-            .configuration
-            .quorum()
-            .saturating_sub(here.min(acknowledging));
-        let id = &elector.node.id;
-        // One that knows better votes for it, too, if it comes back without its state; but who was
-        // removed isn't asked back.
-        let is_possible = unknown.len()
-            + if better > 0 && is_voter(id) {
-                better
+            if let Some(responder) = self.responder(voter) {
+                let appends = responder.id() == candidate.id()
+                    || self.capabilities.acknowledges_entries(responder.id());
+                granted_count += usize::from(responder.grants_vote(candidate));
+                appending_count += usize::from(appends);
+            } else if self
+                .inferred_logs
+                .get(&voter.id)
+                .is_some_and(|last_entry| *last_entry > last_log_id(candidate.node))
+            {
+                unchecked_ahead_count += 1;
             } else {
-                0
+                unchecked_voters.push(voter.id.clone());
             }
-            >= count;
-        let needed = Needed {
-            candidate: id.clone(),
-            voters: unknown,
-            count,
-        };
-        is_possible.then_some(needed)
-    };
-    let mut able: Vec<Needed> = electors.iter().filter_map(votes).collect();
-    if able.iter().all(|it| it.count > 0) {
-        // The first one is named: rather a voter than one that may have been removed, and the one
-        // with the newest log.
-        let last = |id: &String| nodes.iter().find(|node| node.id == *id).map(rank);
-        able.sort_by_cached_key(|it| (!is_voter(&it.candidate), Reverse(last(&it.candidate))));
-    }
-    judge(able, itself, able_elsewhere(nodes, &members, &silent))
-}
-
-/// The voters that were not looked at, if they can elect one of them: a quorum, or the one that
-/// must lead first.
-fn able_elsewhere(nodes: &[Node], members: &Configuration, silent: &HashSet<&str>) -> Vec<String> {
-    let here: HashSet<&str> = nodes.iter().map(|node| node.id.as_str()).collect();
-    let absent = members
-        .voters()
-        .map(|voter| voter.id.as_str())
-        .filter(|id| !here.contains(id) && !silent.contains(id));
-    let absent: Vec<String> = absent.map(str::to_owned).collect();
-    match named_leader(nodes).filter(|id| absent.contains(id)) {
-        Some(named) if absent.len() + usable(nodes, members).len() >= members.quorum() => {
-            vec![named]
         }
-        None if absent.len() >= members.quorum() => absent,
-        _ => Vec::new(),
-    }
-}
+        let missing_count = own_members
+            .quorum()
+            .saturating_sub(granted_count.min(appending_count));
 
-/// The server that must lead first, on state that never ran: each has voted for it, and votes for
-/// it again.
-fn named_leader(nodes: &[Node]) -> Option<String> {
-    // raft itself begins with one entry, and a vote beside that was cast in an election.
-    let is_planned =
-        |node: &Node| node.is_recovered() || (node.is_untouched() && node.log.count > 1);
-    let vote = nodes
-        .iter()
-        .all(is_planned)
-        .then(|| nodes.iter().find_map(recorded_vote))
-        .flatten();
-    vote.map(|(id, _)| id)
-}
-
-/// Outcome of an election among servers that need votes from elsewhere, or none. `itself` are
-/// members at whose address each server reaches itself, and `others` a quorum that was not looked
-/// at.
-fn judge(able: Vec<Needed>, itself: Vec<String>, others: Vec<String>) -> Lead {
-    if !itself.is_empty() {
-        return Lead::Turns(itself);
-    }
-    if able.iter().any(|it| it.count == 0) {
-        return Lead::One(able.into_iter().map(|it| it.candidate).collect());
-    }
-    let able: Vec<Needed> = able
-        .into_iter()
-        .filter(|it| it.voters.len() >= it.count)
-        .collect();
-    match (able.is_empty(), others.is_empty()) {
-        (false, _) => Lead::Votes(able),
-        (true, false) => Lead::Elsewhere(others),
-        (true, true) => Lead::Nobody,
-    }
-}
-
-/// Term and index of the last entry that voters elsewhere are known to have, by id.
-pub(super) type KnownElsewhere = HashMap<String, (Term, Index)>;
-
-/// The last entries that voters elsewhere must have: a leader all of its term, and others a
-/// committed one, when there was no quorum for it without them.
-pub(super) fn known_elsewhere<'h>(nodes: &[Node], histories: &'h [History]) -> KnownElsewhere {
-    let is_elsewhere = |id: &str| nodes.iter().all(|node| node.id != id);
-    // The later of two terms that one server led comes last.
-    let leaders = elected(nodes)
-        .into_iter()
-        .filter(|leader| is_elsewhere(&leader.id));
-    let mut known: KnownElsewhere = leaders
-        .map(|leader| (leader.id, rank(leader.newest)))
-        .collect();
-    let committed =
-        |(node, history): (&Node, &'h History)| node.known_log().and(history.committed_members());
-    let committed = nodes
-        .iter()
-        .zip(histories)
-        .filter_map(committed)
-        .map(|(committed, _)| committed);
-    let Some(newest) = committed.max_by_key(|at| (at.term, at.index)) else {
-        return known;
-    };
-    let (index, term, members) = (newest.index, newest.term, &newest.configuration);
-    let lacks = |id: &str| {
-        let here = nodes.iter().zip(histories).find(|(node, _)| node.id == id);
-        here.is_some_and(|(node, history)| {
-            node.known_log().is_some() && !has_entry(node, history, index, term)
+        // A voter with a newer log still grants its vote if it comes back without its state. That
+        // does not help a candidate that was removed from the cluster.
+        let mut obtainable_count = unchecked_voters.len();
+        if unchecked_ahead_count > 0 && is_voter(self.members, candidate.id()) {
+            obtainable_count += unchecked_ahead_count;
+        }
+        if obtainable_count < missing_count {
+            return None;
+        }
+        Some(VotesNeeded {
+            candidate: candidate.id().to_owned(),
+            voters: unchecked_voters,
+            count: missing_count,
         })
-    };
-    let (lacking, others): (Vec<&str>, Vec<&str>) = members
-        .voters()
-        .map(|voter| voter.id.as_str())
-        .partition(|id| lacks(id));
-    if lacking.len() + members.quorum() >= members.voters().count() {
-        for id in others.into_iter().filter(|id| is_elsewhere(id)) {
-            let last = known.entry(id.to_owned()).or_default();
-            *last = (term, index).max(*last);
+    }
+
+    /// Returns the checked server that receives the requests for `voter`. If none has the voter's
+    /// id, that is the server at its address, because a restore can change the ids.
+    fn responder(&self, voter: &Server) -> Option<&Participant<'_>> {
+        self.by_id
+            .get(voter.id.as_str())
+            .or_else(|| self.by_address.get(&canonical_address(&voter.address)))
+            .copied()
+    }
+
+    /// Returns the unchecked voters that can win: the initial leader if it is one of them, or all
+    /// of them if they are a quorum on their own.
+    fn unchecked_winners(&self, nodes: &[Node]) -> Vec<String> {
+        let unchecked: Vec<String> = self
+            .members
+            .voters()
+            .map(|voter| voter.id.as_str())
+            .filter(|id| !self.by_id.contains_key(id) && !self.unreachable_ids.contains(id))
+            .map(str::to_owned)
+            .collect();
+        let quorum = self.members.quorum();
+        match initial_leader(nodes).filter(|id| unchecked.contains(id)) {
+            Some(leader)
+                if unchecked.len() + usable_voters(nodes, self.members).len() >= quorum =>
+            {
+                vec![leader]
+            }
+            None if unchecked.len() >= quorum => unchecked,
+            _ => Vec::new(),
         }
     }
-    known
+}
+
+/// Returns the id of the initial leader, if all `nodes` have unused state. The plan has stored a
+/// vote for that leader on each server.
+fn initial_leader(nodes: &[Node]) -> Option<String> {
+    // Raft's own bootstrap writes a single entry. A vote beside it was cast in a real election.
+    let all_from_plan = nodes
+        .iter()
+        .all(|node| node.is_recovered() || (node.is_untouched() && node.log.count > 1));
+    if !all_from_plan {
+        return None;
+    }
+    nodes
+        .iter()
+        .find_map(stored_vote)
+        .map(|vote| vote.candidate)
+}
+
+/// Turns the vote counts of the checked `candidates` into an outcome.
+///
+/// `loopback_members` are the members at whose address each server reaches itself, and
+/// `unchecked_winners` are the unchecked voters that can win.
+fn classify_outcome(
+    mut candidates: Vec<VotesNeeded>,
+    loopback_members: Vec<String>,
+    unchecked_winners: Vec<String>,
+) -> Lead {
+    if !loopback_members.is_empty() {
+        return Lead::Turns(loopback_members);
+    }
+    if candidates.iter().any(|needed| needed.count == 0) {
+        return Lead::One(
+            candidates
+                .into_iter()
+                .map(|needed| needed.candidate)
+                .collect(),
+        );
+    }
+    candidates.retain(|needed| needed.voters.len() >= needed.count);
+    if !candidates.is_empty() {
+        Lead::Votes(candidates)
+    } else if !unchecked_winners.is_empty() {
+        Lead::Elsewhere(unchecked_winners)
+    } else {
+        Lead::Nobody
+    }
+}
+
+/// For unchecked voters, by id, the term and index of the last entry that they are known to have.
+pub(super) type InferredLogs = HashMap<String, (Term, Index)>;
+
+/// Infers entries that unchecked voters must have.
+///
+/// A past leader has all entries of its term. A voter also has a committed configuration if no
+/// quorum can have committed it without that voter.
+pub(super) fn infer_unchecked_logs(nodes: &[Node], histories: &[LogHistory]) -> InferredLogs {
+    let mut inferred = InferredLogs::new();
+    // If a server was the leader twice, its later term comes last and overwrites the earlier one.
+    for leader in past_leaders(nodes) {
+        if !is_checked(nodes, &leader.id) {
+            inferred.insert(leader.id, last_log_id(leader.newest_holder));
+        }
+    }
+
+    let committed = server_logs(nodes, histories)
+        .filter_map(ServerLog::last_membership_change)
+        .map(|change| change.committed)
+        .max_by_key(|entry| (entry.term, entry.index));
+    let Some(ConfigurationAt {
+        index,
+        term,
+        configuration: members,
+    }) = committed
+    else {
+        return inferred;
+    };
+    let possible_holders: Vec<&Server> = members
+        .voters()
+        .filter(|voter| {
+            find_server_log(nodes, histories, &voter.id)
+                .is_none_or(|log| !log.lacks_entry(*index, *term))
+        })
+        .collect();
+    if possible_holders.len() <= members.quorum() {
+        for voter in possible_holders
+            .into_iter()
+            .filter(|voter| !is_checked(nodes, &voter.id))
+        {
+            let last_entry = inferred.entry(voter.id.clone()).or_default();
+            *last_entry = (*term, *index).max(*last_entry);
+        }
+    }
+    inferred
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn votes_that_are_here_count_before_those_that_may_be_elsewhere() {
-        let needs = |candidate: &str, count| {
-            let voters = vec!["x".to_owned(); count];
-            Needed {
-                candidate: candidate.to_owned(),
-                voters,
-                count,
-            }
-        };
-        let one = |ids: &[&str]| Lead::One(ids.iter().map(|id| (*id).to_owned()).collect());
-        let ids = |ids: &[&str]| ids.iter().map(|id| (*id).to_owned()).collect::<Vec<_>>();
-        for (able, itself, others, expected) in [
-            (
-                vec![needs("a", 0), needs("b", 1), needs("c", 0)],
-                vec![],
-                vec![],
-                one(&["a", "b", "c"]),
-            ),
-            (
-                vec![needs("b", 1)],
-                vec![],
-                ids(&["a", "c"]),
-                Lead::Votes(vec![needs("b", 1)]),
-            ),
-            (vec![], vec![], vec![], Lead::Nobody),
-            (
-                vec![],
-                vec![],
-                ids(&["a", "c"]),
-                Lead::Elsewhere(ids(&["a", "c"])),
-            ),
-            (
-                vec![needs("a", 0)],
-                ids(&["b"]),
-                vec![],
-                Lead::Turns(ids(&["b"])),
-            ),
-        ] {
-            assert_eq!(judge(able, itself, others), expected);
+    fn needs(candidate: &str, count: usize) -> VotesNeeded {
+        VotesNeeded {
+            candidate: candidate.to_owned(),
+            voters: vec!["x".to_owned(); count],
+            count,
         }
+    }
+
+    fn ids(ids: &[&str]) -> Vec<String> {
+        ids.iter().map(|id| (*id).to_owned()).collect()
+    }
+
+    #[test]
+    fn all_candidates_are_listed_if_one_needs_no_unchecked_vote() {
+        let candidates = vec![needs("a", 0), needs("b", 1), needs("c", 0)];
+        assert_eq!(
+            classify_outcome(candidates, vec![], vec![]),
+            Lead::One(ids(&["a", "b", "c"]))
+        );
+    }
+
+    #[test]
+    fn unchecked_winners_count_only_without_a_checked_candidate() {
+        assert_eq!(
+            classify_outcome(vec![needs("b", 1)], vec![], ids(&["a", "c"])),
+            Lead::Votes(vec![needs("b", 1)])
+        );
+        assert_eq!(
+            classify_outcome(vec![], vec![], ids(&["a", "c"])),
+            Lead::Elsewhere(ids(&["a", "c"]))
+        );
+        assert_eq!(classify_outcome(vec![], vec![], vec![]), Lead::Nobody);
+    }
+
+    #[test]
+    fn loopback_member_deposes_every_winner() {
+        assert_eq!(
+            classify_outcome(vec![needs("a", 0)], ids(&["b"]), vec![]),
+            Lead::Turns(ids(&["b"]))
+        );
     }
 }

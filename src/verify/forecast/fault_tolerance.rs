@@ -1,110 +1,122 @@
-//! Effects of the loss of one more server.
+//! Computes how many servers the cluster can lose, and which servers it cannot do without.
 
 use super::capability::Capabilities;
-use super::lead::Lead;
+use super::election::Lead;
 use crate::raft::{Configuration, Index};
 use crate::report::{Finding, FindingId};
+use crate::state::Node;
+use crate::verify::servers::usable_voters;
 
-/// Effects of the loss of one more server.
+/// How well the cluster tolerates the loss of more servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct OneLost {
-    /// Number of checked voters that can be lost while the others still elect a leader that can
+pub struct FaultTolerance {
+    /// How many checked voters can be lost while the others still elect a leader that can
     /// sequence.
     pub spare: usize,
-    /// Number of voters that a leader needs, with itself.
+    /// The number of votes that a leader needs, including its own.
     pub quorum: usize,
-    /// Number of voters.
+    /// The number of voters.
     pub voters: usize,
-    /// The server that must lead first: until it has, nobody else can.
+    /// The id of the server that must win the first election, because no other server can.
     pub first: Option<String>,
-    /// Entries that fewer than a quorum have.
-    pub only_on: Option<OnlyOn>,
+    /// Entries that fewer than a quorum have, and that depend on one server.
+    pub only_on: Option<UnderReplicatedEntries>,
 }
 
-/// Entries that are lost if others elect a leader without this server.
+/// Entries that are lost if the cluster elects a leader without the server that has them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct OnlyOn {
-    /// Id of the server that has them.
+pub struct UnderReplicatedEntries {
+    /// The id of the server that has the entries.
     pub id: String,
-    /// The first of them.
+    /// The index of the first entry.
     pub first: Index,
-    /// The last of them.
+    /// The index of the last entry.
     pub last: Index,
 }
 
 /// Returns how many voters can be lost while the rest are a quorum with an electable server.
 pub(super) fn quorum_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
-    let beyond_quorum = capabilities
+    let spare_voters = capabilities
         .voting_count(members)
         .saturating_sub(members.quorum());
-    beyond_quorum.min(capabilities.electable_count(members).saturating_sub(1))
+    let spare_candidates = capabilities.electable_count(members).saturating_sub(1);
+    spare_voters.min(spare_candidates)
 }
 
 /// Returns how many voters can be lost while the rest are a quorum with a server that can sequence.
-pub(super) fn fault_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
-    quorum_tolerance(members, capabilities)
-        .min(capabilities.sequencing_count(members).saturating_sub(1))
+pub(super) fn sequencing_tolerance(members: &Configuration, capabilities: &Capabilities) -> usize {
+    let spare_sequencers = capabilities.sequencing_count(members).saturating_sub(1);
+    quorum_tolerance(members, capabilities).min(spare_sequencers)
 }
 
-impl OneLost {
-    /// Describes a cluster that can lose `spare` voters. If `must_be_first`, no other server can
-    /// win while the only candidate is down.
-    pub(super) fn of(
-        spare: usize,
-        members: &Configuration,
-        lead: &Lead,
-        must_be_first: bool,
-        findings: &[Finding],
-    ) -> OneLost {
-        let first = match lead {
-            Lead::One(ids) | Lead::Elsewhere(ids)
-                if must_be_first && members.voters().count() > 1 =>
-            {
-                <[String; 1]>::try_from(ids.clone()).ok().map(|[only]| only)
-            }
-            _ => None,
-        };
-        let only_on = |finding: &Finding| {
-            let (first, last) = (finding.place.first_index?, finding.place.last_index?);
-            Some(OnlyOn {
-                id: finding.place.node.clone()?,
-                first: Index(first),
-                last: Index(last),
-            })
-        };
-        let end_of_log = findings
-            .iter()
-            .find(|finding| finding.is(FindingId::LogEndUnderReplicated));
-        let (quorum, voters) = (members.quorum(), members.voters().count());
-
-        OneLost {
-            spare,
-            quorum,
-            voters,
-            first,
-            only_on: end_of_log.and_then(only_on),
-        }
+/// Returns the only possible winner in a cluster of several voters, if `is_winner_required` says
+/// that no other server can win while that one is down.
+pub(super) fn required_first_leader(
+    members: &Configuration,
+    outcome: &Lead,
+    is_winner_required: bool,
+) -> Option<String> {
+    if !is_winner_required || members.voters().count() < 2 {
+        return None;
     }
+    match outcome {
+        Lead::One(winners) | Lead::Elsewhere(winners) if winners.len() == 1 => {
+            winners.first().cloned()
+        }
+        _ => None,
+    }
+}
+
+/// Returns the entries that `findings` report as under-replicated, unless two usable voters have
+/// them.
+pub(super) fn entries_on_one_voter(
+    nodes: &[&Node],
+    members: &Configuration,
+    findings: &[Finding],
+) -> Option<UnderReplicatedEntries> {
+    let place = &findings
+        .iter()
+        .find(|finding| finding.is(FindingId::LogEndUnderReplicated))?
+        .place;
+    let entries = UnderReplicatedEntries {
+        id: place.node.clone()?,
+        first: Index(place.first_index?),
+        last: Index(place.last_index?),
+    };
+
+    // Logs that end with the same entry are equal, so a second such voter has the entries too.
+    let last_entry = nodes
+        .iter()
+        .find(|node| node.id == entries.id)
+        .map(|node| node.last());
+    let holders = nodes
+        .iter()
+        .copied()
+        .filter(|node| Some(node.last()) == last_entry);
+    (usable_voters(holders, members).len() < 2).then_some(entries)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::raft::{Server, Suffrage};
-    use crate::state::Node;
 
-    /// Returns the fault tolerance of `voters`, of which `working` have entries and `empty` have
-    /// none.
-    fn tolerance(voters: usize, working: usize, empty: usize) -> usize {
-        let members: Configuration = (0..voters)
+    /// Returns a configuration of `count` voters, with the ids "0", "1" and so on.
+    fn numbered_voters(count: usize) -> Configuration {
+        (0..count)
             .map(|id| Server {
                 suffrage: Suffrage::Voter,
                 id: id.to_string(),
                 address: String::new(),
             })
-            .collect();
+            .collect()
+    }
+
+    /// Returns the fault tolerance of `voters`, of which `working` have entries and `empty` have
+    /// none.
+    fn tolerance(voters: usize, working: usize, empty: usize) -> usize {
         let mut nodes = Vec::new();
         for id in 0..working + empty {
             let mut node = Node {
@@ -116,11 +128,14 @@ mod tests {
             node.log.count = u64::from(id < working);
             nodes.push(node);
         }
-        fault_tolerance(&members, &Capabilities::new(&nodes, &[], []))
+        sequencing_tolerance(
+            &numbered_voters(voters),
+            &Capabilities::new(&nodes, &[], []),
+        )
     }
 
     #[test]
-    fn as_many_can_be_lost_as_a_quorum_does_without() {
+    fn tolerance_is_the_number_of_working_voters_beyond_the_quorum() {
         for (voters, working, spare) in [
             (1, 1, 0),
             (2, 2, 0),
@@ -139,31 +154,22 @@ mod tests {
     }
 
     #[test]
-    fn who_is_empty_votes_and_does_not_lead() {
-        assert_eq!(
-            [tolerance(3, 2, 1), tolerance(3, 1, 2), tolerance(3, 1, 1)],
-            [1, 0, 0]
-        );
+    fn empty_server_votes_but_cannot_be_elected() {
+        assert_eq!(tolerance(3, 2, 1), 1);
+        assert_eq!(tolerance(3, 1, 2), 0);
+        assert_eq!(tolerance(3, 1, 1), 0);
     }
 
     #[test]
-    fn only_a_named_leader_that_has_not_led_yet_must_be_first() {
-        let members: Configuration = ["a", "b"]
-            .map(|id| Server {
-                suffrage: Suffrage::Voter,
-                id: id.to_owned(),
-                address: String::new(),
-            })
-            .into_iter()
-            .collect();
-        let first = |ids: &[&str], must_be_first| {
-            let lead = Lead::One(ids.iter().map(|id| (*id).to_owned()).collect());
-            OneLost::of(0, &members, &lead, must_be_first, &[]).first
-        };
-        assert_eq!(first(&["a"], true).as_deref(), Some("a"));
+    fn first_leader_is_named_only_if_it_is_the_sole_and_required_winner() {
+        let members = numbered_voters(2);
+        let one_winner = Lead::One(vec!["0".to_owned()]);
+        let two_winners = Lead::One(vec!["0".to_owned(), "1".to_owned()]);
         assert_eq!(
-            (first(&["a"], false), first(&["a", "b"], true)),
-            (None, None)
+            required_first_leader(&members, &one_winner, true).as_deref(),
+            Some("0")
         );
+        assert_eq!(required_first_leader(&members, &one_winner, false), None);
+        assert_eq!(required_first_leader(&members, &two_winners, true), None);
     }
 }

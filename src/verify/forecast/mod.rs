@@ -1,57 +1,52 @@
-//! Forecast for the start of these servers, in the order of events: who starts, whom the others
-//! reach, who leads, on which block, and what the loss of one more server means.
+//! Predicts what happens when op-conductor starts on the checked state.
+//!
+//! The forecast follows the order of events: which servers start, which are reachable, which wins
+//! the election, on which block it sequences, and how many more servers can fail.
 
 mod capability;
-mod election;
-use election as lead;
+pub(super) mod election;
 mod fault_tolerance;
-use fault_tolerance as lost;
 mod pending_change;
-mod reachability;
-use reachability as reach;
-mod sequencing;
+pub(super) mod reachability;
+pub(super) mod sequencing;
+
 use std::sync::Arc;
 
 pub(super) use capability::Capabilities;
-pub use lead::{Lead, Needed};
-pub(super) use lead::{Rival, rivals};
-pub use lost::{OneLost, OnlyOn};
+pub use election::{Lead, VotesNeeded};
+pub use fault_tolerance::{FaultTolerance, UnderReplicatedEntries};
 pub(crate) use pending_change::PendingChange;
-pub use reach::Unreached;
-pub(super) use reach::{check as check_addresses, unreached};
-pub use sequence::{Client, Sequence};
-pub(super) use sequence::{ahead_of_one, check as check_first_snapshot, check_last, is_in_log};
-use sequencing as sequence;
+pub use reachability::UnreachableMember;
+pub use sequencing::{ClientHead, Sequence};
 
 use self::capability::ClientPosition;
-use self::lead::KnownElsewhere;
-use super::cluster::{members_of, usable};
-use super::history::History;
+use self::election::{InferredLogs, forecast_election, infer_unchecked_logs};
+use super::history::LogHistory;
+use super::servers::{members_of, unsafe_head};
 use crate::payload::Head;
 use crate::raft::Configuration;
 use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 
-/// Forecast for the start of these servers.
+/// The predicted behavior of op-conductor when it starts on the checked state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Outlook {
-    /// Whether a single server was looked at, as on its own machine: the others may run elsewhere.
+pub struct StartupForecast {
+    /// Whether only one server was checked, as on its own host. The others may run elsewhere.
     pub is_of_one: bool,
-    /// The servers that were looked at, by name.
-    pub start: Vec<Start>,
-    /// The members that others can't reach.
-    pub reach: Vec<Unreached>,
-    /// Outcome of the first election.
+    /// For each checked server, whether it can start.
+    pub start: Vec<ServerStart>,
+    /// The members that the other members cannot reach.
+    pub reach: Vec<UnreachableMember>,
+    /// The outcome of the first election.
     pub lead: Lead,
-    /// Whether the leader sequences.
+    /// Whether the elected leader produces blocks.
     pub sequence: Sequence,
-    /// The lowest block on which one of those who can lead would sequence, when it isn't the same
-    /// for all.
+    /// The lowest unsafe head of the possible leaders, if their block numbers differ.
     pub lowest: Option<Head>,
-    /// Effect of the loss of one more server.
-    pub one_lost: OneLost,
-    /// Whether an error was found: entries or votes can be lost, or something expected is not so.
+    /// How many more servers can fail.
+    pub one_lost: FaultTolerance,
+    /// Whether there is a finding of severity error.
     pub has_errors: bool,
     /// The capabilities of each checked server.
     pub(crate) capabilities: Capabilities,
@@ -61,180 +56,130 @@ pub struct Outlook {
     pub(crate) volume_faults: Vec<(FindingId, VolumeFault)>,
     /// The current members, and the previous ones if the last change may still be undone.
     configurations: Vec<Arc<Configuration>>,
-    known_elsewhere: KnownElsewhere,
+    inferred_logs: InferredLogs,
 }
 
 /// Why a volume cannot be written to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum VolumeFault {
-    /// It has no free bytes or inodes.
+    /// The volume has no free bytes or inodes.
     Full,
-    /// It is mounted read-only.
+    /// The volume is mounted read-only.
     ReadOnly,
 }
 
-/// Whether a server starts.
+/// Whether op-conductor can start on one server's directory.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Start {
-    /// Id of the server.
+pub struct ServerStart {
+    /// The server's id.
     pub id: String,
-    /// Reason why it doesn't start; none when it does.
+    /// The id and file of the finding that prevents the start, or `None` if the server starts.
     pub obstacle: Option<String>,
 }
 
-fn obstacle(finding: &Finding) -> String {
-    finding.place.file.as_ref().map_or_else(
-        || finding.id.to_owned(),
-        |file| format!("{} in {file}", finding.id),
-    )
+impl ServerStart {
+    fn new(node: &Node) -> ServerStart {
+        ServerStart {
+            id: node.id.clone(),
+            obstacle: node.start_failure().map(describe_obstacle),
+        }
+    }
 }
 
-/// Returns the members from before the last change, if that change is on fewer than a quorum.
-fn previous_members(
-    kin: &[&Node],
-    members: &Configuration,
-    findings: &[Finding],
-) -> Option<Arc<Configuration>> {
-    let log_end = findings
-        .iter()
-        .find(|finding| finding.is(FindingId::LogEndUnderReplicated))?;
-    let first_unreplicated = log_end.place.first_index?;
-    let configurations = kin.iter().filter_map(|node| node.latest_configuration());
-    let previous = configurations
-        .filter(|at| at.index.0 < first_unreplicated)
-        .max_by_key(|at| at.index)?;
-    (previous.servers != members.servers).then_some(previous.configuration)
+fn describe_obstacle(finding: &Finding) -> String {
+    match &finding.place.file {
+        Some(file) => format!("{} in {file}", finding.id),
+        None => finding.id.to_owned(),
+    }
 }
 
-/// Returns the lowest head of `leaders`, unless all of them have the same block number.
-fn lowest_head(leaders: &[&Node]) -> Option<Head> {
-    let heads: Vec<Head> = leaders
-        .iter()
-        .filter_map(|node| node.head)
-        .map(|stored| stored.head)
-        .collect();
-    let lowest = *heads.iter().min_by_key(|head| head.number)?;
-    heads
-        .iter()
-        .any(|head| head.number > lowest.number)
-        .then_some(lowest)
-}
-
-impl Outlook {
-    /// Returns the forecast for `kin`, the servers of one cluster.
+impl StartupForecast {
+    /// Returns the forecast for `cluster_nodes`, the servers of one cluster.
     ///
-    /// `all` also has the directories of other clusters, because they take part in elections.
-    /// `histories` has one element for each of `all`.
-    pub(super) fn of(
-        kin: &[&Node],
-        all: &[Node],
-        histories: &[History],
+    /// `all_nodes` also has the servers of other clusters, because they take part in elections.
+    /// `histories` is parallel to `all_nodes`.
+    pub(super) fn new(
+        cluster_nodes: &[&Node],
+        all_nodes: &[Node],
+        histories: &[LogHistory],
         findings: &[Finding],
-    ) -> Outlook {
-        let members = members_of(kin.iter().copied());
-        let reach = reach::unreached(&members, kin);
-        let capabilities = Capabilities::new(all, &reach, findings);
-        let known_elsewhere = lead::known_elsewhere(all, histories);
-        let lead = lead::next(all, &reach, &known_elsewhere, &capabilities);
+    ) -> StartupForecast {
+        let members = members_of(cluster_nodes.iter().copied());
+        let reach = reachability::find_unreachable_members(&members, cluster_nodes);
+        let capabilities = Capabilities::new(all_nodes, &reach, findings);
+        let inferred_logs = infer_unchecked_logs(all_nodes, histories);
+        let lead = forecast_election(all_nodes, &reach, &inferred_logs, &capabilities);
 
-        let mut must_be_first = all.iter().all(Node::is_planned);
-        if let Lead::One(candidates) = &lead
-            && let [only] = candidates.as_slice()
+        let mut is_winner_required = all_nodes.iter().all(Node::is_planned);
+        if let Lead::One(winners) = &lead
+            && let [winner] = winners.as_slice()
         {
-            let others: Vec<Node> = all
+            let others: Vec<Node> = all_nodes
                 .iter()
-                .filter(|node| node.id != *only)
+                .filter(|node| node.id != *winner)
                 .cloned()
                 .collect();
-            must_be_first |= !matches!(
-                lead::next(&others, &reach, &known_elsewhere, &capabilities),
-                Lead::One(_)
-            );
+            let without_winner = forecast_election(&others, &reach, &inferred_logs, &capabilities);
+            is_winner_required |= !matches!(without_winner, Lead::One(_));
         }
-        let mut one_lost = OneLost::of(0, &members, &lead, must_be_first, findings);
-        if let Some(only_on) = &one_lost.only_on {
-            // Logs that end with the same entry are equal, so a second such voter has the entries
-            // too.
-            let last = kin
-                .iter()
-                .find(|node| node.id == only_on.id)
-                .map(|node| node.last());
-            let holders = kin.iter().copied().filter(|node| Some(node.last()) == last);
-            if usable(holders, &members).len() > 1 {
-                one_lost.only_on = None;
-            }
-        }
+        let one_lost = FaultTolerance {
+            // `update_fault_tolerance` computes this below.
+            spare: 0,
+            quorum: members.quorum(),
+            voters: members.voters().count(),
+            first: fault_tolerance::required_first_leader(&members, &lead, is_winner_required),
+            only_on: fault_tolerance::entries_on_one_voter(cluster_nodes, &members, findings),
+        };
 
-        // Only the head of a server that can be elected matters.
-        let candidates = lead.candidates();
-        let mut leaders: Vec<&Node> = kin
-            .iter()
-            .copied()
-            .filter(|node| candidates.contains(&node.id))
-            .collect();
-        if leaders.is_empty() {
-            leaders = kin.to_vec();
-        }
+        let leaders = possible_leaders(cluster_nodes, &lead);
         let lowest = if matches!(lead, Lead::One(_)) {
-            lowest_head(&leaders)
+            lowest_differing_head(&leaders)
         } else {
             None
         };
-
-        let previous = previous_members(kin, &members, findings);
-        let mut outlook = Outlook {
-            is_of_one: all.len() == 1,
-            start: all
-                .iter()
-                .map(|node| Start {
-                    id: node.id.clone(),
-                    obstacle: node.start_failure().map(obstacle),
-                })
-                .collect(),
+        let previous_members = members_before_uncommitted_change(cluster_nodes, &members, findings);
+        let mut forecast = StartupForecast {
+            is_of_one: all_nodes.len() == 1,
+            start: all_nodes.iter().map(ServerStart::new).collect(),
             one_lost,
             lead,
-            sequence: Sequence::of(&leaders),
+            sequence: Sequence::forecast(&leaders),
             lowest,
             reach,
             has_errors: findings
                 .iter()
                 .any(|finding| finding.severity == Severity::Error),
-            pending_change: PendingChange::find(all, histories, &capabilities),
+            pending_change: PendingChange::find(all_nodes, histories, &capabilities),
             capabilities,
             volume_faults: Vec::new(),
-            configurations: [members].into_iter().chain(previous).collect(),
-            known_elsewhere,
+            configurations: [members].into_iter().chain(previous_members).collect(),
+            inferred_logs,
         };
-        outlook.update_fault_tolerance();
-        outlook
+        forecast.update_fault_tolerance();
+        forecast
     }
 
     /// Records that the servers `ids` cannot start for a reason outside their state.
     pub(super) fn block_start(&mut self, ids: &[String], reason: &Finding) {
-        for server in self
-            .start
-            .iter_mut()
-            .filter(|server| ids.contains(&server.id))
-        {
-            server.obstacle.get_or_insert_with(|| obstacle(reason));
-            self.capabilities.block_start(&server.id);
+        for server in &mut self.start {
+            if ids.contains(&server.id) {
+                server
+                    .obstacle
+                    .get_or_insert_with(|| describe_obstacle(reason));
+                self.capabilities.block_start(&server.id);
+            }
         }
         self.update_fault_tolerance();
     }
 
-    /// Forecasts the election again, after [`Outlook::block_start`] has excluded servers.
-    pub(super) fn update_lead(&mut self, nodes: &[Node]) {
-        self.lead = lead::next(
-            nodes,
-            &self.reach,
-            &self.known_elsewhere,
-            &self.capabilities,
-        );
+    /// Forecasts the election again, after [`StartupForecast::block_start`] has excluded servers.
+    pub(super) fn update_election(&mut self, nodes: &[Node]) {
+        self.lead = forecast_election(nodes, &self.reach, &self.inferred_logs, &self.capabilities);
     }
 
     /// Records which execution clients are at the unsafe head or its parent.
-    pub(super) fn set_clients(&mut self, clients: &[Client]) {
+    pub(super) fn set_clients(&mut self, clients: &[ClientHead]) {
         let Some(head) = self.sequence.head() else {
             return;
         };
@@ -249,11 +194,12 @@ impl Outlook {
         self.update_fault_tolerance();
     }
 
+    /// Sets the fault tolerance to that of the worst configuration that can come into effect.
     fn update_fault_tolerance(&mut self) {
         let tolerances = self
             .configurations
             .iter()
-            .map(|members| lost::fault_tolerance(members, &self.capabilities));
+            .map(|members| fault_tolerance::sequencing_tolerance(members, &self.capabilities));
         self.one_lost.spare = tolerances.min().unwrap_or(0);
     }
 
@@ -262,7 +208,7 @@ impl Outlook {
         let tolerances = self
             .configurations
             .iter()
-            .map(|members| lost::quorum_tolerance(members, &self.capabilities));
+            .map(|members| fault_tolerance::quorum_tolerance(members, &self.capabilities));
         tolerances
             .min()
             .is_some_and(|tolerance| self.one_lost.spare < tolerance)
@@ -273,29 +219,75 @@ impl Outlook {
         self.volume_faults.contains(&(id, fault))
     }
 
-    /// Whether no error was found, and the cluster is ready.
+    /// Returns whether no error was found and the cluster [is ready](StartupForecast::is_ready).
     pub fn is_good(&self) -> bool {
         !self.has_errors && self.is_ready()
     }
 
-    /// Returns whether all servers start, append and are reachable, one of them leads and
-    /// sequences, no execution client lowers the fault tolerance, and no entry is on one disk
-    /// alone. For a single server, returns whether it takes its part in that.
+    /// Returns whether the cluster works as intended once it is started.
+    ///
+    /// All servers must start, append entries and be reachable, and the leader must produce blocks.
+    /// No execution client may lower the fault tolerance, and no entry may be on only one disk. If
+    /// a single server was checked, returns whether that server does its part.
     pub fn is_ready(&self) -> bool {
-        let leads = match &self.lead {
+        let elects_leader = match &self.lead {
             Lead::One(_) => true,
-            // The named leader of new state may be on its machine already.
+            // The initial leader's directory may already have been moved to its own host.
             Lead::Elsewhere(_) => self.is_of_one || self.one_lost.first.is_some(),
             Lead::Votes(_) => self.is_of_one,
             Lead::Turns(_) | Lead::Nobody => false,
         };
-        leads
-            && self.start.iter().all(|server| {
-                server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
-            })
+        let all_servers_work = self.start.iter().all(|server| {
+            server.obstacle.is_none() && !self.capabilities.cannot_append(&server.id)
+        });
+        elects_leader
+            && all_servers_work
             && !self.is_limited_by_clients()
             && self.reach.is_empty()
             && matches!(self.sequence, Sequence::On { .. })
             && self.one_lost.only_on.is_none()
     }
+}
+
+/// Returns the servers that can win the election or, if none of `nodes` can, all of them.
+fn possible_leaders<'a>(nodes: &[&'a Node], outcome: &Lead) -> Vec<&'a Node> {
+    let candidates = outcome.candidates();
+    let leaders: Vec<&Node> = nodes
+        .iter()
+        .copied()
+        .filter(|node| candidates.contains(&node.id))
+        .collect();
+    if leaders.is_empty() {
+        nodes.to_vec()
+    } else {
+        leaders
+    }
+}
+
+/// Returns the lowest unsafe head of `leaders`, unless all of them have the same block number.
+fn lowest_differing_head(leaders: &[&Node]) -> Option<Head> {
+    let heads: Vec<Head> = leaders.iter().copied().filter_map(unsafe_head).collect();
+    let lowest = *heads.iter().min_by_key(|head| head.number)?;
+    heads
+        .iter()
+        .any(|head| head.number > lowest.number)
+        .then_some(lowest)
+}
+
+/// Returns the members from before the last change, if that change is on fewer than a quorum.
+fn members_before_uncommitted_change(
+    nodes: &[&Node],
+    members: &Configuration,
+    findings: &[Finding],
+) -> Option<Arc<Configuration>> {
+    let log_tail = findings
+        .iter()
+        .find(|finding| finding.is(FindingId::LogEndUnderReplicated))?;
+    let first_unreplicated = log_tail.place.first_index?;
+    let previous = nodes
+        .iter()
+        .filter_map(|node| node.latest_configuration())
+        .filter(|entry| entry.index.0 < first_unreplicated)
+        .max_by_key(|entry| entry.index)?;
+    (previous.servers != members.servers).then_some(previous.configuration)
 }

@@ -8,8 +8,10 @@ use super::capability::Capabilities;
 use crate::raft::{Configuration, ConfigurationAt, Index, Server};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::cluster::{knowing, usable};
-use crate::verify::history::{History, has_entry};
+use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::servers::{
+    last_index, newest_snapshot, newest_with_configuration, usable_voters,
+};
 
 /// A membership change that is not known to be committed. The checked servers were a quorum before
 /// it, and are none after it.
@@ -29,15 +31,12 @@ impl PendingChange {
     /// Looks for such a change in the newest log. `histories` has one element for each of `nodes`.
     pub(super) fn find(
         nodes: &[Node],
-        histories: &[History],
+        histories: &[LogHistory],
         capabilities: &Capabilities,
     ) -> Option<PendingChange> {
-        let newest = knowing(nodes).filter(|node| node.has_run())?;
-        let (_, history) = nodes
-            .iter()
-            .zip(histories)
-            .find(|(node, _)| node.id == newest.id)?;
-        let (previous, change) = uncommitted_change(newest, history)?;
+        let newest = newest_with_configuration(nodes).filter(|node| node.has_run())?;
+        let newest_log = find_server_log(nodes, histories, &newest.id)?;
+        let (previous, change) = uncommitted_change(newest_log)?;
         let members = &change.configuration;
         // Raft changes one server at a time.
         let server = members
@@ -46,8 +45,9 @@ impl PendingChange {
 
         let mut holders = Vec::new();
         let mut was_reached = false;
-        for (node, history) in nodes.iter().zip(histories) {
-            let has_change = has_entry(node, history, change.index, change.term);
+        for log in server_logs(nodes, histories) {
+            let node = log.node;
+            let has_change = log.has_entry(change.index, change.term);
             if has_change {
                 holders.push(node.id.clone());
             }
@@ -61,11 +61,11 @@ impl PendingChange {
             .voters()
             .filter(|voter| voter.id != server.id && capabilities.can_vote(&voter.id))
             .count();
-        let had_quorum = usable(nodes, previous).len() >= previous.quorum();
+        let had_quorum = usable_voters(nodes, previous).len() >= previous.quorum();
         if was_reached || !had_quorum || other_votes >= members.quorum() {
             return None;
         }
-        let is_last_entry = newest.last().0 == change.index;
+        let is_last_entry = last_index(newest) == change.index;
         Some(PendingChange {
             index: change.index,
             server: server.clone(),
@@ -75,7 +75,7 @@ impl PendingChange {
     }
 
     /// Returns the warning about this change.
-    pub(in crate::verify) fn finding(&self) -> Finding {
+    pub(crate) fn to_finding(&self) -> Finding {
         let Server { id, address, .. } = &self.server;
         let message = format!(
             "the membership change that makes server {id} a voter at {address} may never have been committed, and the \
@@ -89,12 +89,10 @@ impl PendingChange {
 
 /// Returns the previous configuration and the last one, unless the log proves the last one
 /// committed.
-fn uncommitted_change<'a>(
-    node: &'a Node,
-    history: &'a History,
-) -> Option<(&'a Configuration, &'a ConfigurationAt)> {
+fn uncommitted_change(log: ServerLog<'_>) -> Option<(&Configuration, &ConfigurationAt)> {
+    let ServerLog { node, history } = log;
     let (change, earlier) = history.configurations().split_last()?;
-    let snapshot = node.snapshots.listed.first();
+    let snapshot = newest_snapshot(node);
     let (last_index, last_term) = node.last();
     // A leader accepts one block while the change is pending, and the next only after a commit.
     let is_committed = last_term != change.term

@@ -1,151 +1,166 @@
-//! Whether the members reach each other at the addresses that the state has.
+//! Predicts whether the members can reach each other at the addresses in their configuration.
 
 use crate::cluster::{Unreachable, ports_of_others, probably_meant, several_zones, unreachable};
-use crate::raft::Configuration;
+use crate::raft::{Configuration, Server, Term};
 use crate::report::{Finding, FindingId};
 use crate::state::Node;
-use crate::verify::witness::{Proof, Votes};
+use crate::verify::vote_records::{VoteRecord, VoteTally};
 
-/// Maximum number of members that are named, each in a finding; a damaged list can have a hundred
+/// At most this many invalid addresses are reported. A corrupt configuration can have a hundred
 /// thousand.
-const MOST: usize = 100;
+const MAX_INVALID_ADDRESSES: usize = 100;
 
-/// A member that the others can't reach.
+/// A member that the other members cannot reach.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Unreached {
-    /// Its id.
+pub struct UnreachableMember {
+    /// The member's id.
     pub id: String,
-    /// Its address in the configuration.
+    /// The member's address in the configuration.
     pub address: String,
-    /// Problem with the address.
+    /// A description of the problem with the address.
     pub reason: String,
-    /// The address that was probably meant.
+    /// The address that was probably intended.
     pub meant: Option<String>,
-    /// Whether each of the others reaches itself there, so that no leader stays.
+    /// Whether a server that dials this address reaches itself. A leader then receives its own
+    /// heartbeat and steps down.
     pub is_own: bool,
-    /// Id of the member that has the same address, perhaps in another spelling. Which of the two
-    /// is there, the state doesn't say.
+    /// The id of another member that has the same address, perhaps in another spelling. The state
+    /// does not show which of the two listens there.
     pub twin: Option<String>,
-    /// Whether another member answered there in the last election.
+    /// Whether the votes of the last election show that another member used this address.
     pub is_taken: bool,
 }
 
-impl Unreached {
-    /// The member; of two with one address both, as either can be the one.
+impl UnreachableMember {
+    /// Returns the ids of the members that may be unreachable: the [`twin`](Self::twin), if any,
+    /// and this member.
     pub fn ids(&self) -> impl Iterator<Item = &str> {
         self.twin.as_deref().into_iter().chain([self.id.as_str()])
     }
-}
 
-/// The members that others don't reach. Nobody dials the only voter, since others can't lead.
-pub(in crate::verify) fn unreached(members: &Configuration, nodes: &[&Node]) -> Vec<Unreached> {
-    let only = only_voter(members);
-    let found = unreachable(members)
-        .filter(|(server, _)| only != Some(&*server.id))
-        .take(MOST);
-    let found = found.map(|(server, why)| Unreached {
-        id: server.id.clone(),
-        address: server.address.clone(),
-        reason: why.to_string(),
-        meant: probably_meant(&server.address),
-        is_own: why == Unreachable::Own,
-        twin: if let Unreachable::Shared(other) = why {
-            Some(other.to_owned())
-        } else {
-            None
-        },
-        is_taken: false,
-    });
-    let mut found: Vec<Unreached> = found.collect();
-    let proofs: Vec<Proof<'_>> = nodes.iter().filter_map(|node| Proof::of(node)).collect();
-    for (id, term) in Votes::of(&proofs).taken {
-        let Some(server) = members
-            .server(&id)
-            .filter(|_| found.iter().all(|it| it.id != id))
-        else {
-            continue;
+    /// Describes a member whose address cannot work, whichever hosts exist.
+    fn with_invalid_address(member: &Server, problem: &Unreachable<'_>) -> UnreachableMember {
+        let twin = match problem {
+            Unreachable::Shared(other) => Some((*other).to_owned()),
+            _ => None,
         };
+        UnreachableMember {
+            id: member.id.clone(),
+            address: member.address.clone(),
+            reason: problem.to_string(),
+            meant: probably_meant(&member.address),
+            is_own: *problem == Unreachable::Own,
+            twin,
+            is_taken: false,
+        }
+    }
+
+    /// Describes a member whose address another member used in `term`.
+    fn with_taken_address(member: &Server, term: Term) -> UnreachableMember {
         let reason = format!(
             "another member responded at this address in term {term}, so a leader may receive its own heartbeats and \
              step down"
         );
-        let address = server.address.clone();
-        found.push(Unreached {
-            id,
-            address,
+        UnreachableMember {
+            id: member.id.clone(),
+            address: member.address.clone(),
             reason,
             meant: None,
             is_own: true,
             twin: None,
             is_taken: true,
-        });
+        }
     }
-    found
-}
 
-fn only_voter(members: &Configuration) -> Option<&str> {
-    let mut voters = members.voters();
-    voters
-        .next()
-        .filter(|_| voters.next().is_none())
-        .map(|voter| voter.id.as_str())
-}
-
-/// Reports members with addresses at which others don't reach them.
-pub(in crate::verify) fn check(
-    members: &Configuration,
-    nodes: &[&Node],
-    findings: &mut Vec<Finding>,
-) {
-    for Unreached {
-        id,
-        address,
-        reason,
-        meant,
-        twin,
-        is_taken,
-        ..
-    } in unreached(members, nodes)
-    {
-        if let Some(twin) = twin {
-            let other = members
-                .server(&twin)
-                .map(|server| server.address.as_str())
-                .unwrap_or_default();
+    fn to_finding(&self, members: &Configuration) -> Finding {
+        let UnreachableMember {
+            id,
+            address,
+            reason,
+            ..
+        } = self;
+        if let Some(twin) = &self.twin {
+            let twin_address = members.server(twin).map_or("", |server| &server.address);
             let message = format!(
-                "{twin} ({other:?}) and {id} ({address:?}) have the same address, so only one of them is \
-                     reachable"
+                "{twin} ({twin_address:?}) and {id} ({address:?}) have the same address, so only one of them is reachable"
             );
             let hint = "find out which of the two servers listens at this address, and give the other one its own address";
-            findings.push(Finding::error(FindingId::MemberUnreachable, message).hint(hint));
-            continue;
+            return Finding::error(FindingId::MemberUnreachable, message).hint(hint);
         }
-        let meant = meant.map_or_else(String::new, |meant| {
-            format!(". The intended address is probably {meant}")
-        });
-        let finding = Finding::error(
-            FindingId::MemberUnreachable,
-            format!("this member is unreachable at {address:?}: {reason}{meant}"),
-        );
-        let hint = if is_taken {
+
+        let mut message = format!("this member is unreachable at {address:?}: {reason}");
+        if let Some(intended) = &self.meant {
+            message += &format!(". The intended address is probably {intended}");
+        }
+        let hint = if self.is_taken {
             "move the hosts back to their previous addresses"
         } else {
             "give this member an address that all other members can reach"
         };
-        findings.push(finding.in_node(&id).hint(hint));
+        Finding::error(FindingId::MemberUnreachable, message)
+            .in_node(id)
+            .hint(hint)
     }
-    let only = unreachable(members).find(|(server, _)| only_voter(members) == Some(&*server.id));
-    if let Some((server, why)) = only {
+}
+
+/// Returns the members whose address is invalid, or was used by another member according to the
+/// votes of `nodes`. A sole voter is exempt, because it is always the leader and is never dialed.
+pub(crate) fn find_unreachable_members(
+    members: &Configuration,
+    nodes: &[&Node],
+) -> Vec<UnreachableMember> {
+    let sole_voter = sole_voter_id(members);
+    let mut found: Vec<UnreachableMember> = unreachable(members)
+        .filter(|(member, _)| sole_voter != Some(member.id.as_str()))
+        .take(MAX_INVALID_ADDRESSES)
+        .map(|(member, problem)| UnreachableMember::with_invalid_address(member, &problem))
+        .collect();
+
+    let records: Vec<VoteRecord<'_>> = nodes
+        .iter()
+        .copied()
+        .filter_map(VoteRecord::from_node)
+        .collect();
+    for vote in VoteTally::new(&records).misattributed {
+        if let Some(member) = members.server(&vote.candidate)
+            && found.iter().all(|known| known.id != member.id)
+        {
+            found.push(UnreachableMember::with_taken_address(member, vote.term));
+        }
+    }
+    found
+}
+
+fn sole_voter_id(members: &Configuration) -> Option<&str> {
+    let mut voters = members.voters();
+    let first = voters.next()?;
+    voters.next().is_none().then_some(first.id.as_str())
+}
+
+/// Reports unreachable members as errors, and suspicious addresses as warnings.
+pub(crate) fn check_addresses(
+    members: &Configuration,
+    nodes: &[&Node],
+    findings: &mut Vec<Finding>,
+) {
+    for member in find_unreachable_members(members, nodes) {
+        findings.push(member.to_finding(members));
+    }
+
+    let sole_voter = sole_voter_id(members);
+    if let Some((voter, problem)) =
+        unreachable(members).find(|(member, _)| sole_voter == Some(member.id.as_str()))
+    {
         let message = format!(
-            "once another voter is added, this member will be unreachable at {:?}: {why}",
-            server.address
+            "once another voter is added, this member will be unreachable at {:?}: {problem}",
+            voter.address
         );
         let hint = "before you add a voter, call conductor_addServerAsVoter on this server with its own id and a reachable \
              address";
         findings.push(
             Finding::warning(FindingId::MemberUnreachable, message)
-                .in_node(&server.id)
+                .in_node(&voter.id)
                 .hint(hint),
         );
     }
@@ -158,9 +173,9 @@ pub(in crate::verify) fn check(
             "use addresses without a zone, or with an interface name that exists on every host";
         findings.push(Finding::warning(FindingId::MemberUnreachable, message).hint(hint));
     }
-    if let Some(usual) = ports_of_others(members) {
+    if let Some(suspicious_ports) = ports_of_others(members) {
         let message = format!(
-            "{usual}. If a service other than Raft listens on a member's port, that member cannot vote"
+            "{suspicious_ports}. If a service other than Raft listens on a member's port, that member cannot vote"
         );
         let hint = "check that each member's address has the port of its --consensus.port (50050 by default)";
         findings.push(Finding::warning(FindingId::PortsOfOtherServers, message).hint(hint));
@@ -170,105 +185,106 @@ pub(in crate::verify) fn check(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Server, Suffrage};
+    use crate::raft::Suffrage;
     use crate::report::Severity;
 
-    #[test]
-    fn each_member_that_is_not_reached_has_its_reason_and_ports_have_one_line() {
-        let server = |(id, address): (&str, &str)| Server {
+    fn voter(id: &str, address: &str) -> Server {
+        Server {
             suffrage: Suffrage::Voter,
             id: id.to_owned(),
             address: address.to_owned(),
-        };
-        let found = |members: &[(&str, &str)]| {
-            let mut findings = Vec::new();
-            check(
-                &members.iter().copied().map(server).collect(),
-                &[],
-                &mut findings,
-            );
-            findings
-                .into_iter()
-                .map(|it| (it.id, it.place.node, it.message))
-                .collect::<Vec<_>>()
-        };
-        let wrong = found(&[
-            ("a", "http://10.0.0.1:50050"),
-            ("b", "127.0.0.1:50050"),
-            ("c", "n3:50050"),
-        ]);
+        }
+    }
+
+    /// Returns the findings about the voters a, b and c, as far as there are `addresses` for them.
+    fn findings_for(addresses: &[&str]) -> Vec<Finding> {
+        let members = ["a", "b", "c"]
+            .into_iter()
+            .zip(addresses)
+            .map(|(id, address)| voter(id, address))
+            .collect();
+        let mut findings = Vec::new();
+        check_addresses(&members, &[], &mut findings);
+        findings
+    }
+
+    fn ids_and_servers(findings: &[Finding]) -> Vec<(&str, Option<&str>)> {
+        findings
+            .iter()
+            .map(|finding| (finding.id, finding.place.node.as_deref()))
+            .collect()
+    }
+
+    #[test]
+    fn each_unreachable_member_is_reported_with_its_reason() {
+        let findings = findings_for(&["http://10.0.0.1:50050", "127.0.0.1:50050", "n3:50050"]);
         assert_eq!(
-            wrong
-                .iter()
-                .map(|it| (it.0, it.1.as_deref()))
-                .collect::<Vec<_>>(),
+            ids_and_servers(&findings),
             [("CLUSTER-020", Some("a")), ("CLUSTER-020", Some("b"))]
         );
         assert!(
-            wrong[0].2.ends_with(" 10.0.0.1:50050"),
-            "the intended address is suggested: {wrong:?}"
+            findings[0].message.ends_with(" 10.0.0.1:50050"),
+            "the intended address is suggested: {findings:?}"
         );
         assert!(
-            wrong[1].2.contains(&Unreachable::Own.to_string()),
-            "{wrong:?}"
+            findings[1].message.contains(&Unreachable::Own.to_string()),
+            "{findings:?}"
         );
-        let ports = found(&[("a", "n1:8547"), ("b", "n2:8545"), ("c", "n3:50050")]);
-        assert_eq!(
-            ports
-                .iter()
-                .map(|it| (it.0, it.1.as_deref()))
-                .collect::<Vec<_>>(),
-            [("CLUSTER-021", None)]
-        );
-        assert_eq!(found(&[("a", "localhost:1"), ("b", "localhost:2")]), []);
-        let zones = found(&[
-            ("a", "[fe80::1%eth0]:1"),
-            ("b", "[fe80::2%eth0]:1"),
-            ("c", "[fe80::3%ens3]:1"),
-        ]);
-        let [("CLUSTER-020", None, message)] = &zones[..] else {
-            panic!("{zones:?}")
-        };
+    }
+
+    #[test]
+    fn ports_of_other_services_are_reported_once() {
+        let findings = findings_for(&["n1:8547", "n2:8545", "n3:50050"]);
+        assert_eq!(ids_and_servers(&findings), [("CLUSTER-021", None)]);
+    }
+
+    #[test]
+    fn cluster_on_one_host_may_use_localhost() {
+        assert_eq!(findings_for(&["localhost:1", "localhost:2"]), []);
+    }
+
+    #[test]
+    fn different_zones_are_reported_only_for_link_local_addresses() {
+        let findings = findings_for(&["[fe80::1%eth0]:1", "[fe80::2%eth0]:1", "[fe80::3%ens3]:1"]);
+        assert_eq!(ids_and_servers(&findings), [("CLUSTER-020", None)]);
+        let message = &findings[0].message;
         assert!(
             message.contains("%eth0") && message.contains("%ens3"),
             "{message}"
         );
+
         assert_eq!(
-            found(&[
-                ("a", "[fe80::1%eth0]:1"),
-                ("b", "[fe80::2%eth0]:1"),
-                ("c", "[2001:db8::1%x]:1")
-            ]),
+            findings_for(&["[fe80::1%eth0]:1", "[fe80::2%eth0]:1", "[2001:db8::1%x]:1"]),
             []
         );
-        let twins = found(&[
-            ("a", "[::ffff:10.9.0.3]:1"),
-            ("b", "10.9.0.2:1"),
-            ("c", "10.9.0.3:1"),
-        ]);
-        let [(_, None, message)] = &twins[..] else {
-            panic!("{twins:?}")
+    }
+
+    #[test]
+    fn shared_address_is_reported_once_with_both_spellings() {
+        let findings = findings_for(&["[::ffff:10.9.0.3]:1", "10.9.0.2:1", "10.9.0.3:1"]);
+        let [Finding { message, place, .. }] = &findings[..] else {
+            panic!("{findings:?}")
         };
+        assert_eq!(place.node, None);
         assert!(
             message.contains("\"[::ffff:10.9.0.3]:1\"") && message.contains("\"10.9.0.3:1\""),
             "{message}"
         );
-        let standby = Server {
+    }
+
+    #[test]
+    fn unreachable_sole_voter_is_only_a_warning() {
+        let nonvoter = Server {
             suffrage: Suffrage::Nonvoter,
-            ..server(("b", "n2:50050"))
+            ..voter("b", "n2:50050")
         };
-        let members: Configuration = [server(("a", "localhost:50050")), standby]
+        let members: Configuration = [voter("a", "localhost:50050"), nonvoter]
             .into_iter()
             .collect();
         let mut findings = Vec::new();
-        check(&members, &[], &mut findings);
-        assert_eq!(
-            (
-                unreached(&members, &[]),
-                findings.len(),
-                findings[0].severity
-            ),
-            (vec![], 1, Severity::Warning)
-        );
+        check_addresses(&members, &[], &mut findings);
+        assert_eq!(find_unreachable_members(&members, &[]), []);
+        assert_eq!(findings.len(), 1);
+        assert_eq!(findings[0].severity, Severity::Warning);
     }
 }

@@ -1,5 +1,9 @@
-//! Whether the leader sequences: on which block, and where the execution clients must be.
+//! Predicts whether the elected leader produces blocks.
+//!
+//! op-conductor starts sequencing only if it has an unsafe head, and its execution client's latest
+//! block is that head or its parent.
 
+use std::cmp::Ordering;
 use std::fs;
 
 use crate::payload::Head;
@@ -8,54 +12,79 @@ use crate::report::{Finding, FindingId, Severity};
 use crate::state::Node;
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::entries::Entries;
-use crate::verify::cluster::ahead;
-use crate::verify::heads::highest;
-use crate::verify::history::blocks;
+use crate::verify::blocks::{highest_head, read_blocks};
+use crate::verify::servers::{most_up_to_date, unsafe_head};
 
-/// Whether the leader sequences.
+/// Whether the elected leader will produce blocks and, if it will not, the reason.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the fields say what they are")]
 pub enum Sequence {
-    /// On this block, when its execution client is at it or at its parent.
-    On { head: Head },
-    /// Never on this block: the release that was asked for can't read it.
-    Unread { head: Head },
-    /// Not by itself: no head is stored.
+    /// The leader produces blocks, provided that its execution client is at `head` or its parent.
+    On {
+        /// The stored unsafe head, on which the next block is built.
+        head: Head,
+    },
+    /// The leader produces no blocks, because the requested op-conductor release cannot decode the
+    /// unsafe head.
+    Unread {
+        /// The stored unsafe head.
+        head: Head,
+    },
+    /// The leader does not start sequencing on its own, because no unsafe head is stored.
     NoHead,
-    /// It ends at its next snapshot, since no head is stored.
+    /// No unsafe head is stored, and op-conductor has already crashed while it took a snapshot. It
+    /// will crash again at its next snapshot.
     Crashes,
-    /// Not on this block, unless the clients have it again: the chain went back from it, and
-    /// op-conductor keeps it.
-    WentBack { head: Head, last: Head },
-    /// Not on this block: execution clients are elsewhere.
-    Apart { head: Head, clients: Vec<Client> },
+    /// The chain was rolled back, but op-conductor keeps its highest block as the unsafe head. The
+    /// leader produces blocks only if its execution client has that block.
+    WentBack {
+        /// The stored unsafe head, from before the rollback.
+        head: Head,
+        /// The last block in the log, which has a lower number than `head`.
+        last: Head,
+    },
+    /// The leader reports "unsafe head mismatch", because no queried execution client of a possible
+    /// leader is at `head` or its parent.
+    Apart {
+        /// The stored unsafe head.
+        head: Head,
+        /// The execution clients that do not match it.
+        clients: Vec<ClientHead>,
+    },
 }
 
 /// The latest block of an execution client.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Client {
-    /// Id of the server that it belongs to, when that was said.
+pub struct ClientHead {
+    /// The id of the server that the client belongs to, if it is known.
     pub server: Option<String>,
-    /// Its latest block.
+    /// The client's latest block.
     pub latest: Head,
 }
 
 impl Sequence {
-    pub(super) fn of(nodes: &[&Node]) -> Sequence {
-        let newest = ahead(nodes.iter().copied());
-        if let Some((head, last)) = newest.and_then(went_back) {
-            return Sequence::WentBack { head, last };
+    /// Returns the forecast for the possible `leaders`, from their stored state alone.
+    pub(super) fn forecast(leaders: &[&Node]) -> Sequence {
+        let newest = most_up_to_date(leaders.iter().copied());
+        if let Some(reorg) = newest.and_then(detect_reorg) {
+            return reorg;
         }
-        let newest = newest.and_then(|node| node.head).map(|stored| stored.head);
-        match newest.or_else(|| highest(nodes.iter().copied())) {
+        match newest
+            .and_then(unsafe_head)
+            .or_else(|| highest_head(leaders.iter().copied()))
+        {
             Some(head) => Sequence::On { head },
-            None if nodes.iter().any(|node| crashed_snapshot(node).is_some()) => Sequence::Crashes,
+            None if leaders
+                .iter()
+                .any(|node| crashed_snapshot_name(node).is_some()) =>
+            {
+                Sequence::Crashes
+            }
             None => Sequence::NoHead,
         }
     }
 
-    /// The stored head.
+    /// Returns the stored unsafe head, if there is one.
     pub fn head(&self) -> Option<Head> {
         match self {
             Sequence::On { head }
@@ -66,178 +95,206 @@ impl Sequence {
         }
     }
 
-    /// The outlook with execution clients that were asked: one that fits is enough for a leader
-    /// that sequences, if its server is one of those who `can_lead`.
+    /// Refines the forecast with the queried execution `clients`. Only the clients for which
+    /// `can_be_leader` holds count, and one of them that matches the unsafe head is enough.
     #[must_use]
-    pub(in crate::verify) fn with_clients(
+    pub(crate) fn with_clients(
         self,
-        clients: &[Client],
-        can_lead: impl Fn(&Client) -> bool,
+        clients: &[ClientHead],
+        can_be_leader: impl Fn(&ClientHead) -> bool,
     ) -> Sequence {
-        let counting: Vec<Client> = clients
+        let (Sequence::On { head } | Sequence::WentBack { head, .. }) = self else {
+            return self;
+        };
+        let clients: Vec<ClientHead> = clients
             .iter()
-            .filter(|client| can_lead(client))
+            .filter(|client| can_be_leader(client))
             .cloned()
             .collect();
-        match self {
-            // The log shows where the chain went: clients don't come back to the block from before.
-            Sequence::WentBack { head, last }
-                if !counting
-                    .iter()
-                    .any(|client| head.sequences_on(&client.latest)) =>
-            {
-                Sequence::WentBack { head, last }
-            }
-            Sequence::On { head } | Sequence::WentBack { head, .. } if !counting.is_empty() => {
-                match apart(&head, &counting).count() == counting.len() {
-                    true => Sequence::Apart {
-                        head,
-                        clients: counting,
-                    },
-                    false => Sequence::On { head },
-                }
-            }
-            sequence => sequence,
+        if clients
+            .iter()
+            .any(|client| head.sequences_on(&client.latest))
+        {
+            return Sequence::On { head };
         }
+        // A reorg in the log already explains the mismatch.
+        if clients.is_empty() || matches!(self, Sequence::WentBack { .. }) {
+            return self;
+        }
+        Sequence::Apart { head, clients }
     }
 
-    /// Findings about clients that don't fit: errors, if nobody sequences then.
-    pub(in crate::verify) fn findings(&self, clients: &[Client], nodes: &[Node]) -> Vec<Finding> {
+    /// Reports each client that is at neither the unsafe head nor its parent. The findings are
+    /// errors if no leader would produce blocks, and warnings otherwise.
+    pub(crate) fn client_findings(&self, clients: &[ClientHead], nodes: &[Node]) -> Vec<Finding> {
         let (head, severity) = match self {
             Sequence::On { head } => (head, Severity::Warning),
             Sequence::Apart { head, .. } => (head, Severity::Error),
             _ => return Vec::new(),
         };
-        let finding = |client: &Client| {
-            let Head { number, hash, .. } = client.latest;
-            let may_catch_up =
-                number < head.number && is_in_log(nodes, &client.latest) != Some(false);
-            let relation = match number.cmp(&head.number) {
-                std::cmp::Ordering::Less if !may_catch_up => "on a different branch than",
-                std::cmp::Ordering::Less => "behind",
-                std::cmp::Ordering::Equal => "a different block at the same height as",
-                std::cmp::Ordering::Greater => "ahead of",
-            };
-            let whose = client.server.as_ref().map_or_else(
-                || "a new leader".to_owned(),
-                |id| format!("as the leader, {id}"),
-            );
-            let message = format!(
-                "the execution client's latest block, {number} ({hash}), is {relation} Raft's unsafe head, {} ({}). \
-                 Sequencing requires the unsafe head or its parent, so {whose} will report \"unsafe head mismatch\" \
-                 and will not produce blocks",
-                head.number, head.hash
-            );
-            let hint = if may_catch_up && severity == Severity::Warning {
-                "if this execution client does not catch up, search its log for INVALID. Leave the Raft state \
-                 unchanged"
-            } else if may_catch_up {
-                "wait until this execution client reaches the unsafe head or its parent, or replay the missing \
-                 blocks to it"
-            } else {
-                "leave this execution client unchanged, and store its latest block as the unsafe head with `recover \
-                 plan --execution-rpc URL`"
-            };
-            let finding =
-                Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message)
-                    .hint(hint);
-            client
-                .server
-                .iter()
-                .fold(finding, |finding, id| finding.in_node(id))
+        clients
+            .iter()
+            .filter(|client| !head.sequences_on(&client.latest))
+            .map(|client| client_mismatch_finding(head, client, severity, nodes))
+            .collect()
+    }
+
+    /// Returns an error if the chain was rolled back below the unsafe head.
+    pub(crate) fn reorg_finding(&self) -> Option<Finding> {
+        let Sequence::WentBack { head, last } = self else {
+            return None;
         };
-        apart(head, clients).map(finding).collect()
+        let message = format!(
+            "the chain was rolled back and the log now ends at block {}, but op-conductor keeps block {} as its unsafe \
+             head. A new leader whose execution client is at block {} will report \"unsafe head mismatch\" and will not \
+             produce blocks",
+            last.number, head.number, last.number
+        );
+        let hint = "run `verify` with --execution-rpc URL to check whether an execution client has the unsafe head";
+        Some(Finding::error(FindingId::ChainReorged, message).hint(hint))
     }
 }
 
-/// The finding about a client that is ahead of the block that one server alone has.
-pub(in crate::verify) fn ahead_of_one(head: &Head, client: &Client) -> Finding {
+fn client_mismatch_finding(
+    head: &Head,
+    client: &ClientHead,
+    severity: Severity,
+    nodes: &[Node],
+) -> Finding {
+    let Head { number, hash, .. } = client.latest;
+    let can_catch_up = can_catch_up(&client.latest, head, nodes);
+    let relation = match number.cmp(&head.number) {
+        Ordering::Less if can_catch_up => "behind",
+        Ordering::Less => "on a different branch than",
+        Ordering::Equal => "a different block at the same height as",
+        Ordering::Greater => "ahead of",
+    };
+    let leader = match &client.server {
+        Some(id) => format!("as the leader, {id}"),
+        None => "a new leader".to_owned(),
+    };
+    let message = format!(
+        "the execution client's latest block, {number} ({hash}), is {relation} Raft's unsafe head, {} ({}). \
+         Sequencing requires the unsafe head or its parent, so {leader} will report \"unsafe head mismatch\" \
+         and will not produce blocks",
+        head.number, head.hash
+    );
+    let hint = if can_catch_up && severity == Severity::Warning {
+        "if this execution client does not catch up, search its log for INVALID. Leave the Raft state \
+         unchanged"
+    } else if can_catch_up {
+        "wait until this execution client reaches the unsafe head or its parent, or replay the missing \
+         blocks to it"
+    } else {
+        "leave this execution client unchanged, and store its latest block as the unsafe head with `recover \
+         plan --execution-rpc URL`"
+    };
+    attach_server(
+        Finding::with_severity(FindingId::ExecutionClientMismatch, severity, message).hint(hint),
+        client,
+    )
+}
+
+/// Returns the note about a client that is ahead of the unsafe head of the only checked server.
+pub(crate) fn client_ahead_note(head: &Head, client: &ClientHead) -> Finding {
     let message = format!(
         "this server's latest block is {}, but the execution client is already at block {} ({}). The other servers \
          should have the missing blocks, unless those blocks were produced without op-conductor",
         head.number, client.latest.number, client.latest.hash
     );
     let hint = "to find out, verify the directories of all servers together";
-    let finding = Finding::note(FindingId::ExecutionClientMismatch, message).hint(hint);
-    client
-        .server
-        .iter()
-        .fold(finding, |finding, id| finding.in_node(id))
+    attach_server(
+        Finding::note(FindingId::ExecutionClientMismatch, message).hint(hint),
+        client,
+    )
 }
 
-/// Whether the newest log has the client's block; none where it has no block of that number. With
-/// another one, the client never gets to the end of that log.
-pub(in crate::verify) fn is_in_log(nodes: &[Node], client: &Head) -> Option<bool> {
-    let same =
-        blocks(&ahead(nodes)?.path, Index(0)).filter(|(head, _)| head.number == client.number);
-    same.map(|(head, _)| head.hash == client.hash).max()
+/// Names the client's server in `finding`, if that server is known.
+fn attach_server(finding: Finding, client: &ClientHead) -> Finding {
+    match &client.server {
+        Some(id) => finding.in_node(id),
+        None => finding,
+    }
 }
 
-/// The clients on which nobody sequences with this head.
-fn apart<'a>(head: &Head, clients: &'a [Client]) -> impl Iterator<Item = &'a Client> {
-    clients
-        .iter()
-        .filter(move |client| !head.sequences_on(&client.latest))
+/// Returns whether a client at `block` is behind `head`, and is not known to be on another branch.
+pub(crate) fn can_catch_up(block: &Head, head: &Head, nodes: &[Node]) -> bool {
+    block.number < head.number && log_contains_block(nodes, block) != Some(false)
 }
 
-/// The highest block of a log whose last one is lower, and that last one.
-fn went_back(node: &Node) -> Option<(Head, Head)> {
-    let highest = node.head?.head;
-    let steps = node
+/// Returns whether the most up-to-date log has `block`, or `None` if that log has no block with the
+/// same number.
+pub(crate) fn log_contains_block(nodes: &[Node], block: &Head) -> Option<bool> {
+    let newest = most_up_to_date(nodes)?;
+    let mut result = None;
+    for logged in
+        read_blocks(&newest.path, Index(0)).filter(|logged| logged.head.number == block.number)
+    {
+        if logged.head.hash == block.hash {
+            return Some(true);
+        }
+        result = Some(false);
+    }
+    result
+}
+
+/// Returns [`Sequence::WentBack`] if the last block in the log is below the server's unsafe head.
+fn detect_reorg(node: &Node) -> Option<Sequence> {
+    let head = unsafe_head(node)?;
+    let last_decrease = node
         .findings
         .iter()
-        .filter(|finding| finding.is(FindingId::BlockNumberDecreases));
-    let from = Index(steps.filter_map(|step| step.place.first_index).max()?);
-    let last = Entries::open(&node.path, from).ok()?.last_block().ok()?;
-    last.filter(|last| last.number < highest.number)
-        .map(|last| (highest, last))
+        .filter(|finding| finding.is(FindingId::BlockNumberDecreases))
+        .filter_map(|finding| finding.place.first_index)
+        .max()?;
+    let last = Entries::open(&node.path, Index(last_decrease))
+        .ok()?
+        .last_block()
+        .ok()??;
+    (last.number < head.number).then_some(Sequence::WentBack { head, last })
 }
 
-/// Reports that a chain went back from the block on which a new leader would begin.
-pub(in crate::verify) fn check_last(sequence: &Sequence, findings: &mut Vec<Finding>) {
-    let Sequence::WentBack { head, last } = sequence else {
-        return;
-    };
-    let message = format!(
-        "the chain was rolled back and the log now ends at block {}, but op-conductor keeps block {} as its unsafe \
-         head. A new leader whose execution client is at block {} will report \"unsafe head mismatch\" and will not \
-         produce blocks",
-        last.number, head.number, last.number
-    );
-    let hint = "run `verify` with --execution-rpc URL to check whether an execution client has the unsafe head";
-    findings.push(Finding::error(FindingId::ChainReorged, message).hint(hint));
-}
-
-/// Reports a server that crashed at its first snapshot: raft asks a state machine without a block
-/// for one, and op-conductor panics. What it had begun is left. (optimism #13363)
-pub(in crate::verify) fn check(nodes: &[Node], findings: &mut Vec<Finding>) {
+/// Reports servers that crashed during their first snapshot, if no server has an unsafe head.
+///
+/// op-conductor panics when Raft requests a snapshot before it has a block, and leaves the
+/// incomplete snapshot behind. (optimism #13363)
+pub(crate) fn check_snapshot_crash(nodes: &[Node], findings: &mut Vec<Finding>) {
     if nodes.iter().any(|node| node.head.is_some()) {
         return;
     }
-    for (node, name) in nodes
-        .iter()
-        .filter_map(|node| Some((node, crashed_snapshot(node)?)))
-    {
+    for node in nodes {
+        let Some(name) = crashed_snapshot_name(node) else {
+            continue;
+        };
         let message = "op-conductor crashed during its first snapshot and left it empty. It will crash again, because the log \
              contains no block";
-        let finding = Finding::error(FindingId::CrashedAtFirstSnapshot, message).in_node(&node.id);
-        findings.push(finding.in_file(&format!("{SNAPSHOTS_DIR}/{name}")).hint(
-            "stop every op-conductor, and add an unsafe head by running `recover plan` with --execution-rpc or \
-                 --unsafe-head",
-        ));
+        let hint = "stop every op-conductor, and add an unsafe head by running `recover plan` with --execution-rpc or \
+             --unsafe-head";
+        let file = format!("{SNAPSHOTS_DIR}/{name}");
+        findings.push(
+            Finding::error(FindingId::CrashedAtFirstSnapshot, message)
+                .in_node(&node.id)
+                .in_file(&file)
+                .hint(hint),
+        );
     }
 }
 
-/// The name of a snapshot that was begun and has no state, on a server without a head.
-fn crashed_snapshot(node: &Node) -> Option<&str> {
-    let is_empty = |name: &str| {
-        let state = node.path.join(SNAPSHOTS_DIR).join(name).join("state.bin");
-        name.ends_with(".tmp") && fs::metadata(state).is_ok_and(|metadata| metadata.len() == 0)
-    };
-    let names = node.snapshots.ignored.iter().map(|(name, _)| name.as_str());
-    names
-        .filter(|_| node.head.is_none() && node.has_run())
-        .find(|name| is_empty(name))
+/// Returns the name of a temporary snapshot with an empty state file, if the server has run without
+/// an unsafe head.
+fn crashed_snapshot_name(node: &Node) -> Option<&str> {
+    if node.head.is_some() || !node.has_run() {
+        return None;
+    }
+    node.snapshots
+        .ignored
+        .iter()
+        .map(|(name, _)| name.as_str())
+        .find(|name| {
+            let state_file = node.path.join(SNAPSHOTS_DIR).join(name).join("state.bin");
+            name.ends_with(".tmp")
+                && fs::metadata(state_file).is_ok_and(|metadata| metadata.len() == 0)
+        })
 }
 
 #[cfg(test)]
@@ -245,45 +302,60 @@ mod tests {
     use super::*;
     use crate::payload::{Hash, Version};
 
-    fn head(number: u64, hash: u8, parent: u8) -> Head {
-        let (hash, parent_hash) = (Hash([hash; 32]), Hash([parent; 32]));
+    const UNSAFE_HEAD: Head = block(10, 10, 9);
+
+    /// Returns a block whose hash and parent hash each repeat one byte.
+    const fn block(number: u64, hash: u8, parent_hash: u8) -> Head {
         Head {
             version: Version::V3,
             number,
-            hash,
-            parent_hash,
+            hash: Hash([hash; 32]),
+            parent_hash: Hash([parent_hash; 32]),
             timestamp: 5,
         }
     }
 
+    fn client(server: &str, latest: Head) -> ClientHead {
+        ClientHead {
+            server: Some(server.to_owned()),
+            latest,
+        }
+    }
+
+    /// Returns the message about a sole client at `latest`. Asserts that there is one exactly if
+    /// the forecast is that no blocks are produced.
+    fn mismatch_message(latest: Head) -> Option<String> {
+        let clients = [client("a", latest)];
+        let forecast = Sequence::On { head: UNSAFE_HEAD }.with_clients(&clients, |_| true);
+        let findings = forecast.client_findings(&clients, &[]);
+        assert_eq!(findings.is_empty(), matches!(forecast, Sequence::On { .. }));
+        findings.into_iter().next().map(|finding| finding.message)
+    }
+
+    /// Returns the message without numbers and hashes, which leaves the client's relative position.
+    fn mismatch_wording(latest: Head) -> String {
+        mismatch_message(latest)
+            .unwrap()
+            .replace(|character: char| character.is_ascii_hexdigit(), "")
+    }
+
     #[test]
-    fn a_client_must_be_at_the_head_or_at_its_parent() {
-        let at = |latest| {
-            let clients = [Client {
-                server: Some("a".to_owned()),
-                latest,
-            }];
-            let sequence = Sequence::On {
-                head: head(10, 10, 9),
-            }
-            .with_clients(&clients, |_| true);
-            let found = sequence.findings(&clients, &[]);
-            assert_eq!(found.is_empty(), matches!(sequence, Sequence::On { .. }));
-            found.into_iter().next().map(|it| it.message)
-        };
-        assert_eq!((at(head(10, 10, 9)), at(head(9, 9, 8))), (None, None));
-        // Without the numbers and hashes, only the client's position relative to the unsafe head
-        // remains.
-        let position = |latest| {
-            at(latest)
-                .unwrap()
-                .replace(|character: char| character.is_ascii_hexdigit(), "")
-        };
-        let behind = position(head(7, 7, 6));
-        let same_height = position(head(10, 7, 9));
-        let ahead = position(head(11, 11, 10));
-        assert_eq!(position(head(9, 7, 8)), behind);
+    fn client_at_the_head_or_its_parent_is_not_reported() {
+        assert_eq!(mismatch_message(UNSAFE_HEAD), None);
+        assert_eq!(mismatch_message(block(9, 9, 8)), None);
+    }
+
+    #[test]
+    fn mismatch_message_gives_the_relative_position() {
+        let behind = mismatch_wording(block(7, 7, 6));
+        let same_height = mismatch_wording(block(10, 7, 9));
+        let ahead = mismatch_wording(block(11, 11, 10));
+        assert_eq!(mismatch_wording(block(9, 7, 8)), behind);
         assert!(behind != same_height && same_height != ahead && ahead != behind);
+    }
+
+    #[test]
+    fn forecast_without_a_head_is_not_refined() {
         assert_eq!(
             Sequence::NoHead.with_clients(&[], |_| true),
             Sequence::NoHead
@@ -291,34 +363,29 @@ mod tests {
     }
 
     #[test]
-    fn one_client_that_fits_is_enough_if_its_server_can_lead() {
-        let client = |server: &str, latest| Client {
-            server: Some(server.to_owned()),
-            latest,
-        };
+    fn mismatch_is_an_error_only_if_the_leaders_client_is_mismatched() {
         let clients = [
-            client("fits", head(10, 10, 9)),
-            client("ahead", head(12, 12, 11)),
+            client("matching", UNSAFE_HEAD),
+            client("ahead", block(12, 12, 11)),
         ];
-        let sequence = |leader: &'static str| {
-            let sequence = Sequence::On {
-                head: head(10, 10, 9),
-            };
-            let sequence =
-                sequence.with_clients(&clients, |client| client.server.as_deref() == Some(leader));
-            let severities: Vec<Severity> = sequence
-                .findings(&clients, &[])
-                .into_iter()
-                .map(|it| it.severity)
+        for (leader, produces_blocks, severity) in [
+            ("matching", true, Severity::Warning),
+            ("ahead", false, Severity::Error),
+            ("not-queried", true, Severity::Warning),
+        ] {
+            let forecast = Sequence::On { head: UNSAFE_HEAD }
+                .with_clients(&clients, |client| client.server.as_deref() == Some(leader));
+            let severities: Vec<Severity> = forecast
+                .client_findings(&clients, &[])
+                .iter()
+                .map(|finding| finding.severity)
                 .collect();
-            (matches!(sequence, Sequence::On { .. }), severities)
-        };
-        assert_eq!(sequence("fits"), (true, vec![Severity::Warning]));
-        assert_eq!(sequence("ahead"), (false, vec![Severity::Error]));
-        assert_eq!(
-            sequence("neither"),
-            (true, vec![Severity::Warning]),
-            "nobody who counts was asked"
-        );
+            assert_eq!(
+                matches!(forecast, Sequence::On { .. }),
+                produces_blocks,
+                "{leader}"
+            );
+            assert_eq!(severities, [severity], "{leader}");
+        }
     }
 }

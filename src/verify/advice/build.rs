@@ -1,0 +1,383 @@
+//! Turns the chosen remedy into an [`Advice`], with the details that the operator needs.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::findings::{HeadProblem, has_severity, servers_with_finding};
+use super::model::ClusterModel;
+use super::recovery::salvageable_servers;
+use super::search::{Remedy, Unchecked};
+use super::{Advice, NewestEntry, UncheckedMembers};
+use crate::raft::Server;
+use crate::report::{FindingId, Severity};
+use crate::state::Node;
+use crate::verify::forecast::Lead;
+use crate::verify::servers::{
+    has_known_stores, is_voter, last_index, last_log_id, most_up_to_date, node_ids,
+};
+use crate::verify::vote_records::stored_vote;
+
+/// The order in which the voters must be started. Both lists are empty if it does not matter.
+#[derive(Default)]
+struct StartOrder {
+    first: Vec<String>,
+    rest: Vec<String>,
+}
+
+impl ClusterModel<'_> {
+    pub(super) fn build_advice(&self, remedy: Remedy) -> Advice {
+        match remedy {
+            Remedy::Start => self.start_advice(),
+            Remedy::Regenerate => Advice::Generate {
+                servers: self
+                    .members
+                    .servers
+                    .iter()
+                    .map(|member| self.with_reachable_address(member))
+                    .collect(),
+                leader: self.choose_initial_leader().unwrap_or_default(),
+                has_head: self.report.nodes.iter().any(|node| node.head.is_some()),
+            },
+            Remedy::ChangeAddresses => Advice::GiveAddresses {
+                members: self.report.outlook.reach.clone(),
+                servers: self.members.servers.clone(),
+                by_leader: self.can_commit(Unchecked::Running),
+                absent: self.unchecked_voter_ids(),
+            },
+            Remedy::AlignHead => Advice::GiveHead {
+                stored: self.report.outlook.sequence.head().map(|head| head.number),
+                may_catch_up: self.head_problem == Some(HeadProblem::ClientsLag),
+                absent: self.unchecked_voter_ids(),
+            },
+            Remedy::Rejoin => self.rejoin_advice(),
+            Remedy::Recover => self.recovery_advice(),
+        }
+    }
+
+    /// Returns the advice for Raft state that needs no repair.
+    fn start_advice(&self) -> Advice {
+        // Any remaining error is about the requested release or about an expectation.
+        if has_severity(self.report, Severity::Error) {
+            return match self.releases_that_read_heads() {
+                Some(readers) => Advice::OtherRelease { readers },
+                None => Advice::Compare,
+            };
+        }
+        let leftovers = servers_with_finding(self.report, FindingId::LeftoverCopy);
+        if let Some(newest) = most_up_to_date(&self.report.nodes)
+            && !leftovers.is_empty()
+        {
+            return Advice::CheckRunningCluster {
+                server: newest.id.clone(),
+                leftovers,
+            };
+        }
+        if let Some(advice) = self
+            .unknown_members_advice()
+            .or_else(|| self.partial_cluster_advice())
+        {
+            return advice;
+        }
+
+        // A member of a cluster that has never run cannot have lost anything.
+        let servers = if self.is_unused {
+            Vec::new()
+        } else {
+            self.unchecked.clone()
+        };
+        let unseen = UncheckedMembers {
+            servers,
+            others: self.healthy.clone(),
+        };
+        if has_severity(self.report, Severity::Warning) {
+            self.warnings_advice(unseen)
+        } else {
+            Advice::Nothing {
+                newest: self.newest_entry(),
+                unseen,
+            }
+        }
+    }
+
+    /// Returns the advice for healthy servers that are too few to show the state of the cluster.
+    fn partial_cluster_advice(&self) -> Option<Advice> {
+        let lacks_quorum = self.report.has_finding(FindingId::QuorumNotPresent);
+        if lacks_quorum
+            && let [node] = self.report.nodes.as_slice()
+            && has_logged_own_removal(node)
+        {
+            return Some(Advice::ReadWarnings {
+                first: Vec::new(),
+                rest: Vec::new(),
+                removed: vec![node.id.clone()],
+                strangers: Vec::new(),
+                copied: Vec::new(),
+                unseen: UncheckedMembers {
+                    servers: Vec::new(),
+                    others: self.healthy.clone(),
+                },
+            });
+        }
+        if lacks_quorum && self.report.outlook.is_of_one {
+            return Some(Advice::Alone {
+                server: self
+                    .report
+                    .nodes
+                    .first()
+                    .map(|node| node.id.clone())
+                    .unwrap_or_default(),
+                others: self.unchecked_voter_ids(),
+                has_warnings: has_severity(self.report, Severity::Warning),
+            });
+        }
+        if lacks_quorum || (!self.is_unused && self.election_needs_unchecked_voters()) {
+            return Some(Advice::LookAtOthers {
+                absent: self.unchecked_member_ids(),
+            });
+        }
+        None
+    }
+
+    fn election_needs_unchecked_voters(&self) -> bool {
+        matches!(
+            self.report.outlook.lead,
+            Lead::Votes(_) | Lead::Elsewhere(_)
+        )
+    }
+
+    /// Returns the cluster's newest entry, or `None` if no server has run.
+    fn newest_entry(&self) -> Option<NewestEntry> {
+        let nodes = self.report.cluster_nodes();
+        if !nodes.iter().any(|node| node.has_run()) {
+            return None;
+        }
+        let append_times = nodes.iter().filter_map(|node| node.known_log()?.times);
+        Some(NewestEntry {
+            index: last_index(most_up_to_date(nodes.iter().copied())?),
+            appended_at: append_times.map(|(_, last)| last).max(),
+            block: self.report.outlook.sequence.head().map(|head| head.number),
+        })
+    }
+
+    /// Returns the advice for a cluster that works, but has warnings.
+    fn warnings_advice(&self, unseen: UncheckedMembers) -> Advice {
+        // A server that was only demoted needs no action, because the leader will contact it.
+        let mut removed = servers_with_finding(self.report, FindingId::MembershipOutdated);
+        removed.retain(|id| !self.is_member(id));
+
+        let mut copied = servers_with_finding(self.report, FindingId::DirectoryOfOtherServer);
+        copied.retain(|id| self.is_member(id));
+
+        let mut non_members = if self.members.servers.is_empty() {
+            Vec::new()
+        } else {
+            node_ids(&self.report.nodes)
+        };
+        non_members.retain(|id| {
+            !self.is_member(id) && !removed.contains(id) && !self.is_removal_uncommitted(id)
+        });
+
+        let StartOrder { first, rest } = self.start_order();
+        Advice::ReadWarnings {
+            first,
+            rest,
+            removed,
+            strangers: non_members,
+            copied,
+            unseen,
+        }
+    }
+
+    /// Returns the start order that preserves entries which fewer than a quorum have.
+    ///
+    /// The server that has those entries is started with just enough voters for a quorum. Every
+    /// winner then needs its vote, and so must have the entries too.
+    fn start_order(&self) -> StartOrder {
+        let Some(holder) = servers_with_finding(self.report, FindingId::LogEndUnderReplicated)
+            .into_iter()
+            .next()
+        else {
+            return StartOrder::default();
+        };
+        let mut others: Vec<&Node> = self
+            .report
+            .nodes
+            .iter()
+            .filter(|node| node.id != holder && is_voter(&self.members, &node.id))
+            .collect();
+        others.sort_by_key(|node| (!self.healthy.contains(&node.id), Reverse(last_log_id(node))));
+        let needed_count = self.members.quorum().saturating_sub(1).min(others.len());
+        let rest = others.split_off(needed_count);
+
+        let mut first = vec![holder];
+        first.extend(node_ids(others));
+        StartOrder {
+            first,
+            rest: node_ids(rest),
+        }
+    }
+
+    /// Returns whether another server still lists `id` as a member, and fewer than a quorum have
+    /// dropped it. The next leader may then overwrite the removal.
+    fn is_removal_uncommitted(&self, id: &str) -> bool {
+        let mut old_members = None;
+        let mut servers_with_removal = Vec::new();
+        for node in &self.report.nodes {
+            let Some(entry) = node.latest_configuration() else {
+                continue;
+            };
+            if entry.configuration.server(id).is_none() {
+                servers_with_removal.push(&node.id);
+            } else if node.id != id {
+                old_members.get_or_insert(entry.configuration);
+            }
+        }
+        let Some(old_members) = old_members else {
+            return false;
+        };
+        old_members
+            .voters()
+            .filter(|voter| servers_with_removal.contains(&&voter.id))
+            .count()
+            < old_members.quorum()
+    }
+
+    /// Returns the initial leader for regenerated state: the member that most of the unused state
+    /// votes for, or else the only possible winner, or else the first voter.
+    fn choose_initial_leader(&self) -> Option<String> {
+        let mut vote_counts: BTreeMap<String, usize> = BTreeMap::new();
+        for vote in self
+            .report
+            .nodes
+            .iter()
+            .filter(|node| node.is_planned())
+            .filter_map(stored_vote)
+        {
+            *vote_counts.entry(vote.candidate).or_default() += 1;
+        }
+        if let Some((id, _)) = vote_counts.into_iter().max_by_key(|(_, count)| *count)
+            && self.is_member(&id)
+        {
+            return Some(id);
+        }
+        if let Some([only_winner]) = self.report.winners.as_deref() {
+            return Some(only_winner.clone());
+        }
+        self.members.voters().next().map(|voter| voter.id.clone())
+    }
+
+    /// Returns `member`. If it is unreachable, its address is replaced with the one that was
+    /// probably intended, or with a placeholder.
+    fn with_reachable_address(&self, member: &Arc<Server>) -> Arc<Server> {
+        let unreachable = self
+            .report
+            .outlook
+            .reach
+            .iter()
+            .find(|unreachable| unreachable.ids().any(|id| id == member.id));
+        let Some(unreachable) = unreachable else {
+            return Arc::clone(member);
+        };
+        let address = unreachable
+            .meant
+            .as_deref()
+            .unwrap_or("HOST:PORT")
+            .to_owned();
+        Arc::new(Server {
+            address,
+            ..Server::clone(member)
+        })
+    }
+
+    /// Returns the advice to re-add the faulty members. Its variant says whose quorum that takes.
+    fn rejoin_advice(&self) -> Advice {
+        let servers: Vec<Arc<Server>> = self
+            .members
+            .servers
+            .iter()
+            .filter(|member| self.faulty.contains(&member.id))
+            .cloned()
+            .collect();
+        if servers.is_empty() {
+            return Advice::MoveAway {
+                servers: self.faulty.clone(),
+            };
+        }
+        if self.has_healthy_quorum() {
+            return Advice::AddAgain {
+                servers,
+                sound: self.healthy.clone(),
+                quorum: self.members.quorum(),
+                shared: servers_with_finding(self.report, FindingId::DirectoryOfOtherServer),
+            };
+        }
+
+        let absent = self.unchecked_voter_ids();
+        let damaged = salvageable_servers(&self.report.nodes);
+        if self.healthy.is_empty() {
+            Advice::AddAgainElsewhere {
+                servers,
+                absent,
+                damaged,
+            }
+        } else {
+            Advice::AddAgainWith {
+                servers,
+                absent,
+                sound: self.healthy.clone(),
+                damaged,
+            }
+        }
+    }
+
+    fn recovery_advice(&self) -> Advice {
+        let nodes = &self.report.nodes;
+        let wiped = nodes
+            .iter()
+            .filter(|node| node.is_empty())
+            .map(|node| node.id.as_str());
+        let mut rolled_back: BTreeSet<String> = self
+            .report
+            .rolled_back_servers()
+            .chain(wiped)
+            .map(str::to_owned)
+            .collect();
+        rolled_back.retain(|id| !self.faulty.contains(id));
+
+        // Generated state has a high term, but has none of the entries of a cluster that has run.
+        let newest = self
+            .report
+            .cluster_nodes()
+            .into_iter()
+            .filter(|node| {
+                node.known_log().is_some() && !(self.may_have_run && node.is_untouched())
+            })
+            .max_by_key(|node| (last_log_id(node), !self.faulty.contains(&node.id)));
+        let unchecked_are_quorum = self.unchecked_voter_ids().len() >= self.members.quorum();
+
+        Advice::Recover {
+            readable: node_ids(nodes.iter().filter(|node| has_known_stores(node))),
+            broken: self.faulty.clone(),
+            absent: self.unchecked_member_ids(),
+            newest: newest.map(|node| node.id.clone()),
+            may_run_elsewhere: unchecked_are_quorum
+                || (self.election_needs_unchecked_voters() && self.faulty.is_empty()),
+            damaged: salvageable_servers(nodes),
+            rolled_back: rolled_back.into_iter().collect(),
+        }
+    }
+}
+
+/// Returns whether the server is a member in its first configuration, but not in its current one.
+fn has_logged_own_removal(node: &Node) -> bool {
+    let was_member = node
+        .log
+        .first_configuration
+        .as_ref()
+        .is_some_and(|entry| entry.configuration.server(&node.id).is_some());
+    was_member
+        && node
+            .members()
+            .is_some_and(|entry| entry.configuration.server(&node.id).is_none())
+}

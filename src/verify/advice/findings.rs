@@ -1,0 +1,89 @@
+//! Queries about a report's findings that the steps of the advice share.
+
+use std::collections::BTreeSet;
+
+use crate::report::{Category, Finding, FindingId, Severity};
+use crate::verify::Report;
+use crate::verify::forecast::Sequence;
+use crate::verify::forecast::sequencing::can_catch_up;
+use crate::verify::servers::node_ids;
+
+/// Returns whether the finding is an error in the Raft state, as opposed to an error of the host,
+/// the release or an expectation. Among payload errors, only a corrupt payload counts.
+pub(super) fn is_state_error(finding: &Finding) -> bool {
+    finding.is_error_that(FindingId::is_fault_of_state)
+}
+
+pub(super) fn has_error(report: &Report, id: FindingId) -> bool {
+    report
+        .findings
+        .iter()
+        .any(|finding| finding.is(id) && finding.severity == Severity::Error)
+}
+
+pub(super) fn has_severity(report: &Report, severity: Severity) -> bool {
+    report
+        .findings
+        .iter()
+        .any(|finding| finding.severity == severity)
+}
+
+/// Returns the sorted ids of the servers that have a finding with this id, of any severity.
+pub(super) fn servers_with_finding(report: &Report, id: FindingId) -> Vec<String> {
+    let ids: BTreeSet<String> = report
+        .findings
+        .iter()
+        .filter(|finding| finding.is(id))
+        .filter_map(|finding| finding.place.node.clone())
+        .collect();
+    ids.into_iter().collect()
+}
+
+/// Returns the ids of the servers that have a state error outside the `ignored` category.
+pub(super) fn servers_with_state_error(report: &Report, ignored: Category) -> BTreeSet<&String> {
+    report
+        .findings
+        .iter()
+        .filter(|finding| is_state_error(finding) && !finding.is_in(ignored))
+        .filter_map(|finding| finding.place.node.as_ref())
+        .collect()
+}
+
+/// Returns the ids of the checked servers that have an error in their own state.
+///
+/// An unreachable address is not such an error, because it can be changed without touching the
+/// server's files.
+pub(crate) fn faulty_servers(report: &Report) -> Vec<String> {
+    let with_errors = servers_with_state_error(report, Category::Availability);
+    node_ids(
+        report
+            .nodes
+            .iter()
+            .filter(|node| with_errors.contains(&node.id)),
+    )
+}
+
+/// Why no leader would sequence on the stored unsafe head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum HeadProblem {
+    /// The execution clients are behind on the same chain. Raft's state needs no change.
+    ClientsLag,
+    /// No head is stored, or the chain has moved away from it.
+    NeedsNewHead,
+}
+
+pub(super) fn head_problem(report: &Report) -> Option<HeadProblem> {
+    match &report.outlook.sequence {
+        Sequence::Apart { head, clients }
+            if clients
+                .iter()
+                .all(|client| can_catch_up(&client.latest, head, &report.nodes)) =>
+        {
+            Some(HeadProblem::ClientsLag)
+        }
+        Sequence::Apart { .. } | Sequence::WentBack { .. } | Sequence::Crashes => {
+            Some(HeadProblem::NeedsNewHead)
+        }
+        Sequence::On { .. } | Sequence::Unread { .. } | Sequence::NoHead => None,
+    }
+}

@@ -1,0 +1,171 @@
+//! The model of the cluster on which remedies are tried: its healthy, faulty and unchecked servers.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::findings::{HeadProblem, faulty_servers, head_problem};
+use crate::payload::Release;
+use crate::raft::{Configuration, Server, Suffrage, Term};
+use crate::state::Node;
+use crate::verify::Report;
+use crate::verify::forecast::{Capabilities, UnreachableMember};
+use crate::verify::servers::{
+    current_configuration, current_term, has_known_stores, is_checked, is_voter, node_ids,
+    unsafe_head,
+};
+
+/// The cluster as its disks show it, assuming that the problems of the hosts have been fixed.
+pub(super) struct ClusterModel<'a> {
+    pub report: &'a Report,
+    pub members: Arc<Configuration>,
+    /// Ids of the voters that can vote, have lost no state and have no error.
+    pub healthy: Vec<String>,
+    /// Ids of the servers that have an error in their own state, whether or not they are members.
+    pub faulty: Vec<String>,
+    /// The members whose directories were not found.
+    pub unchecked: Vec<Arc<Server>>,
+    pub head_problem: Option<HeadProblem>,
+    /// Whether any checked server may have run.
+    pub may_have_run: bool,
+    /// Whether a quorum still has its generated state, so that nothing can have been committed.
+    pub is_unused: bool,
+}
+
+impl ClusterModel<'_> {
+    pub(super) fn new(report: &Report) -> ClusterModel<'_> {
+        let nodes = &report.nodes;
+        let faulty = faulty_servers(report);
+        // The forecast's capabilities include faults of the host, which must not lead to a
+        // recovery.
+        let capabilities = Capabilities::new(nodes, &report.outlook.reach, &report.findings);
+        let generated_terms: BTreeSet<Term> = nodes
+            .iter()
+            .filter(|node| node.is_untouched())
+            .filter_map(current_term)
+            .collect();
+        let may_have_run = nodes
+            .iter()
+            .any(|node| may_have_run(node, &generated_terms));
+
+        // Beside a server that has run, an empty or freshly generated one has lost its state.
+        let intact: Vec<&Node> = nodes
+            .iter()
+            .filter(|node| {
+                has_known_stores(node)
+                    && !faulty.contains(&node.id)
+                    && !capabilities.cannot_append(&node.id)
+            })
+            .filter(|node| node.members().is_some() && !(may_have_run && node.is_untouched()))
+            .collect();
+        let members = most_reliable_members(&intact, report);
+        let healthy = node_ids(
+            intact
+                .into_iter()
+                .filter(|node| is_voter(&members, &node.id) && capabilities.can_vote(&node.id)),
+        );
+
+        let unused_voters = nodes
+            .iter()
+            .filter(|node| is_voter(&members, &node.id) && is_unused(node, &generated_terms));
+        let is_unused = !may_have_run && unused_voters.count() >= members.quorum();
+        let unchecked = members
+            .servers
+            .iter()
+            .filter(|member| !is_checked(nodes, &member.id))
+            .cloned()
+            .collect();
+        ClusterModel {
+            report,
+            members,
+            healthy,
+            faulty,
+            unchecked,
+            head_problem: head_problem(report),
+            may_have_run,
+            is_unused,
+        }
+    }
+
+    pub(super) fn is_member(&self, id: &str) -> bool {
+        self.members.server(id).is_some()
+    }
+
+    pub(super) fn has_healthy_quorum(&self) -> bool {
+        self.healthy.len() >= self.members.quorum()
+    }
+
+    pub(super) fn unchecked_member_ids(&self) -> Vec<String> {
+        self.unchecked
+            .iter()
+            .map(|member| member.id.clone())
+            .collect()
+    }
+
+    pub(super) fn unchecked_voter_ids(&self) -> Vec<String> {
+        self.unchecked
+            .iter()
+            .filter(|member| member.suffrage == Suffrage::Voter)
+            .map(|member| member.id.clone())
+            .collect()
+    }
+
+    pub(super) fn reachable_unchecked_voter_ids(&self) -> Vec<String> {
+        let mut ids = self.unchecked_voter_ids();
+        ids.retain(|id| self.report.outlook.capabilities.is_reachable(id));
+        ids
+    }
+
+    /// Returns the releases that can decode all stored heads, if the requested release cannot.
+    pub(super) fn releases_that_read_heads(&self) -> Option<String> {
+        let release = self.report.release?;
+        let versions = self
+            .report
+            .nodes
+            .iter()
+            .filter_map(unsafe_head)
+            .map(|head| head.version);
+        versions
+            .filter(|version| !release.can_read(*version))
+            .max()
+            .map(Release::that_read)
+    }
+}
+
+/// Returns whether the server may have run. A server without a readable entry may have, unless its
+/// term is 0 or one that `generate` wrote.
+fn may_have_run(node: &Node, generated_terms: &BTreeSet<Term>) -> bool {
+    let has_no_entry = node.known_log().is_none_or(|log| log.count == 0);
+    let has_initial_term =
+        current_term(node).is_some_and(|term| term == Term(0) || generated_terms.contains(&term));
+    node.has_run() || (has_no_entry && !has_initial_term)
+}
+
+/// Returns whether the server has its generated state, or was started before that state was in
+/// place. In the second case it is empty and has seen no term.
+fn is_unused(node: &Node, generated_terms: &BTreeSet<Term>) -> bool {
+    let was_started_early = node.is_empty() && current_term(node) == Some(Term(0));
+    node.is_untouched() || (was_started_early && !generated_terms.is_empty())
+}
+
+/// Returns the members according to the `intact` servers, or else the readable ones, or else any
+/// server of the cluster.
+fn most_reliable_members(intact: &[&Node], report: &Report) -> Arc<Configuration> {
+    let cluster_nodes = report.cluster_nodes();
+    current_configuration(intact.iter().copied())
+        .or_else(|| {
+            current_configuration(
+                cluster_nodes
+                    .iter()
+                    .copied()
+                    .filter(|node| has_known_stores(node)),
+            )
+        })
+        .or_else(|| current_configuration(cluster_nodes))
+        .map(|entry| entry.configuration)
+        .unwrap_or_default()
+}
+
+/// Returns whether a leader would reach itself at some member's address, and step down.
+pub(super) fn deposes_leaders(unreachable: &[UnreachableMember]) -> bool {
+    unreachable.iter().any(|member| member.is_own)
+}

@@ -1,0 +1,93 @@
+//! Reads entries and blocks from a log again after the scan, and compares the servers' unsafe
+//! heads.
+
+use std::path::Path;
+
+use super::servers::unsafe_head;
+use crate::payload::Head;
+use crate::raft::{Index, Log, Term};
+use crate::state::Node;
+use crate::state::entries::{Entries, head};
+
+/// Returns the unsafe head with the highest block number.
+pub(super) fn highest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
+    nodes
+        .into_iter()
+        .filter_map(unsafe_head)
+        .max_by_key(|head| head.number)
+}
+
+/// Returns the unsafe head with the latest timestamp. If the servers belong to two chains, that is
+/// the head of the chain that ran last.
+pub(crate) fn latest_head<'a>(nodes: impl IntoIterator<Item = &'a Node>) -> Option<Head> {
+    nodes
+        .into_iter()
+        .filter_map(unsafe_head)
+        .max_by_key(|head| (head.timestamp, head.number))
+}
+
+/// Applies `extract` to each entry, and stops at the first entry that cannot be read.
+pub(super) fn map_entries<T>(
+    mut entries: Option<Entries>,
+    extract: impl Fn(&Log<'_>) -> T,
+) -> impl Iterator<Item = T> {
+    std::iter::from_fn(move || {
+        let entry = entries.as_mut()?.next_log().ok()??;
+        Some(extract(&entry))
+    })
+}
+
+/// A block, and the index and term of the entry that holds it.
+#[derive(Clone, Copy)]
+pub(super) struct LoggedBlock {
+    pub head: Head,
+    pub index: Index,
+    pub term: Term,
+}
+
+/// Returns the blocks in the log of the server directory `dir`, starting at the index `start`.
+pub(super) fn read_blocks(dir: &Path, start: Index) -> impl Iterator<Item = LoggedBlock> + use<> {
+    let entries = Entries::open(dir, start).ok();
+    map_entries(entries, |entry| {
+        Some(LoggedBlock {
+            head: head(entry)?,
+            index: entry.index,
+            term: entry.term,
+        })
+    })
+    .flatten()
+}
+
+/// Blocks in a log that build on each other.
+///
+/// All but the last were committed, because a sequencer builds a block only after its parent is
+/// committed. (op-node rollup/sequencing/sequencer.go onBuildSealed)
+pub(super) struct ConsecutiveBlocks {
+    pub first_number: u64,
+    pub last_number: u64,
+    /// The parent of the last block, which is the newest block that is known to be committed.
+    pub last_committed: LoggedBlock,
+}
+
+impl ConsecutiveBlocks {
+    /// Searches the log of `node` from `start` on. Returns `None` unless some block directly
+    /// follows its parent.
+    pub(super) fn find(node: &Node, start: Index) -> Option<ConsecutiveBlocks> {
+        let mut found: Option<ConsecutiveBlocks> = None;
+        let mut previous: Option<LoggedBlock> = None;
+        for block in read_blocks(&node.path, start) {
+            if let Some(parent) = previous
+                && parent.head.hash == block.head.parent_hash
+            {
+                let first_number = found.map_or(parent.head.number, |earlier| earlier.first_number);
+                found = Some(ConsecutiveBlocks {
+                    first_number,
+                    last_number: block.head.number,
+                    last_committed: parent,
+                });
+            }
+            previous = Some(block);
+        }
+        found
+    }
+}

@@ -1,0 +1,267 @@
+//! Finds servers whose configurations show that they belong to another cluster than the majority.
+
+use super::log_matching::{self, ScannedLogs};
+use super::membership::have_same_members;
+use super::wording::describe_member_difference;
+use crate::cluster::have_common_member;
+use crate::raft::{Configuration, ConfigurationAt, Index, Term};
+use crate::report::{Finding, FindingId};
+use crate::state::{Error, Node};
+use crate::verify::history::{LogHistory, ServerLog, find_server_log, server_logs};
+use crate::verify::servers::{is_about_server, last_log_id, newest_snapshot};
+
+/// A configuration as one server has stored it.
+#[derive(Clone, Copy)]
+struct StoredConfiguration<'a> {
+    node: &'a Node,
+    index: Index,
+    members: &'a Configuration,
+    is_in_snapshot: bool,
+}
+
+impl<'a> StoredConfiguration<'a> {
+    fn from_entry(node: &'a Node, entry: &'a ConfigurationAt) -> StoredConfiguration<'a> {
+        StoredConfiguration {
+            node,
+            index: entry.index,
+            members: &entry.configuration,
+            is_in_snapshot: false,
+        }
+    }
+
+    fn location(&self) -> &'static str {
+        if self.is_in_snapshot {
+            "snapshot"
+        } else {
+            "log"
+        }
+    }
+
+    /// Returns a key that ranks used state above generated state, and then newer logs above older.
+    fn credibility(&self) -> (bool, (Term, Index)) {
+        (self.node.has_run(), last_log_id(self.node))
+    }
+}
+
+/// The stored configurations that have the same members.
+struct MemberGroup<'a> {
+    /// The most credible configuration in the group.
+    representative: StoredConfiguration<'a>,
+    count: usize,
+}
+
+/// Reports servers whose initial or committed configuration differs from the majority's at the same
+/// index.
+///
+/// All servers of a cluster start with the same first entry, and a committed entry never changes.
+/// Running `raft.RecoverCluster` with a different peers.json on two servers also violates this.
+pub(crate) fn check_committed_configurations(
+    nodes: &[Node],
+    histories: &[LogHistory],
+    findings: &mut Vec<Finding>,
+) {
+    let mut stored: Vec<StoredConfiguration<'_>> = server_logs(nodes, histories)
+        .flat_map(committed_configurations)
+        .collect();
+    stored.sort_by_key(|configuration| configuration.index);
+    // A server counts once, even if it has the configuration in both its log and its snapshot.
+    stored.dedup_by(|left, right| {
+        std::ptr::eq(left.node, right.node)
+            && left.index == right.index
+            && have_same_members(left.members, right.members)
+    });
+
+    for same_index in stored.chunk_by(|left, right| left.index == right.index) {
+        findings.extend(compare_at_same_index(same_index, nodes, histories));
+    }
+}
+
+/// Returns the configurations of a server that cannot be overwritten: that of its newest snapshot,
+/// the log entries that this snapshot covers, and the first entry.
+fn committed_configurations(log: ServerLog<'_>) -> Vec<StoredConfiguration<'_>> {
+    let node = log.node;
+    let mut committed = Vec::new();
+    if let Some(snapshot) = newest_snapshot(node) {
+        committed.push(StoredConfiguration {
+            node,
+            index: snapshot.configuration_index,
+            members: &snapshot.configuration,
+            is_in_snapshot: true,
+        });
+        let covered = log
+            .history
+            .configurations()
+            .iter()
+            .filter(|entry| entry.index <= snapshot.index);
+        committed.extend(covered.map(|entry| StoredConfiguration::from_entry(node, entry)));
+    }
+    committed.extend(
+        log.initial_configuration()
+            .map(|entry| StoredConfiguration::from_entry(node, entry)),
+    );
+    committed
+}
+
+/// Returns one error for each server whose configuration in `stored` differs from the majority's.
+fn compare_at_same_index(
+    stored: &[StoredConfiguration<'_>],
+    nodes: &[Node],
+    histories: &[LogHistory],
+) -> Vec<Finding> {
+    let Some(reference) = majority_configuration(&group_by_members(stored)) else {
+        return Vec::new();
+    };
+    let reference_log = find_server_log(nodes, histories, &reference.node.id);
+
+    let mut findings: Vec<Finding> = Vec::new();
+    for own in stored
+        .iter()
+        .filter(|own| !have_same_members(own.members, reference.members))
+    {
+        let id = &own.node.id;
+        // A server's snapshot is compared with its own log by another check (SNAP-012).
+        if *id == reference.node.id || findings.iter().any(|finding| is_about_server(finding, id)) {
+            continue;
+        }
+        // The difference is harmless if one server joined the other's cluster afterwards.
+        let join_index = find_server_log(nodes, histories, id)
+            .zip(reference_log)
+            .and_then(|(log, other)| log.join_index(other));
+        if join_index > Some(own.index) {
+            continue;
+        }
+        let other_id = &reference.node.id;
+        let message = format!(
+            "this server and server {other_id} belong to different clusters, because the configuration at index {} differs \
+             between this server's {} and the {} of server {other_id} ({})",
+            own.index,
+            own.location(),
+            reference.location(),
+            describe_member_difference(own.members, reference.members)
+        );
+        findings.push(
+            Finding::error(FindingId::ConfigurationsDiffer, message)
+                .in_node(id)
+                .at_index(own.index.0),
+        );
+    }
+    findings
+}
+
+/// Reports servers whose configuration has no member in common with the majority's.
+///
+/// All members can legitimately be replaced while a server is down, or by a recovery. Recovered
+/// servers are therefore exempt, and so are servers whose log is consistent with the majority's.
+pub(crate) fn check_disjoint_members(
+    logs: ScannedLogs<'_>,
+    findings: &mut Vec<Finding>,
+) -> Result<(), Error> {
+    let entries: Vec<(&Node, ConfigurationAt)> = logs
+        .nodes
+        .iter()
+        .filter(|node| !node.is_recovered())
+        .filter_map(|node| Some((node, node.members()?)))
+        .filter(|(_, entry)| !entry.configuration.servers.is_empty())
+        .collect();
+    let stored: Vec<_> = entries
+        .iter()
+        .map(|(node, entry)| StoredConfiguration::from_entry(node, entry))
+        .collect();
+    let groups = group_by_members(&stored);
+    let Some(reference) = majority_configuration(&groups) else {
+        return Ok(());
+    };
+
+    for MemberGroup { representative, .. } in groups {
+        if have_common_member(representative.members, reference.members)
+            || is_one_log_prefix_of_other(representative.node, reference.node, logs)?
+        {
+            continue;
+        }
+        let message = format!(
+            "this server and server {} belong to different clusters, because their configurations (index {} and index \
+             {}) have no member in common ({})",
+            reference.node.id,
+            representative.index,
+            reference.index,
+            describe_member_difference(representative.members, reference.members)
+        );
+        for own in stored
+            .iter()
+            .filter(|own| have_same_members(own.members, representative.members))
+        {
+            findings.push(
+                Finding::error(FindingId::ConfigurationsDiffer, message.clone())
+                    .at_index(representative.index.0)
+                    .in_node(&own.node.id),
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Returns whether the newer log has the last entry of the older one, and no entries conflict.
+fn is_one_log_prefix_of_other(
+    left: &Node,
+    right: &Node,
+    logs: ScannedLogs<'_>,
+) -> Result<bool, Error> {
+    let (newer, older) = if last_log_id(left) >= last_log_id(right) {
+        (left, right)
+    } else {
+        (right, left)
+    };
+    let positions =
+        [newer, older].map(|wanted| logs.nodes.iter().position(|node| node.id == wanted.id));
+    let [Some(newer_position), Some(older_position)] = positions else {
+        return Ok(false);
+    };
+    let (index, term) = older.last();
+    if !logs.server_log(newer_position).has_entry(index, term) {
+        return Ok(false);
+    }
+
+    let pair = [newer_position, older_position];
+    let mismatches = log_matching::find_mismatches(ScannedLogs {
+        nodes: &pair.map(|position| logs.nodes[position].clone()),
+        histories: &pair.map(|position| logs.histories[position].clone()),
+        digests: &pair.map(|position| logs.digests[position].clone()),
+    })?;
+    Ok(mismatches.is_empty())
+}
+
+/// Groups the configurations by their members. This avoids comparing all pairs, which is slow with
+/// a thousand servers.
+fn group_by_members<'a>(stored: &[StoredConfiguration<'a>]) -> Vec<MemberGroup<'a>> {
+    let mut groups: Vec<MemberGroup<'a>> = Vec::new();
+    for &configuration in stored {
+        match groups
+            .iter_mut()
+            .find(|group| have_same_members(group.representative.members, configuration.members))
+        {
+            Some(group) => {
+                group.count += 1;
+                if configuration.credibility() > group.representative.credibility() {
+                    group.representative = configuration;
+                }
+            }
+            None => groups.push(MemberGroup {
+                representative: configuration,
+                count: 1,
+            }),
+        }
+    }
+    groups
+}
+
+/// Returns the configuration that the others are compared with.
+///
+/// Groups with a server that has run are preferred. Among these the largest group wins, then the
+/// one with the most up-to-date log, and then the first.
+fn majority_configuration<'a>(groups: &[MemberGroup<'a>]) -> Option<StoredConfiguration<'a>> {
+    let winner = groups.iter().rev().max_by_key(|group| {
+        let node = group.representative.node;
+        (node.has_run(), group.count, last_log_id(node))
+    })?;
+    Some(winner.representative)
+}

@@ -1,0 +1,96 @@
+//! Checks that a server's state is not older than the state that it replaced.
+//!
+//! Commands keep the replaced state in a `.replaced-<time>` directory. If that has a newer block, a
+//! restore, a recovery or `generate` was forced, or was meant for another server.
+
+use std::path::{Path, PathBuf};
+
+use crate::durable::{parent, replaced_in};
+use crate::payload::Head;
+use crate::raft::Index;
+use crate::report::{Finding, FindingId};
+use crate::state::entries::Entries;
+use crate::state::{Node, Servers, heads_of_snapshots};
+use crate::verify::servers::unsafe_head;
+
+/// The last block is almost always among this many of a log's last entries.
+const SHORT_SEARCH_LEN: u64 = 10;
+/// The search for the last block gives up after this many entries, to avoid reading the whole log.
+const LONG_SEARCH_LEN: u64 = 1_000;
+
+/// Reports those of `servers` whose unsafe head is missing, or older than in their replaced state.
+pub(crate) fn check(servers: &Servers, nodes: &[Node], findings: &mut Vec<Finding>) {
+    for dir in servers.dirs() {
+        if let Some(node) = nodes.iter().find(|node| node.path == dir.path()) {
+            findings.extend(check_server(node));
+        }
+    }
+}
+
+fn check_server(node: &Node) -> Option<Finding> {
+    let (replaced, replaced_path) = replaced_state(node)?;
+    let current_state = match unsafe_head(node) {
+        // After a chain was reset, its blocks have lower numbers but later timestamps.
+        Some(current)
+            if replaced.number <= current.number || replaced.timestamp <= current.timestamp =>
+        {
+            return None;
+        }
+        Some(current) => format!("ends at block {}", current.number),
+        None => "has no readable block".to_owned(),
+    };
+    let message = format!(
+        "the current state {current_state}, but the replaced state in {} has block {}. Committed blocks will be lost if this \
+         server helps to elect a leader that lacks them",
+        replaced_path.display(),
+        replaced.number
+    );
+    let hint = "start this server only if you rolled back all servers on purpose. Otherwise, put the replaced state \
+         back, or remove and re-add the server with an empty directory";
+    Some(
+        Finding::warning(FindingId::NewerStateReplaced, message)
+            .in_node(&node.id)
+            .hint(hint),
+    )
+}
+
+/// Returns the newest block in any replaced state of this server, and that state's directory.
+pub(crate) fn replaced_state(node: &Node) -> Option<(Head, PathBuf)> {
+    let server_dir = if node.path.file_name().is_some() {
+        node.path.clone()
+    } else {
+        std::path::absolute(&node.path).ok()?
+    };
+    let storage_dir = parent(&server_dir);
+
+    let beside = replaced_in(storage_dir)
+        .into_iter()
+        .map(|name| storage_dir.join(name).join(&node.id));
+    // If the server's directory is a mounted volume, the replaced state is inside it.
+    let inside = replaced_in(&node.path)
+        .into_iter()
+        .map(|name| node.path.join(name));
+    beside
+        .chain(inside)
+        .filter_map(|path| Some((read_last_block(&path)?, path)))
+        .max_by_key(|(head, _)| head.timestamp)
+}
+
+/// Returns the last block in the log of the server directory `dir`, or else in its newest snapshot.
+fn read_last_block(dir: &Path) -> Option<Head> {
+    if let Some(head) = read_last_logged_block(dir) {
+        return Some(head);
+    }
+    let snapshot_heads = heads_of_snapshots(dir).ok()?;
+    snapshot_heads.first().map(|stored| stored.head)
+}
+
+fn read_last_logged_block(dir: &Path) -> Option<Head> {
+    let (_, last_index) = Entries::open(dir, Index(0)).ok()?.bounds().ok()??;
+    [SHORT_SEARCH_LEN, LONG_SEARCH_LEN]
+        .into_iter()
+        .find_map(|search_len| {
+            let start = Index(last_index.0.saturating_sub(search_len));
+            Entries::open(dir, start).ok()?.last_block().ok()?
+        })
+}

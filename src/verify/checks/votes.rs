@@ -1,0 +1,99 @@
+//! Checks the stored votes for signs that one term could have two leaders.
+
+use crate::cluster::is_own_machine;
+use crate::raft::{Configuration, StableState, Term};
+use crate::report::{Finding, FindingId};
+use crate::state::dir::STABLE_FILE;
+use crate::state::{Node, stable_state};
+use crate::verify::history::LogHistory;
+use crate::verify::vote_records::{VoteRecord, VoteTally};
+
+/// Reports servers whose `CurrentTerm` is below a term in which they received votes.
+///
+/// A candidate stores the term before it requests votes, so such a server was rolled back.
+pub(crate) fn check_lost_candidacies(
+    nodes: &[Node],
+    histories: &[LogHistory],
+    findings: &mut Vec<Finding>,
+) {
+    let records: Vec<VoteRecord<'_>> = nodes.iter().filter_map(VoteRecord::from_node).collect();
+    let tally = VoteTally::new(&records);
+    for record in &records {
+        let Some((lost_term, voters)) = tally.lost_candidacy(record.id, record.term) else {
+            continue;
+        };
+        if was_removed_since(histories, record.id, lost_term)
+            || has_reached_term_since_scan(nodes, record.id, lost_term)
+        {
+            continue;
+        }
+        let message = format!(
+            "CurrentTerm is {}, but {} voted for this server in term {lost_term}. Unless another server had this \
+             address at the time, this server was rolled back and could vote or become the leader twice in one term",
+            record.term,
+            voters.join(", ")
+        );
+        findings.push(
+            Finding::error(FindingId::CandidacyLost, message)
+                .in_node(record.id)
+                .in_file(STABLE_FILE),
+        );
+    }
+}
+
+/// Returns whether the server was removed in `term` or later. A re-added server starts empty, so
+/// its lower term is legitimate.
+fn was_removed_since(histories: &[LogHistory], id: &str, term: Term) -> bool {
+    histories
+        .iter()
+        .flat_map(LogHistory::configurations)
+        .any(|entry| entry.term >= term && entry.configuration.server(id).is_none())
+}
+
+/// Reads the server's stable store again, because a running server may have started the election
+/// after it was scanned.
+fn has_reached_term_since_scan(nodes: &[Node], id: &str, term: Term) -> bool {
+    let node = nodes
+        .iter()
+        .find(|node| node.id == id && node.planned_term().is_none());
+    node.is_some_and(|node| stable_state(&node.path).is_ok_and(|stable| stable.term() >= term))
+}
+
+/// Reports votes for an address, such as a loopback address, that means another host on each
+/// server.
+///
+/// A voter identifies a candidate by its address. It treats two candidates with the same address
+/// as one, and grants both its vote. (hashicorp/raft raft.go requestVote)
+pub(crate) fn check_local_address_votes(
+    nodes: &[Node],
+    members: &Configuration,
+    findings: &mut Vec<Finding>,
+) {
+    if members.voters().count() < 2 {
+        return;
+    }
+    for node in nodes {
+        let Some((term, address)) = node.known_stable().and_then(StableState::vote) else {
+            continue;
+        };
+        let is_member_address = members
+            .servers
+            .iter()
+            .any(|server| server.address == address);
+        if is_member_address || !is_own_machine(&address) {
+            continue;
+        }
+        let message = format!(
+            "in term {term}, this server voted for {address}, which refers to a different host on each server. If \
+             two servers advertise this address, both can become the leader in one term, and blocks can be lost"
+        );
+        let hint = "on every host, make --consensus.advertised resolve to the address that the other servers use. Check \
+             /etc/hosts";
+        findings.push(
+            Finding::warning(FindingId::VotesForLocalAddress, message)
+                .in_node(&node.id)
+                .in_file(STABLE_FILE)
+                .hint(hint),
+        );
+    }
+}

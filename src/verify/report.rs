@@ -1,0 +1,181 @@
+//! The result of a verification.
+
+use serde::Serialize;
+
+use super::advice::{self, Advice, Continuation, RecoveryHead, Remediation};
+use super::causes::{self, Cause};
+use super::forecast::StartupForecast;
+use super::servers::{current_configuration, without_foreign};
+use super::term_history::TermHistory;
+use crate::payload::Release;
+use crate::raft::ConfigurationAt;
+use crate::report::{Finding, FindingId, Severity, worst_first};
+use crate::state::Node;
+
+/// The result of a verification: the checked servers, the findings and the startup forecast.
+#[derive(Debug)]
+pub struct Report {
+    /// The checked servers, sorted by id. Those whose directories could not be read come last.
+    pub nodes: Vec<Node>,
+    /// All findings, the most severe first.
+    pub findings: Vec<Finding>,
+    /// Ids of the servers that can win the next election. `None` unless several were checked.
+    pub winners: Option<Vec<String>>,
+    /// The terms in each server's log, in the order of `nodes`.
+    pub courses: Vec<TermHistory>,
+    /// The op-conductor release that the payloads were checked against.
+    pub release: Option<Release>,
+    /// The predicted behavior of op-conductor when it starts on this state.
+    pub outlook: StartupForecast,
+}
+
+/// The number of findings of each severity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize)]
+pub struct Counts {
+    /// Findings that make Raft or op-conductor fail, lose data or fork.
+    pub errors: usize,
+    /// Findings about state that works, but not as an operator would expect.
+    pub warnings: usize,
+    /// Informational findings.
+    pub notes: usize,
+}
+
+impl Report {
+    /// Returns a report that has `findings` but no checked server.
+    pub(crate) fn from_findings(findings: Vec<Finding>) -> Report {
+        let outlook = StartupForecast::new(&[], &[], &[], &findings);
+        Report {
+            nodes: Vec::new(),
+            findings,
+            winners: None,
+            courses: Vec::new(),
+            release: None,
+            outlook,
+        }
+    }
+
+    /// The former name of [`Report::from_findings`].
+    #[deprecated(since = "TEMP", note = "renamed to `from_findings`")]
+    pub(crate) fn of_findings(findings: Vec<Finding>) -> Report {
+        Report::from_findings(findings)
+    }
+
+    /// Adds findings, and keeps the list sorted by severity.
+    pub fn add(&mut self, findings: impl IntoIterator<Item = Finding>) {
+        self.findings.extend(findings);
+        self.outlook.has_errors |= self.count_with_severity(Severity::Error) > 0;
+        worst_first(&mut self.findings);
+    }
+
+    /// Returns the cluster's configuration, as known to the most up-to-date server that has one.
+    pub fn members(&self) -> Option<ConfigurationAt> {
+        current_configuration(self.cluster_nodes())
+    }
+
+    /// Returns the checked servers, except those that belong to another cluster.
+    pub(super) fn cluster_nodes(&self) -> Vec<&Node> {
+        without_foreign(&self.nodes, &self.findings)
+    }
+
+    /// Returns whether op-conductor can decode all entries and keys in the databases, or `None` if
+    /// a database could not be read.
+    ///
+    /// The answer is the same for all releases from v0.1.0-rc.1 on, because their raft-boltdb v2
+    /// reads every encoding that this crate decodes.
+    pub fn stores_are_read(&self) -> Option<bool> {
+        let undecodable = [
+            FindingId::EntryUndecodable,
+            FindingId::ConfigurationUndecodable,
+            FindingId::StableKeyUnreadable,
+        ];
+        if self
+            .findings
+            .iter()
+            .any(|finding| finding.is_any(&undecodable))
+        {
+            return Some(false);
+        }
+        self.nodes.iter().all(Node::is_readable).then_some(true)
+    }
+
+    /// Returns the ids of the lagging servers, if the findings prove that servers were rolled back.
+    pub(crate) fn rolled_back_servers(&self) -> impl Iterator<Item = &str> {
+        causes::rolled_back_servers(&self.nodes, &self.findings).into_iter()
+    }
+
+    /// The former name of [`Report::rolled_back_servers`].
+    #[deprecated(since = "TEMP", note = "renamed to `rolled_back_servers`")]
+    pub(crate) fn set_back(&self) -> impl Iterator<Item = &str> {
+        self.rolled_back_servers()
+    }
+
+    /// Returns the operator's next step, given all findings and servers together.
+    pub fn advice(&self) -> Advice {
+        self.remediation().advice
+    }
+
+    /// Returns the advice, with the repairs that it depends on and the errors that it leaves.
+    pub(crate) fn remediation(&self) -> Remediation {
+        advice::remediate(self)
+    }
+
+    /// Returns where a recovery from `nodes` must take its unsafe head from.
+    pub(crate) fn recovery_head(&self, nodes: &[Node]) -> RecoveryHead {
+        advice::recovery_head(self, nodes)
+    }
+
+    /// Returns how `nodes`, which belong to one of several checked clusters, can continue.
+    pub(crate) fn continuation(&self, nodes: &[Node]) -> Continuation {
+        advice::continuation(self, nodes)
+    }
+
+    /// Returns whether the checked servers can commit entries without any other server.
+    pub(crate) fn has_local_quorum(&self) -> bool {
+        advice::has_local_quorum(self)
+    }
+
+    /// Forecasts the election again, after servers turned out to be unable to start.
+    pub(super) fn update_election(&mut self) {
+        self.outlook.update_election(&self.nodes);
+        if let Some(winners) = &mut self.winners {
+            *winners = self.outlook.lead.candidates();
+        }
+    }
+
+    /// Returns whether the operator must act soon, which is possible even without an error.
+    pub fn is_urgent(&self) -> bool {
+        if !self.nodes.is_empty() && !self.outlook.is_good() {
+            return true;
+        }
+        self.findings.iter().any(|finding| {
+            finding.severity > Severity::Note && finding.kind().is_some_and(FindingId::is_urgent)
+        })
+    }
+
+    /// Returns possible explanations for the findings that are not faults of the servers, such as
+    /// an incomplete copy. The most likely one comes first.
+    pub fn causes(&self) -> Vec<Cause> {
+        causes::find_causes(&self.nodes, &self.findings)
+    }
+
+    /// Returns the number of findings of each severity.
+    pub fn counts(&self) -> Counts {
+        Counts {
+            errors: self.count_with_severity(Severity::Error),
+            warnings: self.count_with_severity(Severity::Warning),
+            notes: self.count_with_severity(Severity::Note),
+        }
+    }
+
+    fn count_with_severity(&self, severity: Severity) -> usize {
+        self.findings
+            .iter()
+            .filter(|finding| finding.severity == severity)
+            .count()
+    }
+
+    /// Returns whether there is a finding with this id, of any severity.
+    pub(super) fn has_finding(&self, id: FindingId) -> bool {
+        self.findings.iter().any(|finding| finding.is(id))
+    }
+}

@@ -1,0 +1,47 @@
+//! The terms in each server's log, and the index at which it leaves the most up-to-date log.
+
+use std::collections::HashSet;
+
+use super::history::{LogHistory, TermSpan, find_server_log, server_logs};
+use super::servers::most_up_to_date;
+use crate::raft::Index;
+use crate::state::Node;
+
+/// Only this many of a log's last terms are kept, because a corrupt log can have one per entry.
+const MAX_TERMS: usize = 1000;
+
+/// The terms in one server's log.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[non_exhaustive]
+pub struct TermHistory {
+    /// The ranges of entries that have the same term, in log order.
+    pub terms: Vec<TermSpan>,
+    /// The last index up to which this log matches the cluster's most up-to-date log. `None` for a
+    /// server of another cluster.
+    pub shared: Option<Index>,
+}
+
+/// Returns the term history of each of `nodes`. `cluster_nodes` excludes other clusters' servers.
+pub(super) fn term_histories(
+    nodes: &[Node],
+    histories: &[LogHistory],
+    cluster_nodes: &[&Node],
+) -> Vec<TermHistory> {
+    let cluster_ids: HashSet<&str> = cluster_nodes.iter().map(|node| node.id.as_str()).collect();
+    let newest = most_up_to_date(cluster_nodes.iter().copied())
+        .and_then(|node| find_server_log(nodes, histories, &node.id));
+
+    let mut term_histories = Vec::new();
+    for log in server_logs(nodes, histories) {
+        let spans = log.history.spans();
+        let shared = match newest {
+            Some(newest) if cluster_ids.contains(log.id()) => Some(newest.last_shared_index(log)),
+            _ => None,
+        };
+        term_histories.push(TermHistory {
+            terms: spans[spans.len().saturating_sub(MAX_TERMS)..].to_vec(),
+            shared,
+        });
+    }
+    term_histories
+}
