@@ -67,7 +67,8 @@ pub(crate) fn set_quiet_summary(summary: String) {
     }
 }
 
-/// Prints the summary of a quiet run to stderr, if there is one. The caller prints an error after it.
+/// Prints the summary of a quiet run to stderr, if there is one. The caller prints an error after
+/// it.
 pub(crate) fn print_quiet_summary() {
     let held = held_back().clone();
     if let Some(summary) = held.and_then(|held| held.summary) {
@@ -166,7 +167,8 @@ pub(crate) fn error(line: impl Display) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// Wraps long lines between words. Indented lines are left alone, because they hold commands to paste.
+/// Wraps long lines between words. Indented lines are left alone, because they hold commands to
+/// paste.
 fn wrap_prose(text: &str) -> String {
     let mut wrapped = String::new();
     for line in printable(text).lines() {
@@ -185,7 +187,8 @@ pub(crate) fn print_usage(text: &clap::Error) {
     print_clap_text(text, &text.render().to_string());
 }
 
-/// Prints `shown`, the text of a clap error after any redaction. It keeps clap's colours if nothing had to be changed.
+/// Prints `shown`, the text of a clap error after any redaction. It keeps clap's colours if nothing
+/// had to be changed.
 pub(crate) fn print_clap_text(original: &clap::Error, shown: &str) {
     if plain_text(shown) == original.render().to_string() {
         // There is no way to report that the terminal is gone.
@@ -195,8 +198,9 @@ pub(crate) fn print_clap_text(original: &clap::Error, shown: &str) {
     }
 }
 
-/// Text for people, of which no name becomes a command of GitHub's: it reads them from any line that a job writes, behind
-/// blanks too, and the older ones from the middle of a line. (actions/runner ActionCommand.cs)
+/// Text for people, of which no name becomes a command of GitHub's: it reads them from any line
+/// that a job writes, behind blanks too, and the older ones from the middle of a line.
+/// (actions/runner ActionCommand.cs)
 fn plain_text(text: &str) -> String {
     let line = |line: &str| match line.trim_start().starts_with("::") {
         true => line.replacen("::", "\\u{3a}:", 1),
@@ -218,7 +222,8 @@ fn without_old_commands(text: &str) -> String {
 /// Bytes that are written together: many lines, or all of a long one.
 const BUFFER_LEN: usize = 64 << 10;
 
-/// Standard output for long answers: lines as they come, and the quiet end of a pipe that has had enough.
+/// Standard output for long answers: lines as they come, and the quiet end of a pipe that has had
+/// enough.
 pub(crate) struct Lines(Option<BufWriter<io::StdoutLock<'static>>>);
 
 /// Whether somebody still reads.

@@ -11,7 +11,8 @@ use crate::raft::{LOG_FILE, SNAPSHOTS_DIR, STABLE_FILE};
 use crate::state::StateDir;
 
 pub(crate) const COLUMNS: usize = 80;
-/// Maximum number of addresses that a loop lists. A corrupt configuration can have thousands of members, and a command for each.
+/// Maximum number of addresses that a loop lists. A corrupt configuration can have thousands of
+/// members, and a command for each.
 const MAX_LISTED_ADDRESSES: usize = 32;
 
 /// Gives a directory another name beside it.
@@ -59,7 +60,8 @@ pub(crate) fn plan_command(inputs: &[impl AsRef<Path>]) -> String {
     )
 }
 
-/// The lines of a command, indented. One that is too long goes on in the next: before a flag, else at a blank, else within a word.
+/// The lines of a command, indented. One that is too long goes on in the next: before a flag, else
+/// at a blank, else within a word.
 pub(crate) fn folded(command: &str, indent: usize) -> String {
     let mut text = String::new();
     for line in command.lines() {
@@ -104,7 +106,8 @@ pub(crate) fn folded(command: &str, indent: usize) -> String {
 
 /// Returns a command that sends one RPC call to each of `addresses`.
 ///
-/// The loop continues after a failure, because some of the servers are expected to be down or to refuse the call.
+/// The loop continues after a failure, because some of the servers are expected to be down or to
+/// refuse the call.
 pub(crate) fn curl(addresses: &[String], method: &str, params: &[Value]) -> String {
     let curl = "curl -sSm30 -H content-type:application/json";
     let data = format!(
@@ -122,8 +125,8 @@ pub(crate) fn curl(addresses: &[String], method: &str, params: &[Value]) -> Stri
 
 /// Returns the head of a `for` loop over `addresses`.
 ///
-/// No address is omitted silently. A very long list is replaced by a variable, and the shell refuses to run the loop until the
-/// operator has set that variable.
+/// No address is omitted silently. A very long list is replaced by a variable, and the shell
+/// refuses to run the loop until the operator has set that variable.
 fn loop_header(addresses: &[String]) -> String {
     let count = addresses.len();
     if count > MAX_LISTED_ADDRESSES {
@@ -161,10 +164,11 @@ fn params_member(params: &[Value]) -> String {
     }
 }
 
-/// Returns a command that replays the blocks of the log in `dir`, from block `first` on, to the op-node at `node`.
+/// Returns a command that replays the blocks of the log in `dir`, from block `first` on, to the
+/// op-node at `node`.
 ///
-/// Each block goes through a pipe, because Linux limits an argument to 128 KiB. The command stops with a non-zero status at the
-/// first block that op-node does not accept.
+/// Each block goes through a pipe, because Linux limits an argument to 128 KiB. The command stops
+/// with a non-zero status at the first block that op-node does not accept.
 pub(crate) fn give_back(dir: &str, first: u64, node: &str) -> String {
     let node = address_word(node);
     format!(
@@ -221,7 +225,8 @@ mod tests {
         );
     }
 
-    /// Runs a command as it is printed, after `setup` has replaced some programs by shell functions.
+    /// Runs a command as it is printed, after `setup` has replaced some programs by shell
+    /// functions.
     fn run_printed(setup: &str, command: &str, dir: &Path) -> Output {
         let script = format!("{setup}\n{}", folded(command, 7));
         Command::new("bash")
@@ -292,7 +297,8 @@ mod tests {
         assert_eq!(output.stdout, b"http://-o:8547\n");
     }
 
-    /// Replays three blocks of 200 kB to an op-node that sends `response`. Returns the requests, and whether the command succeeded.
+    /// Replays three blocks of 200 kB to an op-node that sends `response`. Returns the requests,
+    /// and whether the command succeeded.
     fn replay(response: &str) -> (Vec<Value>, bool) {
         let dir = tempfile::tempdir().unwrap();
         let entries = (1..=3)

@@ -74,7 +74,8 @@ pub(crate) fn table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>
     lines.concat()
 }
 
-/// A table of at most 80 columns: the cells of columns that make it wider are in lines of their own, below their rows.
+/// A table of at most 80 columns: the cells of columns that make it wider are in lines of their
+/// own, below their rows.
 pub(crate) fn narrow_table(header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> String {
     let (mut header, mut rows) = (header.to_vec(), rows.into_iter().collect::<Vec<_>>());
     let mut below = vec![String::new(); rows.len() + 1];
@@ -132,7 +133,8 @@ pub(crate) fn fields(fields: &[(&str, String)]) -> String {
     text
 }
 
-/// Lines of at most 80 columns: the first begins with `first`, the others with `indent` blanks. A name, a flag or a hash stays whole.
+/// Lines of at most 80 columns: the first begins with `first`, the others with `indent` blanks. A
+/// name, a flag or a hash stays whole.
 pub(crate) fn filled(first: &str, indent: usize, text: &str) -> String {
     let indent = " ".repeat(indent);
     let options = textwrap::Options::new(80)
@@ -205,7 +207,8 @@ pub(crate) fn path_word(path: &Path) -> String {
     }
 }
 
-/// A word of a command, in quotes where a shell needs them. It is one line, and a shell makes the same word of it.
+/// A word of a command, in quotes where a shell needs them. It is one line, and a shell makes the
+/// same word of it.
 pub(crate) fn word(text: &(impl AsRef<OsStr> + ?Sized)) -> String {
     let bytes = text.as_ref().as_bytes();
     let text = str::from_utf8(bytes).ok();
