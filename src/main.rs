@@ -1,4 +1,4 @@
-//! The command: arguments in, an exit code out.
+//! The `op-conductor-init` executable. All of its logic is in the library's `cli` module.
 #![forbid(unsafe_code)]
 
 fn main() -> std::process::ExitCode {

@@ -1,4 +1,4 @@
-//! How a command ends.
+//! The two ways in which a command ends, a [`Verdict`] or a [`Failure`], and their exit statuses.
 
 use std::{fmt, io};
 
@@ -7,23 +7,30 @@ use serde::Serialize;
 use crate::state::dir;
 use crate::{backup, durable, generate, recover, restore};
 
-/// Exit code of a refusal.
-pub(crate) const REFUSED: u8 = 1;
-/// Exit code when the answer could not be determined: wrong usage, I/O.
-pub(crate) const UNABLE: u8 = 2;
+/// The exit status if the command found an error, or a safety check refused the operation.
+pub(crate) const EXIT_REFUSED: u8 = 1;
+/// The exit status if the command could not finish, because of invalid usage or an I/O error.
+pub(crate) const EXIT_INCOMPLETE: u8 = 2;
+/// Shells report a process that a signal ended as this number plus that of the signal.
+const EXIT_SIGNAL_BASE: u8 = 128;
 
-/// What to do about a database that can't be read to its end.
-pub(crate) const LOOK_AT_FILE: &str = "run `verify` for a diagnosis of the file and the next steps";
+/// The hint for a database that cannot be read completely.
+pub(crate) const RUN_VERIFY_HINT: &str =
+    "run `verify` for a diagnosis of the file and the next steps";
 
-/// How a command ended that could do its work.
+/// The former name of [`RUN_VERIFY_HINT`].
+#[deprecated(since = "TEMP", note = "renamed to `RUN_VERIFY_HINT`")]
+pub(crate) const LOOK_AT_FILE: &str = RUN_VERIFY_HINT;
+
+/// The outcome of a command that ran to its end and printed a result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Verdict {
-    /// Exit code 0.
+    /// The command found no error.
     Fine,
-    /// Exit code 1: it found an error.
+    /// The command found an error.
     Bad,
-    /// Exit code 2: it could not find out; the answer says why.
+    /// The command could not check everything. Its output gives the reason.
     Inconclusive,
 }
 
@@ -31,42 +38,47 @@ impl Verdict {
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Verdict::Fine => 0,
-            Verdict::Bad => REFUSED,
-            Verdict::Inconclusive => UNABLE,
+            Verdict::Bad => EXIT_REFUSED,
+            Verdict::Inconclusive => EXIT_INCOMPLETE,
         }
     }
 }
 
-/// Why a command failed, and what to do about it.
+/// An error that ends a command, with its exit status and a next step for the operator.
 #[derive(Debug)]
 pub(crate) struct Failure {
     exit_code: u8,
     error: anyhow::Error,
     hint: Option<String>,
-    is_answered: bool,
+    /// Whether the command has already printed a result that covers this failure.
+    has_printed_result: bool,
 }
 
-/// A failure as JSON.
+/// The JSON form of a [`Failure`].
 #[derive(Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct ErrorAnswer {
+pub(crate) struct ErrorJson {
     pub(crate) message: String,
-    /// What to do next.
+    /// The next step for the operator.
     pub(crate) hint: Option<String>,
     pub(crate) exit_status: u8,
 }
 
-/// Errors of the library know whether they are refusals, and what to do next.
-macro_rules! from_errors {
+/// The former name of [`ErrorJson`].
+#[deprecated(since = "TEMP", note = "renamed to `ErrorJson`")]
+pub(crate) type ErrorAnswer = ErrorJson;
+
+/// Implements `From` for library errors that have the methods `is_refusal` and `hint`.
+macro_rules! impl_from_library_errors {
     ($($error:ty),*) => {$(
         impl From<$error> for Failure {
             fn from(error: $error) -> Failure {
                 let hint = error.hint().map(str::to_owned);
-                Failure::refused_if(error.is_refusal(), error).with_hint(hint)
+                Failure::refused_if(error.is_refusal(), error).optional_hint(hint)
             }
         }
     )*};
 }
-from_errors!(
+impl_from_library_errors!(
     durable::Error,
     dir::Error,
     backup::Error,
@@ -76,50 +88,84 @@ from_errors!(
 );
 
 impl Failure {
-    pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Failure {
+    /// Creates the failure of a command that could not finish (exit status 2).
+    pub(crate) fn new(error: impl Into<anyhow::Error>) -> Failure {
         Failure {
-            exit_code: REFUSED,
-            ..Failure::unable(error)
-        }
-    }
-
-    pub(crate) fn unable(error: impl Into<anyhow::Error>) -> Failure {
-        Failure {
-            exit_code: UNABLE,
+            exit_code: EXIT_INCOMPLETE,
             error: error.into(),
             hint: None,
-            is_answered: false,
+            has_printed_result: false,
         }
     }
 
-    /// Refused, or impossible, as the error says of itself.
-    pub(crate) fn refused_if(refused: bool, error: impl Into<anyhow::Error>) -> Failure {
-        if refused {
+    /// Creates the failure of a command that refused the operation (exit status 1).
+    pub(crate) fn refused(error: impl Into<anyhow::Error>) -> Failure {
+        Failure {
+            exit_code: EXIT_REFUSED,
+            ..Failure::new(error)
+        }
+    }
+
+    /// Creates a refusal if `is_refusal` is true, and an ordinary failure otherwise.
+    pub(crate) fn refused_if(is_refusal: bool, error: impl Into<anyhow::Error>) -> Failure {
+        if is_refusal {
             Failure::refused(error)
         } else {
-            Failure::unable(error)
+            Failure::new(error)
         }
     }
 
-    /// Ended by a signal while containers ran.
+    /// Creates the failure of a `gate` run that a signal interrupted.
     #[cfg(feature = "gate")]
-    pub(crate) fn interrupted(by: &str, signal: i32) -> Failure {
-        Failure::unable(anyhow::anyhow!(
-            "interrupted by {by}. The containers that this run started were removed"
-        ))
-        .by_signal(signal)
+    pub(crate) fn interrupted(signal_name: &str, signal: i32) -> Failure {
+        let error = anyhow::anyhow!(
+            "interrupted by {signal_name}. The containers that this run started were removed"
+        );
+        Failure::new(error).caused_by_signal(signal)
     }
 
-    /// The same, ended by a signal, as shells count it: 128 and its number.
-    pub(crate) fn by_signal(self, signal: i32) -> Failure {
-        let exit_code = u8::try_from(signal).map_or(UNABLE, |signal| signal.saturating_add(128));
+    /// Sets the exit status to that of a process which `signal` ended.
+    pub(crate) fn caused_by_signal(self, signal: i32) -> Failure {
+        let exit_code = match u8::try_from(signal) {
+            Ok(signal) => signal.saturating_add(EXIT_SIGNAL_BASE),
+            Err(_) => EXIT_INCOMPLETE,
+        };
         Failure { exit_code, ..self }
     }
 
-    /// The same about a flag, or a file.
-    pub(crate) fn at(self, place: impl Into<String>) -> Failure {
+    /// Prefixes the message with `context`, which is usually a flag or a path.
+    pub(crate) fn context(self, context: impl Into<String>) -> Failure {
         Failure {
-            error: self.error.context(place.into()),
+            error: self.error.context(context.into()),
+            ..self
+        }
+    }
+
+    /// Explains that only printing failed, and that the `operation` itself succeeded.
+    pub(crate) fn after_success(self, operation: &str) -> Failure {
+        self.context(format!(
+            "the operation succeeded ({operation}), but its output could not be printed"
+        ))
+    }
+
+    /// Marks that the command has already printed its result, so that no second JSON object
+    /// follows it.
+    pub(crate) fn after_printed_result(self) -> Failure {
+        Failure {
+            has_printed_result: true,
+            ..self
+        }
+    }
+
+    /// Sets the next step for the operator.
+    pub(crate) fn hint(self, hint: impl Into<String>) -> Failure {
+        self.optional_hint(Some(hint))
+    }
+
+    /// Sets or clears the next step for the operator.
+    pub(crate) fn optional_hint(self, hint: Option<impl Into<String>>) -> Failure {
+        Failure {
+            hint: hint.map(Into::into),
             ..self
         }
     }
@@ -134,10 +180,11 @@ impl Failure {
         self
     }
 
-    /// Passes the message and the hint through `redact`. The causes of the error are reduced to their text.
-    pub(crate) fn redacted(self, redact: impl Fn(&str) -> String) -> Failure {
-        let hint = self.next_step().as_deref().map(&redact);
-        let error = anyhow::Error::msg(redact(&format!("{:#}", self.error)));
+    /// Passes the message and the hint through `transform`. The causes of the error are reduced to
+    /// their text.
+    pub(crate) fn map_text(self, transform: impl Fn(&str) -> String) -> Failure {
+        let hint = self.effective_hint().as_deref().map(&transform);
+        let error = anyhow::Error::msg(transform(&self.message()));
         Failure {
             error,
             hint,
@@ -145,77 +192,111 @@ impl Failure {
         }
     }
 
-    /// Says what was done although the answer could not be written.
-    pub(crate) fn after(self, done: &str) -> Failure {
-        self.at(format!(
-            "the operation succeeded ({done}), but its output could not be printed"
-        ))
+    pub(crate) fn exit_code(&self) -> u8 {
+        self.exit_code
     }
 
-    pub(crate) fn hint(self, hint: impl Into<String>) -> Failure {
-        Failure {
-            hint: Some(hint.into()),
-            ..self
-        }
+    pub(crate) fn is_refusal(&self) -> bool {
+        self.exit_code == EXIT_REFUSED
     }
 
-    /// The same, if there is one.
-    pub(crate) fn with_hint(self, hint: Option<impl Into<String>>) -> Failure {
-        Failure {
-            hint: hint.map(Into::into),
-            ..self
-        }
-    }
-
-    /// The answer was already written and says everything: programs get no second one.
-    pub(crate) fn after_answer(self) -> Failure {
-        Failure {
-            is_answered: true,
-            ..self
-        }
-    }
-
-    /// The next step: its own, or the one that a missing permission has with any command.
-    fn next_step(&self) -> Option<String> {
-        let mut causes = self
-            .error
-            .chain()
-            .filter_map(|cause| cause.downcast_ref::<io::Error>());
-        let is_denied = causes.any(|cause| cause.kind() == io::ErrorKind::PermissionDenied);
-        let denied = is_denied
-            .then(|| "run this command with sudo, or as the user who owns the files".to_owned());
-        self.hint.clone().or(denied)
-    }
-
-    /// Returns the message, followed by the hint on a line of its own.
-    pub(crate) fn message_and_hint(&self) -> String {
-        match self.next_step() {
-            Some(hint) => format!("{:#}\nhint: {hint}", self.error),
-            None => format!("{:#}", self.error),
-        }
-    }
-
-    /// Title of the page and the summary that report it.
+    /// Returns the title of the HTML page or the job summary that reports this failure.
     pub(crate) fn title(&self) -> &'static str {
-        if self.exit_code == REFUSED {
+        if self.is_refusal() {
             "refused"
         } else {
             "incomplete"
         }
     }
 
-    pub(crate) fn exit_code(&self) -> u8 {
-        self.exit_code
+    /// Returns the message, followed by the hint on a line of its own.
+    pub(crate) fn message_and_hint(&self) -> String {
+        match self.effective_hint() {
+            Some(hint) => format!("{}\nhint: {hint}", self.message()),
+            None => self.message(),
+        }
     }
 
-    /// What programs get instead of an answer.
-    pub(crate) fn answer(&self) -> Option<ErrorAnswer> {
-        let answer = || ErrorAnswer {
-            message: format!("{:#}", self.error),
-            hint: self.next_step(),
+    /// Returns the JSON form, or `None` if the command has already printed its result.
+    pub(crate) fn to_json(&self) -> Option<ErrorJson> {
+        if self.has_printed_result {
+            return None;
+        }
+        Some(ErrorJson {
+            message: self.message(),
+            hint: self.effective_hint(),
             exit_status: self.exit_code,
-        };
-        (!self.is_answered).then(answer)
+        })
+    }
+
+    /// Returns the error and all its causes, separated by colons.
+    fn message(&self) -> String {
+        format!("{:#}", self.error)
+    }
+
+    /// Returns the hint that was set, or else a general one if a permission was denied.
+    fn effective_hint(&self) -> Option<String> {
+        if self.hint.is_none() && self.is_permission_denied() {
+            return Some(
+                "run this command with sudo, or as the user who owns the files".to_owned(),
+            );
+        }
+        self.hint.clone()
+    }
+
+    fn is_permission_denied(&self) -> bool {
+        self.error
+            .chain()
+            .filter_map(|cause| cause.downcast_ref::<io::Error>())
+            .any(|cause| cause.kind() == io::ErrorKind::PermissionDenied)
+    }
+
+    /// The former name of [`Self::new`].
+    #[deprecated(since = "TEMP", note = "renamed to `new`")]
+    pub(crate) fn unable(error: impl Into<anyhow::Error>) -> Failure {
+        Failure::new(error)
+    }
+
+    /// The former name of [`Self::caused_by_signal`].
+    #[deprecated(since = "TEMP", note = "renamed to `caused_by_signal`")]
+    pub(crate) fn by_signal(self, signal: i32) -> Failure {
+        self.caused_by_signal(signal)
+    }
+
+    /// The former name of [`Self::context`].
+    #[deprecated(since = "TEMP", note = "renamed to `context`")]
+    pub(crate) fn at(self, context: impl Into<String>) -> Failure {
+        self.context(context)
+    }
+
+    /// The former name of [`Self::after_success`].
+    #[deprecated(since = "TEMP", note = "renamed to `after_success`")]
+    pub(crate) fn after(self, operation: &str) -> Failure {
+        self.after_success(operation)
+    }
+
+    /// The former name of [`Self::after_printed_result`].
+    #[deprecated(since = "TEMP", note = "renamed to `after_printed_result`")]
+    pub(crate) fn after_answer(self) -> Failure {
+        self.after_printed_result()
+    }
+
+    /// The former name of [`Self::optional_hint`].
+    #[deprecated(since = "TEMP", note = "renamed to `optional_hint`")]
+    pub(crate) fn with_hint(self, hint: Option<impl Into<String>>) -> Failure {
+        self.optional_hint(hint)
+    }
+
+    /// The former name of [`Self::to_json`].
+    #[deprecated(since = "TEMP", note = "renamed to `to_json`")]
+    pub(crate) fn answer(&self) -> Option<ErrorJson> {
+        self.to_json()
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "error: {}", self.message_and_hint())
     }
 }
 
@@ -223,37 +304,20 @@ impl Failure {
 ///
 /// The operations wrap it in transparent variants, so it does not appear in the chain of sources.
 fn durable_cause(error: &anyhow::Error) -> Option<&durable::Error> {
-    macro_rules! find_in {
+    macro_rules! return_if_wrapped_by {
         ($($operation:ident),*) => {$(
-            if let Some($operation::Error::Durable(cause) | $operation::Error::State(dir::Error::Durable(cause))) =
-                error.downcast_ref()
+            if let Some(
+                $operation::Error::Durable(cause)
+                | $operation::Error::State(dir::Error::Durable(cause)),
+            ) = error.downcast_ref()
             {
                 return Some(cause);
             }
         )*};
     }
-    find_in!(backup, generate, recover, restore);
+    return_if_wrapped_by!(backup, generate, recover, restore);
     match error.downcast_ref() {
         Some(dir::Error::Durable(cause)) => Some(cause),
         _ => error.downcast_ref(),
-    }
-}
-
-/// The failure of a command line that can't be understood.
-pub(crate) fn of_usage(error: &clap::Error) -> Failure {
-    let text = error.render().to_string();
-    let text = text.strip_prefix("error: ").unwrap_or(&text);
-    // Then come tips, the usage, and where to read more.
-    let mut parts = text.split("\n\n").map(str::trim);
-    let message = parts.next().unwrap_or_default().to_owned();
-    let hint = parts
-        .find_map(|part| part.strip_prefix("tip: "))
-        .map(str::to_owned);
-    Failure::unable(anyhow::Error::msg(message)).with_hint(hint)
-}
-
-impl fmt::Display for Failure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "error: {}", self.message_and_hint())
     }
 }

@@ -1,62 +1,60 @@
-//! Reports a failure in every format that the command line asks for, even if that line could not be parsed.
+//! Reports a failure in every format that the command line requests, even if clap rejects that
+//! command line.
 
 use std::process::ExitCode;
 
+use super::args::argv::Argv;
+use super::args::redact::{escape_arguments, redact_arguments};
 use super::failure::Failure;
+use super::render::{github, output};
 use super::report_files;
-use crate::cli::args::argv::Line;
-use crate::cli::args::redact::redact_arguments;
-use crate::cli::render::github;
-use crate::cli::render::output::{
-    print_error, {self},
-};
 use crate::payload::Release;
 
-/// Reports a failure everywhere, and returns its exit status.
-pub(crate) fn end(failure: Failure, line: &Line<'_>) -> ExitCode {
-    let failure = failure.redacted(|text| redact_arguments(text, line));
-    report(&failure, line);
-    output::error(&failure);
+/// Reports a failure on stderr and in every requested format, and returns its exit status.
+pub(crate) fn report(failure: Failure, argv: &Argv<'_>) -> ExitCode {
+    let failure = failure.map_text(|text| redact_arguments(text, argv));
+    write_requested_formats(&failure, argv);
+    output::print_error(escape_arguments(&failure.to_string(), argv));
     ExitCode::from(failure.exit_code())
 }
 
-/// Reports a failure to programs: as JSON, to GitHub, and in the report files. Nothing is written to stderr.
-pub(crate) fn report(failure: &Failure, line: &Line<'_>) {
-    let formats = line.values_of("--format");
+/// Reports a failure as JSON, to GitHub and in the report files, as far as `argv` requests them.
+/// The caller must have redacted the failure, and prints it to stderr.
+pub(crate) fn write_requested_formats(failure: &Failure, argv: &Argv<'_>) {
+    let formats = argv.values_of("--format");
     let wants_github = formats.iter().any(|format| format == "github");
-    let is_gate = report_files::subcommand(line) == "gate";
+    let wants_json = formats.iter().any(|format| format == "json");
+    let is_gate = argv.subcommand_name() == Some("gate");
+
     if wants_github {
-        github::add_failure(failure);
+        github::report_failure(failure);
     }
-    let answer = failure.answer();
-    // If gate fails after it has a result, only printing that result has failed, and its reports are correct.
-    if answer.is_some() || !is_gate {
-        report_files::write_failure(line, failure);
+    let json = failure.to_json();
+    // If gate fails after it has a result, only printing has failed, and its reports are correct.
+    if json.is_some() || !is_gate {
+        report_files::write_failure(argv, failure);
     }
-    let Some(answer) = answer else { return };
-    if formats.iter().any(|format| format == "json") {
-        print_error(&answer);
+
+    let Some(json) = json else { return };
+    if wants_json {
+        output::print_json_error(&json);
     }
     if is_gate && wants_github {
-        let failed = redact_arguments(&gate_targets(line), line);
-        _ = github::add_output(&[("verdict", answer.message), ("failed", failed)]);
+        let failed_targets = redact_arguments(&gate_targets(argv), argv);
+        _ = github::add_output(&[("verdict", json.message), ("failed", failed_targets)]);
     }
 }
 
-/// Returns the targets that `gate` was asked to test, separated by commas, with the names that its results use.
-fn gate_targets(line: &Line<'_>) -> String {
+/// Returns the targets that `gate` was given, separated by commas and named as in its results.
+fn gate_targets(argv: &Argv<'_>) -> String {
     let mut targets = Vec::new();
-    for value in ["--target", "--image", "--upgrade"]
-        .into_iter()
-        .flat_map(|flag| line.values_of(flag))
-    {
-        for item in value.to_string_lossy().split(',') {
-            targets.push(
-                item.split("..")
-                    .map(target_name)
-                    .collect::<Vec<_>>()
-                    .join(".."),
-            );
+    for flag in ["--target", "--image", "--upgrade"] {
+        for list in argv.values_of(flag) {
+            for target in list.to_string_lossy().split(',') {
+                // An upgrade has the form `OLD..NEW`.
+                let names: Vec<String> = target.split("..").map(target_name).collect();
+                targets.push(names.join(".."));
+            }
         }
     }
     if targets.is_empty() {
@@ -66,35 +64,37 @@ fn gate_targets(line: &Line<'_>) -> String {
     }
 }
 
-fn target_name(text: &str) -> String {
-    match text.parse::<Release>() {
-        Ok(release) if !text.contains([':', '/', '@']) => format!("op-conductor:{}", release.name),
-        _ => text.to_owned(),
+/// Returns `op-conductor:VERSION` for a release, and an image reference unchanged.
+fn target_name(target: &str) -> String {
+    match target.parse::<Release>() {
+        Ok(release) if !target.contains([':', '/', '@']) => {
+            format!("op-conductor:{}", release.name)
+        }
+        _ => target.to_owned(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::OsString;
-
     use super::*;
 
     #[test]
-    fn values_are_found_in_a_line_that_clap_rejects() {
-        let words = [
-            "x",
-            "gate",
-            "--nope",
-            "--target",
-            "latest",
-            "--html",
-            "--target=v1,v0.9.4",
-            "--targets=v3",
-        ];
+    fn values_are_found_in_a_command_line_that_clap_rejects() {
         let command = crate::cli::command();
-        let line = Line::new(&command, &words.map(OsString::from));
-        assert_eq!(line.values_of("--target"), ["latest", "v1,v0.9.4"]);
-        assert!(line.values_of("--html").is_empty(), "a flag is not a file");
-        assert_eq!(gate_targets(&line), "latest,v1,op-conductor:v0.9.4");
+        let argv = Argv::from_strs(
+            &command,
+            [
+                "gate",
+                "--nope",
+                "--target",
+                "latest",
+                "--html",
+                "--target=v1,v0.9.4",
+                "--targets=v3",
+            ],
+        );
+        assert_eq!(argv.values_of("--target"), ["latest", "v1,v0.9.4"]);
+        assert!(argv.values_of("--html").is_empty(), "a flag is not a file");
+        assert_eq!(gate_targets(&argv), "latest,v1,op-conductor:v0.9.4");
     }
 }

@@ -1,4 +1,13 @@
-//! The command line: one file a verb, each with its options, its help and a short run.
+//! The command-line interface: declares the subcommands, and runs the one that was invoked.
+//!
+//! Each of these modules uses only those before it:
+//!
+//! - `failure`: how a command ends, and its exit status.
+//! - `render`: output in every format.
+//! - `args`: the command line, environment variables and config files.
+//! - `commands`: the options, help and `run` function of each subcommand.
+//!
+//! The remaining files prepare the process, and report failures that a subcommand cannot report.
 #![allow(
     rustdoc::invalid_html_tags,
     reason = "comments on flags are their help"
@@ -13,32 +22,30 @@ mod leads;
 mod reference;
 mod render;
 mod report_files;
+mod resource_limits;
+mod usage_error;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use args::{
-    argv as line, default_directory as guess, env as variables, help, normalize as words, op_cdtr,
-    redact,
-};
-use clap::error::{ContextKind, ErrorKind};
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use args::argv::Argv;
+use args::default_directory::{self, DefaultDirectory};
+use args::env::{self, Environment};
+use args::{help, normalize, op_cdtr, redact};
+use clap::{Arg, CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
 use commands::{
-    backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
-    recover, restore, salvage, snapshot, verify,
+    backup, backups, compact, completions, explain, generate, handover, info, log, man, pages, recover,
+    restore, salvage, snapshot, verify,
 };
 use failure::{Failure, Verdict};
-use line::Line;
-use output::notice;
-use redact::{redact_arguments, refuse_unquoted_header};
-use render::output;
-use variables::Environment;
+use render::output::{self, notice};
 
 use crate::host::Processes;
 
-const EXIT_STATUS: &str = "\
+/// The end of the top-level help.
+const AFTER_HELP: &str = "\
 Environment variables:
   Most flags can also be set as OP_CONDUCTOR_INIT_<COMMAND>_<FLAG>. Each
   command's --help lists the names. OP_CONDUCTOR_INIT_CONFIG names TOML files
@@ -49,8 +56,9 @@ Exit status:
   1  the command found an error, or a safety check refused the operation
   2  the command could not finish, because of invalid usage or an I/O error";
 
+/// The help of `gate` in a build without that feature.
 #[cfg(not(feature = "gate"))]
-const NO_GATE: &str = "\
+const GATE_MISSING_HELP: &str = "\
 This build does not include the gate command. To install a build that does, run:
   cargo install --path . --features gate
 You can also use the image that docker/build.sh builds. gate requires Docker.";
@@ -61,18 +69,19 @@ You can also use the image that docker/build.sh builds. gate requires Docker.";
 /// without a bootstrap server and elects the leader that you choose. `info`, `verify` and `status`
 /// change nothing, and are safe to use on running servers.
 #[derive(Debug, Parser)]
-#[command(name = "op-conductor-init", version, max_term_width = 80, after_help = EXIT_STATUS)]
+#[command(name = "op-conductor-init", version, max_term_width = 80, after_help = AFTER_HELP)]
 struct Cli {
     #[command(subcommand)]
-    verb: Verb,
+    subcommand: Subcommand,
 
     /// Print only errors
     #[arg(long, short, global = true)]
     quiet: bool,
 }
 
-#[derive(Debug, Subcommand)]
-enum Verb {
+// clap would use a doc comment on this enum as help text.
+#[derive(Debug, clap::Subcommand)]
+enum Subcommand {
     Generate(Box<generate::Options>),
     Info(info::Options),
     #[command(visible_alias = "status")]
@@ -92,7 +101,7 @@ enum Verb {
     Gate(Box<gate::Gate>),
     /// Test Raft state against op-conductor releases, in containers (not included in this build)
     #[cfg(not(feature = "gate"))]
-    #[command(after_help = NO_GATE)]
+    #[command(after_help = GATE_MISSING_HELP)]
     Gate {
         #[arg(hide = true, trailing_var_arg = true, allow_hyphen_values = true)]
         _ignored: Vec<OsString>,
@@ -101,212 +110,178 @@ enum Verb {
     Man(man::Options),
 }
 
+impl Subcommand {
+    /// Runs the subcommand.
+    fn run(self) -> Result<Verdict, Failure> {
+        if self.replaces_state()
+            && let Some(reason) = Processes::here().unseen()
+        {
+            notice(format_args!(
+                "note: {reason}. Make sure that no op-conductor is using these state directories"
+            ));
+        }
+
+        match self {
+            Subcommand::Generate(options) => options.run().map(|()| Verdict::Fine),
+            Subcommand::Info(options) => options.run(),
+            Subcommand::Verify(options) => options.run(),
+            Subcommand::Explain(options) => options.run(),
+            Subcommand::Log(options) => options.run(),
+            Subcommand::Pages(options) => options.run(),
+            Subcommand::Snapshot(options) => options.run(),
+            Subcommand::Compact(options) => options.run(),
+            Subcommand::Salvage(options) => options.run(),
+            Subcommand::Backup(options) => options.run(),
+            Subcommand::Backups(options) => options.run(),
+            Subcommand::Restore(options) => options.run(),
+            Subcommand::Recover(options) => options.run(),
+            Subcommand::Handover(options) => options.run(),
+            Subcommand::Completions(options) => options.run(env::add_env_vars_to_help(command())),
+            Subcommand::Man(options) => options.run(env::add_env_vars_to_help(command())),
+            #[cfg(feature = "gate")]
+            Subcommand::Gate(options) => options.run(),
+            #[cfg(not(feature = "gate"))]
+            Subcommand::Gate { .. } => {
+                let error = anyhow::anyhow!("this build does not include the gate command");
+                Err(Failure::new(error).hint(
+                    "build with --features gate, or use the image that docker/build.sh builds",
+                ))
+            }
+        }
+    }
+
+    fn replaces_state(&self) -> bool {
+        matches!(
+            self,
+            Subcommand::Generate(_) | Subcommand::Restore(_) | Subcommand::Recover(_)
+        )
+    }
+}
+
 /// Runs the command with the arguments of the process.
 #[must_use]
 pub fn main() -> ExitCode {
-    raise_file_limit();
-    outlive_size_limit();
+    resource_limits::raise_open_file_limit();
+    resource_limits::handle_file_size_signal();
     run(&std::env::args_os().collect::<Vec<_>>())
 }
 
-/// Asks for as many open files as are allowed, as Go does for its programs: the locks of a large
-/// cluster are two a server.
-fn raise_file_limit() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    let limit = getrlimit(Resource::Nofile);
-    // Without it all but very large clusters work, and those get a clear error.
-    let _ = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: limit.maximum,
-            ..limit
-        },
-    );
+/// Returns clap's definition of the complete command line.
+fn command() -> clap::Command {
+    let command = Cli::command();
+    // `gate` shares flags with `generate`, but they conflict with one of its own.
+    #[cfg(feature = "gate")]
+    let command = command.mut_subcommand("gate", |subcommand| subcommand.mut_args(gate::adapt));
+    help::with_command_list(env::allow_switch_values(command))
 }
 
-/// Makes a file that may not grow any more an error like a full disk. By default the signal ends
-/// the process, and nothing is cleaned up.
-fn outlive_size_limit() {
-    use signal_hook::consts::SIGXFSZ;
-    use signal_hook::flag;
-    // Without it the next command cleans up.
-    let _ = flag::register(SIGXFSZ, std::sync::Arc::default());
-}
-
-/// Runs the command and says how it ended.
+/// Takes the arguments through the stages that [`args`] describes, and runs the subcommand.
 fn run(args: &[OsString]) -> ExitCode {
-    let declared = command();
-    let (mut line, mut warnings) = (
-        Line::new(&declared, args),
-        op_cdtr::warnings(std::env::vars_os()),
-    );
-    if let Some(failure) = op_cdtr::answer(args) {
-        return failure_report::end(failure, &line);
-    }
-    let guess = match line.is_help {
-        // Help is there whatever variables and files say.
-        true => line
-            .place_directories(|_| true)
-            .and_then(|()| words::clean(&mut line))
-            .map(|()| None),
-        false => complete(&mut line, &mut warnings),
+    let definition = command();
+    let mut argv = Argv::tokenize(&definition, args);
+    let mut warnings = op_cdtr::env_var_warnings(std::env::vars_os());
+
+    let resolved =
+        op_cdtr::reject_subcommand(args).and_then(|()| resolve(&mut argv, &mut warnings));
+    let default_dir = match resolved {
+        Ok(default_dir) => default_dir,
+        Err(failure) => return failure_report::report(failure, &argv),
     };
-    let words = line.words();
-    let guess = match guess {
-        Ok(guess) => guess,
-        Err(failure) => return failure_report::end(failure, &line),
-    };
-    let parse =
-        |words: &[OsString]| Cli::from_arg_matches(&declared.clone().try_get_matches_from(words)?);
-    // The answer of a quiet call that fails is for people.
-    let as_text = |word: &OsString| {
-        if word == "--format=json" {
-            "--format=text".into()
-        } else {
-            word.clone()
-        }
-    };
-    let cli = match parse(&words) {
-        Ok(cli) if cli.quiet => {
-            parse(&words.iter().map(as_text).collect::<Vec<_>>()).unwrap_or(cli)
-        }
+    let cli = match parse(&argv) {
         Ok(cli) => cli,
-        Err(error) => return not_understood(&error, &line, &warnings),
+        Err(error) => return usage_error::report(&error, &argv, &warnings),
     };
-    report_files::invalidate(&line);
+
+    report_files::invalidate(&argv);
     output::set_quiet(cli.quiet);
-    guess
-        .iter()
-        .map(|guess| &guess.line)
-        .chain(&warnings)
-        .for_each(notice);
-    match answer(cli.verb)
-        .and_then(|verdict| guess.map_or(Ok(verdict), |guess| guess.limit(verdict)))
-    {
+    if let Some(default_dir) = &default_dir {
+        notice(&default_dir.note);
+    }
+    for warning in &warnings {
+        notice(warning);
+    }
+
+    let mut result = cli.subcommand.run();
+    if let Some(default_dir) = &default_dir {
+        result = result.and_then(|verdict| default_dir.check_verdict(verdict));
+    }
+    finish(result, &argv)
+}
+
+/// Completes `argv` from environment variables, config files and defaults, and normalizes its
+/// values. Returns the state directory if it had to be chosen automatically.
+fn resolve(
+    argv: &mut Argv<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Option<DefaultDirectory>, Failure> {
+    if argv.requests_help {
+        // Help must work whatever the environment contains, and even if a directory is missing.
+        argv.assign_directories(|_| true)?;
+        normalize::normalize_values(argv)?;
+        return Ok(None);
+    }
+
+    // Every step runs even if an earlier one failed, because the environment may name the format
+    // and the report files in which that failure must be reported.
+    let mut environment = Environment::new(std::env::vars_os());
+    let files_read = environment.read_config_files(argv.root_command());
+    let positionals_assigned = assign_positionals(argv, &environment);
+    warnings.extend(environment.unknown_env_var_warnings(argv.root_command()));
+    warnings.extend(environment.apply(argv));
+    let normalized = normalize::normalize_values(argv);
+    files_read.and(positionals_assigned).and(normalized)?;
+
+    default_directory::add_if_missing(argv, &Processes::here(), "./raft-state".as_ref())
+}
+
+/// Assigns the positional arguments that clap does not declare to the flags that they represent.
+fn assign_positionals(argv: &mut Argv<'_>, environment: &Environment) -> Result<(), Failure> {
+    let commands = argv.commands().to_vec();
+    let is_in_environment = |arg: &Arg| environment.has_value(&commands, arg);
+
+    redact::refuse_unquoted_header(argv)?;
+    restore::place_backup(argv, is_in_environment)?;
+    argv.assign_directories(is_in_environment)
+}
+
+/// Lets clap validate `argv` and convert it to typed options.
+fn parse(argv: &Argv<'_>) -> Result<Cli, clap::Error> {
+    let cli = parse_as_given(argv)?;
+    if !cli.quiet {
+        return Ok(cli);
+    }
+
+    // A quiet run prints its result only if it fails, and then to stderr, where people read it.
+    let mut with_text_format = argv.clone();
+    with_text_format.replace_value("--format", "json", "text");
+    Ok(parse_as_given(&with_text_format).unwrap_or(cli))
+}
+
+fn parse_as_given(argv: &Argv<'_>) -> Result<Cli, clap::Error> {
+    let matches = argv
+        .root_command()
+        .clone()
+        .try_get_matches_from(argv.to_clap_args())?;
+    Cli::from_arg_matches(&matches)
+}
+
+/// Reports the result of a subcommand, and returns the exit status.
+fn finish(result: Result<Verdict, Failure>, argv: &Argv<'_>) -> ExitCode {
+    match result {
         Ok(verdict) => {
             if verdict != Verdict::Fine {
                 output::print_quiet_verdict();
             }
             ExitCode::from(verdict.exit_code())
         }
-        Err(failure) => {
+        Err(mut failure) => {
             output::print_quiet_summary();
-            let failure = if line.flag("--lock-timeout").is_some() {
-                failure.suggest_lock_timeout()
-            } else {
-                failure
-            };
-            failure_report::end(failure, &line)
+            if argv.flag("--lock-timeout").is_some() {
+                failure = failure.suggest_lock_timeout();
+            }
+            failure_report::report(failure, argv)
         }
     }
-}
-
-/// Makes a line what is meant: with the flags of its directories, the values of variables and
-/// files, and a directory that is guessed.
-fn complete(
-    line: &mut Line<'_>,
-    warnings: &mut Vec<String>,
-) -> Result<Option<guess::Guess>, Failure> {
-    let (mut environment, verbs) = (Environment::new(std::env::vars_os()), line.verbs.clone());
-    let files = environment.read_files(verbs[0]);
-    let is_set = |arg: &clap::Arg| environment.has(&verbs, arg);
-    let placed = refuse_unquoted_header(line)
-        .and_then(|()| restore::place_backup(line, is_set))
-        .and_then(|()| line.place_directories(is_set));
-    warnings.extend(environment.warnings(verbs[0]));
-    // Also before a failure: a variable may ask for it as JSON.
-    warnings.extend(environment.apply(line));
-    let cleaned = words::clean(line);
-    files.and(placed).and(cleaned)?;
-    guess::directory(line, &Processes::here(), "./raft-state".as_ref())
-}
-
-/// Prints help, or why a line can't be understood.
-fn not_understood(error: &clap::Error, line: &Line<'_>, warnings: &[String]) -> ExitCode {
-    let status = ExitCode::from(if error.use_stderr() {
-        failure::UNABLE
-    } else {
-        0
-    });
-    if matches!(
-        error.kind(),
-        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
-    ) {
-        help::print(command(), line, error.use_stderr());
-        return status;
-    }
-    if error.use_stderr() {
-        warnings.iter().for_each(notice);
-        failure_report::report(
-            &failure::of_usage(error).redacted(|text| redact_arguments(text, line)),
-            line,
-        );
-    }
-    output::print_clap_text(error, &redact_arguments(&error.render().to_string(), line));
-    // As `--flag <VALUE>`, or `--flag[=<BOOL>]`.
-    let shown = error
-        .get(ContextKind::InvalidArg)
-        .map(ToString::to_string)
-        .unwrap_or_default();
-    let wrong = shown
-        .split([' ', '[', '='])
-        .next()
-        .and_then(|flag| line.flag(flag));
-    if let Some(from) = line
-        .parts
-        .iter()
-        .find(|part| part.arg == wrong)
-        .and_then(|part| part.from.as_ref())
-    {
-        notice(format_args!("\nnote: the value comes from {from}"));
-    }
-    status
-}
-
-fn answer(verb: Verb) -> Result<Verdict, Failure> {
-    let replaces = matches!(
-        verb,
-        Verb::Generate(_) | Verb::Restore(_) | Verb::Recover(_)
-    );
-    if let Some(unseen) = replaces.then(|| Processes::here().unseen()).flatten() {
-        notice(format_args!(
-            "note: {unseen}. Make sure that no op-conductor is using these state directories"
-        ));
-    }
-    match verb {
-        Verb::Generate(generate) => generate.run().map(|()| Verdict::Fine),
-        Verb::Info(info) => info.run(),
-        Verb::Verify(verify) => verify.run(),
-        Verb::Explain(explain) => explain.run(),
-        Verb::Log(log) => log.run(),
-        Verb::Pages(pages) => pages.run(),
-        Verb::Snapshot(snapshot) => snapshot.run(),
-        Verb::Compact(compact) => compact.run(),
-        Verb::Salvage(salvage) => salvage.run(),
-        Verb::Backup(backup) => backup.run(),
-        Verb::Backups(backups) => backups.run(),
-        Verb::Restore(restore) => restore.run(),
-        Verb::Recover(recover) => recover.run(),
-        Verb::Handover(handover) => handover.run(),
-        Verb::Completions(completions) => completions.run(variables::documented(command(), &[])),
-        Verb::Man(man) => man.run(variables::documented(command(), &[])),
-        #[cfg(feature = "gate")]
-        Verb::Gate(gate) => gate.run(),
-        #[cfg(not(feature = "gate"))]
-        Verb::Gate { .. } => Err(Failure::unable(anyhow::anyhow!(
-            "this build does not include the gate command"
-        ))
-        .hint("build with --features gate, or use the image that docker/build.sh builds")),
-    }
-}
-
-/// The command line as it is declared.
-fn command() -> clap::Command {
-    let command = Cli::command();
-    // Flags that two verbs share.
-    #[cfg(feature = "gate")]
-    let command = command.mut_subcommand("gate", |gate| gate.mut_args(gate::adapt));
-    help::with_commands(variables::with_values(command))
 }
 
 #[cfg(test)]
@@ -314,23 +289,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn clap_definition_is_consistent() {
         command().debug_assert();
     }
 
     #[test]
-    fn each_command_is_in_the_help() {
+    fn help_lists_every_subcommand() {
         let mut command = command();
         let help = command.render_long_help().to_string();
-        for verb in command
-            .get_subcommands()
-            .filter(|verb| verb.get_name() != "help")
-        {
-            assert!(
-                help.contains(&format!("\n  {} ", verb.get_name())),
-                "{}",
-                verb.get_name()
-            );
+        for name in command.get_subcommands().map(clap::Command::get_name) {
+            if name != "help" {
+                assert!(help.contains(&format!("\n  {name} ")), "{name}");
+            }
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Generates the "Commands" section of docs/reference/cli.md from the clap definitions, and tests that it is current.
+//! Generates the "Commands" section of docs/reference/cli.md from the clap definitions, and tests
+//! that it is current.
 //!
 //! `just cli-reference` runs the test with `UPDATE_CLI_REFERENCE=1`, which rewrites the section.
 
@@ -6,6 +7,9 @@ use std::fs;
 
 use clap::builder::StyledStr;
 use clap::{Arg, Command};
+
+use super::args::env::add_env_vars_to_help;
+use super::args::help::synopsis;
 
 const DOCUMENT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/cli.md");
 /// The generated text follows this line, and extends to the end of the document.
@@ -15,8 +19,7 @@ const COMMON_FLAGS: [&str; 3] = ["help", "version", "quiet"];
 
 /// Returns the Markdown reference of all commands that this build supports.
 fn render_reference() -> String {
-    let mut program =
-        crate::cli::args::env::documented(super::command(), &[]).disable_help_subcommand(true);
+    let mut program = add_env_vars_to_help(super::command()).disable_help_subcommand(true);
     program.build();
     let commands: Vec<&Command> = visible_subcommands(&program)
         .filter(|command| cfg!(feature = "gate") || command.get_name() != "gate")
@@ -27,7 +30,7 @@ fn render_reference() -> String {
         let name = command.get_name();
         text += &format!(
             "| [`{name}`](#{name}) | {} |\n",
-            escape(&to_plain(command.get_about()))
+            escape_markdown(&plain_text(command.get_about()))
         );
     }
     for command in commands {
@@ -42,11 +45,12 @@ fn visible_subcommands(command: &Command) -> impl Iterator<Item = &Command> {
         .filter(|subcommand| !subcommand.is_hide_set() && subcommand.get_name() != "help")
 }
 
-/// Returns the section of a command, followed by those of its subcommands. `path` is the full name, such as `log search`.
+/// Returns the section of a command, followed by those of its subcommands. `path` is the full name,
+/// such as `log search`.
 fn render_command(command: &Command, path: &str) -> String {
     let level = if path.contains(' ') { "####" } else { "###" };
-    let about = to_plain(command.get_long_about().or(command.get_about()));
-    let mut text = format!("\n{level} {path}\n\n{}\n", escape(&about));
+    let about = plain_text(command.get_long_about().or(command.get_about()));
+    let mut text = format!("\n{level} {path}\n\n{}\n", escape_markdown(&about));
     for alias in command.get_visible_aliases() {
         text += &format!("\nAlias: `{alias}`\n");
     }
@@ -65,7 +69,7 @@ fn render_command(command: &Command, path: &str) -> String {
         text += &render_argument(argument);
     }
 
-    let notes = to_plain(command.get_after_long_help().or(command.get_after_help()));
+    let notes = plain_text(command.get_after_long_help().or(command.get_after_help()));
     if !notes.is_empty() {
         text += &format!("\n```text\n{notes}\n```\n");
     }
@@ -82,48 +86,56 @@ fn is_documented(argument: &Arg) -> bool {
             .is_some_and(|long| COMMON_FLAGS.contains(&long))
 }
 
-/// Returns a list item with the description, the possible values, the default and the environment variables of an argument.
+/// Returns a list item with the description, the possible values, the default and the environment
+/// variables of an argument.
 fn render_argument(argument: &Arg) -> String {
-    let help = to_plain(argument.get_long_help().or(argument.get_help()));
+    let help = plain_text(argument.get_long_help().or(argument.get_help()));
     let mut paragraphs = Vec::new();
-    let mut variables = Vec::new();
+    let mut env_vars = Vec::new();
     for line in help.lines().filter(|line| !line.is_empty()) {
         match line.strip_prefix("[env: ") {
-            Some(name) => variables.push(format!("`{}`", name.trim_end_matches(']'))),
-            None => paragraphs.push(escape(line)),
+            Some(name) => env_vars.push(format!("`{}`", name.trim_end_matches(']'))),
+            None => paragraphs.push(escape_markdown(line)),
         }
     }
 
-    let name = argument.to_string().replace("[=<BOOL>]", "");
+    let name = synopsis(argument);
     let mut text = format!("- `{name}`: {}\n", paragraphs.join("\n\n  "));
     if !argument.is_hide_possible_values_set() {
-        for value in argument
-            .get_possible_values()
-            .iter()
-            .filter(|value| !value.is_hide_set())
-        {
-            text += &match value.get_help() {
-                Some(help) => format!(
-                    "  - Value `{}`: {}\n",
-                    value.get_name(),
-                    escape(&help.to_string())
-                ),
-                None => format!("  - Value `{}`\n", value.get_name()),
-            };
-        }
+        text += &render_possible_values(argument);
     }
     if !argument.is_hide_default_value_set() {
         for default in argument.get_default_values() {
             text += &format!("  - Default: `{}`\n", default.to_string_lossy());
         }
     }
-    if !variables.is_empty() {
-        text += &format!("  - Environment: {}\n", variables.join(", "));
+    if !env_vars.is_empty() {
+        text += &format!("  - Environment: {}\n", env_vars.join(", "));
     }
     text
 }
 
-fn to_plain(text: Option<&StyledStr>) -> String {
+/// Returns a nested list item for each visible value that an argument accepts.
+fn render_possible_values(argument: &Arg) -> String {
+    let mut text = String::new();
+    for value in argument.get_possible_values() {
+        if value.is_hide_set() {
+            continue;
+        }
+        text += &match value.get_help() {
+            Some(help) => format!(
+                "  - Value `{}`: {}\n",
+                value.get_name(),
+                escape_markdown(&help.to_string())
+            ),
+            None => format!("  - Value `{}`\n", value.get_name()),
+        };
+    }
+    text
+}
+
+/// Returns help text without styles and trailing white space.
+fn plain_text(text: Option<&StyledStr>) -> String {
     text.map(ToString::to_string)
         .unwrap_or_default()
         .trim_end()
@@ -131,7 +143,7 @@ fn to_plain(text: Option<&StyledStr>) -> String {
 }
 
 /// Escapes the characters that Markdown would interpret, except inside code spans.
-fn escape(text: &str) -> String {
+fn escape_markdown(text: &str) -> String {
     let mut escaped = String::new();
     let mut is_code = false;
     for character in text.chars() {
@@ -145,7 +157,8 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-/// Removes the section and the table row of `gate`, whose flags exist only in a build with that feature.
+/// Removes the section and the table row of `gate`, whose flags exist only in a build with that
+/// feature.
 fn remove_gate(reference: &str) -> String {
     let sections: Vec<&str> = reference
         .split("\n### ")
@@ -205,5 +218,5 @@ fn a_build_without_gate_still_compares_all_other_commands() {
 
 #[test]
 fn markup_is_escaped_only_outside_code_spans() {
-    assert_eq!(escape("<dir> `<id>` ~10"), "\\<dir> `<id>` \\~10");
+    assert_eq!(escape_markdown("<dir> `<id>` ~10"), "\\<dir> `<id>` \\~10");
 }

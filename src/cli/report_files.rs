@@ -1,102 +1,113 @@
-//! The JUnit and HTML reports of a run that has no result.
+//! Writes the JUnit and HTML reports of a run that has no result.
 //!
-//! CI systems read these files whatever the exit status was, so a report of an earlier run must never survive a later one.
+//! CI systems read these files whatever the exit status was, so a report of an earlier run must
+//! never survive a later one.
 
-use std::fs::{
-    File, {self},
-};
+use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
+use super::args::argv::Argv;
 use super::failure::Failure;
-use crate::cli::args::argv::Line;
-use crate::cli::render::output_file::{is_one_file, is_stream, try_report, warn};
-use crate::cli::render::{html, junit};
+use super::render::output_file::{is_same_file, is_stream, try_write_report, warn_not_written};
+use super::render::{html, junit};
 
 /// The subcommands that write reports.
-const REPORTING: [&str; 2] = ["verify", "gate"];
+const REPORTING_SUBCOMMANDS: [&str; 2] = ["verify", "gate"];
 /// Every report has the name of the program within this many bytes of its start.
 const HEADER_LEN: u64 = 1024;
 
-/// Replaces the reports of an earlier run before this run starts, in case it is killed or cannot write its own.
-pub(crate) fn invalidate(line: &Line<'_>) {
-    let only_cleans_up = line
+/// Replaces the reports of an earlier run before this run starts, in case it is killed or cannot
+/// write its own.
+pub(crate) fn invalidate(argv: &Argv<'_>) {
+    let only_cleans_up = argv
         .flag("--clean")
-        .is_some_and(|flag| line.is_enabled(flag));
+        .is_some_and(|flag| argv.is_enabled(flag));
     if !only_cleans_up {
-        let failure = Failure::unable(anyhow!(
+        let failure = Failure::new(anyhow!(
             "the command did not finish, or could not write this report"
         ));
-        write_where(line, &failure, is_earlier_report);
+        write_reports(argv, &failure, is_earlier_report);
     }
 }
 
 /// Writes `failure` to every report that the command line names.
-pub(crate) fn write_failure(line: &Line<'_>, failure: &Failure) {
-    if REPORTING.contains(&subcommand(line)) {
-        write_where(line, failure, |_| true);
+pub(crate) fn write_failure(argv: &Argv<'_>, failure: &Failure) {
+    if argv
+        .subcommand_name()
+        .is_some_and(|name| REPORTING_SUBCOMMANDS.contains(&name))
+    {
+        write_reports(argv, failure, |_| true);
     } else {
-        // The subcommand may be misspelled. But the flag may also be a mistake, so no other file is replaced.
-        write_where(line, failure, is_earlier_report);
+        // The subcommand may be misspelled. But the flag may also be a mistake, so only earlier
+        // reports are replaced.
+        write_reports(argv, failure, is_earlier_report);
     }
 }
 
-/// Returns the name of the subcommand, whichever alias was typed.
-pub(crate) fn subcommand<'a>(line: &Line<'a>) -> &'a str {
-    line.verbs.get(1).unwrap_or(&line.verbs[0]).get_name()
-}
+/// Writes `failure` to each report path for which `should_write` returns true.
+fn write_reports(argv: &Argv<'_>, failure: &Failure, should_write: impl Fn(&Path) -> bool) {
+    let name = argv
+        .subcommand_name()
+        .unwrap_or(argv.root_command().get_name());
 
-fn write_where(line: &Line<'_>, failure: &Failure, should_write: impl Fn(&Path) -> bool) {
-    let name = subcommand(line);
-    let junit_paths = report_paths(line, "--junit");
-    for path in junit_paths.iter().filter(|path| should_write(path)) {
-        replace("--junit", path, junit::render(junit::failed(name, failure)));
+    let junit_paths = report_paths(argv, "--junit");
+    for path in &junit_paths {
+        if should_write(path) {
+            replace_report(
+                "--junit",
+                path,
+                junit::render(junit::failure_suite(name, failure)),
+            );
+        }
     }
-    for path in report_paths(line, "--html") {
-        if should_write(&path)
+    for path in &report_paths(argv, "--html") {
+        if should_write(path)
             && !junit_paths
                 .iter()
-                .any(|junit_path| is_one_file(junit_path, &path))
+                .any(|junit_path| is_same_file(junit_path, path))
         {
-            replace("--html", &path, Ok(html::failure(name, failure)));
+            replace_report("--html", path, Ok(html::failure_page(name, failure)));
         }
     }
 }
 
 /// Returns the paths that were given for the report `flag`.
-fn report_paths(line: &Line<'_>, flag: &str) -> Vec<PathBuf> {
-    let mut paths: Vec<PathBuf> = line
+fn report_paths(argv: &Argv<'_>, flag: &str) -> Vec<PathBuf> {
+    let mut paths: Vec<PathBuf> = argv
         .values_of(flag)
         .into_iter()
         .map(PathBuf::from)
         .collect();
-    // Environment variables are applied to the command line only after its subcommand has been recognized.
-    if line.verbs.len() == 1 {
-        for subcommand in REPORTING {
-            let name = format!(
+    // Environment variables are applied to the command line only if its subcommand is recognized.
+    if argv.subcommand_name().is_none() {
+        for subcommand in REPORTING_SUBCOMMANDS {
+            let env_var = format!(
                 "OP_CONDUCTOR_INIT_{subcommand}_{}",
                 flag.trim_start_matches('-')
             );
-            paths.extend(std::env::var_os(name.to_uppercase()).map(PathBuf::from));
+            paths.extend(std::env::var_os(env_var.to_uppercase()).map(PathBuf::from));
         }
     }
     paths
 }
 
-/// Writes a report. If that fails, an earlier report is removed, or else emptied: neither needs free space, and emptying needs no
-/// write access to the directory.
-fn replace(flag: &'static str, path: &Path, text: anyhow::Result<String>) {
-    let Err(error) = text.and_then(|text| try_report(flag, path, &text)) else {
+/// Writes a report. If that fails, an earlier report at `path` is discarded.
+fn replace_report(flag: &'static str, path: &Path, rendered: anyhow::Result<String>) {
+    let Err(error) = rendered.and_then(|text| try_write_report(flag, path, &text)) else {
         return;
     };
-    if is_earlier_report(path)
-        && fs::remove_file(path).is_err()
-        && (path.is_symlink() || File::create(path).is_err())
-    {
-        warn(&error.context("cannot replace the report of an earlier run"));
+    if is_earlier_report(path) && !remove_or_truncate(path) {
+        warn_not_written(&error.context("cannot replace the report of an earlier run"));
     }
+}
+
+/// Removes a file or else truncates it, and returns whether that succeeded. Neither needs free
+/// space, and truncating needs no write access to the directory.
+fn remove_or_truncate(path: &Path) -> bool {
+    fs::remove_file(path).is_ok() || (!path.is_symlink() && File::create(path).is_ok())
 }
 
 /// Returns whether `path` is a report that this program wrote.
@@ -105,12 +116,7 @@ fn is_earlier_report(path: &Path) -> bool {
         return false;
     }
     let mut header = Vec::new();
-    if File::open(path)
-        .and_then(|file| file.take(HEADER_LEN).read_to_end(&mut header))
-        .is_err()
-    {
-        return false;
-    }
+    let read = File::open(path).and_then(|file| file.take(HEADER_LEN).read_to_end(&mut header));
     let header = String::from_utf8_lossy(&header);
-    header.starts_with('<') && header.contains(env!("CARGO_PKG_NAME"))
+    read.is_ok() && header.starts_with('<') && header.contains(env!("CARGO_PKG_NAME"))
 }

@@ -1,18 +1,21 @@
-//! The words of the command line, each with what it is to the command that is called. They are split once, here: directories get
-//! their flags, variables add values, and `words` cleans them, all on the same parts.
+//! Splits the command line into tokens, and links each token to its clap definition.
+//!
+//! The tokenizer validates nothing and never fails, which is why clap cannot replace it. clap stops
+//! at the first error, even with `ignore_errors`. But a failure must be reported in the format and
+//! the report files that the command line requests, and without its secrets, wherever those
+//! arguments are. The later stages edit the tokens, and clap parses the result.
 
 use std::any::TypeId;
 use std::ffi::{OsStr, OsString};
+use std::iter::Peekable;
 use std::os::unix::ffi::OsStrExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::slice;
 
 use clap::{Arg, ArgAction, Command};
 
-use crate::cli::failure::Failure;
-
-/// Flags whose directories can be typed without them.
-const DIRECTORIES: [&str; 2] = ["state_dir", "backup_dir"];
-/// Flags whose values begin with a server id, and may therefore begin with a dash.
+/// The flags whose values begin with a server id, and may therefore begin with two dashes. clap's
+/// `allow_hyphen_values` would also consume a known flag if the value is missing.
 const SERVER_ID_FLAGS: [&str; 10] = [
     "only",
     "initial-leader",
@@ -25,337 +28,421 @@ const SERVER_ID_FLAGS: [&str; 10] = [
     "rename-server",
     "rename-address",
 ];
-/// Words that ask for help or the version.
-const HELP: [&str; 4] = ["-h", "--help", "-V", "--version"];
-/// Flags of the Go tool of this name that mean nothing here. The first two take the next word. As they aren't declared, they are never in
-/// help, in completions, or suggested.
-const OF_GO_TOOL: [&str; 4] = ["--log.level", "--log.format", "--log.color", "--log.pid"];
+/// The flags that request the help or the version.
+const HELP_FLAGS: [&str; 4] = ["-h", "--help", "-V", "--version"];
+/// Flags of the Go tool of the same name that are accepted and ignored. They are not declared to
+/// clap, so that they never appear in help, completions or suggestions.
+const IGNORED_FLAGS_WITH_VALUE: [&str; 2] = ["--log.level", "--log.format"];
+/// The same as [`IGNORED_FLAGS_WITH_VALUE`], for flags that do not consume the next argument.
+const IGNORED_SWITCHES: [&str; 2] = ["--log.color", "--log.pid"];
+/// The Go tool nests all its subcommands under this one, which is therefore accepted and ignored.
+const IGNORED_SUBCOMMAND: &str = "raft";
 
-/// A command line.
-pub(crate) struct Line<'a> {
-    /// The command that is called, after those that hold it.
-    pub(crate) verbs: Vec<&'a Command>,
-    pub(crate) parts: Vec<Part<'a>>,
-    pub(crate) is_help: bool,
-    /// The flags that are not valid where they were typed, each with the word that may be its value.
-    unknown_flags: Vec<(OsString, OsString)>,
+/// A tokenized command line. The lifetime is that of the clap definition.
+#[derive(Clone)]
+pub(crate) struct Argv<'a> {
+    /// The root command, followed by the nested subcommands that were invoked. It is never empty.
+    commands: Vec<&'a Command>,
+    /// The tokens in command-line order, starting with the name of the program.
+    pub(super) tokens: Vec<Token<'a>>,
+    /// Whether the command line requests the help or the version.
+    pub(crate) requests_help: bool,
+    unknown_flags: Vec<UnknownFlag>,
 }
 
-/// A flag with its value, or one word.
-#[derive(Default)]
-pub(crate) struct Part<'a> {
-    /// None for the program, a verb, and what nobody declared.
-    pub(crate) arg: Option<&'a Arg>,
-    /// The value, or the word; none for a flag without a value.
-    pub(crate) text: Option<OsString>,
-    /// Whether it is a value without a flag.
-    pub(crate) is_argument: bool,
-    /// The variable or the file that the value comes from.
-    pub(crate) from: Option<String>,
+/// The former name of [`Argv`].
+#[deprecated(since = "TEMP", note = "renamed to `Argv`")]
+pub(crate) type Line<'a> = Argv<'a>;
+
+/// A flag together with its value, or any other single argument.
+#[derive(Clone, Default)]
+pub(crate) struct Token<'a> {
+    /// The clap definition. The program, subcommands and undeclared arguments have none.
+    pub(super) arg: Option<&'a Arg>,
+    /// The value of a declared flag, if it has one. For other tokens, this is the whole argument.
+    pub(super) text: Option<OsString>,
+    pub(super) is_positional: bool,
+    /// Describes the environment variable or the config key that the value comes from.
+    pub(crate) origin: Option<String>,
 }
 
-impl<'a> Line<'a> {
-    /// `words` begin with the program's name.
-    pub(crate) fn new(command: &'a Command, words: &[OsString]) -> Line<'a> {
-        let mut words = words.iter().cloned().peekable();
-        let parts = vec![Part {
-            text: words.next(),
-            ..Part::default()
-        }];
-        let mut line = Line {
-            verbs: vec![command],
-            parts,
-            is_help: false,
+/// A flag that is not valid where it appears.
+#[derive(Clone)]
+struct UnknownFlag {
+    name: OsString,
+    /// The text after `=`, or else the next argument.
+    possible_value: OsString,
+}
+
+impl<'a> Argv<'a> {
+    /// Splits `args`, which start with the name of the program.
+    pub(crate) fn tokenize(root: &'a Command, args: &[OsString]) -> Argv<'a> {
+        let mut remaining = args.iter().peekable();
+        let program = Token {
+            text: remaining.next().cloned(),
+            ..Token::default()
+        };
+        let argv = Argv {
+            commands: vec![root],
+            tokens: vec![program],
+            requests_help: false,
             unknown_flags: Vec::new(),
         };
-        let (mut position, mut has_flags) = (0, true);
-        while let Some(word) = words.next() {
-            let mut part = Part {
-                text: Some(word.clone()),
-                ..Part::default()
-            };
-            if has_flags && word.len() > 1 && word.as_bytes().starts_with(b"-") {
-                has_flags = word != "--";
-                let mut halves = word
-                    .as_bytes()
-                    .splitn(2, |byte| *byte == b'=')
-                    .map(OsStr::from_bytes);
-                let (name, value) = (
-                    halves.next().unwrap_or_default(),
-                    halves.next().map(OsStr::to_owned),
-                );
-                if let Some(number) = OF_GO_TOOL.iter().position(|flag| name == *flag) {
-                    words.next_if(|_| number < 2 && value.is_none());
-                    continue;
-                }
-                line.is_help |= HELP.iter().any(|help| word == *help);
-                if let Some(arg) = line.flag(name) {
-                    let takes_next =
-                        arg.get_action().takes_values() && !arg.is_require_equals_set();
-                    let text = value
-                        .or_else(|| words.next_if(|next| takes_next && !line.is_flag(next, arg)));
-                    part = Part {
-                        arg: Some(arg),
-                        text,
-                        ..part
-                    };
-                } else if name == "--state-dir"
-                    && let Some(arg) = line
-                        .verb()
-                        .get_positionals()
-                        .find(|it| is_path(it) && is_repeatable(it))
-                {
-                    // It takes its directories as arguments, and others take them by this flag.
-                    part = Part {
-                        arg: Some(arg),
-                        text: value.or_else(|| words.next()),
-                        ..part
-                    };
-                } else if let Some(value) = value.or_else(|| words.peek().cloned()) {
-                    line.unknown_flags.push((name.to_owned(), value));
-                }
-            } else if line.parts.len() == 1 && word == "raft" {
-                // The Go tool has all verbs below this one.
-                continue;
-            } else if let Some(below) = line.verb().find_subcommand(&word).filter(|_| has_flags) {
-                line.verbs.push(below);
-                position = 0;
-            } else {
-                line.is_help |= word == "help" && line.verb().has_subcommands();
-                let last = line
-                    .verb()
-                    .get_positionals()
-                    .last()
-                    .filter(|arg| is_repeatable(arg));
-                let arg = line.verb().get_positionals().nth(position).or(last);
-                part = Part {
-                    arg,
-                    is_argument: !line.is_help,
-                    ..part
-                };
-                position += 1;
-            }
-            line.parts.push(part);
+        Tokenizer {
+            argv,
+            remaining,
+            positional_count: 0,
+            is_after_double_dash: false,
         }
-        line
+        .run()
     }
 
-    pub(crate) fn verb(&self) -> &'a Command {
-        self.verbs[self.verbs.len() - 1]
+    /// Returns the root command, followed by the nested subcommands that were invoked.
+    pub(crate) fn commands(&self) -> &[&'a Command] {
+        &self.commands
     }
 
-    /// The flags and arguments that can be given, those of the command itself first.
-    pub(crate) fn arguments(&self) -> impl Iterator<Item = &'a Arg> {
-        let above = self
-            .verbs
-            .iter()
-            .rev()
-            .skip(1)
-            .flat_map(|verb| verb.get_arguments());
-        self.verb()
-            .get_arguments()
-            .chain(above.filter(|arg| arg.is_global_set()))
+    pub(crate) fn root_command(&self) -> &'a Command {
+        self.commands[0]
     }
 
-    /// The flag that is typed so, as `--quiet` or `-q`.
+    /// Returns the innermost command that was invoked, such as `search` in `log search`.
+    pub(crate) fn invoked_command(&self) -> &'a Command {
+        self.commands[self.commands.len() - 1]
+    }
+
+    /// Returns the name of the top-level subcommand, whichever alias was typed.
+    pub(crate) fn subcommand_name(&self) -> Option<&'a str> {
+        self.commands.get(1).map(|command| command.get_name())
+    }
+
+    /// Returns the arguments of the invoked command, followed by the global flags of its parents.
+    pub(super) fn declared_args(&self) -> impl Iterator<Item = &'a Arg> {
+        let parents = self.commands.iter().rev().skip(1);
+        let inherited = parents
+            .flat_map(|parent| parent.get_arguments())
+            .filter(|arg| arg.is_global_set());
+        self.invoked_command().get_arguments().chain(inherited)
+    }
+
+    /// Returns the definition of a flag such as `--quiet` or `-q`, if the invoked command has it.
     pub(crate) fn flag(&self, name: impl AsRef<OsStr>) -> Option<&'a Arg> {
-        let name = name.as_ref().to_str()?.strip_prefix('-')?;
-        self.arguments().find(|arg| match name.strip_prefix('-') {
-            Some(long) => arg.get_long() == Some(long),
-            None => arg
-                .get_short()
-                .is_some_and(|short| name.chars().eq([short])),
+        let name = name.as_ref().to_str()?;
+        if let Some(long) = name.strip_prefix("--") {
+            return self
+                .declared_args()
+                .find(|arg| arg.get_long() == Some(long));
+        }
+        let short: char = name.strip_prefix('-')?.parse().ok()?;
+        self.declared_args()
+            .find(|arg| arg.get_short() == Some(short))
+    }
+
+    /// Returns the occurrences of `arg`.
+    pub(crate) fn tokens_of(&self, arg: &Arg) -> impl Iterator<Item = &Token<'a>> {
+        self.tokens.iter().filter(move |token| {
+            token
+                .arg
+                .is_some_and(|given| given.get_id() == arg.get_id())
         })
     }
 
-    /// Whether the word after `arg` is the next flag. An id such as -n1 or --n1 is a value, though it begins as a flag does.
-    fn is_flag(&self, word: &OsStr, arg: &Arg) -> bool {
-        let is_id = arg
-            .get_long()
-            .is_some_and(|long| SERVER_ID_FLAGS.contains(&long));
-        let name = OsStr::from_bytes(
-            word.as_bytes()
-                .split(|byte| *byte == b'=')
-                .next()
-                .unwrap_or_default(),
-        );
-        word.as_bytes().starts_with(b"--") && !is_id
-            || word == "--"
-            || self.flag(name).is_some()
-            || HELP.iter().any(|help| word == *help)
-    }
-
+    /// Returns whether `arg` occurs at least once.
     pub(crate) fn has(&self, arg: &Arg) -> bool {
-        self.parts
-            .iter()
-            .any(|part| part.arg.is_some_and(|given| given.get_id() == arg.get_id()))
+        self.tokens_of(arg).next().is_some()
     }
 
     /// Returns whether a boolean flag is given, and not as `--flag=false`.
     pub(crate) fn is_enabled(&self, arg: &Arg) -> bool {
-        let mut given = self
-            .parts
-            .iter()
-            .filter(|part| part.arg.is_some_and(|given| given.get_id() == arg.get_id()));
-        given.any(|part| {
-            part.text
+        self.tokens_of(arg).any(|token| {
+            token
+                .text
                 .as_ref()
-                .is_none_or(|text| text != "false" && text != "0")
+                .is_none_or(|value| value != "false" && value != "0")
         })
     }
 
-    /// Returns the values of a flag. This also works for a line that clap rejects, and for a flag that the subcommand lacks.
+    /// Returns the values of a long flag such as `--format`, even if the subcommand lacks that
+    /// flag.
     pub(crate) fn values_of(&self, flag: &str) -> Vec<OsString> {
-        let long = flag.strip_prefix("--");
-        let known = self
-            .parts
+        let declared = self.tokens.iter().filter(|token| token.is_flag(flag));
+        let mut values: Vec<OsString> = declared.filter_map(|token| token.text.clone()).collect();
+        for UnknownFlag {
+            name,
+            possible_value,
+        } in &self.unknown_flags
+        {
+            if name == flag && !starts_with_dash(possible_value) {
+                values.push(possible_value.clone());
+            }
+        }
+        values
+    }
+
+    /// Changes the value of the long `flag` to `new` wherever it is `old`.
+    pub(crate) fn replace_value(&mut self, flag: &str, old: &str, new: &str) {
+        for token in &mut self.tokens {
+            if token.is_flag(flag) && token.has_text(old) {
+                token.text = Some(new.into());
+            }
+        }
+    }
+
+    /// Adds a value for `arg` at the end, or before `--`, after which clap accepts no flags.
+    pub(crate) fn add(&mut self, arg: &'a Arg, value: impl Into<OsString>, origin: Option<String>) {
+        let double_dash = self
+            .tokens
             .iter()
-            .filter(|part| part.arg.is_some_and(|arg| arg.get_long() == long));
-        let unknown = self
-            .unknown_flags
-            .iter()
-            .filter(|(name, value)| name == flag && !value.as_bytes().starts_with(b"-"));
-        known
-            .filter_map(|part| part.text.clone())
-            .chain(unknown.map(|(_, value)| value.clone()))
+            .position(|token| token.arg.is_none() && token.has_text("--"));
+        let token = Token {
+            arg: Some(arg),
+            text: Some(value.into()),
+            is_positional: arg.is_positional(),
+            origin,
+        };
+        self.tokens
+            .insert(double_dash.unwrap_or(self.tokens.len()), token);
+    }
+
+    /// Returns the arguments for clap, one per token.
+    pub(crate) fn to_clap_args(&self) -> Vec<OsString> {
+        self.tokens.iter().map(Token::to_clap_arg).collect()
+    }
+
+    /// The former name of [`Self::invoked_command`].
+    #[deprecated(since = "TEMP", note = "renamed to `invoked_command`")]
+    pub(crate) fn verb(&self) -> &'a Command {
+        self.invoked_command()
+    }
+}
+
+#[cfg(test)]
+impl<'a> Argv<'a> {
+    /// Tokenizes the arguments that follow the name of the program.
+    pub(crate) fn from_strs<'s>(
+        root: &'a Command,
+        args: impl IntoIterator<Item = &'s str>,
+    ) -> Argv<'a> {
+        let args: Vec<OsString> = ["op-conductor-init"]
+            .into_iter()
+            .chain(args)
+            .map(OsString::from)
+            .collect();
+        Argv::tokenize(root, &args)
+    }
+
+    /// Returns the arguments for clap that follow the name of the program.
+    pub(super) fn to_strings(&self) -> Vec<String> {
+        self.to_clap_args()
+            .into_iter()
+            .skip(1)
+            .map(|arg| arg.into_string().unwrap())
             .collect()
     }
+}
 
-    /// Adds a value, before the words that can't be flags.
-    pub(crate) fn add(&mut self, arg: &'a Arg, text: impl Into<OsString>, from: Option<String>) {
-        let end = self
-            .parts
-            .iter()
-            .position(|part| part.arg.is_none() && part.text.as_ref().is_some_and(|it| it == "--"));
-        let part = Part {
+impl<'a> Token<'a> {
+    /// Creates a token that is passed to clap unchanged.
+    fn verbatim(argument: &OsStr) -> Token<'a> {
+        Token {
+            text: Some(argument.to_owned()),
+            ..Token::default()
+        }
+    }
+
+    fn flag(arg: &'a Arg, value: Option<&OsStr>) -> Token<'a> {
+        Token {
             arg: Some(arg),
-            text: Some(text.into()),
-            is_argument: arg.is_positional(),
-            from,
-        };
-        self.parts.insert(end.unwrap_or(self.parts.len()), part);
+            text: value.map(OsStr::to_owned),
+            ..Token::default()
+        }
     }
 
-    /// The line for clap. A flag and its value are one word.
-    pub(crate) fn words(&self) -> Vec<OsString> {
-        let word = |part: &Part<'_>| {
-            let mut word = OsString::from(match (part.arg.and_then(Arg::get_long), &part.text) {
-                (Some(long), text) => format!("--{long}{}", if text.is_some() { "=" } else { "" }),
-                // A variable's path is not taken for a flag.
-                (None, Some(text)) if part.from.is_some() && text.as_bytes().starts_with(b"-") => {
-                    "./".to_owned()
-                }
-                _ => String::new(),
-            });
-            word.extend(part.text.as_deref());
-            word
-        };
-        self.parts.iter().map(word).collect()
+    /// Returns whether this is an occurrence of a declared long flag such as `--format`.
+    pub(super) fn is_flag(&self, flag: &str) -> bool {
+        self.arg
+            .is_some_and(|arg| arg.get_long() == flag.strip_prefix("--"))
     }
 
-    /// Gives directories their flags, as in `info DIR` and `restore BACKUP DIR`: those that aren't given, in the order of the help.
-    /// `is_set` says whether a variable has a flag's value.
-    ///
-    /// # Errors
-    /// When one of two directories is missing: which one can't be known.
-    pub(crate) fn place_directories(
-        &mut self,
-        is_set: impl Fn(&Arg) -> bool,
-    ) -> Result<(), Failure> {
-        let is_flag =
-            |arg: &&Arg| DIRECTORIES.contains(&arg.get_id().as_str()) && !arg.is_positional();
-        let mut flags: Vec<&Arg> = self
-            .arguments()
-            .filter(is_flag)
-            .filter(|arg| !self.has(arg))
-            .collect();
-        flags.dedup_by_key(|arg| arg.get_id());
-        if let ([flag], true) = (
-            &flags[..],
-            self.verb()
-                .get_positionals()
-                .any(|it| is_path(it) && !it.is_required_set()),
-        ) {
-            // The directory comes before a file that may be left out.
-            let mut typed: Vec<&mut Part<'a>> = self
-                .parts
-                .iter_mut()
-                .filter(|part| part.is_argument)
-                .collect();
-            let is_typed = typed.len() > 1 || !is_set(flag);
-            let mut file = typed
-                .first_mut()
-                .filter(|_| is_typed)
-                .and_then(|part| part.arg.take());
-            typed
-                .iter_mut()
-                .skip(1)
-                .for_each(|part| part.arg = file.take());
-        }
-        let count = self.parts.iter().filter(|part| part.is_directory()).count();
-        if count == 0 || flags.is_empty() {
-            return Ok(());
-        }
-        if flags.len() > count && flags.iter().any(|arg| !is_set(arg)) {
-            let names = flags
-                .iter()
-                .map(|arg| format!("<{}>", arg.get_value_names().unwrap_or_default().join(" ")));
-            let long = |(arg, name): (&&Arg, String)| {
-                format!("--{} {name}", arg.get_long().unwrap_or_default())
-            };
-            let [short, long] = [
-                names.clone().collect::<Vec<_>>(),
-                flags.iter().zip(names).map(long).collect(),
-            ];
-            flags.retain(|arg| !is_set(arg));
-            if flags.len() > count {
-                let verb = self.verb().get_name();
-                let hint = format!(
-                    "run op-conductor-init {verb} {}, or pass {}",
-                    short.join(" "),
-                    long.join(" ")
-                );
-                let error =
-                    anyhow::anyhow!("{verb} requires two directories, but only one was given");
-                return Err(Failure::unable(error).hint(hint));
+    fn has_text(&self, expected: &str) -> bool {
+        self.text.as_ref().is_some_and(|text| text == expected)
+    }
+
+    /// Returns the token as one argument. A flag is joined to its value, which may begin with a
+    /// dash.
+    fn to_clap_arg(&self) -> OsString {
+        let prefix = match (self.arg.and_then(Arg::get_long), &self.text) {
+            (Some(long), Some(_)) => format!("--{long}="),
+            (Some(long), None) => format!("--{long}"),
+            // A positional path from the environment must not be mistaken for a flag.
+            (None, Some(path)) if self.origin.is_some() && starts_with_dash(path) => {
+                "./".to_owned()
             }
-        }
-        let spare = count.saturating_sub(flags.len());
-        for arg in flags {
-            // Several directories are values of one flag.
-            for _ in 0..=if is_repeatable(arg) { spare } else { 0 } {
-                self.take_directory(|_| true)
-                    .into_iter()
-                    .for_each(|text| self.add(arg, text, None));
-            }
-        }
-        Ok(())
-    }
-
-    /// Takes the first directory that was typed without a flag, if it is one that is `wanted`.
-    pub(crate) fn take_directory(&mut self, wanted: impl Fn(&Path) -> bool) -> Option<OsString> {
-        let at = self.parts.iter().position(Part::is_directory)?;
-        wanted(self.parts[at].text.as_ref()?.as_ref()).then(|| self.parts.remove(at).text)?
+            (None, _) => String::new(),
+        };
+        let mut argument = OsString::from(prefix);
+        argument.extend(self.text.as_deref());
+        argument
     }
 }
 
-impl Part<'_> {
-    /// `./15` is a directory, and 15 an entry of `log`.
-    fn is_directory(&self) -> bool {
-        let text = self.text.as_deref().unwrap_or_default().to_string_lossy();
-        let names_one = || {
-            text.contains('/')
-                || (text.starts_with(char::is_alphabetic) && Path::new(&*text).is_dir())
+/// The state of [`Argv::tokenize`].
+struct Tokenizer<'a, 'args> {
+    argv: Argv<'a>,
+    remaining: Peekable<slice::Iter<'args, OsString>>,
+    /// The number of positional arguments since the last subcommand.
+    positional_count: usize,
+    /// Whether `--` has been read, after which every argument is positional.
+    is_after_double_dash: bool,
+}
+
+impl<'a, 'args> Tokenizer<'a, 'args> {
+    /// Reads all remaining arguments.
+    fn run(mut self) -> Argv<'a> {
+        while let Some(argument) = self.remaining.next() {
+            if self.is_after_double_dash {
+                self.read_positional(argument);
+            } else if argument == "--" {
+                self.is_after_double_dash = true;
+                self.argv.tokens.push(Token::verbatim(argument));
+            } else if starts_with_dash(argument) && argument != "-" {
+                self.read_flag(argument);
+            } else if argument == IGNORED_SUBCOMMAND && self.argv.tokens.len() == 1 {
+                continue;
+            } else if let Some(subcommand) = self.argv.invoked_command().find_subcommand(argument) {
+                self.argv.commands.push(subcommand);
+                self.argv.tokens.push(Token::verbatim(argument));
+                self.positional_count = 0;
+            } else {
+                self.read_positional(argument);
+            }
+        }
+        self.argv
+    }
+
+    /// Reads a flag, and also the next argument if that is its value.
+    fn read_flag(&mut self, argument: &'args OsStr) {
+        let (name, inline_value) = split_flag(argument);
+        if is_one_of(name, &IGNORED_SWITCHES) {
+            return;
+        }
+        if is_one_of(name, &IGNORED_FLAGS_WITH_VALUE) {
+            if inline_value.is_none() {
+                self.remaining.next();
+            }
+            return;
+        }
+        self.argv.requests_help |= is_one_of(argument, &HELP_FLAGS);
+
+        let token = if let Some(arg) = self.argv.flag(name) {
+            Token::flag(arg, inline_value.or_else(|| self.take_value_for(arg)))
+        } else if name == "--state-dir"
+            && let Some(arg) = self.path_list_positional()
+        {
+            // `recover plan` declares its directories as positionals, but also accepts the flag
+            // that the other subcommands use.
+            Token::flag(
+                arg,
+                inline_value.or_else(|| self.remaining.next().map(OsString::as_os_str)),
+            )
+        } else {
+            if let Some(value) = inline_value.or_else(|| self.peek()) {
+                self.argv.unknown_flags.push(UnknownFlag {
+                    name: name.to_owned(),
+                    possible_value: value.to_owned(),
+                });
+            }
+            Token::verbatim(argument)
         };
-        self.is_argument && self.arg.is_none_or(|arg| !is_path(arg) && names_one())
+        self.argv.tokens.push(token);
+    }
+
+    /// Reads a positional argument, and links it to the positional that is declared at its index.
+    fn read_positional(&mut self, argument: &OsStr) {
+        let command = self.argv.invoked_command();
+        self.argv.requests_help |= argument == "help" && command.has_subcommands();
+
+        let variadic = command
+            .get_positionals()
+            .last()
+            .filter(|arg| is_repeatable(arg));
+        let arg = command
+            .get_positionals()
+            .nth(self.positional_count)
+            .or(variadic);
+        // The `log` in `help log` is a topic, and must not be taken for a directory.
+        let is_positional = !self.argv.requests_help;
+        self.argv.tokens.push(Token {
+            arg,
+            is_positional,
+            ..Token::verbatim(argument)
+        });
+        self.positional_count += 1;
+    }
+
+    fn peek(&mut self) -> Option<&'args OsStr> {
+        self.remaining.peek().copied().map(OsString::as_os_str)
+    }
+
+    /// Consumes the next argument if it is the value of `flag`.
+    fn take_value_for(&mut self, flag: &Arg) -> Option<&'args OsStr> {
+        let next = self.peek()?;
+        let takes_separate_value =
+            flag.get_action().takes_values() && !flag.is_require_equals_set();
+        if !takes_separate_value || !self.can_be_value_of(flag, next) {
+            return None;
+        }
+        self.remaining.next();
+        Some(next)
+    }
+
+    /// Returns whether `argument` can be the value of `flag`, as opposed to the next flag. A server
+    /// id such as `-n1` or `--n1` is a value.
+    fn can_be_value_of(&self, flag: &Arg, argument: &OsStr) -> bool {
+        let (name, _) = split_flag(argument);
+        if argument == "--" || is_one_of(argument, &HELP_FLAGS) || self.argv.flag(name).is_some() {
+            return false;
+        }
+        let takes_server_id = flag
+            .get_long()
+            .is_some_and(|long| SERVER_ID_FLAGS.contains(&long));
+        takes_server_id || !argument.as_bytes().starts_with(b"--")
+    }
+
+    /// Returns the positional of the invoked command that takes several paths, if it has one.
+    fn path_list_positional(&self) -> Option<&'a Arg> {
+        self.argv
+            .invoked_command()
+            .get_positionals()
+            .find(|arg| takes_path(arg) && is_repeatable(arg))
     }
 }
 
-pub(crate) fn is_path(arg: &Arg) -> bool {
+/// Splits `--name=value` into its name and its value.
+fn split_flag(argument: &OsStr) -> (&OsStr, Option<&OsStr>) {
+    let mut halves = argument
+        .as_bytes()
+        .splitn(2, |byte| *byte == b'=')
+        .map(OsStr::from_bytes);
+    let name = halves.next().unwrap_or_default();
+    (name, halves.next())
+}
+
+fn is_one_of(argument: &OsStr, candidates: &[&str]) -> bool {
+    candidates.iter().any(|candidate| argument == *candidate)
+}
+
+fn starts_with_dash(argument: &OsStr) -> bool {
+    argument.as_bytes().starts_with(b"-")
+}
+
+/// Returns whether clap parses the values of `arg` as paths.
+pub(super) fn takes_path(arg: &Arg) -> bool {
     arg.get_value_parser().type_id() == TypeId::of::<PathBuf>()
 }
 
-pub(crate) fn is_repeatable(arg: &Arg) -> bool {
+/// Returns whether `arg` can be given more than once.
+pub(super) fn is_repeatable(arg: &Arg) -> bool {
     matches!(arg.get_action(), ArgAction::Append)
 }
 
@@ -363,83 +450,12 @@ pub(crate) fn is_repeatable(arg: &Arg) -> bool {
 mod tests {
     use super::*;
 
-    /// The words after the program's name; `variable` is the flag that has a variable.
-    fn placed(line: &str, variable: &str) -> Result<String, String> {
-        let words: Vec<OsString> = ["x"]
-            .into_iter()
-            .chain(line.split(' '))
-            .map(OsString::from)
-            .collect();
+    /// Returns a command line as it is passed to clap.
+    fn retokenize(command_line: &str) -> String {
         let command = crate::cli::command();
-        let mut line = Line::new(&command, &words);
-        line.place_directories(|arg| arg.get_id() == variable)
-            .map_err(|error| error.to_string())?;
-        Ok(line.words()[1..]
-            .iter()
-            .map(|word| word.to_str().unwrap())
-            .collect::<Vec<_>>()
-            .join(" "))
-    }
-
-    #[test]
-    fn a_directory_needs_no_flag() {
-        for (typed, meant) in [
-            ("info DIR", "info --state-dir=DIR"),
-            (
-                "info --format json DIR",
-                "info --format=json --state-dir=DIR",
-            ),
-            ("log ./15", "log --state-dir=./15"),
-            ("log -q a/b ~3", "log --quiet ~3 --state-dir=a/b"),
-            (
-                "log search a/b --block 7",
-                "log search --block=7 --state-dir=a/b",
-            ),
-            ("backup DIR TO", "backup --state-dir=DIR --backup-dir=TO"),
-            (
-                "backup TO --state-dir=DIR",
-                "backup --state-dir=DIR --backup-dir=TO",
-            ),
-            (
-                "restore BACKUP DIR --force",
-                "restore --force --backup-dir=BACKUP --state-dir=DIR",
-            ),
-            (
-                "compact DIR --in-place",
-                "compact --in-place --state-dir=DIR",
-            ),
-            (
-                "backup A B TO",
-                "backup --state-dir=A --state-dir=B --backup-dir=TO",
-            ),
-            ("info -- -a", "info --state-dir=-a --"),
-            (
-                "recover plan --state-dir A --state-dir=B",
-                "recover plan A B",
-            ),
-            ("snapshot DIR", "snapshot --state-dir=DIR"),
-            ("log import DIR a/b", "log import a/b --state-dir=DIR"),
-            ("log import DIR", "log import --state-dir=DIR"),
-        ] {
-            assert_eq!(placed(typed, ""), Ok(meant.to_owned()), "{typed}");
-        }
-    }
-
-    #[test]
-    fn words_with_another_meaning_stay() {
-        for line in [
-            "log 15",
-            "log --state-dir=DIR 5..7",
-            "log diff a b",
-            "log import a/b",
-            "info --state-dir=DIR b",
-            "recover apply a/plan.json --state-dir=DIR",
-            "snapshot show 1-2-3 --state-dir=a",
-            "explain a/b",
-            "backups list a/b",
-        ] {
-            assert_eq!(placed(line, "state_dir"), Ok(line.to_owned()));
-        }
+        Argv::from_strs(&command, command_line.split(' '))
+            .to_strings()
+            .join(" ")
     }
 
     #[test]
@@ -447,52 +463,21 @@ mod tests {
         let command = crate::cli::command().mut_subcommand("generate", |generate| {
             generate.mut_arg("only", |arg| arg.value_name("SERVER"))
         });
-        let line = Line::new(
-            &command,
-            &["x", "generate", "--only", "--n1"].map(OsString::from),
-        );
-        assert_eq!(line.words()[2..], ["--only=--n1"]);
+        let argv = Argv::from_strs(&command, ["generate", "--only", "--n1"]);
+        assert_eq!(argv.to_strings(), ["generate", "--only=--n1"]);
     }
 
     #[test]
-    fn words_of_the_go_tool_are_left_out() {
-        for line in [
+    fn arguments_of_the_go_tool_are_dropped() {
+        for command_line in [
             "raft info",
             "--log.level debug info --log.color --log.pid=true",
             "--log.format=json raft info",
         ] {
-            assert_eq!(placed(line, ""), Ok("info".to_owned()));
+            assert_eq!(retokenize(command_line), "info");
         }
-        for line in ["explain raft --log.levels", "explain -- --log.level"] {
-            assert_eq!(placed(line, ""), Ok(line.to_owned()));
+        for command_line in ["explain raft --log.levels", "explain -- --log.level"] {
+            assert_eq!(retokenize(command_line), command_line);
         }
-    }
-
-    #[test]
-    fn one_directory_of_two_is_enough_when_a_variable_has_the_other() {
-        assert_eq!(
-            placed("backup TO", "state_dir"),
-            Ok("backup --backup-dir=TO".to_owned())
-        );
-        assert_eq!(
-            placed("backup DIR", "backup_dir"),
-            Ok("backup --state-dir=DIR".to_owned())
-        );
-        assert_eq!(
-            placed("info DIR", "state_dir"),
-            Ok("info --state-dir=DIR".to_owned()),
-            "what is typed counts"
-        );
-        let refused = placed("backup DIR", "").unwrap_err();
-        assert!(
-            refused.contains("backup <DIR> <TO>")
-                && refused.contains("--state-dir <DIR> --backup-dir <TO>"),
-            "{refused}"
-        );
-        assert!(
-            placed("restore K", "")
-                .unwrap_err()
-                .contains("restore <BACKUP> <DIR>")
-        );
     }
 }

@@ -1,4 +1,4 @@
-//! A file with flags, for those who run the same checks in many places: a table for each verb, a key for each flag.
+//! Reads TOML config files, which have a table for each subcommand and a key for each flag.
 //!
 //! ```toml
 //! [gate]
@@ -8,9 +8,10 @@
 //! ignore = ["CLUSTER-006"]
 //! ```
 //!
-//! Values are as those of variables. A flag counts more, and a variable too.
+//! Values have the same syntax as those of environment variables. Flags and environment variables
+//! override them.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
@@ -20,144 +21,177 @@ use crate::cli::failure::Failure;
 use crate::durable::read_given;
 use crate::report::{TextError, decode_text, describe_toml_error, plain};
 
-/// More than anybody would write.
-const MAX_LEN: u64 = 1 << 20;
+const MAX_FILE_LEN: u64 = 1 << 20;
 
-/// The paths of a list, with colons between them. One that exists is meant, whatever it is called.
-pub(crate) fn paths(list: &OsStr) -> Vec<PathBuf> {
-    let meant = |path: &OsStr| -> OsString {
-        path.to_str()
-            .filter(|_| !Path::new(path).exists())
-            .map_or(path, |text| plain(text).as_ref())
-            .to_owned()
-    };
-    std::env::split_paths(&meant(list))
-        .map(|path| meant(path.as_os_str()).into())
+/// The contents of a config file.
+pub(super) struct ConfigFile {
+    pub(super) entries: Vec<ConfigEntry>,
+    /// The first error. The entries are then incomplete, and only serve to find the reports in
+    /// which to record the failure.
+    pub(super) failure: Option<Failure>,
+}
+
+/// One key of a config file, and its value.
+pub(super) struct ConfigEntry {
+    /// The key with the names of its tables, such as `gate.target`.
+    pub(super) key: String,
+    /// The value as text. The items of an array are separated by commas.
+    pub(super) value: String,
+}
+
+/// Splits a colon-separated list of paths.
+pub(super) fn split_paths(list: &OsStr) -> Vec<PathBuf> {
+    std::env::split_paths(trim_unless_exists(list))
+        .map(|path| trim_unless_exists(path.as_os_str()).into())
         .collect()
 }
 
-/// The contents of a configuration file.
-pub(crate) struct ConfigFile {
-    /// Keys with the names of their tables, as in `gate.target`, and their values.
-    pub values: Vec<(String, String)>,
-    /// The first error. The values are then incomplete, and only serve to find the reports in which to record the failure.
-    pub failure: Option<Failure>,
-}
-
-/// Reads a configuration file, or as much of it as is valid.
-pub(crate) fn read(path: &Path) -> ConfigFile {
-    let mut values = Vec::new();
-    let result = read_into(path, &mut values)
-        .with_context(|| format!("cannot load the configuration file {}", path.display()));
-    ConfigFile {
-        values,
-        failure: result.err().map(Failure::unable),
+/// Removes stray quotes and white space around a path, unless a file has exactly that name.
+fn trim_unless_exists(path: &OsStr) -> &OsStr {
+    match path.to_str() {
+        Some(text) if !Path::new(path).exists() => OsStr::new(plain(text)),
+        _ => path,
     }
 }
 
-fn read_into(path: &Path, values: &mut Vec<(String, String)>) -> anyhow::Result<()> {
-    let bytes = read_given(path, MAX_LEN)?;
+/// Reads a config file, or as much of it as is valid.
+pub(super) fn read(path: &Path) -> ConfigFile {
+    let mut entries = Vec::new();
+    let result = read_entries(path, &mut entries)
+        .with_context(|| format!("cannot load the configuration file {}", path.display()));
+    ConfigFile {
+        entries,
+        failure: result.err().map(Failure::new),
+    }
+}
+
+/// Reads the file into `entries`. If the file is invalid, they are those of its valid lines.
+fn read_entries(path: &Path, entries: &mut Vec<ConfigEntry>) -> anyhow::Result<()> {
+    let bytes = read_given(path, MAX_FILE_LEN)?;
     let text = match decode_text(&bytes) {
-        // An empty file sets nothing.
         Err(TextError::Empty) => return Ok(()),
-        text => text?,
+        decoded => decoded?,
     };
     let result = match text.parse() {
-        Ok(table) => add("", &table, values),
+        Ok(table) => flatten_table("", &table, entries),
         Err(error) => Err(anyhow!("invalid TOML: {}", describe_toml_error(&error))),
     };
     if result.is_err() {
-        *values = values_of_valid_lines(&text);
+        *entries = entries_of_valid_lines(&text);
     }
     result
 }
 
-/// Returns the values of the lines that are valid on their own, in a file that is not valid as a whole.
-fn values_of_valid_lines(text: &str) -> Vec<(String, String)> {
-    let mut values = Vec::new();
+/// Returns the entries of the lines that are valid on their own, in a file that is invalid.
+fn entries_of_valid_lines(text: &str) -> Vec<ConfigEntry> {
+    let mut entries = Vec::new();
     let mut table_header = "";
     for line in text.lines() {
         if line.trim_start().starts_with('[') {
             table_header = line;
         } else if let Ok(table) = format!("{table_header}\n{line}").parse() {
-            _ = add("", &table, &mut values);
+            _ = flatten_table("", &table, &mut entries);
         }
     }
-    values
+    entries
 }
 
-fn add(above: &str, table: &Table, values: &mut Vec<(String, String)>) -> anyhow::Result<()> {
-    for (key, value) in table {
-        let key = format!("{above}{key}");
+/// Appends the values of `table` and its nested tables to `entries`, with `prefix` before each key.
+fn flatten_table(
+    prefix: &str,
+    table: &Table,
+    entries: &mut Vec<ConfigEntry>,
+) -> anyhow::Result<()> {
+    for (name, value) in table {
+        let key = format!("{prefix}{name}");
         match value {
-            Value::Table(below) => add(&format!("{key}."), below, values)?,
+            Value::Table(nested) => flatten_table(&format!("{key}."), nested, entries)?,
             Value::Array(items) => {
-                let items: anyhow::Result<Vec<String>> =
-                    items.iter().map(|item| text(&key, item)).collect();
-                values.push((key, items?.join(",")));
+                let items: Vec<String> = items
+                    .iter()
+                    .map(|item| scalar_to_string(&key, item))
+                    .collect::<anyhow::Result<_>>()?;
+                entries.push(ConfigEntry {
+                    key,
+                    value: items.join(","),
+                });
             }
-            value => values.push((key.clone(), text(&key, value)?)),
+            scalar => {
+                let value = scalar_to_string(&key, scalar)?;
+                entries.push(ConfigEntry { key, value });
+            }
         }
     }
     Ok(())
 }
 
-fn text(key: &str, value: &Value) -> anyhow::Result<String> {
-    Ok(match value {
-        Value::String(text) => text.clone(),
-        Value::Integer(number) => number.to_string(),
-        Value::Boolean(yes) => yes.to_string(),
+fn scalar_to_string(key: &str, value: &Value) -> anyhow::Result<String> {
+    match value {
+        Value::String(text) => Ok(text.clone()),
+        Value::Integer(number) => Ok(number.to_string()),
+        Value::Boolean(boolean) => Ok(boolean.to_string()),
         other => bail!(
             "{key}: expected a string, an integer or a boolean, found {}",
             other.type_str()
         ),
-    })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn values(text: &str) -> anyhow::Result<Vec<(String, String)>> {
-        let mut values = Vec::new();
-        add("", &text.parse()?, &mut values).map(|()| values)
+    /// Returns the entries of a TOML document as sorted `key=value` strings.
+    fn flatten(text: &str) -> anyhow::Result<Vec<String>> {
+        let mut entries = Vec::new();
+        flatten_table("", &text.parse()?, &mut entries)?;
+        let mut lines: Vec<String> = entries
+            .iter()
+            .map(|entry| format!("{}={}", entry.key, entry.value))
+            .collect();
+        lines.sort();
+        Ok(lines)
     }
 
     #[test]
-    fn a_file_is_read_as_editors_save_it_and_found_by_a_name_in_quotes() {
+    fn list_of_paths_may_be_quoted() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("a.toml");
+        let quoted = format!("\"{}:b.toml\"", path.display());
+        assert_eq!(split_paths(quoted.as_ref()), [path, "b.toml".into()]);
+    }
+
+    #[test]
+    fn file_may_have_a_byte_order_mark_or_be_empty() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("a.toml");
         let text = "\u{feff}format = 'json'";
         let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let quoted = OsString::from(format!("\"{}:b.toml\"", path.display()));
-        assert_eq!(paths(&quoted), [path.clone(), "b.toml".into()]);
-        for (bytes, keys) in [(text.as_bytes(), 1), (&utf16, 1), (b"", 0), (b"\n", 0)] {
+        for (bytes, entry_count) in [(text.as_bytes(), 1), (&utf16, 1), (b"", 0), (b"\n", 0)] {
             std::fs::write(&path, bytes).unwrap();
             let file = read(&path);
-            assert_eq!((file.values.len(), file.failure.is_none()), (keys, true));
+            assert!(file.failure.is_none());
+            assert_eq!(file.entries.len(), entry_count);
         }
     }
 
     #[test]
-    fn a_table_is_a_verb_and_a_key_its_flag() {
+    fn tables_become_key_prefixes() {
         let text = "state-dir = 'raft-state'\n[gate]\ntarget = ['v0.9.3', 'v0.9.4']\nparallel = 2\n[log.export]\nforce = true";
-        let expected = [
-            ("gate.parallel", "2"),
-            ("gate.target", "v0.9.3,v0.9.4"),
-            ("log.export.force", "true"),
-            ("state-dir", "raft-state"),
-        ];
-        let mut found = values(text).unwrap();
-        found.sort();
         assert_eq!(
-            found,
-            expected.map(|(name, value)| (name.to_owned(), value.to_owned()))
+            flatten(text).unwrap(),
+            [
+                "gate.parallel=2",
+                "gate.target=v0.9.3,v0.9.4",
+                "log.export.force=true",
+                "state-dir=raft-state"
+            ]
         );
-        assert!(
-            values("[gate]\ntarget = [[]]")
-                .unwrap_err()
-                .to_string()
-                .starts_with("gate.target: ")
-        );
+    }
+
+    #[test]
+    fn nested_array_is_refused_with_its_key() {
+        let error = flatten("[gate]\ntarget = [[]]").unwrap_err().to_string();
+        assert!(error.starts_with("gate.target: "), "{error}");
     }
 }

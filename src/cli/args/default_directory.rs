@@ -1,89 +1,129 @@
-//! The directory of a command that only reads, when neither the line nor a variable names one: that of the op-conductor of this
-//! machine, else where `generate` writes. Commands that replace state never guess.
+//! Chooses the state directory of a read-only subcommand if none was given.
+//!
+//! The default is the directory of the local op-conductor, or else the one that `generate` writes
+//! by default. Subcommands that replace state have no default.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use crate::cli::args::argv::Line;
+use super::argv::Argv;
 use crate::cli::failure::{Failure, Verdict};
-use crate::cli::render::text::path_word;
+use crate::cli::render::text::shell_quote_path;
 use crate::host::Processes;
 use crate::state::{Depth, Node, Servers};
 
-const READING: [&str; 4] = ["info", "verify", "log", "snapshot"];
-/// Verbs below these that write.
-const WRITING: [&str; 2] = ["import", "cut"];
+const READ_ONLY_SUBCOMMANDS: [&str; 4] = ["info", "verify", "log", "snapshot"];
+/// The subcommands of `log` that modify state.
+const WRITING_LOG_SUBCOMMANDS: [&str; 2] = ["import", "cut"];
 
-/// A directory that was guessed.
-pub(crate) struct Guess {
-    /// Says which one.
-    pub(crate) line: String,
-    /// Whether it has files that have run, though no op-conductor was found: they may be an old copy.
-    is_doubtful: bool,
+/// A state directory that was chosen automatically.
+pub(crate) struct DefaultDirectory {
+    path: PathBuf,
+    /// The note that names the directory for the operator.
+    pub(crate) note: String,
+    /// Whether the state has been used although no op-conductor was found. It may be an old copy.
+    may_be_outdated: bool,
 }
 
-/// Adds the directory to a line that needs one. `usual` is taken where no op-conductor is.
-pub(crate) fn directory(
-    line: &mut Line<'_>,
-    here: &Processes,
-    usual: &Path,
-) -> Result<Option<Guess>, Failure> {
-    let verb = line.verbs.get(1).map_or("", |verb| verb.get_name());
-    let reads = READING.contains(&verb) && !WRITING.contains(&line.verb().get_name());
-    let Some(flag) = line
-        .flag("--state-dir")
-        .filter(|flag| reads && !line.has(flag))
-    else {
+/// Adds `--state-dir` to a read-only subcommand that lacks it, if a default exists. `fallback` is
+/// used if this host has no op-conductor.
+///
+/// # Errors
+/// Fails if this host has several op-conductors.
+pub(crate) fn add_if_missing(
+    argv: &mut Argv<'_>,
+    processes: &Processes,
+    fallback: &Path,
+) -> Result<Option<DefaultDirectory>, Failure> {
+    let Some(flag) = argv.flag("--state-dir") else {
         return Ok(None);
     };
-    let conductors = here.conductors();
-    let dirs: Vec<PathBuf> = conductors.iter().filter_map(|it| it.dir.clone()).collect();
-    let (dir, first, is_doubtful) = match (dirs.as_slice(), Servers::find(usual)) {
-        ([], Ok(servers)) if conductors.is_empty() => {
-            let has_run = |dir| Node::look(dir, Depth::Content).map_or(true, |node| node.has_run());
-            (
-                usual,
-                "note: no op-conductor was found on this host, so this command reads",
-                servers.dirs().iter().any(has_run),
-            )
-        }
-        // `verify` asks those that run.
-        (dirs, _) if dirs.is_empty() || verb == "verify" => return Ok(None),
-        ([dir], _) => (
-            dir.as_path(),
-            "note: reading the state of the local op-conductor in",
-            false,
-        ),
-        (dirs, _) => {
-            let dirs: Vec<String> = dirs.iter().map(|dir| path_word(dir)).collect();
-            let error =
-                anyhow!("no state directory was given, and this host has several op-conductors");
-            return Err(Failure::unable(error).hint(format!(
-                "pass one of these directories: {}",
-                dirs.join(", ")
-            )));
-        }
+    if argv.has(flag) || !is_read_only(argv) {
+        return Ok(None);
+    }
+
+    let conductors = processes.conductors();
+    let default = if conductors.is_empty() {
+        DefaultDirectory::from_fallback(fallback)
+    } else if argv.subcommand_name() == Some("verify") {
+        // Without a directory, `verify` queries the running op-conductors.
+        None
+    } else {
+        let dirs: Vec<PathBuf> = conductors
+            .iter()
+            .filter_map(|conductor| conductor.dir.clone())
+            .collect();
+        DefaultDirectory::from_conductor_dirs(&dirs)?
     };
-    line.add(flag, dir, None);
-    Ok(Some(Guess {
-        line: format!("{first} {}", dir.display()),
-        is_doubtful,
-    }))
+
+    if let Some(default) = &default {
+        argv.add(flag, &default.path, None);
+    }
+    Ok(default)
 }
 
-impl Guess {
-    /// Files that may be an old copy are never called fine.
-    pub(crate) fn limit(&self, verdict: Verdict) -> Result<Verdict, Failure> {
-        if verdict != Verdict::Fine || !self.is_doubtful {
+fn is_read_only(argv: &Argv<'_>) -> bool {
+    argv.subcommand_name()
+        .is_some_and(|name| READ_ONLY_SUBCOMMANDS.contains(&name))
+        && !WRITING_LOG_SUBCOMMANDS.contains(&argv.invoked_command().get_name())
+}
+
+impl DefaultDirectory {
+    /// Chooses `path` if it contains Raft state.
+    fn from_fallback(path: &Path) -> Option<DefaultDirectory> {
+        let servers = Servers::find(path).ok()?;
+        // State that cannot be read may have been used.
+        let may_be_outdated = servers
+            .dirs()
+            .iter()
+            .any(|dir| Node::look(dir, Depth::Content).map_or(true, |node| node.has_run()));
+        Some(DefaultDirectory {
+            path: path.to_owned(),
+            note: format!(
+                "note: no op-conductor was found on this host, so this command reads {}",
+                path.display()
+            ),
+            may_be_outdated,
+        })
+    }
+
+    /// Chooses the directory of the only local op-conductor, and fails if there are several.
+    fn from_conductor_dirs(dirs: &[PathBuf]) -> Result<Option<DefaultDirectory>, Failure> {
+        match dirs {
+            [] => Ok(None),
+            [path] => Ok(Some(DefaultDirectory {
+                path: path.clone(),
+                note: format!(
+                    "note: reading the state of the local op-conductor in {}",
+                    path.display()
+                ),
+                may_be_outdated: false,
+            })),
+            _ => {
+                let quoted: Vec<String> = dirs.iter().map(|dir| shell_quote_path(dir)).collect();
+                let error = anyhow!(
+                    "no state directory was given, and this host has several op-conductors"
+                );
+                Err(Failure::new(error).hint(format!(
+                    "pass one of these directories: {}",
+                    quoted.join(", ")
+                )))
+            }
+        }
+    }
+
+    /// Turns a successful verdict into a failure if the directory may be an outdated copy.
+    pub(crate) fn check_verdict(&self, verdict: Verdict) -> Result<Verdict, Failure> {
+        if verdict != Verdict::Fine || !self.may_be_outdated {
             return Ok(verdict);
         }
         let error = anyhow!(
             "./raft-state may be an outdated copy, because its state has been used but no op-conductor was found on this host"
         );
-        Err(Failure::unable(error)
+        Err(Failure::new(error)
             .hint("to check these files anyway, pass the directory explicitly")
-            .after_answer())
+            .after_printed_result())
     }
 }
 
@@ -91,44 +131,78 @@ impl Guess {
 mod tests {
     use std::fs;
 
+    use tempfile::TempDir;
+
     use super::*;
     use crate::cluster::{ClusterSpec, SpecText};
     use crate::durable::{LOCK_TIMEOUT, Root};
     use crate::generate::{WriteOptions, write};
     use crate::plan::Plan;
 
-    /// The last word of the line, and how a fine answer ends.
-    fn guessed(typed: &str, proc: &Path, usual: &Path) -> Option<(String, u8)> {
-        let command = crate::cli::command();
-        let mut line = Line::new(
-            &command,
-            &format!("x {typed}")
-                .split(' ')
-                .map(Into::into)
-                .collect::<Vec<_>>(),
-        );
-        let guess = directory(&mut line, &Processes::at(proc), usual).unwrap()?;
-        let status = guess
-            .limit(Verdict::Fine)
-            .map_or_else(|failure| failure.exit_code(), Verdict::exit_code);
-        Some((line.words().pop()?.into_string().unwrap(), status))
+    /// A host with a fake `/proc` and a fallback directory, both initially empty.
+    struct TestHost {
+        proc: TempDir,
+        fallback: TempDir,
+    }
+
+    impl TestHost {
+        fn new() -> TestHost {
+            TestHost {
+                proc: tempfile::tempdir().unwrap(),
+                fallback: tempfile::tempdir().unwrap(),
+            }
+        }
+
+        /// Creates a host whose fallback directory has freshly generated state for the server `a`.
+        fn with_generated_state() -> TestHost {
+            let host = TestHost::new();
+            let spec = ClusterSpec::parse(&SpecText::new("a:1", "a", "a")).unwrap();
+            let root = Root::open(host.fallback.path(), None, LOCK_TIMEOUT).unwrap();
+            write(&Plan::new(&spec), root, &WriteOptions::default()).unwrap();
+            host
+        }
+
+        /// Adds a snapshot, which only state that has been used can have.
+        fn mark_state_as_used(&self) {
+            let snapshot = self.fallback.path().join("a/snapshots/1-2-3");
+            fs::create_dir_all(&snapshot).unwrap();
+            let meta = r#"{"Version":1,"ID":"1-2-3","Index":2,"Term":1,"Configuration":{"Servers":[]},"Size":0}"#;
+            fs::write(snapshot.join("meta.json"), meta).unwrap();
+        }
+
+        fn fallback_flag(&self) -> String {
+            format!("--state-dir={}", self.fallback.path().display())
+        }
+
+        /// Returns the flag that is added to a command line, and the exit status if the subcommand
+        /// finds no error.
+        fn default_for(&self, command_line: &str) -> Option<(String, u8)> {
+            let command = crate::cli::command();
+            let mut argv = Argv::from_strs(&command, command_line.split(' '));
+            let processes = Processes::at(self.proc.path());
+            let default = add_if_missing(&mut argv, &processes, self.fallback.path()).unwrap()?;
+            let exit_code = match default.check_verdict(Verdict::Fine) {
+                Ok(verdict) => verdict.exit_code(),
+                Err(failure) => failure.exit_code(),
+            };
+            Some((argv.to_strings().pop()?, exit_code))
+        }
     }
 
     #[test]
-    fn only_reading_commands_guess_and_files_that_have_run_are_not_fine() {
-        let (proc, dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let guessed = |typed| guessed(typed, proc.path(), dir.path());
-        assert_eq!(guessed("info"), None, "nothing is there");
-        let spec = ClusterSpec::parse(&SpecText::new("a:1", "a", "a")).unwrap();
-        write(
-            &Plan::new(&spec),
-            Root::open(dir.path(), None, LOCK_TIMEOUT).unwrap(),
-            &WriteOptions::default(),
-        )
-        .unwrap();
-        let flag = format!("--state-dir={}", dir.path().display());
+    fn empty_fallback_is_not_chosen() {
+        assert_eq!(TestHost::new().default_for("info"), None);
+    }
+
+    #[test]
+    fn only_read_only_subcommands_have_a_default() {
+        let host = TestHost::with_generated_state();
         for typed in ["info", "verify", "log 5", "log stats", "snapshot list"] {
-            assert_eq!(guessed(typed), Some((flag.clone(), 0)), "{typed}");
+            assert_eq!(
+                host.default_for(typed),
+                Some((host.fallback_flag(), 0)),
+                "{typed}"
+            );
         }
         for typed in [
             "restore",
@@ -139,16 +213,22 @@ mod tests {
             "recover apply",
             "info --state-dir=a",
         ] {
-            assert_eq!(guessed(typed), None, "{typed}");
+            assert_eq!(host.default_for(typed), None, "{typed}");
         }
-        // A snapshot is what only a server that ran has.
-        let snapshot = dir.path().join("a/snapshots/1-2-3");
-        fs::create_dir_all(&snapshot).unwrap();
-        let meta = r#"{"Version":1,"ID":"1-2-3","Index":2,"Term":1,"Configuration":{"Servers":[]},"Size":0}"#;
-        fs::write(snapshot.join("meta.json"), meta).unwrap();
-        assert_eq!(guessed("verify"), Some((flag, 2)));
+    }
 
-        let process = proc.path().join("7");
+    #[test]
+    fn used_state_in_the_fallback_is_never_reported_as_ok() {
+        let host = TestHost::with_generated_state();
+        host.mark_state_as_used();
+        assert_eq!(host.default_for("verify"), Some((host.fallback_flag(), 2)));
+    }
+
+    #[test]
+    fn local_op_conductor_takes_precedence_over_the_fallback() {
+        let host = TestHost::with_generated_state();
+        host.mark_state_as_used();
+        let process = host.proc.path().join("7");
         fs::create_dir_all(process.join("fd")).unwrap();
         fs::write(process.join("comm"), "op-conductor\n").unwrap();
         fs::write(
@@ -156,10 +236,15 @@ mod tests {
             "op-conductor\0--raft.server.id=n1\0--raft.storage.dir=/data\0",
         )
         .unwrap();
+
         assert_eq!(
-            guessed("info"),
+            host.default_for("info"),
             Some(("--state-dir=/data/n1".to_owned(), 0))
         );
-        assert_eq!(guessed("verify"), None, "it asks");
+        assert_eq!(
+            host.default_for("verify"),
+            None,
+            "verify queries the process instead"
+        );
     }
 }

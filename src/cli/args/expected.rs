@@ -1,51 +1,54 @@
-//! The file of `verify --expect`: who should be in the cluster, or what state each server should have.
+//! Reads the file of `verify --expect`, which is a list of members or a recovery plan.
 
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
 
-use crate::cli::args::members_file as members;
+use super::input_file::read_text;
+use super::members_file;
 use crate::cli::failure::Failure;
 use crate::cluster::MembersFile;
-use crate::recover::{
-    PlanFile, {self},
-};
+use crate::recover::{self, PlanFile};
 use crate::report::Finding;
 use crate::verify::{Report, compare_members};
 
 const FLAG: &str = "--expect";
-/// A list of members, or a plan, of more bytes isn't read.
-const MAX_LEN: u64 = 64 << 20;
+const MAX_FILE_LEN: u64 = 64 << 20;
 
-/// What is expected of a cluster.
-pub(crate) enum Expected {
-    /// The members that it should have, and the file that names them.
+/// The state that `verify --expect` compares a cluster with.
+pub(crate) enum ExpectedCluster {
+    /// The members that the cluster should have, and the path of the file that lists them.
     Members(MembersFile, PathBuf),
-    /// What each server should have.
+    /// A recovery plan that every server should have applied.
     Plan(Box<PlanFile>),
 }
 
-impl Expected {
-    pub(crate) fn read(file: &Path) -> Result<Expected, Failure> {
-        let text = members::read_text(FLAG, file, MAX_LEN)?;
+/// The former name of [`ExpectedCluster`].
+#[deprecated(since = "TEMP", note = "renamed to `ExpectedCluster`")]
+pub(crate) type Expected = ExpectedCluster;
+
+impl ExpectedCluster {
+    /// Reads a file, and detects from its content which kind it is.
+    pub(crate) fn read(path: &Path) -> Result<ExpectedCluster, Failure> {
+        let text = read_text(FLAG, path, MAX_FILE_LEN)?;
         if PlanFile::is_one(text.as_bytes()) {
-            let fail = |reason| Failure::unable(anyhow!("{FLAG}: {}: {reason}", file.display()));
-            return Ok(Expected::Plan(
-                PlanFile::decode(text.as_bytes()).map_err(fail)?.into(),
-            ));
+            let plan = PlanFile::decode(text.as_bytes())
+                .map_err(|reason| Failure::new(anyhow!("{FLAG}: {}: {reason}", path.display())))?;
+            return Ok(ExpectedCluster::Plan(Box::new(plan)));
         }
-        let members =
-            MembersFile::parse(&text).map_err(|error| members::failure(FLAG, file, error))?;
-        Ok(Expected::Members(members, file.to_owned()))
+        let members = MembersFile::parse(&text)
+            .map_err(|error| members_file::to_failure(FLAG, path, error))?;
+        Ok(ExpectedCluster::Members(members, path.to_owned()))
     }
 
-    /// How the servers differ from it.
-    pub(crate) fn compare(&self, Report { nodes, .. }: &Report) -> Result<Vec<Finding>, Failure> {
+    /// Returns a finding for each way in which the verified servers differ from the expectation.
+    pub(crate) fn compare(&self, report: &Report) -> Result<Vec<Finding>, Failure> {
         match self {
-            Expected::Members(it, file) => {
-                compare_members(it, nodes).map_err(|error| members::failure(FLAG, file, error))
+            ExpectedCluster::Members(members, path) => compare_members(members, &report.nodes)
+                .map_err(|error| members_file::to_failure(FLAG, path, error)),
+            ExpectedCluster::Plan(plan) => {
+                recover::compare(plan, &report.nodes).map_err(Failure::new)
             }
-            Expected::Plan(plan) => recover::compare(plan, nodes).map_err(Failure::unable),
         }
     }
 }

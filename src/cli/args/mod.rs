@@ -1,15 +1,31 @@
 //! Turns the command line, environment variables and config files into typed options.
+//!
+//! Arguments pass through these stages:
+//!
+//! 1. [`argv`] splits the command line into tokens, and links each to its clap definition.
+//! 2. [`positional_directories`] assigns a bare `DIR` to `--state-dir` or `--backup-dir`.
+//! 3. [`mod@env`] adds the values of environment variables and [`config`] files.
+//! 4. [`normalize`] removes stray quotes and white space, and refuses unexpanded placeholders.
+//! 5. [`default_directory`] chooses a state directory for a read-only subcommand that has none.
+//! 6. clap validates the result, and converts it to the options of the subcommand with the parsers
+//!    in [`values`].
+//!
+//! clap's definitions are the only declaration of the flags. Stages 1 to 4 exist because clap has
+//! no equivalent, and each module gives the reason. The remaining modules hold the help, and
+//! options that several subcommands share.
 
 pub(crate) mod argv;
-pub(crate) mod config;
+mod config;
 pub(crate) mod default_directory;
 pub(crate) mod env;
 pub(crate) mod expected;
 pub(crate) mod help;
+mod input_file;
 pub(crate) mod members_file;
 pub(crate) mod normalize;
 pub(crate) mod op_cdtr;
-pub(crate) mod path_url;
+mod path_url;
+mod positional_directories;
 pub(crate) mod redact;
 pub(crate) mod secret;
 pub(crate) mod shared;

@@ -1,89 +1,120 @@
-//! What users of op-cdtr type, and what they type here: its verbs are answered, and its variables are reported.
+//! Points users of op-cdtr, a similar tool, to the equivalent subcommands and environment
+//! variables.
 
 use std::ffi::OsString;
 
+use anyhow::anyhow;
+
 use crate::cli::failure::Failure;
 
-const PREFIX: &str = "OP_CDTR_";
-/// Its verbs, why they aren't here, and what to type instead.
-const VERBS: [(&[&str], &str, &str); 4] = [
-    (
-        &["raft", "recover"],
-        "a recovery is planned once for all servers, and then applied on each host",
-        "run op-conductor-init recover plan DIR... --output plan.json, then op-conductor-init recover apply plan.json --state-dir DIR --only ID",
-    ),
-    (
-        &["raft", "edit"],
-        "the unsafe head is set on all servers at once, because editing one server can make the logs diverge",
-        "run op-conductor-init recover plan DIR... --execution-rpc URL --output plan.json. For a new cluster, run op-conductor-init generate --execution-rpc URL",
-    ),
-    (
-        &["raft", "search"],
-        "`log search` finds log entries",
-        "run op-conductor-init log search --state-dir DIR --block NUMBER",
-    ),
-    (
-        &["bootstrap"],
-        "`generate` bootstraps a cluster for an unmodified op-conductor",
-        "run op-conductor-init generate --execution-rpc URL ..., then start op-conductor with --raft.bootstrap=false",
-    ),
-];
-/// Words after `raft recover` that are meant for `recover` here: op-cdtr's has flags alone.
-const OF_RECOVER: [&str; 6] = ["plan", "apply", "collect", "help", "--help", "-h"];
+const ENV_PREFIX: &str = "OP_CDTR_";
 
-/// The answer to a verb of op-cdtr that is not one here.
-pub(crate) fn answer(words: &[OsString]) -> Option<Failure> {
-    let words: Vec<&str> = words
-        .iter()
-        .skip(1)
-        .filter_map(|word| word.to_str())
-        .collect();
-    let (verb, why, instead) = VERBS.iter().find(|(verb, ..)| words.starts_with(verb))?;
-    let next = words.get(verb.len());
-    let is_ours = verb.ends_with(&["recover"]) && next.is_none_or(|next| OF_RECOVER.contains(next));
-    let error = || {
-        anyhow::anyhow!(
-            "`{}` is an op-cdtr command. In op-conductor-init, {why}",
-            verb.join(" ")
-        )
-    };
-    (!is_ours).then(|| Failure::unable(error()).hint(*instead))
+/// A subcommand of op-cdtr that this program does not have.
+struct ForeignSubcommand {
+    path: &'static [&'static str],
+    /// Describes how this program does the same job.
+    explanation: &'static str,
+    hint: &'static str,
 }
 
-/// A line for each variable of op-cdtr that is set.
-pub(crate) fn warnings(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Vec<String> {
-    let set = variables.into_iter().filter(|(_, value)| !value.is_empty());
-    let mut names: Vec<String> = set
+const FOREIGN_SUBCOMMANDS: [ForeignSubcommand; 4] = [
+    ForeignSubcommand {
+        path: &["raft", "recover"],
+        explanation: "a recovery is planned once for all servers, and then applied on each host",
+        hint: "run op-conductor-init recover plan DIR... --output plan.json, then op-conductor-init recover apply plan.json --state-dir DIR --only ID",
+    },
+    ForeignSubcommand {
+        path: &["raft", "edit"],
+        explanation: "the unsafe head is set on all servers at once, because editing one server can make the logs diverge",
+        hint: "run op-conductor-init recover plan DIR... --execution-rpc URL --output plan.json. For a new cluster, run op-conductor-init generate --execution-rpc URL",
+    },
+    ForeignSubcommand {
+        path: &["raft", "search"],
+        explanation: "`log search` finds log entries",
+        hint: "run op-conductor-init log search --state-dir DIR --block NUMBER",
+    },
+    ForeignSubcommand {
+        path: &["bootstrap"],
+        explanation: "`generate` bootstraps a cluster for an unmodified op-conductor",
+        hint: "run op-conductor-init generate --execution-rpc URL ..., then start op-conductor with --raft.bootstrap=false",
+    },
+];
+
+/// Fails with the equivalent command if `args` invoke a subcommand of op-cdtr. They start with the
+/// name of the program.
+pub(crate) fn reject_subcommand(args: &[OsString]) -> Result<(), Failure> {
+    let args: Vec<&str> = args.iter().skip(1).filter_map(|arg| arg.to_str()).collect();
+    if is_own_recover(&args) {
+        return Ok(());
+    }
+    let Some(foreign) = FOREIGN_SUBCOMMANDS
+        .iter()
+        .find(|foreign| args.starts_with(foreign.path))
+    else {
+        return Ok(());
+    };
+    let error = anyhow!(
+        "`{}` is an op-cdtr command. In op-conductor-init, {}",
+        foreign.path.join(" "),
+        foreign.explanation
+    );
+    Err(Failure::new(error).hint(foreign.hint))
+}
+
+/// Returns whether `args` invoke this program's `recover` with the optional prefix `raft`. In
+/// op-cdtr, only flags follow `raft recover`.
+fn is_own_recover(args: &[&str]) -> bool {
+    matches!(
+        args,
+        ["raft", "recover"]
+            | [
+                "raft",
+                "recover",
+                "plan" | "apply" | "collect" | "help" | "--help" | "-h",
+                ..
+            ]
+    )
+}
+
+/// Returns a warning for each environment variable of op-cdtr that is set, sorted by name.
+pub(crate) fn env_var_warnings(
+    env_vars: impl IntoIterator<Item = (OsString, OsString)>,
+) -> Vec<String> {
+    let mut names: Vec<String> = env_vars
+        .into_iter()
+        .filter(|(_, value)| !value.is_empty())
         .filter_map(|(name, _)| name.into_string().ok())
         .collect();
     names.sort();
-    let line = |flag: &str| {
-        let here = format!(
-            "OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}"
-        );
-        format!(
-            "warning: the environment variable {PREFIX}{flag} belongs to op-cdtr and has no effect. Use {here}"
-        )
-    };
     names
         .iter()
-        .filter_map(|name| name.strip_prefix(PREFIX))
-        .map(line)
+        .filter_map(|name| name.strip_prefix(ENV_PREFIX))
+        .map(env_var_warning)
         .collect()
+}
+
+fn env_var_warning(flag: &str) -> String {
+    format!(
+        "warning: the environment variable {ENV_PREFIX}{flag} belongs to op-cdtr and has no effect. \
+         Use OP_CONDUCTOR_INIT_<COMMAND>_{flag}, such as OP_CONDUCTOR_INIT_GENERATE_{flag}"
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn answered(line: &str) -> Option<String> {
-        let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        answer(&words).map(|failure| failure.to_string())
+    /// Returns the error message for a command line, if it is rejected.
+    fn rejection(command_line: &str) -> Option<String> {
+        let args: Vec<OsString> = command_line.split(' ').map(OsString::from).collect();
+        reject_subcommand(&args)
+            .err()
+            .map(|failure| failure.to_string())
     }
 
     #[test]
-    fn each_verb_of_op_cdtr_is_answered_with_what_to_type() {
-        for (line, instead) in [
+    fn foreign_subcommands_are_rejected_with_their_equivalent() {
+        for (command_line, equivalent) in [
             (
                 "x raft recover --nodes a:1,b:2 --execution-rpc http://key@h",
                 "recover plan DIR",
@@ -98,17 +129,17 @@ mod tests {
             ),
             ("x bootstrap cluster --a", "generate --execution-rpc URL"),
         ] {
-            let answer = answered(line).unwrap();
+            let message = rejection(command_line).unwrap();
             assert!(
-                answer.contains(instead) && !answer.contains("key"),
-                "{answer}"
+                message.contains(equivalent) && !message.contains("key"),
+                "{message}"
             );
         }
     }
 
     #[test]
-    fn verbs_of_ours_are_not_answered() {
-        for line in [
+    fn own_subcommands_are_accepted() {
+        for command_line in [
             "x raft generate",
             "x raft recover plan d",
             "x raft recover --help",
@@ -116,23 +147,23 @@ mod tests {
             "x recover plan d",
             "x",
         ] {
-            assert_eq!(answered(line), None, "{line}");
+            assert_eq!(rejection(command_line), None, "{command_line}");
         }
     }
 
     #[test]
-    fn its_variables_are_reported_with_the_name_here() {
-        let variables = [
+    fn foreign_env_vars_are_reported_with_their_equivalent() {
+        let env_vars = [
             ("OP_CDTR_NODES", "a"),
             ("OP_CDTR_EMPTY", ""),
             ("OTHER", "b"),
         ];
-        let found = warnings(variables.map(|(name, value)| (name.into(), value.into())));
-        assert_eq!(found.len(), 1);
+        let warnings = env_var_warnings(env_vars.map(|(name, value)| (name.into(), value.into())));
+        assert_eq!(warnings.len(), 1);
+        assert!(warnings[0].contains("OP_CDTR_NODES"), "{warnings:?}");
         assert!(
-            found[0].contains("OP_CDTR_NODES")
-                && found[0].contains("OP_CONDUCTOR_INIT_GENERATE_NODES"),
-            "{found:?}"
+            warnings[0].contains("OP_CONDUCTOR_INIT_GENERATE_NODES"),
+            "{warnings:?}"
         );
     }
 }

@@ -1,7 +1,7 @@
-//! URLs that are given where a path is expected.
+//! Handles URLs that are given where a path is expected.
 //!
-//! To the operating system, `s3://bucket` is the relative path `./s3:/bucket`. A command that wrote there would report success,
-//! and the files would not be where the operator expects them.
+//! To the operating system, `s3://bucket` is the relative path `./s3:/bucket`. A command that wrote
+//! there would report success, and the files would not be where the operator expects them.
 
 use std::path::Path;
 
@@ -11,10 +11,11 @@ use crate::report::percent_decode;
 ///
 /// # Errors
 /// Fails for every other URL. The message does not repeat it, because it may contain a password.
-pub(crate) fn local_path(text: &str) -> Result<Option<String>, String> {
+pub(super) fn url_to_local_path(text: &str) -> Result<Option<String>, String> {
     let Some((scheme, rest)) = text.split_once(':').filter(|(scheme, _)| is_scheme(scheme)) else {
         return Ok(None);
     };
+    // An existing file may have a colon in its name.
     if !rest.starts_with("//") && Path::new(text).symlink_metadata().is_ok() {
         return Ok(None);
     }
@@ -29,7 +30,8 @@ pub(crate) fn local_path(text: &str) -> Result<Option<String>, String> {
     Ok(None)
 }
 
-/// Returns whether `text` can be the scheme of a URL (RFC 3986, section 3.1). A single letter is a drive.
+/// Returns whether `text` can be the scheme of a URL (RFC 3986, section 3.1). A single character is
+/// a Windows drive.
 fn is_scheme(text: &str) -> bool {
     let has_valid_characters = text
         .bytes()

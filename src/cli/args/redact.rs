@@ -1,23 +1,27 @@
-//! Keeps secrets on the command line out of error messages.
+//! Keeps secrets and line breaks in arguments out of the error messages that quote them.
 //!
-//! The value of a flag that takes a secret is never repeated. But a URL or a header that is given in the wrong place is an
-//! ordinary argument, and errors about ordinary arguments quote them.
+//! The value of a flag that takes a secret is never repeated. But a URL or a header that is given
+//! in the wrong place is an ordinary argument, and errors about ordinary arguments quote them.
+
+use std::cmp::Reverse;
 
 use anyhow::anyhow;
 
-use crate::cli::args::argv::{Line, Part};
+use super::argv::Argv;
 use crate::cli::failure::Failure;
-use crate::report::{REDACTED, redact_url, redact_urls};
+use crate::report::{REDACTED, one_line, redact_url, redact_urls};
 
-/// Returns an error message without the secrets that the arguments of `line` may contain.
-pub(crate) fn redact_arguments(message: &str, line: &Line<'_>) -> String {
-    let takes_headers = line.flag("--rpc-header").is_some();
+const HEADER_FLAG: &str = "--rpc-header";
+
+/// Returns an error message without the secrets that the arguments may contain.
+pub(crate) fn redact_arguments(message: &str, argv: &Argv<'_>) -> String {
+    let takes_headers = argv.flag(HEADER_FLAG).is_some();
     let mut message = message.to_owned();
     let mut follows_header = false;
-    for part in &line.parts {
-        let value = part.text.as_deref().unwrap_or_default().to_string_lossy();
-        if follows_header && part.is_argument && part.arg.is_none() {
-            // This is probably the rest of a header that was not quoted. clap puts it in single quotes.
+    for token in &argv.tokens {
+        let value = token.text.as_deref().unwrap_or_default().to_string_lossy();
+        if follows_header && token.is_positional && token.arg.is_none() {
+            // This is probably the rest of an unquoted header. clap puts it in single quotes.
             message = message.replace(&format!("'{value}'"), &format!("'{REDACTED}'"));
         }
         if takes_headers && let Some(name) = header_name(&value) {
@@ -26,39 +30,72 @@ pub(crate) fn redact_arguments(message: &str, line: &Line<'_>) -> String {
             // A password may contain white space, at which a search in the message would stop.
             message = message.replace(&*value, &redact_url(&value));
         }
-        follows_header = is_header_flag(part) || (follows_header && part.is_argument);
+        follows_header = token.is_flag(HEADER_FLAG) || (follows_header && token.is_positional);
     }
     redact_urls(&message)
 }
 
-/// Refuses a header that was split into several arguments, as in `--rpc-header X-Key: SECRET`. Otherwise the secret could be
-/// taken for a directory, and appear in the error about that directory.
-pub(crate) fn refuse_unquoted_header(line: &Line<'_>) -> Result<(), Failure> {
-    for pair in line.parts.windows(2) {
-        let lacks_value = pair[0]
+/// Escapes the line breaks of the arguments that an error message quotes, so that an argument
+/// cannot start a line of its own. The message keeps its own line breaks.
+pub(crate) fn escape_arguments(message: &str, argv: &Argv<'_>) -> String {
+    let mut multiline_values: Vec<&str> = argv
+        .tokens
+        .iter()
+        .filter_map(|token| token.text.as_ref()?.to_str())
+        // A message may also quote a single component of a path.
+        .flat_map(|value| value.split('/').chain([value]))
+        .map(|value| value.trim_matches('\n'))
+        .filter(|value| value.contains('\n'))
+        .collect();
+    // One value may contain another, so the longest is replaced first.
+    multiline_values.sort_by_key(|value| Reverse(value.len()));
+
+    let mut message = message.to_owned();
+    for value in multiline_values {
+        message = message.replace(value, &one_line(value));
+    }
+    message
+}
+
+/// Refuses a header that was split into several arguments, as in `--rpc-header X-Key: SECRET`.
+/// Otherwise the secret could be taken for a directory, and appear in the error about it.
+pub(crate) fn refuse_unquoted_header(argv: &Argv<'_>) -> Result<(), Failure> {
+    for (token, next) in argv.tokens.iter().zip(argv.tokens.iter().skip(1)) {
+        let ends_after_name = token
             .text
             .as_ref()
             .is_some_and(|text| text.as_encoded_bytes().ends_with(b":"));
-        if is_header_flag(&pair[0]) && lacks_value && pair[1].is_argument {
+        if token.is_flag(HEADER_FLAG) && ends_after_name && next.is_positional {
             let error =
                 anyhow!("--rpc-header: the name and the value of a header must be one argument");
-            return Err(Failure::unable(error).hint("quote the header: --rpc-header 'Name: value'"));
+            return Err(Failure::new(error).hint("quote the header: --rpc-header 'Name: value'"));
         }
     }
     Ok(())
 }
 
-fn is_header_flag(part: &Part<'_>) -> bool {
-    part.arg
-        .is_some_and(|arg| arg.get_long() == Some("rpc-header"))
-}
-
 /// Returns the name of the header if `text` has the form `Name: value`.
 fn header_name(text: &str) -> Option<&str> {
     let (name, value) = text.split_once(':')?;
-    let is_name = !name.is_empty()
+    let is_valid_name = !name.is_empty()
         && name
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-    (is_name && value.contains(' ') && !value.starts_with("//")).then_some(name)
+    let is_url = value.starts_with("//");
+    (is_valid_name && value.contains(' ') && !is_url).then_some(name)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn line_breaks_are_escaped_only_inside_arguments() {
+        let command = crate::cli::command();
+        let argv = Argv::from_strs(&command, ["info", "data/a\nOK: b"]);
+        assert_eq!(
+            escape_arguments("error: a\nOK: b is empty\nhint: check data/a\nOK: b", &argv),
+            "error: a\\nOK: b is empty\nhint: check data/a\\nOK: b"
+        );
+    }
 }

@@ -1,4 +1,7 @@
-//! Values that may be secret: given as they are, or as `@FILE`, so that they are in no list of processes and in no environment.
+//! Flag values that may be secret.
+//!
+//! Such a value can be given as `@FILE`, which keeps it out of the process list and the
+//! environment.
 
 use std::any::TypeId;
 use std::borrow::Cow;
@@ -7,14 +10,14 @@ use std::path::Path;
 
 use anyhow::anyhow;
 
-use crate::cli::args::members_file as members;
+use super::input_file::read_text;
 use crate::cli::failure::Failure;
 use crate::report::plain;
 
-/// Bytes of the longest file: of a few URLs or headers.
-const MAX_LEN: u64 = 64 << 10;
+/// The maximum size of an `@FILE`, which holds only a few URLs or headers.
+const MAX_FILE_LEN: u64 = 64 << 10;
 
-/// The value of a flag that may contain a password or a key: a URL or a header. No message shows it.
+/// A URL or a header that may contain a password or a key. No message shows it.
 #[derive(Clone)]
 pub(crate) struct Secret(String);
 
@@ -37,38 +40,45 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// Returns whether the values of a flag are of the type [`Secret`].
-pub(crate) fn is_secret(arg: &clap::Arg) -> bool {
+/// Returns whether clap parses the values of `arg` as a [`Secret`].
+pub(super) fn takes_secret(arg: &clap::Arg) -> bool {
     arg.get_value_parser().type_id() == TypeId::of::<Secret>()
 }
 
-/// The lines of `@FILE` that have something, without quotes around them; any other value is its own only line. `flag` is for messages.
-pub(crate) fn lines<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, str>>, Failure> {
+/// Resolves `@FILE` to the non-empty lines of that file, without surrounding quotes. Any other
+/// value is returned as the only element. Errors start with the name of `flag`.
+pub(crate) fn resolve_all<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, str>>, Failure> {
     let Some(path) = value.trim().strip_prefix('@') else {
         return Ok(vec![Cow::Borrowed(value)]);
     };
-    let text = members::read_text(flag, Path::new(path), MAX_LEN)?;
+    let text = read_text(flag, Path::new(path), MAX_FILE_LEN)?;
     let lines: Vec<_> = text
         .lines()
         .map(plain)
-        .filter(|it| !it.is_empty())
-        .map(|it| it.to_owned().into())
+        .filter(|line| !line.is_empty())
+        .map(|line| Cow::Owned(line.to_owned()))
         .collect();
     if lines.is_empty() {
-        Err(Failure::unable(anyhow!("{flag}: {path} is empty")))
-    } else {
-        Ok(lines)
+        return Err(Failure::new(anyhow!("{flag}: {path} is empty")));
     }
+    Ok(lines)
 }
 
-/// As [`lines`], of a value that has one.
-pub(crate) fn line<'a>(flag: &str, value: &'a str) -> Result<Cow<'a, str>, Failure> {
-    let mut lines = lines(flag, value)?;
-    match lines.len() {
-        1 => Ok(lines.remove(0)),
-        count => Err(Failure::unable(anyhow!(
-            "{flag}: {}: expected one line, found {count}",
-            value.trim()
-        ))),
+/// The former name of [`resolve_all`].
+#[deprecated(since = "TEMP", note = "renamed to `resolve_all`")]
+pub(crate) fn lines<'a>(flag: &str, value: &'a str) -> Result<Vec<Cow<'a, str>>, Failure> {
+    resolve_all(flag, value)
+}
+
+/// Resolves a value like [`resolve_all`], but fails if the file has more than one line.
+pub(super) fn resolve_one<'a>(flag: &str, value: &'a str) -> Result<Cow<'a, str>, Failure> {
+    let mut lines = resolve_all(flag, value)?;
+    if lines.len() != 1 {
+        return Err(Failure::new(anyhow!(
+            "{flag}: {}: expected one line, found {}",
+            value.trim(),
+            lines.len()
+        )));
     }
+    Ok(lines.remove(0))
 }

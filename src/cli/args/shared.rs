@@ -1,4 +1,4 @@
-//! Flags that several verbs share. Their variables are in `variables`.
+//! Flags that several subcommands share.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -6,14 +6,12 @@ use std::time::Duration;
 use clap::Args;
 use serde::Serialize;
 
-use super::values::{
-    Format, {self},
-};
+use super::values::{self, Format};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::{print, print_json};
 use crate::durable::Owner;
 
-/// `--state-dir` of verbs that take one server or several.
+/// The `--state-dir` flag of subcommands that read one server or several.
 #[derive(Debug, Args)]
 pub(crate) struct StateDirOption {
     /// State directory of one server, or the parent directory of several. A server's directory is
@@ -28,7 +26,7 @@ impl StateDirOption {
     }
 }
 
-/// `--format`.
+/// The `--format` flag of subcommands that print text or JSON.
 #[derive(Debug, Args)]
 pub(crate) struct FormatOption {
     /// Output format
@@ -41,24 +39,24 @@ impl FormatOption {
         self.format
     }
 
-    /// Prints an answer: `text` for people, or `json` for programs.
-    pub(crate) fn print<A: Serialize>(
+    /// Renders a result with the function for the selected format, and prints it.
+    pub(crate) fn print<T: Serialize>(
         &self,
-        text: impl FnOnce() -> String,
-        json: impl FnOnce() -> A,
+        render_text: impl FnOnce() -> String,
+        to_json: impl FnOnce() -> T,
     ) -> Result<(), Failure> {
         match self.format {
-            Format::Text => print(&text()),
-            Format::Json => print_json(&json()),
+            Format::Text => print(&render_text()),
+            Format::Json => print_json(&to_json()),
         }
     }
 }
 
-/// `--lock-timeout` of verbs that replace state.
+/// The `--lock-timeout` flag of subcommands that lock state.
 #[derive(Debug, Args)]
 pub(crate) struct LockTimeoutOption {
     /// Maximum time to wait if a running server or another command has locked the state
-    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::duration)]
+    #[arg(long, value_name = "TIME", default_value = "1s", value_parser = values::parse_duration)]
     lock_timeout: Duration,
 }
 
@@ -68,11 +66,11 @@ impl LockTimeoutOption {
     }
 }
 
-/// `--owner` of verbs that write files.
+/// The `--owner` flag of subcommands that write files.
 #[derive(Debug, Args)]
 pub(crate) struct OwnerOption {
     /// Numeric user and group id that will own the written files
-    #[arg(long, value_name = "UID:GID", value_parser = values::owner)]
+    #[arg(long, value_name = "UID:GID", value_parser = values::parse_owner)]
     owner: Option<Owner>,
 }
 

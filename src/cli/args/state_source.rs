@@ -1,98 +1,136 @@
-//! State that a command only looks at: servers' directories, a backup, or the newest in a directory of backups.
+//! Resolves the `--state-dir` of a read-only subcommand, which may also name a backup or a
+//! directory of backups.
 
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
 
-use crate::backup::{
-    Backup, EXTENSION, {self},
-};
+use crate::backup::{self, Backup, EXTENSION};
 use crate::cli::failure::Failure;
-use crate::cli::render::progress::Bar;
-use crate::cli::render::text::path_word;
+use crate::cli::render::progress::ProgressBar;
+use crate::cli::render::text::shell_quote_path;
 use crate::durable::temp_dir;
 use crate::report::FindingId;
-use crate::restore::{
-    RestoreOptions, {self},
-};
+use crate::restore::{self, RestoreOptions, RestorePlan};
 use crate::state::{Error, Node, Servers};
 
-/// The state that `--state-dir` names.
-pub(crate) struct Source {
-    /// The directory that was named, or the backup.
+/// The safety checks that do not apply to a temporary copy. No server starts on that copy, and the
+/// subcommand that inspects it reports such problems itself.
+const CHECKS_SKIPPED_FOR_COPY: [FindingId; 3] = [
+    FindingId::RestoreSingleServer,
+    FindingId::RestoreDirectoryNameMismatch,
+    FindingId::RestoreLogStartUncovered,
+];
+
+/// The state that `--state-dir` names. For a directory of backups, this is the latest backup.
+pub(crate) struct StateSource {
+    /// The path that messages show: that of the state directory, or of the backup.
     pub(crate) name: PathBuf,
-    /// A copy of what is in the backup.
+    /// The temporary directory to which the backup was unpacked, if it was.
     unpacked: Option<TempDir>,
 }
 
-impl Source {
-    /// Unpacks a backup; other paths are taken as they are, whatever is there.
+/// The former name of [`StateSource`].
+#[deprecated(since = "TEMP", note = "renamed to `StateSource`")]
+pub(crate) type Source = StateSource;
+
+impl StateSource {
+    /// Opens `path`, and unpacks any kind of backup. Other paths are not checked.
     ///
     /// # Errors
-    /// The backup can't be restored, the newest of several too: an older one would hide that.
+    /// Fails if the backup cannot be restored. An older backup is not tried, because that would
+    /// hide the problem.
     #[cfg(feature = "gate")]
-    pub(crate) fn open(path: &Path) -> Result<Source, Failure> {
-        backup_at(path).map_or_else(|| Source::open_to_read(path), Source::unpacked)
+    pub(crate) fn open(path: &Path) -> Result<StateSource, Failure> {
+        match find_backup(path) {
+            Some(backup) => StateSource::unpack(backup),
+            None => StateSource::open_in_place(path),
+        }
     }
 
-    /// Unpacks an archive; a backup that is none is read where it is.
+    /// Opens `path`, and unpacks only an archive. A backup that is a directory is read in place.
     ///
     /// # Errors
-    /// As for [`Source::open`].
-    pub(crate) fn open_to_read(path: &Path) -> Result<Source, Failure> {
-        match backup_at(path) {
-            Some(backup) if !backup.is_dir() => Source::unpacked(backup),
-            found => Ok(Source {
-                name: found.unwrap_or_else(|| path.to_owned()),
+    /// Fails if the archive cannot be restored. An older backup is not tried, because that would
+    /// hide the problem.
+    pub(crate) fn open_in_place(path: &Path) -> Result<StateSource, Failure> {
+        match find_backup(path) {
+            Some(archive) if !archive.is_dir() => StateSource::unpack(archive),
+            Some(backup) => Ok(StateSource {
+                name: backup,
+                unpacked: None,
+            }),
+            None => Ok(StateSource {
+                name: path.to_owned(),
                 unpacked: None,
             }),
         }
     }
 
-    fn unpacked(backup: PathBuf) -> Result<Source, Failure> {
-        Ok(Source {
-            unpacked: Some(unpack(&backup)?),
+    fn unpack(backup: PathBuf) -> Result<StateSource, Failure> {
+        let copy = restore_to_temp_dir(&backup)?;
+        Ok(StateSource {
             name: backup,
+            unpacked: Some(copy),
         })
     }
 
-    /// The directory to look at.
+    /// Returns the directory that contains the state.
     pub(crate) fn path(&self) -> &Path {
         self.unpacked.as_ref().map_or(&self.name, TempDir::path)
     }
 
-    /// Whether it is a copy of what is in a backup.
+    /// Returns whether [`Self::path`] is a temporary copy of a backup.
     pub(crate) fn is_unpacked(&self) -> bool {
         self.unpacked.is_some()
     }
 
-    /// A text with the backup's name in place of the directory that it was unpacked to.
+    /// Replaces the temporary directory in `text` with the path of the backup.
     #[cfg(feature = "gate")]
-    pub(crate) fn named(&self, text: &str) -> String {
+    pub(crate) fn replace_temp_path(&self, text: &str) -> String {
         text.replace(
             &*self.path().to_string_lossy(),
             &self.name.to_string_lossy(),
         )
     }
 
-    /// Gives servers of a backup the paths that they have there.
-    pub(crate) fn name_nodes(&self, nodes: &mut [Node]) {
-        let Some(unpacked) = &self.unpacked else {
+    /// Replaces the temporary directory in the paths of `nodes` with the path of the backup.
+    pub(crate) fn replace_temp_paths_in_nodes(&self, nodes: &mut [Node]) {
+        let Some(temp_dir) = &self.unpacked else {
             return;
         };
         for node in nodes {
-            if let Ok(inside) = node.path.strip_prefix(unpacked) {
-                node.path = self.name.join(inside);
+            if let Ok(relative) = node.path.strip_prefix(temp_dir) {
+                node.path = self.name.join(relative);
             }
         }
     }
+
+    /// The former name of [`Self::open_in_place`].
+    #[deprecated(since = "TEMP", note = "renamed to `open_in_place`")]
+    pub(crate) fn open_to_read(path: &Path) -> Result<StateSource, Failure> {
+        StateSource::open_in_place(path)
+    }
+
+    #[cfg(feature = "gate")]
+    /// The former name of [`Self::replace_temp_path`].
+    #[deprecated(since = "TEMP", note = "renamed to `replace_temp_path`")]
+    pub(crate) fn named(&self, text: &str) -> String {
+        self.replace_temp_path(text)
+    }
+
+    /// The former name of [`Self::replace_temp_paths_in_nodes`].
+    #[deprecated(since = "TEMP", note = "renamed to `replace_temp_paths_in_nodes`")]
+    pub(crate) fn name_nodes(&self, nodes: &mut [Node]) {
+        self.replace_temp_paths_in_nodes(nodes);
+    }
 }
 
-/// The archive at `path`, or the newest backup in it when no server's directory is there.
-fn backup_at(path: &Path) -> Option<PathBuf> {
+/// Returns `path` if it is an archive, or the latest backup in it if it contains no server.
+fn find_backup(path: &Path) -> Option<PathBuf> {
     if path.is_file() {
-        // One that was renamed opens too, and one that is damaged has its name.
+        // A corrupt archive is recognized by its name, and a renamed one by its content.
         let is_archive = path.as_os_str().as_bytes().ends_with(EXTENSION.as_bytes())
             || Backup::open(path).is_ok();
         return is_archive.then(|| path.to_owned());
@@ -100,45 +138,47 @@ fn backup_at(path: &Path) -> Option<PathBuf> {
     let Err(Error::NoState { .. }) = Servers::find(path) else {
         return None;
     };
-    let newest = backup::list(path).ok()?.pop()?;
-    Some(path.join(newest.name))
+    let latest = backup::list(path).ok()?.pop()?;
+    Some(path.join(latest.name))
 }
 
-fn unpack(backup: &Path) -> Result<TempDir, Failure> {
-    let directory = temp_dir("backup").map_err(Failure::unable)?;
-    let fail = |error: restore::Error| Failure::from(error).at("--state-dir");
-    // Nothing is started on this copy, and who looks at it reports what its state lacks.
-    let allow = [
-        FindingId::RestoreSingleServer,
-        FindingId::RestoreDirectoryNameMismatch,
-        FindingId::RestoreLogStartUncovered,
-    ]
-    .map(|id| id.code().to_owned());
+/// Restores a backup to a new temporary directory.
+fn restore_to_temp_dir(backup: &Path) -> Result<TempDir, Failure> {
+    let directory = temp_dir("backup").map_err(Failure::new)?;
+    let allow = CHECKS_SKIPPED_FOR_COPY.map(|id| id.code().to_owned());
     let options = RestoreOptions {
         allow: &allow,
         ..RestoreOptions::new(backup, directory.path())
     };
-    let prepared = restore::prepare(&options, &Bar::bytes("unpacking"));
-    let (plan, committed) = prepared.map_err(fail)?.commit();
-    committed.map_err(fail)?;
-    if plan.refused_by.is_empty() {
-        return Ok(directory);
+
+    let prepared = restore::prepare(&options, &ProgressBar::bytes("unpacking"));
+    let (plan, committed) = prepared.map_err(restore_failure)?.commit();
+    committed.map_err(restore_failure)?;
+    if !plan.refused_by.is_empty() {
+        return Err(refusal(backup, &plan));
     }
-    let refusing = plan
+    Ok(directory)
+}
+
+fn restore_failure(error: restore::Error) -> Failure {
+    Failure::from(error).context("--state-dir")
+}
+
+/// Returns the failure for a backup that the safety checks refuse to restore.
+fn refusal(backup: &Path, plan: &RestorePlan) -> Failure {
+    let reasons: Vec<String> = plan
         .findings
         .iter()
-        .filter(|finding| plan.refused_by.contains(&finding.id));
-    let reasons: Vec<String> = refusing
+        .filter(|finding| plan.refused_by.contains(&finding.id))
         .map(|finding| format!("{}: {}", finding.id, finding.message))
         .collect();
-    let reasons = reasons.join("; ");
-    let hint = format!(
-        "for details, run `op-conductor-init backups verify {}`",
-        path_word(backup)
-    );
     let error = anyhow::anyhow!(
-        "--state-dir: the backup {} cannot be restored: {reasons}",
-        backup.display()
+        "--state-dir: the backup {} cannot be restored: {}",
+        backup.display(),
+        reasons.join("; ")
     );
-    Err(Failure::refused(error).hint(hint))
+    Failure::refused(error).hint(format!(
+        "for details, run `op-conductor-init backups verify {}`",
+        shell_quote_path(backup)
+    ))
 }

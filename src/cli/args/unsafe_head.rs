@@ -1,249 +1,160 @@
-//! The options that say where the unsafe head comes from.
+//! The flags that read the unsafe head from a file or from execution clients.
 
 use std::borrow::Cow;
 use std::os::unix::fs::FileTypeExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::anyhow;
 
-use super::secret::{
-    Secret, {self},
-};
+use super::secret::{self, Secret};
 use crate::cli::failure::Failure;
 use crate::cli::render::output::notice;
 use crate::head::{BlockId, Endpoint, Error, JsonError, RpcError, Source, UnsafeHead, load};
 use crate::payload::{EnvelopeError, Head, RightHash};
 
-const CLIENT: &str = "--execution-rpc";
-/// A chain whose newest block is older than this stands still.
-const STILL_SECONDS: i64 = 60;
-/// Time between two blocks of most chains, and the longest of any.
-const USUAL_BLOCK_SECONDS: u64 = 2;
-const LONGEST_BLOCK_SECONDS: u64 = 12;
+const EXECUTION_RPC_FLAG: &str = "--execution-rpc";
+const HEADER_FLAG: &str = "--rpc-header";
+/// A chain counts as halted if its latest block is at least this old.
+const HALTED_AFTER_SECONDS: i64 = 60;
+/// The block time of most chains.
+const DEFAULT_BLOCK_SECONDS: u64 = 2;
+/// The longest block time of any chain.
+const MAX_BLOCK_SECONDS: u64 = 12;
 
+/// The flags that select the unsafe head to store.
 #[derive(Debug, clap::Args)]
 #[command(next_help_heading = "Unsafe head")]
 pub(crate) struct HeadOptions {
-    /// File to read the unsafe head from, or - for standard input. It must contain an SSZ envelope, or the JSON
-    /// response of engine_getPayloadV3, engine_getPayloadV4 or eth_getBlockByNumber (with full transactions)
+    /// File to read the unsafe head from, or - for standard input. It must contain an SSZ
+    /// envelope, or the JSON response of engine_getPayloadV3, engine_getPayloadV4 or
+    /// eth_getBlockByNumber (with full transactions)
     #[arg(long, value_name = "FILE", conflicts_with = "execution_rpc")]
     unsafe_head: Option<PathBuf>,
 
-    /// Execution client to read the unsafe head from. Sequencing must be stopped, so a recent block is requested twice
-    /// to check that no new block follows it. Requests time out after 10 s. Credentials in the URL are sent as basic
-    /// authentication, and @FILE reads the URL from a file. http_proxy, https_proxy, all_proxy and no_proxy apply,
-    /// except to loopback addresses
+    /// Execution client to read the unsafe head from. Sequencing must be stopped, so a recent
+    /// block is requested twice to check that no new block follows it. Requests time out after
+    /// 10 s. Credentials in the URL are sent as basic authentication, and @FILE reads the URL
+    /// from a file. http_proxy, https_proxy, all_proxy and no_proxy apply, except to loopback
+    /// addresses
     #[arg(long, value_name = "URL")]
     execution_rpc: Option<Secret>,
 
-    /// Block to request from --execution-rpc: latest, a block number or a block hash [default: latest]
+    /// Block to request from --execution-rpc: latest, a block number or a block hash [default:
+    /// latest]
     #[arg(long, value_name = "BLOCK", conflicts_with = "unsafe_head")]
     block: Option<BlockId>,
 
-    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line. Repeatable
+    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line.
+    /// Repeatable
     #[arg(long, value_name = "HEADER", conflicts_with = "unsafe_head")]
     rpc_header: Vec<Secret>,
 
     /// Accept the unsafe head even if its content does not match its block hash
-    // No variable: one that is left in an environment would turn the check off for good.
+    // This flag has no environment variable, because a forgotten one would disable the check
+    // permanently.
     #[arg(long)]
     no_hash_check: bool,
 }
 
-/// The options of an execution client that a stored head is compared with.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ClientOptions {
-    /// Execution client to compare the restored unsafe head with. The restore is refused unless the client is at that
-    /// block or at its parent
-    #[arg(long, value_name = "URL")]
-    execution_rpc: Option<Secret>,
-
-    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line. Repeatable
-    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
-    rpc_header: Vec<Secret>,
-}
-
-impl ClientOptions {
-    /// The latest block of the client, when there is one to ask.
-    pub(crate) fn latest(&self) -> Result<Option<Head>, Failure> {
-        self.execution_rpc
-            .as_ref()
-            .map(|url| latest(url, &self.rpc_header))
-            .transpose()
-    }
-}
-
-/// The options of several execution clients, one for each server.
-#[derive(Debug, clap::Args)]
-pub(crate) struct ClientsOptions {
-    /// Execution client to compare the stored unsafe head with. Pass ID=URL for the client of one server. It is an
-    /// error if the client is neither at that block nor at its parent, because a new leader cannot start sequencing
-    /// then. Repeatable
-    #[arg(long, value_name = "URL")]
-    execution_rpc: Vec<Secret>,
-
-    /// HTTP header for every --execution-rpc. Pass 'Name: value', or @FILE with one header per line. Repeatable
-    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
-    rpc_header: Vec<Secret>,
-}
-
-impl ClientsOptions {
-    pub(crate) fn is_given(&self) -> bool {
-        !self.execution_rpc.is_empty()
-    }
-
-    /// The latest block of each client, with the id of its server when that was given.
-    pub(crate) fn latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
-        let ask = |given: &Secret| {
-            // A URL can have an equals sign too, after its scheme.
-            let named = given
-                .expose()
-                .split_once('=')
-                .filter(|(id, _)| !id.contains(':'));
-            let (id, url) = named.map_or((None, given.expose()), |(id, url)| {
-                (Some(id.to_owned()), url)
-            });
-            Ok((id, latest(&Secret::from(url.to_owned()), &self.rpc_header)?))
-        };
-        self.execution_rpc.iter().map(ask).collect()
-    }
-}
-
-/// The latest block of a client. It is only compared, so a block of a fork that isn't known here is fine.
-fn latest(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
-    let source = Source::Rpc(endpoint_of(CLIENT, url, headers)?, BlockId::Latest);
-    Ok(load(&source, false)
-        .map_err(|error| Failure::unable(error).at(CLIENT))?
-        .head)
-}
-
-/// The server at the URL that this flag gave, and headers; no message repeats them.
-pub(crate) fn endpoint_of(
-    flag: &'static str,
-    url: &Secret,
-    headers: &[Secret],
-) -> Result<Endpoint, Failure> {
-    let url = secret::line(flag, url.expose())?;
-    let headers: Result<Vec<_>, _> = headers
-        .iter()
-        .map(|header| secret::lines("--rpc-header", header.expose()))
-        .collect();
-    Endpoint::new(&url, headers?.iter().flatten().map(Cow::as_ref)).map_err(|error| {
-        let flag = if matches!(error, RpcError::Header { .. }) {
-            "--rpc-header"
-        } else {
-            flag
-        };
-        let hint = matches!(error, RpcError::EncodedPassword).then_some(
-            "pass the credentials as --rpc-header 'Authorization: Basic <base64 of name:password>'",
-        );
-        Failure::unable(error).at(flag).with_hint(hint)
-    })
-}
-
 impl HeadOptions {
-    /// Whether a head is asked for.
+    /// Returns whether a source for the unsafe head was given.
     #[cfg(feature = "gate")]
     pub(crate) fn is_given(&self) -> bool {
         self.unsafe_head.is_some() || self.execution_rpc.is_some()
     }
 
-    /// The block, when one was asked for.
+    /// Returns whether the selected block is the latest block of the execution client.
+    pub(crate) fn selects_latest_block(&self) -> bool {
+        self.unsafe_head.is_none()
+            && self.execution_rpc.is_some()
+            && matches!(self.block, None | Some(BlockId::Latest))
+    }
+
+    /// Returns the flag that names the source, for use in messages. It never includes the URL.
+    pub(crate) fn describe_source(&self) -> String {
+        match &self.unsafe_head {
+            Some(path) => format!("--unsafe-head {}", path.display()),
+            None => EXECUTION_RPC_FLAG.to_owned(),
+        }
+    }
+
+    /// Loads the selected block, if a source was given.
     pub(crate) fn load(&self) -> Result<Option<UnsafeHead>, Failure> {
         let source = match (&self.unsafe_head, self.endpoint()?) {
-            (Some(path), _) if path.as_os_str() == "-" => Source::Stdin,
-            // What a shell opens for <(command) is a link to a pipe that has its writer; a named pipe would be waited for.
-            (Some(path), _)
-                if path
-                    .symlink_metadata()
-                    .is_ok_and(|it| it.file_type().is_fifo()) =>
-            {
-                let error = anyhow!("--unsafe-head: {}: expected a regular file", path.display());
-                return Err(Failure::unable(error)
-                    .hint("to read from a pipe, pass --unsafe-head - and use standard input"));
-            }
-            (Some(path), _) => Source::File(path.clone()),
+            (Some(path), _) => file_source(path)?,
             (None, Some(endpoint)) => Source::Rpc(endpoint, self.block.unwrap_or(BlockId::Latest)),
             (None, None) => return Ok(None),
         };
         self.load_from(&source).map(Some)
     }
 
-    /// The latest block of the execution client, when there is one to ask.
-    pub(crate) fn latest(&self) -> Result<Option<UnsafeHead>, Failure> {
-        self.endpoint()?
-            .map(|endpoint| self.load_from(&Source::Rpc(endpoint, BlockId::Latest)))
-            .transpose()
+    /// Fetches the latest block whatever `--block` selects, if an execution client was given.
+    pub(crate) fn fetch_latest(&self) -> Result<Option<UnsafeHead>, Failure> {
+        match self.endpoint()? {
+            Some(endpoint) => self
+                .load_from(&Source::Rpc(endpoint, BlockId::Latest))
+                .map(Some),
+            None => Ok(None),
+        }
     }
 
-    /// Whether the head is the latest block of the execution client.
-    pub(crate) fn takes_latest(&self) -> bool {
-        self.unsafe_head.is_none()
-            && self.execution_rpc.is_some()
-            && matches!(self.block, None | Some(BlockId::Latest))
-    }
-
-    /// Refuses a head that has a successor a moment later: op-conductor never sequences on it.
-    pub(crate) fn check_still(&self, head: &UnsafeHead) -> Result<(), Failure> {
-        let age = jiff::Timestamp::now()
+    /// Refuses a recent latest block if another block follows it, because op-conductor cannot start
+    /// sequencing from an outdated unsafe head. This waits for one and a half block times.
+    pub(crate) fn check_chain_is_halted(&self, unsafe_head: &UnsafeHead) -> Result<(), Failure> {
+        let head = &unsafe_head.head;
+        let age_seconds = jiff::Timestamp::now()
             .as_second()
-            .saturating_sub_unsigned(head.head.timestamp);
-        let Some(endpoint) = self
-            .endpoint()?
-            .filter(|_| self.takes_latest() && age < STILL_SECONDS)
-        else {
+            .saturating_sub_unsigned(head.timestamp);
+        let Some(endpoint) = self.endpoint()? else {
             return Ok(());
         };
-        let parent = load(
-            &Source::Rpc(endpoint.clone(), BlockId::Hash(head.head.parent_hash)),
-            false,
-        )
-        .ok();
-        let seconds =
-            parent.map(|parent| head.head.timestamp.saturating_sub(parent.head.timestamp));
-        // After a longer time the chain had stood still, and the first block has no parent.
-        let block_seconds = seconds
-            .filter(|seconds| (1..=LONGEST_BLOCK_SECONDS).contains(seconds))
-            .unwrap_or(USUAL_BLOCK_SECONDS);
-        // A block and a half.
-        std::thread::sleep(Duration::from_millis(block_seconds * 1_500));
-        let newest = self
-            .load_from(&Source::Rpc(endpoint, BlockId::Latest))?
-            .head;
-        if newest.hash == head.head.hash {
+        if !self.selects_latest_block() || age_seconds >= HALTED_AFTER_SECONDS {
             return Ok(());
         }
-        let (newest, number) = (newest.number, head.head.number);
+
+        let block_seconds = estimate_block_seconds(&endpoint, head);
+        std::thread::sleep(Duration::from_millis(block_seconds * 1_500));
+        let latest = self
+            .load_from(&Source::Rpc(endpoint, BlockId::Latest))?
+            .head;
+        if latest.hash == head.hash {
+            return Ok(());
+        }
+
         let error = anyhow!(
-            "{CLIENT}: the chain is still producing blocks (block {newest} followed block {number}), and op-conductor cannot start sequencing from an outdated unsafe head"
+            "{EXECUTION_RPC_FLAG}: the chain is still producing blocks (block {} followed block {}), and op-conductor cannot start sequencing from an outdated unsafe head",
+            latest.number,
+            head.number
         );
         let hint = "to keep the chain running, omit --execution-rpc and use `handover` (docs/guides/migrate-to-ha.md). Otherwise stop the sequencer first with admin_stopSequencer, which halts the chain";
         Err(Failure::refused(error).hint(hint))
     }
 
-    /// Where the block comes from, in words that hold no secret.
-    pub(crate) fn place(&self) -> String {
-        self.unsafe_head.as_ref().map_or_else(
-            || CLIENT.to_owned(),
-            |path| format!("--unsafe-head {}", path.display()),
-        )
-    }
-
+    /// Returns the execution client, if one was given. Fails if other flags require a missing one.
     fn endpoint(&self) -> Result<Option<Endpoint>, Failure> {
-        let flag = match (&self.execution_rpc, &self.block, self.rpc_header.as_slice()) {
-            (Some(url), _, headers) => return endpoint_of(CLIENT, url, headers).map(Some),
-            (None, None, []) => return Ok(None),
-            (None, Some(_), _) => "--block",
-            (None, None, _) => "--rpc-header",
+        if let Some(url) = &self.execution_rpc {
+            return resolve_endpoint(EXECUTION_RPC_FLAG, url, &self.rpc_header).map(Some);
+        }
+        let dependent_flag = if self.block.is_some() {
+            "--block"
+        } else if !self.rpc_header.is_empty() {
+            HEADER_FLAG
+        } else {
+            return Ok(None);
         };
-        Err(Failure::unable(anyhow!("{flag} requires {CLIENT}")))
+        Err(Failure::new(anyhow!(
+            "{dependent_flag} requires {EXECUTION_RPC_FLAG}"
+        )))
     }
 
+    /// Loads a block, and warns if op-conductor cannot store it completely.
     fn load_from(&self, source: &Source) -> Result<UnsafeHead, Failure> {
         let head = load(source, !self.no_hash_check).map_err(|error| {
-            let hint = hint(&error);
-            Failure::unable(error).at(self.place()).with_hint(hint)
+            let hint = hint_for_load_error(&error);
+            Failure::new(error)
+                .context(self.describe_source())
+                .optional_hint(hint)
         })?;
         if head.hash == Some(RightHash::OnlyAsIsthmus) {
             notice(
@@ -254,9 +165,188 @@ impl HeadOptions {
         }
         Ok(head)
     }
+
+    /// The former name of [`Self::selects_latest_block`].
+    #[deprecated(since = "TEMP", note = "renamed to `selects_latest_block`")]
+    pub(crate) fn takes_latest(&self) -> bool {
+        self.selects_latest_block()
+    }
+
+    /// The former name of [`Self::describe_source`].
+    #[deprecated(since = "TEMP", note = "renamed to `describe_source`")]
+    pub(crate) fn place(&self) -> String {
+        self.describe_source()
+    }
+
+    /// The former name of [`Self::fetch_latest`].
+    #[deprecated(since = "TEMP", note = "renamed to `fetch_latest`")]
+    pub(crate) fn latest(&self) -> Result<Option<UnsafeHead>, Failure> {
+        self.fetch_latest()
+    }
+
+    /// The former name of [`Self::check_chain_is_halted`].
+    #[deprecated(since = "TEMP", note = "renamed to `check_chain_is_halted`")]
+    pub(crate) fn check_still(&self, head: &UnsafeHead) -> Result<(), Failure> {
+        self.check_chain_is_halted(head)
+    }
 }
 
-fn hint(error: &Error) -> Option<&'static str> {
+/// The flags of the execution client that `restore` compares the unsafe head with.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ClientOptions {
+    /// Execution client to compare the restored unsafe head with. The restore is refused unless
+    /// the client is at that block or at its parent
+    #[arg(long, value_name = "URL")]
+    execution_rpc: Option<Secret>,
+
+    /// HTTP header for --execution-rpc. Pass 'Name: value', or @FILE with one header per line.
+    /// Repeatable
+    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
+    rpc_header: Vec<Secret>,
+}
+
+impl ClientOptions {
+    /// Fetches the latest block, if an execution client was given.
+    pub(crate) fn fetch_latest(&self) -> Result<Option<Head>, Failure> {
+        match &self.execution_rpc {
+            Some(url) => fetch_latest_block(url, &self.rpc_header).map(Some),
+            None => Ok(None),
+        }
+    }
+
+    /// The former name of [`Self::fetch_latest`].
+    #[deprecated(since = "TEMP", note = "renamed to `fetch_latest`")]
+    pub(crate) fn latest(&self) -> Result<Option<Head>, Failure> {
+        self.fetch_latest()
+    }
+}
+
+/// The flags of the execution clients that `verify` compares the unsafe head with.
+#[derive(Debug, clap::Args)]
+pub(crate) struct ClientListOptions {
+    /// Execution client to compare the stored unsafe head with. Pass ID=URL for the client of one
+    /// server. It is an error if the client is neither at that block nor at its parent,
+    /// because a new leader cannot start sequencing then. Repeatable
+    #[arg(long, value_name = "URL")]
+    execution_rpc: Vec<Secret>,
+
+    /// HTTP header for every --execution-rpc. Pass 'Name: value', or @FILE with one header per
+    /// line. Repeatable
+    #[arg(long, value_name = "HEADER", requires = "execution_rpc")]
+    rpc_header: Vec<Secret>,
+}
+
+/// The former name of [`ClientListOptions`].
+#[deprecated(since = "TEMP", note = "renamed to `ClientListOptions`")]
+pub(crate) type ClientsOptions = ClientListOptions;
+
+impl ClientListOptions {
+    /// Returns whether at least one execution client was given.
+    pub(crate) fn is_given(&self) -> bool {
+        !self.execution_rpc.is_empty()
+    }
+
+    /// Fetches the latest block of each client, paired with the id of its server if one was given.
+    pub(crate) fn fetch_latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
+        let mut blocks = Vec::new();
+        for value in &self.execution_rpc {
+            let (server_id, url) = split_server_id(value.expose());
+            let block = fetch_latest_block(&Secret::from(url.to_owned()), &self.rpc_header)?;
+            blocks.push((server_id.map(str::to_owned), block));
+        }
+        Ok(blocks)
+    }
+
+    /// The former name of [`Self::fetch_latest`].
+    #[deprecated(since = "TEMP", note = "renamed to `fetch_latest`")]
+    pub(crate) fn latest(&self) -> Result<Vec<(Option<String>, Head)>, Failure> {
+        self.fetch_latest()
+    }
+}
+
+/// Splits `[ID=]URL` into the server id and the URL.
+fn split_server_id(value: &str) -> (Option<&str>, &str) {
+    match value.split_once('=') {
+        // A URL can also contain `=`, but only after the colon of its scheme.
+        Some((id, url)) if !id.contains(':') => (Some(id), url),
+        _ => (None, value),
+    }
+}
+
+/// Creates an endpoint from the URL that `flag` gave and from `headers`, each of which may be an
+/// `@FILE`. Errors never repeat these values.
+pub(crate) fn resolve_endpoint(
+    flag: &'static str,
+    url: &Secret,
+    headers: &[Secret],
+) -> Result<Endpoint, Failure> {
+    let url = secret::resolve_one(flag, url.expose())?;
+    let mut header_lines = Vec::new();
+    for header in headers {
+        header_lines.extend(secret::resolve_all(HEADER_FLAG, header.expose())?);
+    }
+
+    Endpoint::new(&url, header_lines.iter().map(Cow::as_ref)).map_err(|error| match error {
+        RpcError::Header { .. } => Failure::new(error).context(HEADER_FLAG),
+        RpcError::EncodedPassword => Failure::new(error).context(flag).hint(
+            "pass the credentials as --rpc-header 'Authorization: Basic <base64 of name:password>'",
+        ),
+        _ => Failure::new(error).context(flag),
+    })
+}
+
+/// The former name of [`resolve_endpoint`].
+#[deprecated(since = "TEMP", note = "renamed to `resolve_endpoint`")]
+pub(crate) fn endpoint_of(
+    flag: &'static str,
+    url: &Secret,
+    headers: &[Secret],
+) -> Result<Endpoint, Failure> {
+    resolve_endpoint(flag, url, headers)
+}
+
+/// Fetches the latest block of an execution client. The block is only compared, so its hash is not
+/// verified, and it may belong to an unsupported hard fork.
+fn fetch_latest_block(url: &Secret, headers: &[Secret]) -> Result<Head, Failure> {
+    let endpoint = resolve_endpoint(EXECUTION_RPC_FLAG, url, headers)?;
+    let block = load(&Source::Rpc(endpoint, BlockId::Latest), false)
+        .map_err(|error| Failure::new(error).context(EXECUTION_RPC_FLAG))?;
+    Ok(block.head)
+}
+
+/// Returns the source for the value of `--unsafe-head`.
+fn file_source(path: &Path) -> Result<Source, Failure> {
+    if path.as_os_str() == "-" {
+        return Ok(Source::Stdin);
+    }
+    // Opening a named pipe would block until it has a writer. The shell's `<(command)` is accepted,
+    // because it is a symbolic link to a pipe that already has one.
+    if path
+        .symlink_metadata()
+        .is_ok_and(|metadata| metadata.file_type().is_fifo())
+    {
+        let error = anyhow!("--unsafe-head: {}: expected a regular file", path.display());
+        return Err(Failure::new(error)
+            .hint("to read from a pipe, pass --unsafe-head - and use standard input"));
+    }
+    Ok(Source::File(path.to_owned()))
+}
+
+/// Estimates the block time from the timestamps of `head` and its parent.
+fn estimate_block_seconds(endpoint: &Endpoint, head: &Head) -> u64 {
+    let source = Source::Rpc(endpoint.clone(), BlockId::Hash(head.parent_hash));
+    // The genesis block has no parent.
+    let Ok(parent) = load(&source, false) else {
+        return DEFAULT_BLOCK_SECONDS;
+    };
+    match head.timestamp.saturating_sub(parent.head.timestamp) {
+        seconds @ 1..=MAX_BLOCK_SECONDS => seconds,
+        // A longer gap means that the chain was halted between the two blocks.
+        _ => DEFAULT_BLOCK_SECONDS,
+    }
+}
+
+fn hint_for_load_error(error: &Error) -> Option<&'static str> {
     match error {
         Error::Envelope(EnvelopeError::Hash { .. }) => Some(
             "the block was modified, or belongs to a hard fork that this release does not support. To accept the block anyway, add --no-hash-check",

@@ -1,4 +1,4 @@
-//! Values of flags that clap doesn't know.
+//! clap value parsers for owners, users, page sizes, durations and report paths.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,14 +6,17 @@ use std::time::Duration;
 use clap::ValueEnum;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use jiff::SignedDuration;
-use nix::unistd::{Group, Uid};
+use nix::unistd::{Group, Uid, User as PasswdEntry};
 
 use crate::bolt::{MAX_PAGE_SIZE, MIN_PAGE_SIZE, is_page_size};
 use crate::durable::{Owner, parent};
 use crate::report::plain;
 use crate::verify::User;
 
-/// How the answer is written.
+/// A longer duration is a typing error, and could overflow the clock when a deadline is computed.
+const MAX_DURATION: Duration = Duration::from_hours(24);
+
+/// The output format of a subcommand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
     /// Human-readable text
@@ -22,25 +25,28 @@ pub(crate) enum Format {
     Json,
 }
 
-/// `left=right`, both not empty and free of what is around them by accident; `expected` is their form.
-pub(crate) fn pair(text: &str, expected: &str) -> Result<(String, String), String> {
-    let parts = text
-        .split_once('=')
-        .map(|(left, right)| (plain(left), plain(right)));
-    let parts = parts.filter(|(left, right)| !left.is_empty() && !right.is_empty());
-    parts
-        .map(|(left, right)| (left.to_owned(), right.to_owned()))
-        .ok_or_else(|| format!("expected {expected}"))
+/// Parses `left=right` into two trimmed, non-empty strings. `syntax` describes the expected form in
+/// the error message.
+pub(crate) fn parse_pair(text: &str, syntax: &str) -> Result<(String, String), String> {
+    if let Some((left, right)) = text.split_once('=') {
+        let left = plain(left);
+        let right = plain(right);
+        if !left.is_empty() && !right.is_empty() {
+            return Ok((left.to_owned(), right.to_owned()));
+        }
+    }
+    Err(format!("expected {syntax}"))
 }
 
-/// `uid:gid`, both numbers: the names of this machine mean nothing inside a container.
-pub(crate) fn owner(text: &str) -> Result<Owner, String> {
-    let parsed = text
+/// Parses `UID:GID`. Names are not accepted, because those of this host have no meaning inside a
+/// container.
+pub(crate) fn parse_owner(text: &str) -> Result<Owner, String> {
+    let ids = text
         .split_once(':')
         .and_then(|(uid, gid)| Some((uid.parse().ok()?, gid.parse().ok()?)));
-    let (uid, gid) = parsed.ok_or("expected a numeric UID:GID, such as 1000:1000")?;
-    // chown(2): this number leaves the owner as it is.
-    if [uid, gid].contains(&u32::MAX) {
+    let (uid, gid) = ids.ok_or("expected a numeric UID:GID, such as 1000:1000")?;
+    // For chown(2), this value means that the id is left unchanged.
+    if uid == u32::MAX || gid == u32::MAX {
         return Err(format!(
             "the UID and the GID must be less than {}",
             u32::MAX
@@ -49,42 +55,49 @@ pub(crate) fn owner(text: &str) -> Result<Owner, String> {
     Ok(Owner { uid, gid })
 }
 
-/// Who op-conductor runs as: a name or a number, and a group after a colon. As in a container, a number that the system
-/// doesn't know has the group 0.
-pub(crate) fn user(text: &str) -> Result<User, String> {
-    let (user, group) = text
-        .split_once(':')
-        .map_or((text, None), |(user, group)| (user, Some(group)));
-    let number = user.parse().ok();
-    let known = match number {
-        Some(uid) => nix::unistd::User::from_uid(Uid::from_raw(uid)),
-        None => nix::unistd::User::from_name(user),
+/// Parses `USER[:GROUP]`, the user that op-conductor runs as. Each part is a name or a number. As
+/// in a container, a numeric user that the host does not know belongs to group 0.
+pub(crate) fn parse_user(text: &str) -> Result<User, String> {
+    let (user, group) = match text.split_once(':') {
+        Some((user, group)) => (user, Some(group)),
+        None => (text, None),
     };
-    let known = known.map_err(|error| error.to_string())?;
-    let Some(uid) = number.or(known.as_ref().map(|known| known.uid.as_raw())) else {
+
+    let numeric_uid = user.parse().ok();
+    let lookup = match numeric_uid {
+        Some(uid) => PasswdEntry::from_uid(Uid::from_raw(uid)),
+        None => PasswdEntry::from_name(user),
+    };
+    let entry = lookup.map_err(|error| error.to_string())?;
+    let Some(uid) = numeric_uid.or(entry.as_ref().map(|entry| entry.uid.as_raw())) else {
         return Err(format!(
             "the user {user:?} does not exist on this host. Pass the numeric user id instead"
         ));
     };
-    let gids = match group {
-        Some(group) => vec![gid(group)?],
-        None => known.as_ref().map_or(vec![0], gids),
+
+    let gids = match (group, entry) {
+        (Some(group), _) => vec![parse_group(group)?],
+        (None, Some(entry)) => group_ids(&entry),
+        (None, None) => vec![0],
     };
     Ok(User { uid, gids })
 }
 
-fn gid(text: &str) -> Result<u32, String> {
+/// Parses a numeric group id, or looks up the id of a group name.
+fn parse_group(text: &str) -> Result<u32, String> {
     if let Ok(gid) = text.parse() {
         return Ok(gid);
     }
-    let known = Group::from_name(text).map_err(|error| error.to_string())?;
-    known.map(|group| group.gid.as_raw()).ok_or_else(|| {
-        format!("the group {text:?} does not exist on this host. Pass the numeric group id instead")
-    })
+    match Group::from_name(text).map_err(|error| error.to_string())? {
+        Some(group) => Ok(group.gid.as_raw()),
+        None => Err(format!(
+            "the group {text:?} does not exist on this host. Pass the numeric group id instead"
+        )),
+    }
 }
 
-/// The user's own group, then all others that it is in.
-fn gids(user: &nix::unistd::User) -> Vec<u32> {
+/// Returns the primary group of a user, followed by the supplementary groups.
+fn group_ids(user: &PasswdEntry) -> Vec<u32> {
     #[cfg(target_os = "linux")]
     if let Ok(name) = std::ffi::CString::new(user.name.as_str())
         && let Ok(groups) = nix::unistd::getgrouplist(&name, user.gid)
@@ -94,40 +107,84 @@ fn gids(user: &nix::unistd::User) -> Vec<u32> {
     vec![user.gid.as_raw()]
 }
 
-pub(crate) fn page_size(text: &str) -> Result<usize, String> {
-    let size = text.parse().ok().filter(|size| is_page_size(*size));
-    size.ok_or_else(|| format!("expected a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}"))
+/// Parses a bolt page size in bytes.
+pub(crate) fn parse_page_size(text: &str) -> Result<usize, String> {
+    match text.parse() {
+        Ok(size) if is_page_size(size) => Ok(size),
+        _ => Err(format!(
+            "expected a power of two from {MIN_PAGE_SIZE} to {MAX_PAGE_SIZE}"
+        )),
+    }
 }
 
-/// A file that is written besides the answer.
-pub(crate) fn other_file() -> impl TypedValueParser<Value = PathBuf> {
-    PathBufValueParser::new().try_map(|path| match path.as_os_str() == "-" {
-        true => {
-            Err("expected a file path, because standard output is used for the command's result")
+/// Parses a duration such as `1s`, `500ms` or `1m 30s`.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    if let Ok(signed) = text.parse::<SignedDuration>()
+        && let Ok(duration) = Duration::try_from(signed)
+        && duration <= MAX_DURATION
+    {
+        return Ok(duration);
+    }
+    Err("expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned())
+}
+
+/// Returns a parser for the path of a report that is written in addition to stdout.
+pub(crate) fn report_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().try_map(|path| {
+        if path.as_os_str() == "-" {
+            return Err(
+                "expected a file path, because standard output is used for the command's result",
+            );
         }
-        false => Ok(path),
+        Ok(path)
     })
 }
 
-/// The same for a verb that fails when it can't write the file: of a missing directory that is said before the work begins.
-pub(crate) fn needed_file() -> impl TypedValueParser<Value = PathBuf> {
-    other_file().try_map(|path| match parent(&path).is_dir() {
-        true => Ok(path),
-        false => Err("the parent directory of this file does not exist"),
+/// Returns a parser like [`report_path`] that also requires the parent directory to exist, so that
+/// the subcommand fails before its work and not after it.
+pub(crate) fn report_path_in_existing_dir() -> impl TypedValueParser<Value = PathBuf> {
+    report_path().try_map(|path| {
+        if !parent(&path).is_dir() {
+            return Err("the parent directory of this file does not exist");
+        }
+        Ok(path)
     })
 }
 
-/// Such as `1s`, `500ms`, `1m 30s`.
+/// The former name of [`parse_pair`].
+#[deprecated(since = "TEMP", note = "renamed to `parse_pair`")]
+pub(crate) fn pair(text: &str, syntax: &str) -> Result<(String, String), String> {
+    parse_pair(text, syntax)
+}
+
+/// The former name of [`parse_user`].
+#[deprecated(since = "TEMP", note = "renamed to `parse_user`")]
+pub(crate) fn user(text: &str) -> Result<User, String> {
+    parse_user(text)
+}
+
+/// The former name of [`parse_page_size`].
+#[deprecated(since = "TEMP", note = "renamed to `parse_page_size`")]
+pub(crate) fn page_size(text: &str) -> Result<usize, String> {
+    parse_page_size(text)
+}
+
+/// The former name of [`parse_duration`].
+#[deprecated(since = "TEMP", note = "renamed to `parse_duration`")]
 pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let parsed = text
-        .parse::<SignedDuration>()
-        .ok()
-        .and_then(|duration| Duration::try_from(duration).ok());
-    // A deadline further away than a day is a typing error, and too far for the clock in the end.
-    let parsed = parsed.filter(|duration| *duration <= Duration::from_hours(24));
-    parsed.ok_or_else(|| {
-        "expected a duration with a unit, such as 1s or 500ms, of at most 24h".to_owned()
-    })
+    parse_duration(text)
+}
+
+/// The former name of [`report_path`].
+#[deprecated(since = "TEMP", note = "renamed to `report_path`")]
+pub(crate) fn other_file() -> impl TypedValueParser<Value = PathBuf> {
+    report_path()
+}
+
+/// The former name of [`report_path_in_existing_dir`].
+#[deprecated(since = "TEMP", note = "renamed to `report_path_in_existing_dir`")]
+pub(crate) fn needed_file() -> impl TypedValueParser<Value = PathBuf> {
+    report_path_in_existing_dir()
 }
 
 #[cfg(test)]
@@ -135,15 +192,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_owner_is_two_numbers() {
+    fn owner_is_two_numbers() {
         assert_eq!(
-            owner("1000:2000"),
+            parse_owner("1000:2000"),
             Ok(Owner {
                 uid: 1000,
                 gid: 2000
             })
         );
-        for bad in [
+        for invalid in [
             "",
             "1000",
             "1000:",
@@ -153,56 +210,50 @@ mod tests {
             "1:2:3",
             "4294967296:0",
         ] {
-            assert!(owner(bad).is_err(), "{bad:?}");
+            assert!(parse_owner(invalid).is_err(), "{invalid:?}");
         }
     }
 
     #[test]
-    fn a_user_is_a_name_or_a_number() {
-        assert_eq!(
-            user("1234567:89"),
-            Ok(User {
-                uid: 1_234_567,
-                gids: vec![89]
-            })
-        );
-        assert_eq!(
-            user("1234567"),
-            Ok(User {
-                uid: 1_234_567,
-                gids: vec![0]
-            })
-        );
-        let root = user("root").unwrap();
-        assert_eq!((root.uid, root.gids.first()), (0, Some(&0)));
-        assert_eq!(
-            user("0:root"),
-            Ok(User {
-                uid: 0,
-                gids: vec![0]
-            })
-        );
-        for bad in ["", "nobody-like-this", "0:no-such-group", "1:2:3", "-1"] {
-            assert!(user(bad).is_err(), "{bad:?}");
+    fn user_is_a_name_or_a_number() {
+        for (text, uid, gid) in [
+            ("1234567:89", 1_234_567, 89),
+            ("1234567", 1_234_567, 0),
+            ("0:root", 0, 0),
+        ] {
+            assert_eq!(
+                parse_user(text),
+                Ok(User {
+                    uid,
+                    gids: vec![gid]
+                })
+            );
+        }
+        let root = parse_user("root").unwrap();
+        assert_eq!(root.uid, 0);
+        assert_eq!(root.gids.first(), Some(&0));
+
+        for invalid in ["", "nobody-like-this", "0:no-such-group", "1:2:3", "-1"] {
+            assert!(parse_user(invalid).is_err(), "{invalid:?}");
         }
     }
 
     #[test]
-    fn a_page_size_is_one_of_seven() {
-        assert_eq!(page_size("1024"), Ok(1024));
-        assert_eq!(page_size("65536"), Ok(65536));
-        for bad in ["", "0", "512", "4095", "131072", "4k"] {
-            assert!(page_size(bad).is_err(), "{bad:?}");
+    fn page_size_is_a_power_of_two_within_limits() {
+        assert_eq!(parse_page_size("1024"), Ok(1024));
+        assert_eq!(parse_page_size("65536"), Ok(65536));
+        for invalid in ["", "0", "512", "4095", "131072", "4k"] {
+            assert!(parse_page_size(invalid).is_err(), "{invalid:?}");
         }
     }
 
     #[test]
-    fn a_duration_has_a_unit() {
-        assert_eq!(duration("1s"), Ok(Duration::from_secs(1)));
-        assert_eq!(duration("0s"), Ok(Duration::ZERO));
-        assert_eq!(duration("500ms"), Ok(Duration::from_millis(500)));
-        for bad in ["", "1", "-1s", "25h", "s"] {
-            assert!(duration(bad).is_err(), "{bad:?}");
+    fn duration_requires_a_unit() {
+        assert_eq!(parse_duration("1s"), Ok(Duration::from_secs(1)));
+        assert_eq!(parse_duration("0s"), Ok(Duration::ZERO));
+        assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
+        for invalid in ["", "1", "-1s", "25h", "s"] {
+            assert!(parse_duration(invalid).is_err(), "{invalid:?}");
         }
     }
 }

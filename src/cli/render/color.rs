@@ -1,4 +1,4 @@
-//! Colors for result words and severities on a terminal. Color is never the only signal.
+//! Adds color to result words and severities on a terminal. Color is never the only signal.
 
 use super::text::ResultWord;
 
@@ -26,7 +26,7 @@ pub(crate) fn highlight(text: &str) -> String {
 
 fn highlight_line(line: &str) -> String {
     if let Some((label, rest)) = line.split_once(':')
-        && let Some(color) = color_of(label)
+        && let Some(color) = label_color(label)
     {
         return format!("{color}{label}{RESET}:{rest}");
     }
@@ -34,7 +34,7 @@ fn highlight_line(line: &str) -> String {
 }
 
 /// Returns the color of a label such as `OK`, `warning` or `error[BOLT-006]`.
-fn color_of(label: &str) -> Option<&'static str> {
+fn label_color(label: &str) -> Option<&'static str> {
     if let Some(word) = ResultWord::ALL
         .into_iter()
         .find(|word| word.as_str() == label)

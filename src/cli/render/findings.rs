@@ -1,36 +1,87 @@
-//! Findings, for people.
+//! Renders findings as text, in the style of compiler diagnostics.
 
 use super::output::set_quiet_summary;
-use super::text::{filled, listed};
+use super::text::{name_list, wrap};
 use crate::report::{Finding, FindingId, Severity, one_line};
 
-/// Findings, of which those that differ in their servers alone are one.
-pub(crate) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
-    let mut all: Vec<(Finding, Vec<String>)> = Vec::new();
-    for mut finding in findings.into_iter().cloned() {
-        let node = finding.place.node.take();
-        match all.iter_mut().find(|(known, _)| *known == finding) {
-            Some((_, nodes)) => nodes.extend(node),
-            None => all.push((finding, Vec::from_iter(node))),
+/// Findings that differ only in their server.
+struct FindingGroup {
+    /// The common finding, whose location names no server.
+    finding: Finding,
+    servers: Vec<String>,
+}
+
+impl FindingGroup {
+    /// Returns one finding whose location names all servers. Only the file of a single server is
+    /// shown as a path.
+    fn merge(self) -> Finding {
+        let FindingGroup {
+            mut finding,
+            servers,
+        } = self;
+        match &servers[..] {
+            [] => finding,
+            [server] => finding.in_node(server),
+            _ => {
+                let location = match finding.place.file.take() {
+                    Some(file) => format!("{file} on servers {}", name_list(&servers)),
+                    None => format!("servers {}", name_list(&servers)),
+                };
+                finding.in_node(&location)
+            }
         }
     }
-    all.into_iter()
-        .map(|(finding, nodes)| finding_text(&locate_on_servers(finding, &nodes)))
+}
+
+/// Renders findings. Those that differ only in their server are merged into one.
+pub(crate) fn findings_text<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
+    let mut groups: Vec<FindingGroup> = Vec::new();
+    for mut finding in findings.into_iter().cloned() {
+        let server = finding.place.node.take();
+        match groups.iter_mut().find(|group| group.finding == finding) {
+            Some(group) => group.servers.extend(server),
+            None => groups.push(FindingGroup {
+                finding,
+                servers: Vec::from_iter(server),
+            }),
+        }
+    }
+    groups
+        .into_iter()
+        .map(|group| finding_text(&group.merge()))
         .collect()
 }
 
-/// Returns the finding with a place that names `servers`. Only the file of a single server is shown as a path.
-fn locate_on_servers(mut finding: Finding, servers: &[String]) -> Finding {
-    match servers {
-        [] => finding,
-        [server] => finding.in_node(server),
-        _ => {
-            let location = match finding.place.file.take() {
-                Some(file) => format!("{file} on servers {}", listed(servers)),
-                None => format!("servers {}", listed(servers)),
-            };
-            finding.in_node(&location)
+/// Renders one finding, followed by an empty line. Line breaks in the finding are escaped.
+pub(crate) fn finding_text(finding: &Finding) -> String {
+    let mut headline = format!("{}[{}]: ", finding.severity, finding.id);
+    let location = finding.place.to_string();
+    if !location.is_empty() {
+        headline += &format!("{location}: ");
+    }
+    headline += &finding.message;
+    if finding.count > 1 {
+        headline += &format!(" ({} occurrences)", finding.count);
+    }
+    let mut text = wrap("", 2, &one_line(&headline));
+
+    if let Some(hint) = &finding.hint {
+        let mut fix = one_line(hint);
+        if let Some(flags) = finding.kind().and_then(flags_for_hint) {
+            fix += &format!(" ({flags})");
         }
+        text += &wrap("  fix: ", 7, &fix);
+    }
+    text + "\n"
+}
+
+/// Returns the flags that carry out the hint of a finding. The library's hints never name flags.
+fn flags_for_hint(id: FindingId) -> Option<&'static str> {
+    match id {
+        FindingId::RecoveryRisksSplitBrain => Some("--set ID=HOST:PORT"),
+        FindingId::RecoveryExecutionClientMismatch => Some("--execution-rpc alone"),
+        FindingId::RestoreDirectoryNameMismatch => Some("--state-dir"),
+        _ => None,
     }
 }
 
@@ -48,7 +99,8 @@ pub(crate) fn most_severe<'a>(findings: impl IntoIterator<Item = &'a Finding>) -
         .collect()
 }
 
-/// Chooses what `--quiet` prints if the command fails: the most severe findings, followed by `verdict_line`.
+/// Chooses what `--quiet` prints if the command fails: the most severe findings, followed by
+/// `verdict_line`.
 pub(crate) fn summarize_for_quiet<'a>(
     findings: impl IntoIterator<Item = &'a Finding>,
     verdict_line: &str,
@@ -56,37 +108,5 @@ pub(crate) fn summarize_for_quiet<'a>(
     let worst = most_severe(findings);
     if !worst.is_empty() {
         set_quiet_summary(findings_text(&worst) + verdict_line);
-    }
-}
-
-/// Renders a finding like a compiler diagnostic, followed by an empty line.
-pub(crate) fn finding_text(finding: &Finding) -> String {
-    let mut headline = format!("{}[{}]: ", finding.severity, finding.id);
-    let place = one_line(&finding.place.to_string());
-    if !place.is_empty() {
-        headline += &format!("{place}: ");
-    }
-    headline += &finding.message;
-    if finding.count > 1 {
-        headline += &format!(" ({} occurrences)", finding.count);
-    }
-    let mut text = filled("", 2, &headline);
-    if let Some(hint) = &finding.hint {
-        let flags = finding
-            .kind()
-            .and_then(flags)
-            .map_or_else(String::new, |flags| format!(" ({flags})"));
-        text += &filled("  fix: ", 7, &format!("{hint}{flags}"));
-    }
-    text + "\n"
-}
-
-/// The flags that do what a finding's hint says: the library knows of none.
-fn flags(id: FindingId) -> Option<&'static str> {
-    match id {
-        FindingId::RecoveryRisksSplitBrain => Some("--set ID=HOST:PORT"),
-        FindingId::RecoveryExecutionClientMismatch => Some("--execution-rpc alone"),
-        FindingId::RestoreDirectoryNameMismatch => Some("--state-dir"),
-        _ => None,
     }
 }

@@ -1,21 +1,31 @@
-//! Answers for GitHub Actions: annotations on standard output, and a summary of the job.
+//! Output for GitHub Actions: annotations on stdout, the job summary, and step outputs.
+//!
+//! The formats are described under "Workflow commands" on docs.github.com.
 
 use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::path::PathBuf;
+use std::path::Path;
 
 use anyhow::Context;
 use clap::{Args, ValueEnum};
 
-use super::output::print_commands;
-use super::output_file::without_room;
+use super::output::print_workflow_commands;
+use super::output_file::tolerate_full_disk;
 use super::text::ResultWord;
 use crate::cli::failure::Failure;
 use crate::report::{Finding, Severity, printable};
 
-/// `--format` of verbs that CI runs.
+/// The environment variable that names the file of the job summary.
+const SUMMARY_ENV_VAR: &str = "GITHUB_STEP_SUMMARY";
+/// The environment variable that names the file of the step outputs.
+const OUTPUT_ENV_VAR: &str = "GITHUB_OUTPUT";
+/// GitHub shows ten annotations per level and silently drops the rest. All steps of an action share
+/// that limit. Our action runs this program twice, and the shell can add an error to each run.
+const MAX_ANNOTATIONS: usize = 4;
+
+/// The `--format` flag of subcommands that run in CI.
 #[derive(Debug, Args)]
 pub(crate) struct CiFormatOption {
     /// Output format
@@ -29,7 +39,7 @@ impl CiFormatOption {
     }
 }
 
-/// How the answer is written.
+/// The output format of a subcommand that runs in CI.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum CiFormat {
     /// Human-readable text
@@ -40,98 +50,135 @@ pub(crate) enum CiFormat {
     Github,
 }
 
-/// Variables with the path of the file that the summary, or outputs, are appended to. (docs.github.com, workflow commands)
-const SUMMARY: &str = "GITHUB_STEP_SUMMARY";
-const OUTPUT: &str = "GITHUB_OUTPUT";
-/// GitHub shows ten of each level, and drops the rest without a word; those of all steps of an action count as one. The action has two
-/// of ours, and each can end with an error of the shell besides.
-const MOST: usize = 4;
-
-/// What GitHub shows beside a job: how, its title, and its message.
+/// The severity, the title and the message of an annotation.
 pub(crate) type Annotation = (Severity, String, String);
 
-/// Returns annotations for findings, worst first.
-///
-/// Within a severity, the first finding of each id precedes all repeats, and findings about the
-/// cluster precede those about one server. Kinds of errors that still do not fit are named at the end.
-pub(crate) fn annotations(findings: &[Finding]) -> String {
-    let mut seen = HashSet::new();
-    let mut ranked: Vec<(bool, &Finding)> = findings
-        .iter()
-        .map(|finding| (!seen.insert((finding.id, finding.severity)), finding))
-        .collect();
-    ranked.sort_by_key(|(is_repeat, finding)| {
-        (
-            Reverse(finding.severity),
-            *is_repeat,
-            finding.place.node.is_some(),
-        )
-    });
+/// A finding, and whether an earlier one has the same id and severity.
+struct RankedFinding<'a> {
+    finding: &'a Finding,
+    is_repeat: bool,
+}
 
-    let mut text = annotations_of(ranked.iter().map(|(_, finding)| {
-        let title = format!("{} {}", finding.id, finding.place)
-            .trim_end()
-            .to_owned();
-        (finding.severity, title, with_hint(finding))
-    }));
+/// Renders annotations for the most important findings. The ids of errors that do not fit are
+/// named at the end.
+pub(crate) fn finding_annotations(findings: &[Finding]) -> String {
+    let ranked = rank_findings(findings);
+    let mut text = render_annotations(ranked.iter().map(|ranked| to_annotation(ranked.finding)));
+
     let omitted_errors: Vec<&str> = ranked
         .iter()
-        .skip(MOST)
-        .filter(|(is_repeat, finding)| !is_repeat && finding.severity == Severity::Error)
-        .map(|(_, finding)| finding.id)
+        .skip(MAX_ANNOTATIONS)
+        .filter(|ranked| !ranked.is_repeat && ranked.finding.severity == Severity::Error)
+        .map(|ranked| ranked.finding.id)
         .collect();
     if !omitted_errors.is_empty() {
-        text += &annotation(Severity::Note, "other errors", &omitted_errors.join(", "));
+        text += &annotation_command(Severity::Note, "other errors", &omitted_errors.join(", "));
     }
     text
 }
 
-/// As many as are shown, and how many more there are.
-pub(crate) fn annotations_of(all: impl IntoIterator<Item = Annotation>) -> String {
-    let mut all = all.into_iter();
-    let shown: String = all
-        .by_ref()
-        .take(MOST)
-        .map(|(level, title, text)| annotation(level, &title, &text))
-        .collect();
-    match all.count() {
-        0 => shown,
-        more => {
-            shown
-                + &annotation(
-                    Severity::Note,
-                    "and more",
-                    &format!("{more} more in the job summary"),
-                )
-        }
+/// Sorts findings by descending severity. Within a severity, the first finding of each id precedes
+/// all repeats, and findings about the cluster precede those about one server.
+fn rank_findings(findings: &[Finding]) -> Vec<RankedFinding<'_>> {
+    let mut seen = HashSet::new();
+    let mut ranked = Vec::new();
+    for finding in findings {
+        let is_repeat = !seen.insert((finding.id, finding.severity));
+        ranked.push(RankedFinding { finding, is_repeat });
+    }
+    ranked.sort_by_key(|ranked| {
+        (
+            Reverse(ranked.finding.severity),
+            ranked.is_repeat,
+            ranked.finding.place.node.is_some(),
+        )
+    });
+    ranked
+}
+
+fn to_annotation(finding: &Finding) -> Annotation {
+    let title = format!("{} {}", finding.id, finding.place)
+        .trim_end()
+        .to_owned();
+    (finding.severity, title, message_with_hint(finding))
+}
+
+/// Returns the message of a finding, followed by its hint on a line of its own.
+pub(super) fn message_with_hint(finding: &Finding) -> String {
+    match &finding.hint {
+        Some(hint) => format!("{}\nfix: {hint}", finding.message),
+        None => finding.message.clone(),
     }
 }
 
-/// Why a verb gave no answer, as an annotation and in the summary.
-pub(crate) fn add_failure(failure: &Failure) {
-    let message = &failure.message_and_hint();
-    // The log says it too, and why these can't be written would hide why the verb failed.
-    _ = print_commands(&annotation(Severity::Error, "op-conductor-init", message));
+/// Renders the first [`MAX_ANNOTATIONS`] annotations, and a note that counts the others.
+pub(crate) fn render_annotations(annotations: impl IntoIterator<Item = Annotation>) -> String {
+    let mut annotations = annotations.into_iter();
+    let mut text = String::new();
+    for (severity, title, message) in annotations.by_ref().take(MAX_ANNOTATIONS) {
+        text += &annotation_command(severity, &title, &message);
+    }
+    let omitted = annotations.count();
+    if omitted > 0 {
+        text += &annotation_command(
+            Severity::Note,
+            "and more",
+            &format!("{omitted} more in the job summary"),
+        );
+    }
+    text
+}
+
+/// Returns the workflow command that creates an annotation.
+fn annotation_command(severity: Severity, title: &str, message: &str) -> String {
+    let command = if severity == Severity::Note {
+        "notice".to_owned()
+    } else {
+        severity.to_string()
+    };
+    format!(
+        "::{command} title={}::{}\n",
+        escape_property(title),
+        escape_data(message)
+    )
+}
+
+/// Escapes the message of a workflow command (`escapeData` in actions/toolkit,
+/// core/src/command.ts).
+fn escape_data(text: &str) -> String {
+    text.replace('%', "%25")
+        .replace('\r', "%0D")
+        .replace('\n', "%0A")
+}
+
+/// Escapes a property of a workflow command (`escapeProperty` in the same file).
+fn escape_property(text: &str) -> String {
+    escape_data(text).replace(':', "%3A").replace(',', "%2C")
+}
+
+/// Reports a failure as an annotation and in the job summary.
+pub(crate) fn report_failure(failure: &Failure) {
+    let message = failure.message_and_hint();
+    // Errors are ignored, because they would hide the original failure, which is also in the log.
+    _ = print_workflow_commands(&annotation_command(
+        Severity::Error,
+        "op-conductor-init",
+        &message,
+    ));
     _ = add_summary(&format!(
         "## op-conductor-init: {}\n\n{}\n",
         failure.title(),
-        cell_text(message)
+        escape_markdown(&message)
     ));
 }
 
-/// The message of a finding, and its hint in a line of its own.
-pub(crate) fn with_hint(finding: &Finding) -> String {
-    finding.message.clone()
-        + &finding
-            .hint
-            .as_ref()
-            .map(|hint| format!("\nfix: {hint}"))
-            .unwrap_or_default()
-}
-
-/// Renders the result and the findings of `verify` as the summary of a job, in Markdown.
-pub(crate) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> String {
-    let mut text = format!("## verify: {}\n\n{}\n", word.as_str(), cell_text(result));
+/// Renders the result and the findings of `verify` as a job summary, in Markdown.
+pub(crate) fn verify_summary(word: ResultWord, result: &str, findings: &[Finding]) -> String {
+    let mut text = format!(
+        "## verify: {}\n\n{}\n",
+        word.as_str(),
+        escape_markdown(result)
+    );
     if !findings.is_empty() {
         let rows = findings.iter().map(|finding| {
             [
@@ -147,79 +194,88 @@ pub(crate) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> S
     text
 }
 
-/// A line that GitHub shows as an annotation. (actions/toolkit core/src/command.ts escapeData, escapeProperty)
-fn annotation(level: Severity, title: &str, message: &str) -> String {
-    let data = |text: &str| {
-        text.replace('%', "%25")
-            .replace('\r', "%0D")
-            .replace('\n', "%0A")
-    };
-    let command = if level == Severity::Note {
-        "notice".to_owned()
-    } else {
-        level.to_string()
-    };
-    format!(
-        "::{command} title={}::{}\n",
-        data(title).replace(':', "%3A").replace(',', "%2C"),
-        data(message)
-    )
-}
-
-/// A table in Markdown.
+/// Renders a Markdown table. The cells are plain text.
 pub(crate) fn table<const N: usize>(
-    head: [&str; N],
+    header: [&str; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) -> String {
-    let row =
-        |cells: [String; N]| format!("| {} |\n", cells.map(|cell| cell_text(&cell)).join(" | "));
-    let mut text = row(head.map(str::to_owned));
-    text += &row([const { "---" }; N].map(str::to_owned));
-    text.extend(rows.into_iter().map(row));
+    let mut text = table_row(&header) + &table_row(&["---"; N]);
+    for row in rows {
+        text += &table_row(&row);
+    }
     text
 }
 
-/// Text that stays in its cell, and is shown as it is.
-pub(crate) fn cell_text(text: &str) -> String {
-    // A name could be a link.
+fn table_row(cells: &[impl AsRef<str>]) -> String {
+    let cells: Vec<String> = cells
+        .iter()
+        .map(|cell| escape_markdown(cell.as_ref()))
+        .collect();
+    format!("| {} |\n", cells.join(" | "))
+}
+
+/// Escapes text so that it stays on one line and in its table cell, and creates no link or HTML.
+pub(crate) fn escape_markdown(text: &str) -> String {
     let escaped = text
         .replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('\\', "\\\\")
-        .replace('|', "\\|");
-    printable(&escaped.replace('[', "\\[").replace(['\r', '\n'], " "))
+        .replace('|', "\\|")
+        .replace('[', "\\[")
+        .replace(['\r', '\n'], " ");
+    printable(&escaped)
 }
 
-/// Appends to the job's summary, where there is one.
+/// Appends Markdown to the job summary. Does nothing outside GitHub Actions.
 pub(crate) fn add_summary(markdown: &str) -> Result<(), Failure> {
-    without_room(append(SUMMARY, markdown)).map_err(Failure::unable)
+    tolerate_full_disk(append_to_env_file(SUMMARY_ENV_VAR, markdown)).map_err(Failure::new)
 }
 
-/// Gives later steps of the job these values, each of one line.
-pub(crate) fn add_output(values: &[(&str, String)]) -> Result<(), Failure> {
-    let line =
-        |(name, value): &(&str, String)| format!("{name}={}", value.replace(['\r', '\n'], " "));
-    append(
-        OUTPUT,
-        &values.iter().map(line).collect::<Vec<_>>().join("\n"),
-    )
-    .map_err(Failure::unable)
+/// Sets named outputs for later steps of the job. Does nothing outside GitHub Actions.
+pub(crate) fn add_output(outputs: &[(&str, String)]) -> Result<(), Failure> {
+    let lines: Vec<String> = outputs
+        .iter()
+        .map(|(name, value)| format!("{name}={}", value.replace(['\r', '\n'], " ")))
+        .collect();
+    append_to_env_file(OUTPUT_ENV_VAR, &lines.join("\n")).map_err(Failure::new)
 }
 
-/// Appends lines to the file that a variable names, where there is one.
-fn append(variable: &str, lines: &str) -> anyhow::Result<()> {
-    let Some(path) = std::env::var_os(variable)
-        .filter(|path| !path.is_empty())
-        .map(PathBuf::from)
-    else {
+/// Appends text and a newline to the file that `env_var` names, if that variable is set.
+fn append_to_env_file(env_var: &str, text: &str) -> anyhow::Result<()> {
+    let path = std::env::var_os(env_var).unwrap_or_default();
+    if path.is_empty() {
         return Ok(());
-    };
-    let appended = OpenOptions::new()
+    }
+    OpenOptions::new()
         .append(true)
         .create(true)
         .open(&path)
-        .and_then(|mut it| writeln!(it, "{lines}"));
-    appended.with_context(|| format!("{variable}: {}", path.display()))
+        .and_then(|mut file| writeln!(file, "{text}"))
+        .with_context(|| format!("{env_var}: {}", Path::new(&path).display()))
+}
+
+/// The former name of [`finding_annotations`].
+#[deprecated(since = "TEMP", note = "renamed to `finding_annotations`")]
+pub(crate) fn annotations(findings: &[Finding]) -> String {
+    finding_annotations(findings)
+}
+
+/// The former name of [`render_annotations`].
+#[deprecated(since = "TEMP", note = "renamed to `render_annotations`")]
+pub(crate) fn annotations_of(annotations: impl IntoIterator<Item = Annotation>) -> String {
+    render_annotations(annotations)
+}
+
+/// The former name of [`verify_summary`].
+#[deprecated(since = "TEMP", note = "renamed to `verify_summary`")]
+pub(crate) fn summary(word: ResultWord, result: &str, findings: &[Finding]) -> String {
+    verify_summary(word, result, findings)
+}
+
+/// The former name of [`escape_markdown`].
+#[deprecated(since = "TEMP", note = "renamed to `escape_markdown`")]
+pub(crate) fn cell_text(text: &str) -> String {
+    escape_markdown(text)
 }
 
 #[cfg(test)]
@@ -227,35 +283,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_annotation_is_one_line_whatever_is_in_it() {
-        let line = annotation(Severity::Error, "a: b, c", "100%\nof it\r");
+    fn annotation_is_always_one_line() {
+        let line = annotation_command(Severity::Error, "a: b, c", "100%\nof it\r");
         assert_eq!(line, "::error title=a%3A b%2C c::100%25%0Aof it%0D\n");
     }
 
     #[test]
-    fn the_cluster_comes_first_and_what_github_would_drop_is_counted() {
-        let of = |id, severity| Finding::new(id, severity, String::new());
-        let mut findings = vec![of("NOTE", Severity::Note)];
-        findings.extend((0..15).map(|_| of("NODE", Severity::Error).in_node("a")));
-        findings.push(of("CLUSTER", Severity::Error));
-        let text = annotations(&findings);
+    fn cluster_findings_come_first_and_omitted_ones_are_counted() {
+        let mut findings = vec![Finding::new("NOTE", Severity::Note, "")];
+        findings.extend(vec![
+            Finding::new("NODE", Severity::Error, "").in_node("a");
+            15
+        ]);
+        findings.push(Finding::new("CLUSTER", Severity::Error, ""));
+
+        let text = finding_annotations(&findings);
         let lines: Vec<&str> = text.lines().collect();
+        assert_eq!(lines.len(), 5);
         assert!(lines[0].starts_with("::error title=CLUSTER"), "{text}");
         assert_eq!(
-            (lines.len(), lines[4]),
-            (5, "::notice title=and more::13 more in the job summary")
+            lines[4],
+            "::notice title=and more::13 more in the job summary"
         );
     }
 
     #[test]
     fn every_kind_of_error_is_named() {
         let ids = ["A-1", "A-2", "A-3", "A-4", "A-5", "A-6"];
-        let text = annotations(&ids.map(|id| Finding::new(id, Severity::Error, "")));
+        let text = finding_annotations(&ids.map(|id| Finding::new(id, Severity::Error, "")));
         assert!(ids.iter().all(|id| text.contains(id)), "{text}");
     }
 
     #[test]
-    fn a_cell_keeps_its_row() {
+    fn table_cell_cannot_break_its_row_or_create_a_link() {
         let text = table(["CHECK"], [["a|b\n<c>[d](e)\u{1b}".to_owned()]]);
         assert_eq!(
             text,

@@ -1,14 +1,17 @@
-//! Pages that are looked at and sent: styles inline, pictures as SVG, no scripts. A page is light or dark as its reader prefers,
-//! prints, and says in words and shapes what it says in colours.
+//! Renders self-contained HTML reports, with inline styles, SVG images and no scripts.
+//!
+//! A page follows the reader's light or dark theme, and can be printed. Color is never the only
+//! signal.
 
 use crate::cli::failure::Failure;
 use crate::report::printable;
 
 const STYLE: &str = include_str!("page.css");
 
-/// A page of `verb` with this title and what comes after it: the rest of the header, and the main part without its end.
-pub(crate) fn page(verb: &str, title: &str, body: &str) -> String {
-    let title = escape(&format!("op-conductor-init {verb}: {title}"));
+/// Returns a complete page. `body` is markup that follows the heading. It must close `<header>` and
+/// open `<main>`, which this function closes.
+pub(crate) fn page(subcommand: &str, title: &str, body: &str) -> String {
+    let title = escape(&format!("op-conductor-init {subcommand}: {title}"));
     format!(
         "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
@@ -18,23 +21,23 @@ pub(crate) fn page(verb: &str, title: &str, body: &str) -> String {
     )
 }
 
-/// The page of a call that had no answer, and why.
-pub(crate) fn failure(verb: &str, failure: &Failure) -> String {
-    text_page(verb, failure.title(), &failure.to_string())
+/// Returns the page of a run that failed before it had a result.
+pub(crate) fn failure_page(subcommand: &str, failure: &Failure) -> String {
+    text_page(subcommand, failure.title(), &failure.to_string())
 }
 
 /// Returns a page that shows plain text.
-pub(crate) fn text_page(verb: &str, title: &str, text: &str) -> String {
+pub(crate) fn text_page(subcommand: &str, title: &str, text: &str) -> String {
     page(
-        verb,
+        subcommand,
         title,
         &format!("</header>\n<main>\n<pre>{}</pre>\n", escape(text)),
     )
 }
 
-/// A table of cells that are markup.
+/// Returns a table. The cells are markup, so the caller must escape any text in them.
 pub(crate) fn table<const N: usize>(
-    head: [&str; N],
+    header: [&str; N],
     rows: impl Iterator<Item = [String; N]>,
 ) -> String {
     let rows: String = rows
@@ -42,11 +45,11 @@ pub(crate) fn table<const N: usize>(
         .collect();
     format!(
         "<table>\n<tr><th>{}</th></tr>\n{rows}</table>\n",
-        head.join("</th><th>")
+        header.join("</th><th>")
     )
 }
 
-/// Text in which nothing is markup, and nothing invisible.
+/// Escapes markup, and makes control and invisible characters visible.
 pub(crate) fn escape(text: &str) -> String {
     printable(text)
         .replace('&', "&amp;")
@@ -60,7 +63,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_from_files_stay_text() {
+    fn markup_and_control_characters_are_escaped() {
         assert_eq!(escape("<a&\"b\">"), "&lt;a&amp;&quot;b&quot;&gt;");
         assert_eq!(escape("n\u{1b}[31m\u{202e}"), "n\\u{1b}[31m\\u{202e}");
     }

@@ -1,4 +1,4 @@
-//! Findings as JUnit's XML, for CI.
+//! Renders findings and failures as JUnit XML, for CI systems.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -6,92 +6,98 @@ use std::path::Path;
 use anyhow::Context;
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 
-use super::github::with_hint;
+use super::github::message_with_hint;
 use super::output_file::write_report;
-use crate::cli::failure::{Failure, REFUSED, Verdict};
+use crate::cli::failure::{Failure, Verdict};
 use crate::report::junit::{case, xml};
 use crate::report::{Finding, Severity};
-use crate::verify::Report as Verified;
+use crate::verify::Report;
 
-/// A suite with a case for each finding, and one for each server without any. Findings below `fails_from` pass, and are
-/// reported on the case's standard output.
-pub(crate) fn suite(report: &Verified, fails_from: Severity) -> TestSuite {
+/// Returns a suite with a test case for each finding, and one for each server without findings.
+/// Findings below the severity `fail_on` pass, and appear only in the output of their test case.
+pub(crate) fn verify_suite(report: &Report, fail_on: Severity) -> TestSuite {
     let mut suite = TestSuite::new("verify");
-    // A name stays the same from run to run: what is at an index today is at another one tomorrow.
-    let mut seen = BTreeMap::<(Option<&str>, String), u64>::new();
+
+    // CI systems track a test case by its name. The name therefore has no log index, which changes
+    // between runs, and repeats on the same server are numbered instead.
+    let mut occurrences = BTreeMap::<(Option<&str>, String), u64>::new();
     for finding in &report.findings {
         let file = finding.place.file.as_deref().unwrap_or_default();
-        let name = format!("{} {file}", finding.id).trim_end().to_owned();
-        let number = seen
+        let mut name = format!("{} {file}", finding.id).trim_end().to_owned();
+        let occurrence = occurrences
             .entry((finding.place.node.as_deref(), name.clone()))
             .or_default();
-        *number += 1;
-        let name = if *number == 1 {
-            name
-        } else {
-            format!("{name} ({number})")
-        };
-        suite.add_test_case(of_finding(finding, &name, fails_from));
+        *occurrence += 1;
+        if *occurrence > 1 {
+            name += &format!(" ({occurrence})");
+        }
+        suite.add_test_case(finding_case(finding, &name, fail_on));
     }
-    let found = |id: &str| {
-        report
+
+    for node in &report.nodes {
+        let has_findings = report
             .findings
             .iter()
-            .any(|finding| finding.place.node.as_deref() == Some(id))
-    };
-    for node in report.nodes.iter().filter(|node| !found(&node.id)) {
-        suite.add_test_case(case(
-            &node.id,
-            "nothing found",
-            TestCaseStatus::success(),
-            "",
-        ));
+            .any(|finding| finding.place.node.as_deref() == Some(node.id.as_str()));
+        if !has_findings {
+            suite.add_test_case(case(
+                &node.id,
+                "nothing found",
+                TestCaseStatus::success(),
+                "",
+            ));
+        }
     }
     suite
 }
 
-fn of_finding(finding: &Finding, name: &str, fails_from: Severity) -> TestCase {
-    let place = finding.place.to_string();
-    let place = if place.is_empty() {
-        place
-    } else {
-        format!("{place}: ")
-    };
-    let words = format!("{}: {place}{}", finding.severity, with_hint(finding));
-    let mut status = TestCaseStatus::success();
-    if finding.severity >= fails_from {
-        status = TestCaseStatus::non_success(NonSuccessKind::Failure);
-        status.set_type(finding.id).set_description(words.as_str());
+/// Returns the test case of a finding. Its class is the server, or else `cluster`.
+fn finding_case(finding: &Finding, name: &str, fail_on: Severity) -> TestCase {
+    let mut description = format!("{}: ", finding.severity);
+    let location = finding.place.to_string();
+    if !location.is_empty() {
+        description += &format!("{location}: ");
     }
-    let mut case = case(
-        finding.place.node.as_deref().unwrap_or("cluster"),
-        name,
-        status,
-        &finding.message,
-    );
-    case.set_system_out(words);
-    case
+    description += &message_with_hint(finding);
+
+    let mut status = TestCaseStatus::success();
+    if finding.severity >= fail_on {
+        status = TestCaseStatus::non_success(NonSuccessKind::Failure);
+        status
+            .set_type(finding.id)
+            .set_description(description.as_str());
+    }
+    let class = finding.place.node.as_deref().unwrap_or("cluster");
+    let mut test_case = case(class, name, status, &finding.message);
+    test_case.set_system_out(description);
+    test_case
 }
 
-/// A suite whose only case says why nothing was looked at: a failure when that speaks against the state.
-pub(crate) fn failed(name: &str, failure: &Failure) -> TestSuite {
-    let verdict = if failure.exit_code() == REFUSED {
+/// Returns the suite of a run that failed before it had a result. A refusal is a JUnit failure, and
+/// anything else is a JUnit error.
+pub(crate) fn failure_suite(suite_name: &str, failure: &Failure) -> TestSuite {
+    let verdict = if failure.is_refusal() {
         Verdict::Bad
     } else {
         Verdict::Inconclusive
     };
-    of_verdict(name, "state", verdict, &failure.to_string())
+    verdict_suite(suite_name, "state", verdict, &failure.to_string())
 }
 
-/// Returns a suite with a single case, for a result that has no findings.
-pub(crate) fn of_verdict(name: &str, case_name: &str, verdict: Verdict, text: &str) -> TestSuite {
+/// Returns a suite with a single test case, for a result that has no findings.
+pub(crate) fn verdict_suite(
+    suite_name: &str,
+    case_name: &str,
+    verdict: Verdict,
+    text: &str,
+) -> TestSuite {
     let status = match verdict {
         Verdict::Fine => TestCaseStatus::success(),
         Verdict::Bad => TestCaseStatus::non_success(NonSuccessKind::Failure),
         Verdict::Inconclusive => TestCaseStatus::non_success(NonSuccessKind::Error),
     };
-    let mut suite = TestSuite::new(name);
-    suite.add_test_case(case(name, case_name, status, text));
+    let mut suite = TestSuite::new(suite_name);
+    suite.add_test_case(case(suite_name, case_name, status, text));
     suite
 }
 
@@ -100,7 +106,25 @@ pub(crate) fn render(suite: TestSuite) -> anyhow::Result<String> {
     xml("op-conductor-init", [suite]).context("--junit")
 }
 
-/// Writes a report of one suite.
-pub(crate) fn write(file: &Path, suite: TestSuite) -> Result<(), Failure> {
-    write_report("--junit", file, &render(suite).map_err(Failure::unable)?)
+/// Writes a report with one suite.
+pub(crate) fn write(path: &Path, suite: TestSuite) -> Result<(), Failure> {
+    let xml = render(suite).map_err(Failure::new)?;
+    write_report("--junit", path, &xml)
+}
+
+/// The former name of [`verify_suite`].
+#[deprecated(since = "TEMP", note = "renamed to `verify_suite`")]
+pub(crate) fn suite(report: &Report, fail_on: Severity) -> TestSuite {
+    verify_suite(report, fail_on)
+}
+
+/// The former name of [`verdict_suite`].
+#[deprecated(since = "TEMP", note = "renamed to `verdict_suite`")]
+pub(crate) fn of_verdict(
+    suite_name: &str,
+    case_name: &str,
+    verdict: Verdict,
+    text: &str,
+) -> TestSuite {
+    verdict_suite(suite_name, case_name, verdict, text)
 }

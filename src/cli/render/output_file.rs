@@ -1,13 +1,9 @@
-//! Files that an answer is written to besides standard output.
+//! Writes reports and other output files, and suggests unused names for them.
 
-use std::fs::{
-    File, Permissions, {self},
-};
-use std::io::{
-    ErrorKind, Write, {self},
-};
+use std::fs::{self, File, Permissions};
+use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow, bail};
 use tempfile::NamedTempFile;
@@ -16,146 +12,197 @@ use super::output;
 use crate::cli::failure::Failure;
 use crate::cluster::CLUSTER_FILE;
 use crate::durable::parent;
+use crate::report::one_line;
 use crate::state::dir::{LOG_FILE, STABLE_FILE};
 
-/// Writes a file beside its place, and puts it there when it is complete: what was there stays whole until then, and a
-/// symbolic link is replaced, not followed.
-pub(crate) fn write_file(path: &Path, text: &[u8]) -> anyhow::Result<()> {
-    write(path, text).with_context(|| path.display().to_string())
+/// The names that an output file must not have.
+const RESERVED_NAMES: [&str; 4] = [LOG_FILE, STABLE_FILE, CLUSTER_FILE, "-"];
+
+/// Replaces a file atomically. A symbolic link is replaced, not followed.
+pub(crate) fn write_file(path: &Path, content: &[u8]) -> anyhow::Result<()> {
+    replace_atomically(path, content).with_context(|| path.display().to_string())
 }
 
-/// Writes a report besides the answer, for the flag that asks for it. A disk that is full costs a warning, and not the verdict.
+/// Writes the report that `flag` requests. A full disk causes only a warning, so that it does not
+/// change the verdict.
 pub(crate) fn write_report(flag: &'static str, path: &Path, text: &str) -> Result<(), Failure> {
-    without_room(try_report(flag, path, text)).map_err(Failure::unable)
+    tolerate_full_disk(try_write_report(flag, path, text)).map_err(Failure::new)
 }
 
-/// The same, with any error as it is.
-pub(crate) fn try_report(flag: &'static str, path: &Path, text: &str) -> anyhow::Result<()> {
-    let written = match open_stream(path) {
-        Some(stream) => stream
-            .and_then(|mut stream| stream.write_all(text.as_bytes()))
-            .map_err(anyhow::Error::from),
-        None => write(path, text.as_bytes()),
+/// Writes the report that `flag` requests to a file or a stream, and returns every error.
+pub(crate) fn try_write_report(flag: &'static str, path: &Path, text: &str) -> anyhow::Result<()> {
+    let result = if is_stream(path) {
+        write_to_stream(path, text.as_bytes()).map_err(anyhow::Error::from)
+    } else {
+        replace_atomically(path, text.as_bytes())
     };
-    written
+    result
         .with_context(|| path.display().to_string())
         .context(flag)
 }
 
-/// The result of writing what is less than the verdict: after a disk that was full, a warning is printed, also with --quiet.
-pub(crate) fn without_room(written: anyhow::Result<()>) -> anyhow::Result<()> {
-    match written {
-        Err(error)
-            if error
-                .chain()
-                .filter_map(|cause| cause.downcast_ref())
-                .any(is_want_of_room) =>
-        {
-            warn(&error);
+/// Turns an error that a lack of free space has caused into a warning.
+pub(super) fn tolerate_full_disk(result: anyhow::Result<()>) -> anyhow::Result<()> {
+    match result {
+        Err(error) if is_out_of_space(&error) => {
+            warn_not_written(&error);
             Ok(())
         }
-        written => written,
+        other => other,
     }
 }
 
-/// Says that a report is missing, also with --quiet: whoever reads reports would take an older one for this one.
-pub(crate) fn warn(error: &anyhow::Error) {
-    output::error(format_args!(
-        "warning: {error:#}. This does not affect the result of the command"
-    ));
+fn is_out_of_space(error: &anyhow::Error) -> bool {
+    error
+        .chain()
+        .filter_map(|cause| cause.downcast_ref::<io::Error>())
+        .any(|cause| {
+            matches!(
+                cause.kind(),
+                ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge
+            )
+        })
 }
 
-/// Refuses two reports to one file, of which only the second would be left.
-pub(crate) fn refuse_one_file(junit: Option<&Path>, html: Option<&Path>) -> Result<(), Failure> {
-    match (junit, html) {
-        (Some(junit), Some(html)) if is_one_file(junit, html) => Err(Failure::unable(anyhow!(
+/// Warns that a report could not be written. A quiet run also prints this, because an earlier
+/// report could be mistaken for the current one.
+pub(crate) fn warn_not_written(error: &anyhow::Error) {
+    output::print_error(one_line(&format!(
+        "warning: {error:#}. This does not affect the result of the command"
+    )));
+}
+
+/// Refuses to write both reports to the same file, because the second would replace the first.
+pub(crate) fn check_distinct_reports(
+    junit: Option<&Path>,
+    html: Option<&Path>,
+) -> Result<(), Failure> {
+    if let (Some(junit), Some(html)) = (junit, html)
+        && is_same_file(junit, html)
+    {
+        return Err(Failure::new(anyhow!(
             "--junit and --html must be different files, but both are {}",
             html.display()
-        ))),
-        _ => Ok(()),
+        )));
     }
+    Ok(())
 }
 
-/// Whether a report would take the other one's place. Streams take both.
-pub(crate) fn is_one_file(one: &Path, other: &Path) -> bool {
-    let place = |path: &Path| {
-        Some((
-            parent(path).canonicalize().ok()?,
-            path.file_name()?.to_owned(),
-        ))
-    };
-    !is_stream(one) && place(one).is_some_and(|one| place(other) == Some(one))
+/// Returns whether writing to `second` would replace `first`. A stream can receive both.
+pub(crate) fn is_same_file(first: &Path, second: &Path) -> bool {
+    !is_stream(first)
+        && resolve_parent(first).is_some_and(|first| resolve_parent(second) == Some(first))
 }
 
-/// Whether a report is written into what is there: a pipe, a terminal, or standard output or error, also where these are files.
+/// Canonicalizes only the directory of `path`, because the file may be missing or a symbolic link.
+fn resolve_parent(path: &Path) -> Option<PathBuf> {
+    let directory = parent(path).canonicalize().ok()?;
+    Some(directory.join(path.file_name()?))
+}
+
+/// Returns whether `path` is written to instead of being replaced. That applies to pipes and
+/// terminals, and to stdout and stderr even if they are redirected to files.
 pub(crate) fn is_stream(path: &Path) -> bool {
-    let is_stream = |kind: fs::FileType| kind.is_fifo() || kind.is_char_device();
-    standard(path).is_some()
-        || path
-            .metadata()
-            .is_ok_and(|metadata| is_stream(metadata.file_type()))
+    StandardStream::from_link(path).is_some()
+        || path.metadata().is_ok_and(|metadata| {
+            metadata.file_type().is_fifo() || metadata.file_type().is_char_device()
+        })
 }
 
-/// Opens it, if it is one. A pipe waits for its reader.
-fn open_stream(path: &Path) -> Option<io::Result<Box<dyn Write>>> {
-    is_stream(path).then(|| match standard(path) {
-        Some(1) => Ok(Box::new(io::stdout()) as Box<dyn Write>),
-        Some(_) => Ok(Box::new(io::stderr()) as _),
-        None => Ok(Box::new(File::options().write(true).open(path)?) as _),
-    })
+/// An output stream of this process.
+enum StandardStream {
+    Stdout,
+    Stderr,
 }
 
-/// The number of the standard stream that a link such as /dev/stdout leads to.
-fn standard(path: &Path) -> Option<u8> {
-    let target = path.read_link().ok()?;
-    match target.to_str()? {
-        "/proc/self/fd/1" | "fd/1" => Some(1),
-        "/proc/self/fd/2" | "fd/2" => Some(2),
-        _ => None,
+impl StandardStream {
+    /// Returns the stream that a symbolic link such as `/dev/stdout` points to.
+    fn from_link(path: &Path) -> Option<StandardStream> {
+        match path.read_link().ok()?.to_str()? {
+            "/proc/self/fd/1" | "fd/1" => Some(StandardStream::Stdout),
+            "/proc/self/fd/2" | "fd/2" => Some(StandardStream::Stderr),
+            _ => None,
+        }
     }
 }
 
-fn is_want_of_room(error: &io::Error) -> bool {
-    matches!(
-        error.kind(),
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge
-    )
+/// Writes to a stream. For a named pipe, this blocks until the pipe has a reader.
+fn write_to_stream(path: &Path, content: &[u8]) -> io::Result<()> {
+    match StandardStream::from_link(path) {
+        Some(StandardStream::Stdout) => io::stdout().write_all(content),
+        Some(StandardStream::Stderr) => io::stderr().write_all(content),
+        None => File::options().write(true).open(path)?.write_all(content),
+    }
 }
 
-/// Refuses to take the place of a server's state, of a device, or of anything else that is no regular file.
-fn write(path: &Path, text: &[u8]) -> anyhow::Result<()> {
+/// Writes a temporary file and renames it to `path`. Refuses to replace Raft state, or anything
+/// other than a regular file or a symbolic link.
+fn replace_atomically(path: &Path, content: &[u8]) -> anyhow::Result<()> {
     let name = path
         .file_name()
         .context("the path does not end in a file name")?;
-    if [LOG_FILE, STABLE_FILE, CLUSTER_FILE, "-"]
-        .iter()
-        .any(|taken| name == *taken)
-    {
+    if RESERVED_NAMES.iter().any(|reserved| name == *reserved) {
         bail!("this file name is reserved for Raft state or standard output");
     }
     if path
         .symlink_metadata()
-        .is_ok_and(|there| !there.is_file() && !there.is_symlink())
+        .is_ok_and(|existing| !existing.is_file() && !existing.is_symlink())
     {
         bail!("the path exists and is not a regular file");
     }
+
     let mut file = NamedTempFile::new_in(parent(path))?;
-    file.write_all(text)?;
-    // A temporary file is its owner's alone; a report is for all who may read there.
+    file.write_all(content)?;
+    // Only its owner can read a temporary file, but other users need to read a report.
     fs::set_permissions(file.path(), Permissions::from_mode(0o644))?;
-    Ok(file.persist(path).map(drop)?)
+    file.persist(path)?;
+    Ok(())
 }
 
-/// A name that is not taken in this directory.
-pub(crate) fn free_name(dir: &Path, name: &str, extension: &str) -> String {
-    let numbers = (2..1000).map(|number| format!("{name}-{number}{extension}"));
-    let mut names = std::iter::once(format!("{name}{extension}")).chain(numbers);
-    names
+/// Returns the first of `{stem}{extension}`, `{stem}-2{extension}` and so on that does not exist in
+/// `dir`. If hundreds of them exist, it returns the name without a number.
+pub(crate) fn unused_name(dir: &Path, stem: &str, extension: &str) -> String {
+    let unnumbered = format!("{stem}{extension}");
+    if !dir.join(&unnumbered).exists() {
+        return unnumbered;
+    }
+    (2..1000)
+        .map(|number| format!("{stem}-{number}{extension}"))
         .find(|name| !dir.join(name).exists())
-        .unwrap_or_else(|| format!("{name}{extension}"))
+        .unwrap_or(unnumbered)
 }
 
-/// The same for the next plan of a recovery.
+/// Returns an unused name for a recovery plan in the working directory.
+pub(crate) fn unused_plan_name() -> String {
+    unused_name(Path::new(""), "plan", ".json")
+}
+
+/// The former name of [`try_write_report`].
+#[deprecated(since = "TEMP", note = "renamed to `try_write_report`")]
+pub(crate) fn try_report(flag: &'static str, path: &Path, text: &str) -> anyhow::Result<()> {
+    try_write_report(flag, path, text)
+}
+
+/// The former name of [`warn_not_written`].
+#[deprecated(since = "TEMP", note = "renamed to `warn_not_written`")]
+pub(crate) fn warn(error: &anyhow::Error) {
+    warn_not_written(error);
+}
+
+/// The former name of [`check_distinct_reports`].
+#[deprecated(since = "TEMP", note = "renamed to `check_distinct_reports`")]
+pub(crate) fn refuse_one_file(junit: Option<&Path>, html: Option<&Path>) -> Result<(), Failure> {
+    check_distinct_reports(junit, html)
+}
+
+/// The former name of [`unused_name`].
+#[deprecated(since = "TEMP", note = "renamed to `unused_name`")]
+pub(crate) fn free_name(dir: &Path, stem: &str, extension: &str) -> String {
+    unused_name(dir, stem, extension)
+}
+
+/// The former name of [`unused_plan_name`].
+#[deprecated(since = "TEMP", note = "renamed to `unused_plan_name`")]
 pub(crate) fn free_plan() -> String {
-    free_name(Path::new(""), "plan", ".json")
+    unused_plan_name()
 }

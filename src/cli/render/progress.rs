@@ -1,108 +1,114 @@
-//! A progress bar on stderr, for what takes longer than a second.
+//! A progress bar on stderr, for operations that take longer than a second.
 
-use std::io::{
-    IsTerminal, {self},
-};
+use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressDrawTarget, ProgressStyle};
 
 use crate::report::Progress;
 
-/// A shorter job needs no bar.
-const SOON: Duration = Duration::from_secs(1);
-/// The bar is updated after this many bytes or entries.
-const BYTES_A_STEP: u64 = 1 << 20;
-const ENTRIES_A_STEP: u64 = 1 << 10;
-/// No job has so much.
-const NEVER: u64 = u64::MAX;
+/// The bar stays hidden for this long, so that short operations show none.
+const SHOW_AFTER: Duration = Duration::from_secs(1);
+const BYTES_PER_UPDATE: u64 = 1 << 20;
+const ENTRIES_PER_UPDATE: u64 = 1 << 10;
 
-/// A bar that appears after a second, only on a terminal, and is gone at the end.
+/// A progress bar that appears only on a terminal, and is cleared when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Bar {
-    bar: ProgressBar,
-    start: Instant,
-    step: u64,
-    /// Done since the last update.
-    done: AtomicU64,
+pub(crate) struct ProgressBar {
+    bar: indicatif::ProgressBar,
+    started_at: Instant,
+    is_enabled: bool,
+    /// The number of bytes or entries after which the bar is updated.
+    units_per_update: u64,
+    /// The number of bytes or entries since the last update.
+    pending_units: AtomicU64,
 }
 
-impl Bar {
-    /// For a job that is measured in bytes; their number becomes known as it goes.
-    pub(crate) fn bytes(job: &'static str) -> Bar {
-        Bar::new(
-            job,
+/// The former name of [`ProgressBar`].
+#[deprecated(since = "TEMP", note = "renamed to `ProgressBar`")]
+pub(crate) type Bar = ProgressBar;
+
+impl ProgressBar {
+    /// Creates a bar that counts bytes. The operation reports their total as it proceeds.
+    pub(crate) fn bytes(label: &'static str) -> ProgressBar {
+        ProgressBar::new(
+            label,
             0,
             "{binary_bytes} of {binary_total_bytes}, {binary_bytes_per_sec}",
-            BYTES_A_STEP,
+            BYTES_PER_UPDATE,
         )
     }
 
-    /// For a job over `count` entries that prints nothing before its end.
-    pub(crate) fn entries(job: &'static str, count: u64) -> Bar {
-        Bar::new(
-            job,
-            count,
+    /// Creates a bar that counts log entries, for an operation that prints only at its end.
+    pub(crate) fn entries(label: &'static str, total: u64) -> ProgressBar {
+        ProgressBar::new(
+            label,
+            total,
             "{human_pos} of {human_len} entries",
-            ENTRIES_A_STEP,
+            ENTRIES_PER_UPDATE,
         )
     }
 
-    /// For one that prints as it goes: there is no bar on the terminal that it prints to.
-    pub(crate) fn printed_entries(job: &'static str, count: u64) -> Bar {
-        let mut bar = Bar::entries(job, count);
+    /// Creates a bar for an operation that prints each entry. It is disabled if stdout is a
+    /// terminal, where it would be mixed with the entries.
+    pub(crate) fn printed_entries(label: &'static str, total: u64) -> ProgressBar {
+        let mut bar = ProgressBar::entries(label, total);
         if io::stdout().is_terminal() {
-            bar.step = NEVER;
+            bar.is_enabled = false;
         }
         bar
     }
 
-    fn new(job: &'static str, len: u64, amount: &str, step: u64) -> Bar {
-        let bar = ProgressBar::with_draw_target(Some(len), ProgressDrawTarget::hidden());
-        let style =
-            ProgressStyle::with_template(&format!("{{msg}} {{wide_bar}} {amount}, {{eta}} left"));
-        bar.set_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()));
-        bar.set_message(job);
-        let step = if io::stderr().is_terminal() {
-            step
-        } else {
-            NEVER
-        };
-        Bar {
+    /// Creates a hidden bar. `counter_template` is the indicatif template of the position.
+    fn new(
+        label: &'static str,
+        total: u64,
+        counter_template: &str,
+        units_per_update: u64,
+    ) -> ProgressBar {
+        let template = format!("{{msg}} {{wide_bar}} {counter_template}, {{eta}} left");
+        let style = ProgressStyle::with_template(&template)
+            .unwrap_or_else(|_| ProgressStyle::default_bar());
+        let bar =
+            indicatif::ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::hidden());
+        bar.set_style(style);
+        bar.set_message(label);
+        ProgressBar {
             bar,
-            start: Instant::now(),
-            step,
-            done: AtomicU64::new(0),
+            started_at: Instant::now(),
+            is_enabled: io::stderr().is_terminal(),
+            units_per_update,
+            pending_units: AtomicU64::new(0),
         }
     }
 }
 
-impl Progress for Bar {
-    fn expect(&self, bytes: u64) {
-        self.bar.inc_length(bytes);
+impl Progress for ProgressBar {
+    fn expect(&self, units: u64) {
+        self.bar.inc_length(units);
     }
 
-    fn advance(&self, bytes: u64) {
-        if self.step == NEVER {
+    fn advance(&self, units: u64) {
+        if !self.is_enabled {
             return;
         }
-        let done = self
-            .done
-            .fetch_add(bytes, Ordering::Relaxed)
-            .saturating_add(bytes);
-        if done < self.step {
+        let pending = self
+            .pending_units
+            .fetch_add(units, Ordering::Relaxed)
+            .saturating_add(units);
+        if pending < self.units_per_update {
             return;
         }
-        let done = self.done.swap(0, Ordering::Relaxed);
-        self.bar.inc(done);
-        if self.bar.is_hidden() && self.start.elapsed() >= SOON {
+
+        self.bar.inc(self.pending_units.swap(0, Ordering::Relaxed));
+        if self.bar.is_hidden() && self.started_at.elapsed() >= SHOW_AFTER {
             self.bar.set_draw_target(ProgressDrawTarget::stderr());
         }
     }
 }
 
-impl Drop for Bar {
+impl Drop for ProgressBar {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
     }

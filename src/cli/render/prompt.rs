@@ -1,12 +1,13 @@
-//! A question on the terminal, while something is staged that a signal must not leave behind.
+//! Prompts for confirmation on the terminal.
+//!
+//! Files are staged while the prompt waits. A signal is therefore turned into an error, so that the
+//! caller removes those files as it returns.
 
-use std::io::{
-    BufRead, Write, {self},
-};
+use std::io::{self, BufRead, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::mpsc::{Sender, channel};
-use std::thread::Builder;
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
 
 use anyhow::anyhow;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
@@ -15,45 +16,63 @@ use signal_hook::low_level::emulate_default_handler;
 
 use crate::cli::failure::Failure;
 
-/// What ended the wait.
-enum Event {
-    Line(io::Result<String>),
+/// An event that ends the wait for a reply.
+enum PromptEvent {
+    Reply(io::Result<String>),
     Signal(i32),
 }
 
-/// Asks on stderr; anything but yes is no. A signal is an error that the caller returns with, so that it cleans up on its
-/// way; after the answer signals end the process as ever.
-pub(crate) fn confirmed(question: &str) -> Result<bool, Failure> {
-    let fail = |error: io::Error| {
-        Failure::unable(anyhow::Error::new(error).context("cannot ask for confirmation"))
-    };
-    let (send, events) = channel();
-    let is_answered = Arc::new(AtomicBool::new(false));
-    // First: an answer may come as soon as the question is there.
-    watch_signals(send.clone(), Arc::clone(&is_answered)).map_err(fail)?;
+/// Prints `question` to stderr, and returns whether the reply is "y" or "yes".
+///
+/// # Errors
+/// Fails if a signal arrives before the reply. After the reply, signals end the process as usual.
+pub(crate) fn confirm(question: &str) -> Result<bool, Failure> {
+    let (sender, receiver) = channel();
+    let has_reply = Arc::new(AtomicBool::new(false));
+    // The handlers are installed first, because a signal may arrive as soon as the prompt appears.
+    forward_signals(sender.clone(), Arc::clone(&has_reply)).map_err(prompt_failure)?;
+
     let mut stderr = io::stderr().lock();
     write!(stderr, "{question} [y/N] ")
         .and_then(|()| stderr.flush())
-        .map_err(fail)?;
-    let read = move || drop(send.send(Event::Line(read_line())));
-    // Without a thread to spare a signal ends the process at once, and the next command cleans up.
-    let line = match Builder::new()
-        .spawn(read)
-        .ok()
-        .and_then(|_| events.recv().ok())
-    {
-        Some(Event::Line(line)) => line,
-        Some(Event::Signal(signal)) => {
-            return Err(
-                Failure::unable(anyhow!("interrupted by a signal. Nothing was changed"))
-                    .by_signal(signal),
-            );
+        .map_err(prompt_failure)?;
+
+    match wait_for_event(sender, &receiver) {
+        PromptEvent::Signal(signal) => Err(Failure::new(anyhow!(
+            "interrupted by a signal. Nothing was changed"
+        ))
+        .caused_by_signal(signal)),
+        PromptEvent::Reply(reply) => {
+            has_reply.store(true, Ordering::SeqCst);
+            let reply = reply.map_err(prompt_failure)?.trim().to_ascii_lowercase();
+            Ok(reply == "y" || reply == "yes")
         }
-        None => read_line(),
-    };
-    is_answered.store(true, Ordering::SeqCst);
-    let line = line.map_err(fail)?;
-    Ok(["y", "yes"].contains(&line.trim().to_ascii_lowercase().as_str()))
+    }
+}
+
+/// The former name of [`confirm`].
+#[deprecated(since = "TEMP", note = "renamed to `confirm`")]
+pub(crate) fn confirmed(question: &str) -> Result<bool, Failure> {
+    confirm(question)
+}
+
+fn prompt_failure(error: io::Error) -> Failure {
+    Failure::new(error).context("cannot ask for confirmation")
+}
+
+/// Reads the reply on another thread, and returns it or a signal, whichever arrives first.
+fn wait_for_event(sender: Sender<PromptEvent>, receiver: &Receiver<PromptEvent>) -> PromptEvent {
+    let reader = thread::Builder::new().spawn(move || {
+        _ = sender.send(PromptEvent::Reply(read_line()));
+    });
+    if reader.is_ok()
+        && let Ok(event) = receiver.recv()
+    {
+        return event;
+    }
+    // Without a thread, a signal cannot interrupt the read. If the process is killed instead, the
+    // next command cleans up.
+    PromptEvent::Reply(read_line())
 }
 
 fn read_line() -> io::Result<String> {
@@ -62,15 +81,17 @@ fn read_line() -> io::Result<String> {
     Ok(String::from_utf8_lossy(&line).into_owned())
 }
 
-fn watch_signals(send: Sender<Event>, is_answered: Arc<AtomicBool>) -> io::Result<()> {
+/// Starts a thread that sends termination signals to the prompt. Once the prompt no longer waits,
+/// the thread performs their default action.
+fn forward_signals(sender: Sender<PromptEvent>, has_reply: Arc<AtomicBool>) -> io::Result<()> {
     let mut signals = Signals::new([SIGINT, SIGTERM, SIGHUP])?;
-    let watch = move || {
+    thread::Builder::new().spawn(move || {
         for signal in &mut signals {
-            if is_answered.load(Ordering::SeqCst) || send.send(Event::Signal(signal)).is_err() {
-                // Nothing waits for it any more.
-                let _ = emulate_default_handler(signal);
+            if has_reply.load(Ordering::SeqCst) || sender.send(PromptEvent::Signal(signal)).is_err()
+            {
+                _ = emulate_default_handler(signal);
             }
         }
-    };
-    Builder::new().spawn(watch).map(drop)
+    })?;
+    Ok(())
 }

@@ -1,67 +1,88 @@
-//! What commands that replace state say besides their answer: what was settled first, what moved along, what stayed.
+//! Messages about the side effects of replacing state, which several subcommands share.
 
 use std::path::Path;
 
 use super::output::notice;
-use super::text::{listed, path_word};
+use super::text::{name_list, shell_quote_path};
 use crate::durable::Recovery;
 use crate::state::{not_rafts, others_in};
 
-/// Says where the old state is, and how it comes back.
-pub(crate) fn kept_text(replaced: &Path) -> String {
+/// Returns the instructions for restoring the old state, which was moved to `replaced_dir`.
+pub(crate) fn undo_instructions(replaced_dir: &Path) -> String {
     format!(
         "The old state is kept. To undo this:\n  op-conductor-init restore {}\n",
-        path_word(replaced)
+        shell_quote_path(replaced_dir)
     )
 }
 
-pub(crate) fn report_recovery(recovery: &Recovery) {
-    let entries = recovery.entries.join(", ");
-    let Some(cause) = &recovery.undone else {
-        return notice(format_args!(
-            "note: an earlier command was interrupted, and its replacement of these paths is now complete: {entries}"
+/// Reports that an interrupted replacement of an earlier command was completed or rolled back.
+pub(crate) fn report_interrupted_replacement(recovery: &Recovery) {
+    let paths = recovery.entries.join(", ");
+    let Some(rollback_cause) = &recovery.undone else {
+        notice(format_args!(
+            "note: an earlier command was interrupted, and its replacement of these paths is now complete: {paths}"
         ));
+        return;
     };
     notice(format_args!(
-        "note: an earlier command was interrupted, and its replacement of these paths was rolled back: {entries} ({cause})"
+        "note: an earlier command was interrupted, and its replacement of these paths was rolled back: {paths} ({rollback_cause})"
     ));
-    if let Some(kept) = &recovery.replaced {
+    if let Some(replaced_dir) = &recovery.replaced {
         notice(format_args!(
             "note: files that were created at these paths after the interruption were moved to {}",
-            kept.display()
+            replaced_dir.display()
         ));
     }
 }
 
-/// Names what isn't raft's, and was moved to the directory `replaced` with a server's directory: somebody may miss it.
-pub(crate) fn report_moved(replaced: &Path) {
-    let Ok(moved) = not_rafts(replaced) else {
-        return;
-    };
-    let names: Vec<String> = moved
-        .iter()
-        .map(|path| {
-            path.strip_prefix(replaced)
-                .unwrap_or(path)
-                .display()
-                .to_string()
-        })
-        .collect();
+/// Lists the files that are not Raft state but were moved to `replaced_dir` with a server's
+/// directory, because the operator may still need them.
+pub(crate) fn report_moved_files(replaced_dir: &Path) {
+    let mut names = Vec::new();
+    for path in not_rafts(replaced_dir).unwrap_or_default() {
+        let relative = path.strip_prefix(replaced_dir).unwrap_or(&path);
+        names.push(relative.display().to_string());
+    }
     if !names.is_empty() {
         notice(format_args!(
             "note: these files are not Raft state, but were moved together with the old state: {}",
-            listed(&names)
+            name_list(&names)
         ));
     }
 }
 
-/// Names what the directory `root` has besides the servers that were written.
-pub(crate) fn report_others<'a>(root: &Path, written: impl Iterator<Item = &'a str>) {
-    report_unchanged(&others_in(root, written).unwrap_or_default());
+/// Lists the entries of `root` other than the servers that were written.
+pub(crate) fn report_other_entries<'a>(root: &Path, written_ids: impl Iterator<Item = &'a str>) {
+    report_unchanged(&others_in(root, written_ids).unwrap_or_default());
 }
 
+/// Lists the entries that the subcommand left unchanged, if there are any.
 pub(crate) fn report_unchanged(names: &[String]) {
     if !names.is_empty() {
-        notice(format_args!("note: left unchanged: {}", listed(names)));
+        notice(format_args!("note: left unchanged: {}", name_list(names)));
     }
+}
+
+/// The former name of [`undo_instructions`].
+#[deprecated(since = "TEMP", note = "renamed to `undo_instructions`")]
+pub(crate) fn kept_text(replaced_dir: &Path) -> String {
+    undo_instructions(replaced_dir)
+}
+
+/// The former name of [`report_interrupted_replacement`].
+#[deprecated(since = "TEMP", note = "renamed to `report_interrupted_replacement`")]
+pub(crate) fn report_recovery(recovery: &Recovery) {
+    report_interrupted_replacement(recovery);
+}
+
+/// The former name of [`report_moved_files`].
+#[deprecated(since = "TEMP", note = "renamed to `report_moved_files`")]
+pub(crate) fn report_moved(replaced_dir: &Path) {
+    report_moved_files(replaced_dir);
+}
+
+/// The former name of [`report_other_entries`].
+#[deprecated(since = "TEMP", note = "renamed to `report_other_entries`")]
+pub(crate) fn report_others<'a>(root: &Path, written_ids: impl Iterator<Item = &'a str>) {
+    report_other_entries(root, written_ids);
 }

@@ -1,24 +1,39 @@
-//! The note of reading commands on raft's files beside the servers' directories.
+//! Prints a note about Raft files that are next to the servers' directories instead of inside one.
 
 use std::path::Path;
 
 use super::output::notice;
-use super::text::listed;
+use super::text::name_list;
 use crate::state::Servers;
 
-/// Says that these files in `path` were not looked at. What can't be read is reported by the command itself.
-pub(crate) fn note_in(path: &Path) {
-    Servers::find(path).iter().for_each(note);
+/// Prints the note for the servers in `path`. Errors are ignored, because the subcommand reports
+/// them when it reads that directory.
+pub(crate) fn note_strays_in(path: &Path) {
+    if let Ok(servers) = Servers::find(path) {
+        note_strays(&servers);
+    }
 }
 
-/// The same where the servers are known already.
-pub(crate) fn note(servers: &Servers) {
+/// Prints the note if there are stray files next to `servers`.
+pub(crate) fn note_strays(servers: &Servers) {
     let strays = servers.strays();
     if !strays.is_empty() {
         notice(format_args!(
             "note: ignoring {} in {}, because op-conductor reads only the files inside a server's directory",
-            listed(&strays),
+            name_list(&strays),
             servers.root().display()
         ));
     }
+}
+
+/// The former name of [`note_strays_in`].
+#[deprecated(since = "TEMP", note = "renamed to `note_strays_in`")]
+pub(crate) fn note_in(path: &Path) {
+    note_strays_in(path);
+}
+
+/// The former name of [`note_strays`].
+#[deprecated(since = "TEMP", note = "renamed to `note_strays`")]
+pub(crate) fn note(servers: &Servers) {
+    note_strays(servers);
 }

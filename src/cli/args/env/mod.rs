@@ -1,295 +1,334 @@
-//! The variables of flags: one rule for every flag of every verb.
+//! Sets flags from environment variables and config files.
 //!
-//! `--page-size` of `log import` is also `OP_CONDUCTOR_INIT_LOG_IMPORT_PAGE_SIZE`: the prefix, the verb, the flag. Flags
-//! that mean the same everywhere and can do no harm work without the verb too, and so do those of `generate` that the Go
-//! tool of this name had. Flags that override a guard have no variable: one that is left in an environment would turn the
-//! guard off for good.
+//! The name of a variable consists of the prefix, the subcommand and the flag. For example,
+//! `OP_CONDUCTOR_INIT_LOG_IMPORT_PAGE_SIZE` sets `--page-size` of `log import`. [`names`] has the
+//! exceptions. A flag overrides a variable, which overrides a config file. Values are trimmed and
+//! an empty value counts as unset, because they often come from templates and files.
 //!
-//! Values are trimmed, and empty is unset: variables come from templates and from files that end with a newline. Clap reads
-//! one variable a flag, and takes its value as it is, so it reads none here: values become words of the command line.
+//! The values are added to the command line instead of being read by clap's `Arg::env`. That
+//! feature reads only one variable per flag, does not trim it, knows no config files, and fails if
+//! a variable conflicts with a flag that should override it.
 
-mod help;
+mod definition;
 mod names;
+mod suggest;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
-use clap::{Arg, Command};
-pub(crate) use help::{documented, with_values};
-use names::{PREFIX, all_flags, flags, name_of};
+use anyhow::anyhow;
+use clap::{Arg, ArgGroup, Command};
+pub(crate) use definition::{add_env_vars_to_help, allow_switch_values};
+use names::{ENV_PREFIX, FlagNames, all_flag_names, env_var_for_key, flag_names, to_env_case};
 
-use super::config;
-use crate::cli::args::argv::{Line, is_repeatable};
-use crate::cli::args::normalize::several;
+use super::argv::{Argv, is_repeatable};
+use super::config::{self, ConfigEntry};
+use super::normalize::split_list;
 use crate::cli::failure::Failure;
 
-/// Variables of the Go tool that are taken and have no effect.
-const WITHOUT_EFFECT: [&str; 4] = ["LOG_LEVEL", "LOG_FORMAT", "LOG_COLOR", "LOG_PID"];
-/// A repeatable flag whose values may have commas: its variable takes one value a line.
-const ONE_A_LINE: &str = "RPC_HEADER";
-/// Flags that name the members: a file, and lists. All may be given, and what is given counts more than a variable.
-const MEMBERS: (&str, [&str; 2]) = ("members", ["nodes", "server_ids"]);
-/// Names that are less alike than this are not suggested.
-const ALIKE: f64 = 0.8;
+/// Variables of the Go tool of the same name that are accepted and have no effect.
+const IGNORED_ENV_VARS: [&str; 4] = ["LOG_LEVEL", "LOG_FORMAT", "LOG_COLOR", "LOG_PID"];
 
-/// Values for flags that are not given.
+/// The values that environment variables and config files provide for flags.
 pub(crate) struct Environment {
-    /// The variables of this program that are set, then what files say: the first counts most.
-    sources: Vec<Values>,
+    env_vars: Settings,
+    /// The settings of each config file. An earlier file overrides a later one.
+    config_files: Vec<Settings>,
 }
 
-/// Values that are not empty, by names of variables.
-type Values = BTreeMap<String, Value>;
+/// The settings of one source, by the name of their environment variable.
+type Settings = BTreeMap<String, Setting>;
 
-struct Value {
-    /// Trimmed.
-    text: OsString,
-    /// `the environment variable NAME`, or the key and its file.
-    from: String,
+/// The value of an environment variable or a config key.
+struct Setting {
+    /// The value, which is trimmed and not empty.
+    value: OsString,
+    /// Describes the source for messages, such as `verify.ignore in ci.toml`.
+    origin: String,
 }
 
 impl Environment {
-    pub(crate) fn new(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Environment {
-        let ours = |(name, text): (OsString, OsString)| {
-            let name = name
-                .into_string()
-                .ok()
-                .filter(|name| name.starts_with(PREFIX) && !is_of_kubernetes(name))?;
-            let text = text.as_bytes().trim_ascii();
-            let from = format!("the environment variable {name}");
-            (!text.is_empty()).then(|| {
-                (
+    /// Collects the variables of this program from all `env_vars` of the process.
+    pub(crate) fn new(env_vars: impl IntoIterator<Item = (OsString, OsString)>) -> Environment {
+        let mut settings = Settings::new();
+        for (name, value) in env_vars {
+            let Ok(name) = name.into_string() else {
+                continue;
+            };
+            let value = OsStr::from_bytes(value.as_bytes().trim_ascii());
+            if is_own_env_var(&name) && !value.is_empty() {
+                let origin = format!("the environment variable {name}");
+                settings.insert(
                     name,
-                    Value {
-                        text: OsString::from_vec(text.to_vec()),
-                        from,
+                    Setting {
+                        value: value.to_owned(),
+                        origin,
                     },
-                )
-            })
-        };
+                );
+            }
+        }
         Environment {
-            sources: vec![variables.into_iter().filter_map(ours).collect()],
+            env_vars: settings,
+            config_files: Vec::new(),
         }
     }
 
-    /// Reads the files of flags that a variable names, with colons between them.
+    /// Reads the config files that `OP_CONDUCTOR_INIT_CONFIG` lists.
     ///
     /// # Errors
-    /// Returns the first error, which includes a key that sets no flag. The valid keys of all files are still read, because they
-    /// may name the reports in which the failure must be recorded.
-    pub(crate) fn read_files(&mut self, command: &Command) -> Result<(), Failure> {
-        let Some(paths) = self.sources[0].remove(&format!("{PREFIX}CONFIG")) else {
+    /// Returns the first error, which includes a key that sets no flag. The valid keys of all files
+    /// are still read, because they may name the reports in which the failure must be recorded.
+    pub(crate) fn read_config_files(&mut self, root: &Command) -> Result<(), Failure> {
+        let Some(path_list) = self.env_vars.remove(&format!("{ENV_PREFIX}CONFIG")) else {
             return Ok(());
         };
-        let keys: Vec<String> = all_flags(command)
+        let known_keys: Vec<String> = all_flag_names(root)
             .into_iter()
-            .flat_map(|flag| flag.keys)
+            .flat_map(|flag| flag.config_keys)
             .collect();
-        let mut first_failure = None;
-        for path in config::paths(&paths.text)
-            .into_iter()
-            .filter(|path| !path.as_os_str().is_empty())
-        {
-            let file = config::read(&path);
-            first_failure = first_failure.or(file.failure);
-            let mut values = Values::new();
-            for (key, text) in file.values {
-                let name = names::upper(&key);
-                // A build without the gate can share the file of one with it.
-                let is_known = keys.iter().any(|known| names::upper(known) == name);
-                if !is_known && (cfg!(feature = "gate") || !name.starts_with("GATE_")) {
-                    let error =
-                        anyhow::anyhow!("{}: unknown configuration key {key}", path.display());
-                    first_failure.get_or_insert_with(|| {
-                        Failure::unable(error).with_hint(nearest_key(&key, &keys))
-                    });
-                } else if !text.trim().is_empty() {
-                    let from = format!("{key} in {}", path.display());
-                    values.insert(
-                        format!("{PREFIX}{name}"),
-                        Value {
-                            text: text.trim().into(),
-                            from,
-                        },
-                    );
-                }
+
+        let mut result = Ok(());
+        for path in config::split_paths(&path_list.value) {
+            if !path.as_os_str().is_empty() {
+                let file_result = self.read_config_file(&path, &known_keys);
+                result = result.and(file_result);
             }
-            self.sources.push(values);
         }
+        result
+    }
+
+    /// Adds the valid settings of one config file, and returns its first error.
+    fn read_config_file(&mut self, path: &Path, known_keys: &[String]) -> Result<(), Failure> {
+        let file = config::read(path);
+        let mut first_failure = file.failure;
+        let mut settings = Settings::new();
+        for ConfigEntry { key, value } in file.entries {
+            if !is_valid_key(&key, known_keys) {
+                first_failure.get_or_insert_with(|| unknown_key_failure(path, &key, known_keys));
+            } else if !value.trim().is_empty() {
+                let origin = format!("{key} in {}", path.display());
+                settings.insert(
+                    env_var_for_key(&key),
+                    Setting {
+                        value: value.trim().into(),
+                        origin,
+                    },
+                );
+            }
+        }
+        self.config_files.push(settings);
         first_failure.map_or(Ok(()), Err)
     }
 
-    /// Whether a variable or a file has the value of a flag.
-    pub(crate) fn has(&self, verbs: &[&Command], arg: &Arg) -> bool {
-        let is_set = |name: &String| self.sources.iter().any(|values| values.contains_key(name));
-        flags(verbs)
-            .iter()
-            .any(|flag| flag.arg.get_id() == arg.get_id() && flag.variables.iter().any(is_set))
+    /// Returns all sources, in order of precedence.
+    fn sources(&self) -> impl Iterator<Item = &Settings> {
+        std::iter::once(&self.env_vars).chain(&self.config_files)
     }
 
-    /// Adds the values of flags that are not given: of variables, then of files. What counts more also counts more than the
-    /// values of flags that it conflicts with. Returns a note for each variable that was renamed or is ignored.
-    pub(crate) fn apply(&self, line: &mut Line<'_>) -> Vec<String> {
+    /// Returns the setting with the highest precedence that has the name `env_var`.
+    fn get(&self, env_var: &str) -> Option<&Setting> {
+        self.sources().find_map(|settings| settings.get(env_var))
+    }
+
+    /// Returns whether a variable or a config file sets `arg`, a flag of the last of `commands`.
+    pub(crate) fn has_value(&self, commands: &[&Command], arg: &Arg) -> bool {
+        flag_names(commands)
+            .iter()
+            .filter(|flag| flag.arg.get_id() == arg.get_id())
+            .flat_map(|flag| &flag.env_vars)
+            .any(|name| self.get(name).is_some())
+    }
+
+    /// Adds the values of the flags that `argv` lacks. Returns a note for each variable that has
+    /// been renamed or is ignored.
+    pub(crate) fn apply(&self, argv: &mut Argv<'_>) -> Vec<String> {
         let mut notes = Vec::new();
-        for source in self.sources.iter().filter(|source| !source.is_empty()) {
-            let given: Vec<&Arg> = line.arguments().filter(|arg| line.has(arg)).collect();
-            for flag in flags(&line.verbs) {
-                let found = flag
-                    .variables
-                    .iter()
-                    .chain(&flag.old)
-                    .find_map(|name| Some((name, source.get(name)?)));
-                let is_overruled = || {
-                    given
-                        .iter()
-                        .any(|other| overrules(line.verb(), other, flag.arg))
-                };
-                let Some((variable, value)) = found.filter(|_| !is_overruled()) else {
-                    continue;
-                };
-                for text in values(flag.arg, &value.text) {
-                    line.add(flag.arg, text, Some(value.from.clone()));
-                }
-                if flag.old.as_ref() == Some(variable) {
-                    notes.push(format!(
-                        "note: the environment variable {variable} still works, but its new name is {}",
-                        flag.variables[0]
-                    ));
-                }
-            }
+        for settings in self.sources().filter(|settings| !settings.is_empty()) {
+            notes.extend(apply_settings(settings, argv));
         }
-        notes.extend(self.ignored_force_note(line));
+        notes.extend(self.ignored_force_note(argv));
         notes
     }
 
-    /// Returns a note if `OP_CONDUCTOR_INIT_FORCE`, which only `generate` reads, is set for another command that has
-    /// `--force`.
-    fn ignored_force_note(&self, line: &Line<'_>) -> Option<String> {
-        let general_name = format!("{PREFIX}FORCE");
-        let value = self
-            .sources
-            .iter()
-            .find_map(|source| source.get(&general_name))?;
-        let force = flags(&line.verbs)
+    /// Returns a note if `OP_CONDUCTOR_INIT_FORCE`, which only `generate` reads, is set for another
+    /// subcommand that has `--force`.
+    fn ignored_force_note(&self, argv: &Argv<'_>) -> Option<String> {
+        let general_name = format!("{ENV_PREFIX}FORCE");
+        let setting = self.get(&general_name)?;
+        let force = flag_names(argv.commands())
             .into_iter()
             .find(|flag| flag.arg.get_long() == Some("force"))?;
-        if line.has(force.arg) || force.variables.contains(&general_name) {
+        if argv.has(force.arg) || force.env_vars.contains(&general_name) {
             return None;
         }
         Some(format!(
             "note: {} is ignored, because it applies only to `generate`. For this command, pass --force or set {}",
-            value.from,
-            force.variables.first()?
+            setting.origin,
+            force.env_vars.first()?
         ))
     }
 
-    /// A line for each variable that no flag of any verb has.
-    pub(crate) fn warnings(&self, command: &Command) -> Vec<String> {
-        if self.sources[0].is_empty() {
+    /// Returns a warning for each variable that belongs to no flag of any subcommand.
+    pub(crate) fn unknown_env_var_warnings(&self, root: &Command) -> Vec<String> {
+        if self.env_vars.is_empty() {
             return Vec::new();
         }
-        let mut known: BTreeSet<String> = WITHOUT_EFFECT
+        let mut known: BTreeSet<String> = IGNORED_ENV_VARS
             .iter()
-            .map(|name| format!("{PREFIX}{name}"))
+            .map(|name| format!("{ENV_PREFIX}{name}"))
             .collect();
-        known.extend(
-            all_flags(command)
-                .into_iter()
-                .flat_map(|flag| flag.variables.into_iter().chain(flag.old)),
-        );
-        let warning = |name: &String| {
-            let nearest = nearest(known.iter(), |other| {
-                strsim::jaro_winkler(suffix(name), suffix(other))
-            });
-            let hint = nearest.map_or_else(String::new, |other| format!(". Did you mean {other}?"));
-            format!("warning: the environment variable {name} is unknown and has no effect{hint}")
-        };
-        self.sources[0]
-            .keys()
-            .filter(|name| !known.contains(*name))
-            .map(warning)
-            .collect()
+        for flag in all_flag_names(root) {
+            known.extend(flag.env_vars);
+            known.extend(flag.legacy_env_var);
+        }
+
+        let mut warnings = Vec::new();
+        for name in self.env_vars.keys().filter(|name| !known.contains(*name)) {
+            let mut warning =
+                format!("warning: the environment variable {name} is unknown and has no effect");
+            if let Some(similar) = suggest::similar_env_var(name, &known) {
+                warning += &format!(". Did you mean {similar}?");
+            }
+            warnings.push(warning);
+        }
+        warnings
     }
 }
 
-/// The name that is most alike, if any is.
-fn nearest<'a>(
-    names: impl Iterator<Item = &'a String>,
-    alike: impl Fn(&str) -> f64,
-) -> Option<&'a String> {
-    let found = names
-        .map(|name| (alike(name), name))
-        .max_by(|(a, _), (b, _)| a.total_cmp(b));
-    found
-        .filter(|(alike, _)| *alike >= ALIKE)
-        .map(|(_, name)| name)
-}
-
-/// The hint for a key of a file that sets no flag. One that is in the wrong table is found by its last part.
-fn nearest_key(key: &str, keys: &[String]) -> Option<String> {
-    let last = |key: &str| key.rsplit('.').next().unwrap_or_default().to_owned();
-    let alike = |other: &str| {
-        strsim::jaro_winkler(key, other).max(strsim::jaro_winkler(&last(key), &last(other)) * 0.9)
+/// Returns whether a variable is meant for this program. Kubernetes also sets variables with its
+/// prefix, in every pod, if a service has the name of this program.
+fn is_own_env_var(name: &str) -> bool {
+    let Some(suffix) = name.strip_prefix(ENV_PREFIX) else {
+        return false;
     };
-    nearest(keys.iter(), alike).map(|other| format!("did you mean {other}?"))
+    let is_from_kubernetes = suffix == "PORT"
+        || suffix.starts_with("PORT_")
+        || suffix.starts_with("SERVICE_HOST")
+        || suffix.starts_with("SERVICE_PORT");
+    !is_from_kubernetes
 }
 
-/// The name without the prefix, which all have.
-fn suffix(name: &str) -> &str {
-    name.strip_prefix(PREFIX).unwrap_or(name)
+/// Returns whether a config key sets a flag. A build without `gate` accepts every key of that
+/// subcommand, so that it can share a file with a build that has it.
+fn is_valid_key(key: &str, known_keys: &[String]) -> bool {
+    let key = to_env_case(key);
+    let is_for_missing_gate = !cfg!(feature = "gate") && key.starts_with("GATE_");
+    is_for_missing_gate || known_keys.iter().any(|known| to_env_case(known) == key)
 }
 
-/// Kubernetes sets such variables in every pod, for a service that is named as this program is.
-fn is_of_kubernetes(name: &str) -> bool {
-    let name = suffix(name);
-    name == "PORT"
-        || name.starts_with("PORT_")
-        || name.starts_with("SERVICE_HOST")
-        || name.starts_with("SERVICE_PORT")
+fn unknown_key_failure(path: &Path, key: &str, known_keys: &[String]) -> Failure {
+    let hint = suggest::similar_config_key(key, known_keys)
+        .map(|similar| format!("did you mean {similar}?"));
+    Failure::new(anyhow!(
+        "{}: unknown configuration key {key}",
+        path.display()
+    ))
+    .optional_hint(hint)
 }
 
-/// Whether the flag `a` leaves no room for a variable of `b`: it is the same, conflicts with it, or names the members too.
-fn overrules(verb: &Command, a: &Arg, b: &Arg) -> bool {
-    let (file, lists) = MEMBERS;
-    let excludes = |a: &Arg, b: &Arg| {
-        verb.get_arg_conflicts_with(a)
+/// Adds the settings of one source to `argv`, except those that its flags override. Returns a note
+/// for each renamed variable that was used.
+fn apply_settings(settings: &Settings, argv: &mut Argv<'_>) -> Vec<String> {
+    // Settings of the same source do not override each other. If they conflict, clap reports it.
+    let given_args: Vec<&Arg> = argv.declared_args().filter(|arg| argv.has(arg)).collect();
+    let command = argv.invoked_command();
+
+    let mut notes = Vec::new();
+    for flag in flag_names(argv.commands()) {
+        let Some((name, setting)) = find_setting(settings, &flag) else {
+            continue;
+        };
+        if given_args
             .iter()
-            .any(|arg| arg.get_id() == b.get_id())
-            || a.get_id() == file && lists.iter().any(|list| b.get_id() == list)
-    };
-    let in_group = |group: &clap::ArgGroup| {
-        let has = |arg: &Arg| group.get_args().any(|id| id == arg.get_id());
-        has(a) && has(b) && !group.clone().is_multiple()
-    };
-    a.get_id() == b.get_id() || excludes(a, b) || excludes(b, a) || verb.get_groups().any(in_group)
+            .any(|given| overrides(command, given, flag.arg))
+        {
+            continue;
+        }
+        for value in split_setting(flag.arg, &setting.value) {
+            argv.add(flag.arg, value, Some(setting.origin.clone()));
+        }
+        if flag.legacy_env_var.as_ref() == Some(name) {
+            notes.push(format!(
+                "note: the environment variable {name} still works, but its new name is {}",
+                flag.env_vars[0]
+            ));
+        }
+    }
+    notes
 }
 
-/// The values that a variable has: several for a flag that can be repeated. A comment may follow them, as in a shell: Docker's
-/// and systemd's files of variables leave it in the value.
-fn values(arg: &Arg, value: &OsStr) -> Vec<OsString> {
+/// Returns the most specific setting for a flag, with its name.
+fn find_setting<'a>(
+    settings: &'a Settings,
+    flag: &FlagNames<'_>,
+) -> Option<(&'a String, &'a Setting)> {
+    flag.env_vars
+        .iter()
+        .chain(&flag.legacy_env_var)
+        .find_map(|name| settings.get_key_value(name))
+}
+
+/// Returns whether the `given` flag overrides a setting for `other`, because it is the same flag or
+/// an alternative to it.
+fn overrides(command: &Command, given: &Arg, other: &Arg) -> bool {
+    given.get_id() == other.get_id()
+        || excludes(command, given, other)
+        || excludes(command, other, given)
+        || command
+            .get_groups()
+            .any(|group| are_alternatives(group, given, other))
+}
+
+/// Returns whether `first` declares a conflict with `second`, or is the file that replaces it.
+fn excludes(command: &Command, first: &Arg, second: &Arg) -> bool {
+    // clap allows these flags together, but a leftover list must not be mixed with a members file.
+    let is_members_file_and_list =
+        first.get_id() == "members" && matches!(second.get_id().as_str(), "nodes" | "server_ids");
+    is_members_file_and_list
+        || command
+            .get_arg_conflicts_with(first)
+            .iter()
+            .any(|conflict| conflict.get_id() == second.get_id())
+}
+
+/// Returns whether both flags are in `group`, and that group allows only one of its flags.
+fn are_alternatives(group: &ArgGroup, first: &Arg, second: &Arg) -> bool {
+    group.get_args().any(|id| id == first.get_id())
+        && group.get_args().any(|id| id == second.get_id())
+        && !group.clone().is_multiple()
+}
+
+/// Splits a setting into the values of `arg`. Only a repeatable flag can get more than one.
+fn split_setting(arg: &Arg, value: &OsStr) -> Vec<OsString> {
     let Some(text) = value.to_str() else {
         return vec![value.to_owned()];
     };
-    let items = match text
-        .split_once(" # ")
-        .filter(|_| !text.contains('\n') && !std::path::Path::new(text).exists())
-    {
-        _ if name_of(arg).as_deref() == Some(ONE_A_LINE) => text.lines().map(str::trim).collect(),
-        commented => {
-            let text = commented.map_or(text, |(text, _)| text.trim_end());
-            if is_repeatable(arg) {
-                several(arg, text)
-            } else {
-                vec![text]
-            }
-        }
+    let items = if arg.get_long() == Some("rpc-header") {
+        // A header may contain commas and `#`, so each line is one header.
+        text.lines().map(str::trim).collect()
+    } else if is_repeatable(arg) {
+        split_list(arg, strip_comment(text))
+    } else {
+        vec![strip_comment(text)]
     };
     items
         .into_iter()
         .filter(|item| !item.is_empty())
         .map(OsString::from)
         .collect()
+}
+
+/// Removes a trailing ` # comment`, which the environment files of Docker and systemd leave in the
+/// value. Values with several lines and existing paths are left unchanged.
+fn strip_comment(text: &str) -> &str {
+    match text.split_once(" # ") {
+        Some((value, _comment)) if !text.contains('\n') && !Path::new(text).exists() => {
+            value.trim_end()
+        }
+        _ => text,
+    }
 }

@@ -1,10 +1,11 @@
-//! The names of the variables of each flag.
+//! Derives the names of the environment variables and config keys of each flag.
 
 use clap::{Arg, Command};
 
-pub(crate) const PREFIX: &str = "OP_CONDUCTOR_INIT_";
-/// These also work without the verb.
-pub(crate) const SHARED: [&str; 6] = [
+pub(super) const ENV_PREFIX: &str = "OP_CONDUCTOR_INIT_";
+/// The flags whose variable also works without the name of a subcommand. They are harmless, and
+/// have the same meaning everywhere.
+pub(super) const SHARED_FLAGS: [&str; 6] = [
     "STATE_DIR",
     "BACKUP_DIR",
     "FORMAT",
@@ -12,8 +13,9 @@ pub(crate) const SHARED: [&str; 6] = [
     "LOCK_TIMEOUT",
     "EXPECT",
 ];
-/// Variables of the Go tool for flags of `generate`.
-pub(crate) const OF_GENERATE: [&str; 7] = [
+/// The flags of `generate` whose variable also works without `GENERATE_`, as in the Go tool of the
+/// same name.
+pub(super) const GO_TOOL_FLAGS: [&str; 7] = [
     "NODES",
     "SERVER_IDS",
     "INITIAL_LEADER",
@@ -22,95 +24,122 @@ pub(crate) const OF_GENERATE: [&str; 7] = [
     "NETWORK",
     "FORCE",
 ];
-/// Variables that 0.1.0 had without the verb, by verb. They still work, and a note says what they are called now.
-const OF_0_1_0: [(&str, &str); 4] = [
-    (
-        "GENERATE_",
-        "NONVOTERS ELECTION ONLY PAGE_SIZE DRY_RUN UNSAFE_HEAD EXECUTION_RPC BLOCK RPC_HEADER",
-    ),
-    ("INFO_", "ENTRIES"),
-    ("VERIFY_", "FOR FAIL_ON"),
-    ("BACKUP_", "ARCHIVE"),
-];
-/// Flags that override a guard.
-pub(crate) const OVERRIDES: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
+/// The flags that override a safety check. They have no variable, because a forgotten one would
+/// disable the check permanently.
+pub(super) const SAFETY_OVERRIDE_FLAGS: [&str; 2] = ["ALLOW", "NO_HASH_CHECK"];
 
-/// A flag, and the names of its variables: the one that is used first is first.
-pub(crate) struct Flag<'a> {
-    pub arg: &'a Arg,
-    pub variables: Vec<String>,
-    /// The same as keys of a file of flags, as in `gate.target`.
-    pub keys: Vec<String>,
-    /// Its name in 0.1.0, where that is none of them. It is used last.
-    pub old: Option<String>,
+/// The names by which the environment can set a flag.
+pub(super) struct FlagNames<'a> {
+    pub(super) arg: &'a Arg,
+    /// The environment variables, from the most specific to the most general. There is at least
+    /// one.
+    pub(super) env_vars: Vec<String>,
+    /// The config keys that correspond to `env_vars`, such as `gate.target`.
+    pub(super) config_keys: Vec<String>,
+    /// The variable of release 0.1.0, if it has been renamed. It has the lowest precedence.
+    pub(super) legacy_env_var: Option<String>,
 }
 
-/// The flags of all verbs.
-pub(crate) fn all_flags(command: &Command) -> Vec<Flag<'_>> {
-    let (mut found, mut next) = (Vec::new(), vec![vec![command]]);
-    while let Some(verbs) = next.pop() {
-        found.extend(flags(&verbs));
-        next.extend(
-            verbs[verbs.len() - 1]
-                .get_subcommands()
-                .map(|below| [&verbs[..], &[below]].concat()),
-        );
-    }
-    found
-}
+impl<'a> FlagNames<'a> {
+    /// Returns the names of a flag of the subcommand at `path`, such as `["log", "export"]`, or
+    /// `None` if the environment cannot set that flag.
+    pub(super) fn new(path: &[&str], arg: &'a Arg) -> Option<FlagNames<'a>> {
+        let name = flag_env_name(arg)?;
+        if SAFETY_OVERRIDE_FLAGS.contains(&name.as_str()) {
+            return None;
+        }
 
-/// The flags of the last verb that have a variable, and the global ones of those above it.
-pub(crate) fn flags<'a>(verbs: &[&'a Command]) -> Vec<Flag<'a>> {
-    let names: Vec<&str> = verbs.iter().skip(1).map(|verb| verb.get_name()).collect();
-    let mut found = Vec::new();
-    for (depth, verb) in verbs.iter().enumerate() {
-        let args = verb
-            .get_arguments()
-            .filter(|arg| depth == names.len() || arg.is_global_set());
-        found.extend(args.filter_map(|arg| Flag::new(&names[..depth], arg)));
-    }
-    found
-}
+        let is_go_tool_flag = path == ["generate"] && GO_TOOL_FLAGS.contains(&name.as_str());
+        let has_general_names = is_go_tool_flag || SHARED_FLAGS.contains(&name.as_str());
+        let min_depth = if has_general_names { 0 } else { path.len() };
 
-impl<'a> Flag<'a> {
-    /// The flag of the verb with these names, as `log`, `export`; none if it has no variable.
-    pub(crate) fn new(verbs: &[&str], arg: &'a Arg) -> Option<Flag<'a>> {
-        let name = name_of(arg).filter(|name| !OVERRIDES.contains(&name.as_str()))?;
-        let is_of_go_tool = verbs == ["generate"] && OF_GENERATE.contains(&name.as_str());
-        let least = if is_of_go_tool || SHARED.contains(&name.as_str()) {
-            0
-        } else {
-            verbs.len()
-        };
-        let flag = name.to_ascii_lowercase().replace('_', "-");
-        let key = |depth: usize| [&verbs[..depth], &[&flag]].concat().join(".");
-        let keys: Vec<String> = (least..=verbs.len()).rev().map(key).collect();
-        let variables = keys
-            .iter()
-            .map(|key| format!("{PREFIX}{}", upper(key)))
-            .collect();
-        let path = upper(&verbs.join(".")) + "_";
-        let is_old = OF_0_1_0
-            .iter()
-            .any(|(verb, flags)| *verb == path && flags.split(' ').any(|flag| flag == name));
-        Some(Flag {
+        let key = name.to_ascii_lowercase().replace('_', "-");
+        let mut config_keys = Vec::new();
+        for depth in (min_depth..=path.len()).rev() {
+            config_keys.push([&path[..depth], &[&key]].concat().join("."));
+        }
+        Some(FlagNames {
             arg,
-            variables,
-            keys,
-            old: is_old.then(|| format!("{PREFIX}{name}")),
+            env_vars: config_keys.iter().map(|key| env_var_for_key(key)).collect(),
+            config_keys,
+            legacy_env_var: legacy_env_var(path, &name),
         })
     }
 }
 
-/// A flag or a key as a variable has it.
-pub(crate) fn upper(name: &str) -> String {
+/// Returns the names of the flags of all subcommands.
+pub(super) fn all_flag_names(root: &Command) -> Vec<FlagNames<'_>> {
+    let mut flags = Vec::new();
+    let mut pending = vec![vec![root]];
+    while let Some(commands) = pending.pop() {
+        flags.extend(flag_names(&commands));
+        for subcommand in commands[commands.len() - 1].get_subcommands() {
+            pending.push([&commands[..], &[subcommand]].concat());
+        }
+    }
+    flags
+}
+
+/// Returns the names of the flags of the last command, and of the global flags of its parents.
+/// `commands` starts with the root command.
+pub(super) fn flag_names<'a>(commands: &[&'a Command]) -> Vec<FlagNames<'a>> {
+    let path: Vec<&str> = commands
+        .iter()
+        .skip(1)
+        .map(|command| command.get_name())
+        .collect();
+    let mut flags = Vec::new();
+    for (depth, command) in commands.iter().enumerate() {
+        let is_innermost = depth == path.len();
+        for arg in command.get_arguments() {
+            if is_innermost || arg.is_global_set() {
+                flags.extend(FlagNames::new(&path[..depth], arg));
+            }
+        }
+    }
+    flags
+}
+
+/// Returns the environment variable that corresponds to a config key such as `gate.target`.
+pub(super) fn env_var_for_key(key: &str) -> String {
+    format!("{ENV_PREFIX}{}", to_env_case(key))
+}
+
+/// Converts a name such as `log.page-size` to `LOG_PAGE_SIZE`.
+pub(super) fn to_env_case(name: &str) -> String {
     name.to_ascii_uppercase().replace(['-', '.'], "_")
 }
 
-/// The part of the variable that is the flag's; of arguments without a flag only shared ones have it.
-pub(crate) fn name_of(arg: &Arg) -> Option<String> {
-    match arg.get_long() {
-        Some(long) => Some(upper(long)),
-        None => Some(upper(arg.get_id().as_str())).filter(|name| SHARED.contains(&name.as_str())),
+/// Returns the last part of the variable of `arg`, such as `PAGE_SIZE`. A positional has a variable
+/// only if it is the equivalent of a shared flag.
+fn flag_env_name(arg: &Arg) -> Option<String> {
+    if let Some(long) = arg.get_long() {
+        return Some(to_env_case(long));
     }
+    let name = to_env_case(arg.get_id().as_str());
+    SHARED_FLAGS.contains(&name.as_str()).then_some(name)
+}
+
+/// Returns the variable without the name of the subcommand that release 0.1.0 had for a flag.
+fn legacy_env_var(path: &[&str], flag: &str) -> Option<String> {
+    let legacy_flags: &[&str] = match path {
+        ["generate"] => &[
+            "NONVOTERS",
+            "ELECTION",
+            "ONLY",
+            "PAGE_SIZE",
+            "DRY_RUN",
+            "UNSAFE_HEAD",
+            "EXECUTION_RPC",
+            "BLOCK",
+            "RPC_HEADER",
+        ],
+        ["info"] => &["ENTRIES"],
+        ["verify"] => &["FOR", "FAIL_ON"],
+        ["backup"] => &["ARCHIVE"],
+        _ => &[],
+    };
+    legacy_flags
+        .contains(&flag)
+        .then(|| format!("{ENV_PREFIX}{flag}"))
 }

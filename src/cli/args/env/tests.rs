@@ -1,133 +1,138 @@
-use super::names::{Flag, OF_GENERATE, OVERRIDES, SHARED, upper};
+//! Tests the names, the precedence and the syntax of environment variables and config keys.
+
+use super::names::{GO_TOOL_FLAGS, SAFETY_OVERRIDE_FLAGS, SHARED_FLAGS};
 use super::*;
 
-fn environment(variables: &[(&str, &str)]) -> Environment {
+/// Creates an environment from variables whose names lack the common prefix.
+fn environment(env_vars: &[(&str, &str)]) -> Environment {
     Environment::new(
-        variables
+        env_vars
             .iter()
-            .map(|(name, value)| (format!("{PREFIX}{name}").into(), value.into())),
+            .map(|(name, value)| (format!("{ENV_PREFIX}{name}").into(), value.into())),
     )
 }
 
-fn line<'a>(command: &'a Command, words: &[&str]) -> Line<'a> {
-    Line::new(
-        command,
-        &["op-conductor-init"]
-            .iter()
-            .chain(words)
-            .map(OsString::from)
-            .collect::<Vec<_>>(),
-    )
-}
-
-/// The words after the program's name, and the notes.
-fn noted(variables: &[(&str, &str)], words: &[&str]) -> (Vec<String>, Vec<String>) {
+/// Applies variables to a command line, and returns the resulting arguments and the notes.
+fn apply_with_notes(env_vars: &[(&str, &str)], args: &[&str]) -> (Vec<String>, Vec<String>) {
     let command = crate::cli::command();
-    let mut line = line(&command, words);
-    let notes = environment(variables).apply(&mut line);
-    (
-        line.words()
-            .into_iter()
-            .skip(1)
-            .map(|word| word.into_string().unwrap())
-            .collect(),
-        notes,
-    )
+    let mut argv = Argv::from_strs(&command, args.iter().copied());
+    let notes = environment(env_vars).apply(&mut argv);
+    (argv.to_strings(), notes)
 }
 
-fn applied(variables: &[(&str, &str)], words: &[&str]) -> Vec<String> {
-    noted(variables, words).0
+/// Applies variables to a command line, and returns the resulting arguments.
+fn apply(env_vars: &[(&str, &str)], args: &[&str]) -> Vec<String> {
+    let (args, _notes) = apply_with_notes(env_vars, args);
+    args
 }
 
-/// Of each flag of each verb: the verb, the flag, the variables.
-fn all() -> Vec<(String, String, Vec<String>)> {
-    fn add(verb: &Command, names: &[&str], all: &mut Vec<(String, String, Vec<String>)>) {
-        let path: String = names.iter().map(|name| upper(name) + "_").collect();
-        for arg in verb.get_arguments().filter(|arg| arg.get_long().is_some()) {
-            let variables = Flag::new(names, arg)
-                .map(|flag| flag.variables)
-                .unwrap_or_default();
-            all.push((
-                path.clone(),
-                format!("--{}", arg.get_long().unwrap()),
-                variables,
-            ));
-        }
-        verb.get_subcommands()
-            .for_each(|below| add(below, &[names, &[below.get_name()]].concat(), all));
+/// A long flag of one subcommand.
+#[derive(Debug)]
+struct DeclaredFlag {
+    /// The subcommand as it appears in variables, such as `LOG_EXPORT_`.
+    subcommand: String,
+    long: String,
+    env_vars: Vec<String>,
+}
+
+/// Returns the long flags of all subcommands, including those without a variable.
+fn declared_flags() -> Vec<DeclaredFlag> {
+    declared_flags_below(&crate::cli::command(), &[])
+}
+
+/// Returns the long flags of the command at `path`, and of its subcommands.
+fn declared_flags_below(command: &Command, path: &[&str]) -> Vec<DeclaredFlag> {
+    let mut flags = Vec::new();
+    for arg in command.get_arguments() {
+        let Some(long) = arg.get_long() else { continue };
+        flags.push(DeclaredFlag {
+            subcommand: path.iter().map(|name| to_env_case(name) + "_").collect(),
+            long: long.to_owned(),
+            env_vars: FlagNames::new(path, arg)
+                .map(|names| names.env_vars)
+                .unwrap_or_default(),
+        });
     }
-    let mut all = Vec::new();
-    add(&crate::cli::command(), &[], &mut all);
-    all
+    for subcommand in command.get_subcommands() {
+        flags.extend(declared_flags_below(
+            subcommand,
+            &[path, &[subcommand.get_name()]].concat(),
+        ));
+    }
+    flags
 }
 
 #[test]
-fn every_flag_of_every_verb_has_its_variable_but_overrides_of_guards() {
-    assert!(all().len() > 50);
-    for (verb, flag, names) in all() {
-        let name = upper(flag.trim_start_matches("--"));
-        if OVERRIDES.contains(&name.as_str()) {
-            assert_eq!(names, Vec::<String>::new(), "{verb}{flag}");
+fn every_flag_has_an_env_var_except_safety_overrides() {
+    let flags = declared_flags();
+    assert!(flags.len() > 50);
+    for flag in flags {
+        let name = to_env_case(&flag.long);
+        if SAFETY_OVERRIDE_FLAGS.contains(&name.as_str()) {
+            assert!(flag.env_vars.is_empty(), "{flag:?}");
         } else {
-            assert_eq!(names[0], format!("{PREFIX}{verb}{name}"), "{verb}{flag}");
-        }
-    }
-}
-
-#[test]
-fn names_without_a_verb_are_those_of_harmless_flags_and_of_the_go_tool() {
-    for (verb, flag, names) in all() {
-        let name = upper(flag.trim_start_matches("--"));
-        let short = names.contains(&format!("{PREFIX}{name}"));
-        let may = verb.is_empty()
-            || SHARED.contains(&name.as_str())
-            || (verb == "GENERATE_" && OF_GENERATE.contains(&name.as_str()));
-        assert_eq!(short, may, "{verb}{flag}");
-    }
-}
-
-#[test]
-fn one_name_means_one_flag() {
-    let mut flags = BTreeMap::<String, String>::new();
-    for (_, flag, names) in all() {
-        for name in names {
             assert_eq!(
-                flags.entry(name.clone()).or_insert_with(|| flag.clone()),
-                &flag,
-                "{name}"
+                flag.env_vars[0],
+                format!("{ENV_PREFIX}{}{name}", flag.subcommand)
             );
         }
     }
 }
 
 #[test]
-fn help_names_the_variables_of_each_flag() {
-    let command = documented(crate::cli::command(), &[]);
-    for Flag { arg, variables, .. } in all_flags(&command)
-        .into_iter()
-        .filter(|flag| flag.arg.get_long().is_some())
-    {
-        let help = arg.get_long_help().unwrap().to_string();
-        assert!(help.contains(&format!("[env: {}]", variables[0])), "{help}");
+fn only_shared_and_go_tool_flags_have_an_env_var_without_the_subcommand() {
+    for flag in declared_flags() {
+        let name = to_env_case(&flag.long);
+        let has_general_name = flag.env_vars.contains(&format!("{ENV_PREFIX}{name}"));
+        let should_have_general_name = flag.subcommand.is_empty()
+            || SHARED_FLAGS.contains(&name.as_str())
+            || (flag.subcommand == "GENERATE_" && GO_TOOL_FLAGS.contains(&name.as_str()));
+        assert_eq!(has_general_name, should_have_general_name, "{flag:?}");
     }
 }
 
 #[test]
-fn a_comment_behind_a_value_is_left_out() {
+fn different_flags_never_share_an_env_var() {
+    let mut flag_by_env_var = BTreeMap::new();
+    for flag in declared_flags() {
+        for env_var in flag.env_vars {
+            if let Some(previous) = flag_by_env_var.insert(env_var.clone(), flag.long.clone()) {
+                assert_eq!(previous, flag.long, "{env_var}");
+            }
+        }
+    }
+}
+
+#[test]
+fn help_names_the_env_var_of_each_flag() {
+    let command = add_env_vars_to_help(crate::cli::command());
+    for flag in all_flag_names(&command) {
+        if flag.arg.get_long().is_some() {
+            let help = flag.arg.get_long_help().unwrap().to_string();
+            assert!(
+                help.contains(&format!("[env: {}]", flag.env_vars[0])),
+                "{help}"
+            );
+        }
+    }
+}
+
+#[test]
+fn trailing_comment_is_removed() {
     assert_eq!(
-        applied(&[("FORMAT", "json  # for jq")], &["info"]),
+        apply(&[("FORMAT", "json  # for jq")], &["info"]),
         ["info", "--format=json"]
     );
     assert_eq!(
-        applied(&[("STATE_DIR", "a#b")], &["info"]),
+        apply(&[("STATE_DIR", "a#b")], &["info"]),
         ["info", "--state-dir=a#b"]
     );
 }
 
 #[test]
-fn a_value_is_trimmed_and_an_empty_one_is_unset() {
+fn value_is_trimmed_and_empty_value_is_unset() {
     assert_eq!(
-        applied(
+        apply(
             &[("INFO_STATE_DIR", " a b\n"), ("FORMAT", " \n")],
             &["info"]
         ),
@@ -136,131 +141,137 @@ fn a_value_is_trimmed_and_an_empty_one_is_unset() {
 }
 
 #[test]
-fn the_verbs_own_variable_goes_before_the_shared_one() {
+fn specific_env_var_overrides_shared_one() {
     let both = [("STATE_DIR", "shared"), ("LOG_EXPORT_STATE_DIR", "own")];
     assert_eq!(
-        applied(&both, &["log", "export"]),
+        apply(&both, &["log", "export"]),
         ["log", "export", "--state-dir=own"]
     );
-    assert_eq!(applied(&both, &["log"]), ["log", "--state-dir=shared"]);
+    assert_eq!(apply(&both, &["log"]), ["log", "--state-dir=shared"]);
     assert_eq!(
-        applied(&[("LOG_STATE_DIR", "a")], &["log", "stats"]),
+        apply(&[("LOG_STATE_DIR", "a")], &["log", "stats"]),
         ["log", "stats", "--state-dir=a"]
     );
 }
 
 #[test]
-fn a_flag_goes_before_its_variable() {
+fn flag_overrides_its_env_var() {
     assert_eq!(
-        applied(&[("STATE_DIR", "a")], &["info", "--state-dir", "b"]),
+        apply(&[("STATE_DIR", "a")], &["info", "--state-dir", "b"]),
         ["info", "--state-dir=b"]
     );
     let force = ["restore", "--force=false"];
-    assert_eq!(applied(&[("RESTORE_FORCE", "1")], &force), force);
+    assert_eq!(apply(&[("RESTORE_FORCE", "1")], &force), force);
 }
 
 #[test]
-fn a_flag_goes_before_the_variable_of_a_flag_that_it_conflicts_with() {
-    let words = ["compact", "--state-dir=a", "--in-place"];
-    assert_eq!(applied(&[("COMPACT_OUTPUT_DIR", "b")], &words), words);
+fn flag_overrides_env_var_of_conflicting_flag() {
+    let args = ["compact", "--state-dir=a", "--in-place"];
+    assert_eq!(apply(&[("COMPACT_OUTPUT_DIR", "b")], &args), args);
 }
 
 #[test]
-fn members_that_are_given_go_before_variables_that_name_others() {
+fn member_flags_override_env_vars_that_name_other_members() {
     let file = ["generate", "--members=a.json"];
     assert_eq!(
-        applied(&[("NODES", "old:1"), ("SERVER_IDS", "old")], &file),
+        apply(&[("NODES", "old:1"), ("SERVER_IDS", "old")], &file),
         file
     );
     let lists = ["generate", "--nodes=a:1", "--server-ids=a"];
-    assert_eq!(applied(&[("GENERATE_MEMBERS", "old.json")], &lists), lists);
+    assert_eq!(apply(&[("GENERATE_MEMBERS", "old.json")], &lists), lists);
 }
 
 #[test]
-fn force_of_generate_forces_no_restore() {
-    assert_eq!(applied(&[("FORCE", "1")], &["restore"]), ["restore"]);
+fn general_force_env_var_applies_only_to_generate() {
+    assert_eq!(apply(&[("FORCE", "1")], &["restore"]), ["restore"]);
     assert_eq!(
-        applied(&[("FORCE", "1")], &["generate"]),
+        apply(&[("FORCE", "1")], &["generate"]),
         ["generate", "--force=1"]
     );
 }
 
 #[test]
-fn force_of_generate_is_reported_only_where_it_is_ignored() {
+fn general_force_env_var_is_reported_only_where_it_is_ignored() {
     let force = [("FORCE", "1")];
-    let (_, notes) = noted(&force, &["restore"]);
+    let (_, notes) = apply_with_notes(&force, &["restore"]);
     assert!(
         matches!(&notes[..], [note] if note.contains("OP_CONDUCTOR_INIT_RESTORE_FORCE")),
         "{notes:?}"
     );
-    for words in [
+    for args in [
         &["generate"][..],
         &["generate", "--if-absent"],
         &["restore", "--force"],
         &["info"],
     ] {
-        assert_eq!(noted(&force, words).1, Vec::<String>::new(), "{words:?}");
+        assert_eq!(
+            apply_with_notes(&force, args).1,
+            Vec::<String>::new(),
+            "{args:?}"
+        );
     }
     assert_eq!(
-        noted(&[("FORCE", "1"), ("RESTORE_FORCE", "1")], &["restore"]).1,
+        apply_with_notes(&[("FORCE", "1"), ("RESTORE_FORCE", "1")], &["restore"]).1,
         Vec::<String>::new()
     );
 }
 
 #[test]
-fn a_name_of_0_1_0_works_after_those_of_today_and_is_noted() {
-    let (words, notes) = noted(&[("DRY_RUN", "1")], &["generate"]);
-    assert_eq!(words[1], "--dry-run=1");
+fn legacy_env_var_has_lowest_precedence_and_prints_a_note() {
+    let (args, notes) = apply_with_notes(&[("DRY_RUN", "1")], &["generate"]);
+    assert_eq!(args[1], "--dry-run=1");
     assert!(
         matches!(&notes[..], [note] if note.ends_with("OP_CONDUCTOR_INIT_GENERATE_DRY_RUN")),
         "{notes:?}"
     );
-    let (words, notes) = noted(
+    let (args, notes) = apply_with_notes(
         &[("DRY_RUN", "1"), ("GENERATE_DRY_RUN", "0")],
         &["generate"],
     );
-    assert_eq!((words[1].as_str(), notes), ("--dry-run=0", Vec::new()));
-    // It was `generate` alone that had it.
-    assert_eq!(applied(&[("DRY_RUN", "1")], &["restore"]), ["restore"]);
+    assert_eq!(args[1], "--dry-run=0");
+    assert_eq!(notes, Vec::<String>::new());
+    // Only `generate` had this variable.
+    assert_eq!(apply(&[("DRY_RUN", "1")], &["restore"]), ["restore"]);
 }
 
 #[test]
-fn a_repeatable_flag_takes_commas() {
+fn env_var_of_repeatable_flag_is_split_at_commas() {
     let ignored = ["verify", "--ignore=A", "--ignore=B"];
-    assert_eq!(
-        applied(&[("VERIFY_IGNORE", "A, B,\n")], &["verify"]),
-        ignored
-    );
+    assert_eq!(apply(&[("VERIFY_IGNORE", "A, B,\n")], &["verify"]), ignored);
 }
 
 #[test]
-fn values_stand_before_the_words_that_are_no_flags() {
+fn values_are_inserted_before_double_dash() {
     assert_eq!(
-        applied(&[("FORMAT", "json")], &["explain", "--", "X"]),
+        apply(&[("FORMAT", "json")], &["explain", "--", "X"]),
         ["explain", "--format=json", "--", "X"]
     );
 }
 
 #[test]
-fn a_directory_of_backups_needs_no_flag() {
+fn env_var_sets_positional_backup_directory() {
     assert_eq!(
-        applied(&[("BACKUP_DIR", "b")], &["backups", "list"]),
+        apply(&[("BACKUP_DIR", "b")], &["backups", "list"]),
         ["backups", "list", "b"]
     );
     assert_eq!(
-        applied(&[("BACKUP_DIR", "-b")], &["backups", "list"]),
+        apply(&[("BACKUP_DIR", "-b")], &["backups", "list"]),
         ["backups", "list", "./-b"]
     );
     assert_eq!(
-        applied(&[("BACKUP_DIR", "b")], &["backups", "list", "c"]),
+        apply(&[("BACKUP_DIR", "b")], &["backups", "list", "c"]),
         ["backups", "list", "c"]
     );
 }
 
+/// Returns the warnings if only the variable with this suffix is set.
+fn warnings_for(name: &str) -> Vec<String> {
+    environment(&[(name, "x")]).unknown_env_var_warnings(&crate::cli::command())
+}
+
 #[test]
-fn a_name_that_means_nothing_is_reported_with_the_nearest_one() {
-    let warnings = |name| environment(&[(name, "x")]).warnings(&crate::cli::command());
-    let [warning] = &warnings("VERIFY_EXPECTED")[..] else {
+fn unknown_env_var_is_reported_with_a_similar_name() {
+    let [warning] = &warnings_for("VERIFY_EXPECTED")[..] else {
         panic!("expected one warning")
     };
     assert_eq!(
@@ -268,7 +279,7 @@ fn a_name_that_means_nothing_is_reported_with_the_nearest_one() {
         2,
         "both names appear: {warning}"
     );
-    assert_eq!(warnings("QQQ").len(), 1);
+    assert_eq!(warnings_for("QQQ").len(), 1);
     for name in [
         "LOG_LEVEL",
         "STATE_DIR",
@@ -276,65 +287,61 @@ fn a_name_that_means_nothing_is_reported_with_the_nearest_one() {
         "SERVICE_HOST",
         "PORT_80_TCP",
     ] {
-        assert_eq!(warnings(name), Vec::<String>::new(), "{name}");
+        assert_eq!(warnings_for(name), Vec::<String>::new(), "{name}");
     }
-    // Overrides of guards have none, and whoever sets one must know.
-    assert_eq!(warnings("RESTORE_ALLOW").len(), 1);
+    // A flag that overrides a safety check has no variable, and the operator must learn that.
+    assert_eq!(warnings_for("RESTORE_ALLOW").len(), 1);
 }
 
 #[test]
-fn a_header_may_have_commas_and_ends_with_its_line() {
+fn headers_are_split_at_line_breaks_and_not_at_commas() {
     let headers = ["generate", "--rpc-header=A: b, c", "--rpc-header=D: e"];
     assert_eq!(
-        applied(&[("GENERATE_RPC_HEADER", "A: b, c\nD: e\n")], &["generate"]),
+        apply(&[("GENERATE_RPC_HEADER", "A: b, c\nD: e\n")], &["generate"]),
         headers
     );
 }
 
-/// With `files` in the order in which they are named: the words that are added, and where their values come from.
-fn with_files(
-    variables: &[(&str, &str)],
-    files: &[&str],
-    words: &[&str],
+/// Applies variables and config files with the given contents, which are named `0.toml`, `1.toml`
+/// and so on. Returns each added argument with its origin, or the error message.
+fn apply_with_files(
+    env_vars: &[(&str, &str)],
+    contents: &[&str],
+    args: &[&str],
 ) -> Result<Vec<(String, String)>, String> {
     let dir = tempfile::tempdir().unwrap();
-    let paths: Vec<_> = (0..files.len())
-        .map(|number| dir.path().join(format!("{number}.toml")))
-        .collect();
-    paths
-        .iter()
-        .zip(files)
-        .for_each(|(path, text)| std::fs::write(path, text).unwrap());
-    let config = std::env::join_paths(&paths).unwrap().into_string().unwrap();
-    let mut environment = environment(&[variables, &[("CONFIG", &config)]].concat());
+    let dir_prefix = format!("{}/", dir.path().display());
+    let mut paths = Vec::new();
+    for (index, content) in contents.iter().enumerate() {
+        let path = format!("{dir_prefix}{index}.toml");
+        std::fs::write(&path, content).unwrap();
+        paths.push(path);
+    }
+
     let command = crate::cli::command();
-    let place = format!("{}/", dir.path().display());
+    let mut environment = environment(&[env_vars, &[("CONFIG", &paths.join(":"))]].concat());
     environment
-        .read_files(&command)
-        .map_err(|failure| failure.to_string().replace(&place, ""))?;
-    let mut line = line(&command, words);
-    environment.apply(&mut line);
-    let added = |(word, part): (OsString, &crate::cli::args::argv::Part<'_>)| {
-        Some((
-            word.into_string().unwrap(),
-            part.from.as_ref()?.replace(&place, ""),
-        ))
-    };
-    Ok(line
-        .words()
-        .into_iter()
-        .zip(&line.parts)
-        .filter_map(added)
-        .collect())
+        .read_config_files(&command)
+        .map_err(|failure| failure.to_string().replace(&dir_prefix, ""))?;
+    let mut argv = Argv::from_strs(&command, args.iter().copied());
+    environment.apply(&mut argv);
+
+    let mut added = Vec::new();
+    for (arg, token) in argv.to_clap_args().into_iter().zip(&argv.tokens) {
+        if let Some(origin) = &token.origin {
+            added.push((arg.into_string().unwrap(), origin.replace(&dir_prefix, "")));
+        }
+    }
+    Ok(added)
 }
 
 #[test]
-fn a_variable_goes_before_a_file_and_a_file_before_the_next() {
+fn env_var_overrides_files_and_earlier_file_overrides_later_one() {
     let files = [
         "[verify]\nstate-dir = 'own'\nexpect = 'first'",
         "state-dir = 'shared'\nexpect = 'second'\nformat = 'json'",
     ];
-    let added = with_files(&[("STATE_DIR", "a")], &files, &["verify"]).unwrap();
+    let added = apply_with_files(&[("STATE_DIR", "a")], &files, &["verify"]).unwrap();
     let expected = [
         (
             "--state-dir=a",
@@ -345,10 +352,10 @@ fn a_variable_goes_before_a_file_and_a_file_before_the_next() {
     ];
     assert_eq!(
         added,
-        expected.map(|(word, from)| (word.to_owned(), from.to_owned()))
+        expected.map(|(arg, origin)| (arg.to_owned(), origin.to_owned()))
     );
-    // What conflicts with a variable doesn't count either.
-    let in_place = with_files(
+    // A variable also overrides a key that conflicts with it.
+    let in_place = apply_with_files(
         &[("COMPACT_OUTPUT_DIR", "b")],
         &["compact.in-place = true"],
         &["compact"],
@@ -357,11 +364,14 @@ fn a_variable_goes_before_a_file_and_a_file_before_the_next() {
     assert_eq!(in_place.len(), 1, "{in_place:?}");
 }
 
+fn config_error(content: &str) -> String {
+    apply_with_files(&[], &[content], &["verify"]).unwrap_err()
+}
+
 #[test]
-fn a_key_that_sets_no_flag_is_an_error_with_the_nearest_one() {
-    let error = |text: &str| with_files(&[], &[text], &["verify"]).unwrap_err();
-    let misspelt = error("[verify]\nignored = ['PAY-002']");
-    let (message, hint) = misspelt.split_once("\nhint: ").unwrap();
+fn unknown_config_key_is_refused_with_a_similar_key() {
+    let misspelled = config_error("[verify]\nignored = ['PAY-002']");
+    let (message, hint) = misspelled.split_once("\nhint: ").unwrap();
     assert!(
         message.starts_with("error: 0.toml: ") && message.contains("verify.ignored"),
         "{message}"
@@ -370,33 +380,30 @@ fn a_key_that_sets_no_flag_is_an_error_with_the_nearest_one() {
         hint.contains("verify.ignore") && !hint.contains("verify.ignored"),
         "{hint}"
     );
-    assert!(error("ignore = ['PAY-002']").contains("verify.ignore"));
+    assert!(config_error("ignore = ['PAY-002']").contains("verify.ignore"));
     assert!(
-        error("[restore]\nallow = ['GUARD-001']").contains("restore.allow"),
-        "guards are overridden by hand"
+        config_error("[restore]\nallow = ['GUARD-001']").contains("restore.allow"),
+        "only a flag can override a safety check"
     );
-    // Also in a build without the gate, which can't know its flags.
+    // A build without `gate` does not know its flags, but must accept them too.
     assert_eq!(
-        with_files(&[], &["gate.target = 'v0.9.4'"], &["verify"]),
+        apply_with_files(&[], &["gate.target = 'v0.9.4'"], &["verify"]),
         Ok(Vec::new())
     );
 }
 
 #[test]
-fn a_variables_list_is_written_as_that_of_its_flag() {
-    let set = |name: &str, value: &str, words: &[&str]| {
-        applied(&[(name, value)], words).split_off(words.len())
-    };
+fn list_in_env_var_has_the_same_syntax_as_in_its_flag() {
     assert_eq!(
-        set("RECOVER_PLAN_REMOVE", "\"b,c\"", &["recover", "plan"]),
-        ["--remove=b", "--remove=c"]
+        apply(&[("RECOVER_PLAN_REMOVE", "\"b,c\"")], &["recover", "plan"]),
+        ["recover", "plan", "--remove=b", "--remove=c"]
     );
     assert_eq!(
-        set("LOG_TYPE", "[\"command\",\"noop\"]", &["log"]),
-        ["--type=command", "--type=noop"]
+        apply(&[("LOG_TYPE", "[\"command\",\"noop\"]")], &["log"]),
+        ["log", "--type=command", "--type=noop"]
     );
     assert_eq!(
-        set("GENERATE_PEER_RPC", "http://a;http://b", &["generate"]),
-        ["--peer-rpc=http://a", "--peer-rpc=http://b"]
+        apply(&[("GENERATE_PEER_RPC", "http://a;http://b")], &["generate"]),
+        ["generate", "--peer-rpc=http://a", "--peer-rpc=http://b"]
     );
 }

@@ -1,170 +1,160 @@
-//! What people and programs see: the answer on stdout, all else on stderr.
+//! Writes results to stdout, and notices and errors to stderr.
+//!
+//! All text is escaped here, so that ids and paths cannot send commands to the terminal or to
+//! GitHub Actions. Only notices also have their line breaks escaped. Results and errors have lines
+//! of their own, so the code that renders them must escape the line breaks of untrusted parts.
+
+mod escape;
+mod line_stream;
+mod quiet;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::io::{
-    BufWriter, IsTerminal, Write, {self},
-};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::io::{self, IsTerminal, Write};
 
 use anyhow::Context;
+use escape::{escape_legacy_commands, escape_text};
+pub(crate) use line_stream::LineStream;
+use quiet::is_quiet;
+pub(crate) use quiet::{set_quiet, set_quiet_summary};
 use serde::Serialize;
 
 use super::color;
-use super::text::filled;
+use super::text::wrap;
 use crate::cli::failure::Failure;
-use crate::report::printable;
+use crate::report::{one_line, printable};
 
-/// The output that `--quiet` holds back. It is `None` without that flag.
-static HELD_BACK: Mutex<Option<HeldBack>> = Mutex::new(None);
-
-/// Version of the answers of all verbs. Keys are only ever added while it is 1.
+/// The version of the JSON output of all subcommands. While it is 1, keys are only ever added.
 const FORMAT_VERSION: u32 = 1;
 
-/// The output of a quiet run, which is printed only if the run fails.
-#[derive(Debug, Clone, Default)]
-struct HeldBack {
-    /// Everything that the command would have written to stdout.
-    report: String,
-    /// The most severe findings and the verdict, if the command has any errors or warnings.
-    summary: Option<String>,
-}
-
-/// An answer with the version of its form in front.
+/// A JSON object with `format_version` as its first key.
 #[derive(Serialize)]
 struct Versioned<'a, T> {
     format_version: u32,
     #[serde(flatten)]
-    answer: &'a T,
+    object: &'a T,
 }
 
 impl<T> Versioned<'_, T> {
-    fn new(answer: &T) -> Versioned<'_, T> {
+    fn new(object: &T) -> Versioned<'_, T> {
         Versioned {
             format_version: FORMAT_VERSION,
-            answer,
+            object,
         }
     }
 }
 
-/// From now on only errors are written, and what a question is about.
-pub(crate) fn set_quiet(quiet: bool) {
-    *held_back() = quiet.then(HeldBack::default);
+/// Whether another process still reads stdout.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PipeReader {
+    Present,
+    /// The reader has closed the pipe, as `head` does. This is not an error.
+    Gone,
 }
 
-fn held_back() -> MutexGuard<'static, Option<HeldBack>> {
-    HELD_BACK.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn is_quiet() -> bool {
-    held_back().is_some()
-}
-
-/// Sets the text that a quiet run prints instead of its whole report if it fails.
-pub(crate) fn set_quiet_summary(summary: String) {
-    if let Some(held) = held_back().as_mut() {
-        held.summary = Some(summary);
-    }
-}
-
-/// Prints the summary of a quiet run to stderr, if there is one. The caller prints an error after
-/// it.
-pub(crate) fn print_quiet_summary() {
-    let held = held_back().clone();
-    if let Some(summary) = held.and_then(|held| held.summary) {
-        error(summary.trim_end());
-    }
-}
-
-/// Prints to stderr why a quiet run ends with a bad verdict: its summary, or else its whole report.
-pub(crate) fn print_quiet_verdict() {
-    let Some(held) = held_back().clone() else {
-        return;
-    };
-    let text = held.summary.unwrap_or(held.report);
-    if text.is_empty() {
-        error("FAILED: run the command again without --quiet to see why");
-    } else {
-        error(text.trim_end());
-    }
-}
-
-/// Writes an answer for people to stdout.
+/// Prints a text result to stdout. A quiet run withholds it.
 pub(crate) fn print(text: &str) -> Result<(), Failure> {
-    let held = held_back().as_mut().map(|held| held.report.push_str(text));
-    held.map_or_else(|| print_before_question(text), Ok)
+    if is_quiet() {
+        quiet::withhold(text);
+        return Ok(());
+    }
+    print_even_if_quiet(text)
 }
 
-/// Writes to stdout what the next question is about.
-pub(crate) fn print_before_question(text: &str) -> Result<(), Failure> {
-    let mut text = plain_text(text);
+/// Prints text to stdout even in a quiet run, such as the changes that a prompt refers to.
+pub(crate) fn print_even_if_quiet(text: &str) -> Result<(), Failure> {
+    let mut text = escape_text(text);
     if io::stdout().is_terminal() && color::is_allowed() {
         text = color::highlight(&text);
     }
-    write_stdout(text.as_bytes())
+    write_stdout(&text)
 }
 
-/// Writes commands for GitHub to stdout, which `github` has made.
-pub(crate) fn print_commands(text: &str) -> Result<(), Failure> {
-    if is_quiet() {
-        Ok(())
-    } else {
-        write_stdout(without_old_commands(text).as_bytes())
-    }
-}
-
-/// Writes an answer for programs to stdout: one JSON object, with `format_version`.
-pub(crate) fn print_json(answer: &impl Serialize) -> Result<(), Failure> {
+/// Prints the GitHub workflow commands that [`super::github`] has rendered, unless the run is
+/// quiet.
+pub(crate) fn print_workflow_commands(commands: &str) -> Result<(), Failure> {
     if is_quiet() {
         return Ok(());
     }
-    let text = serde_json::to_string_pretty(&Versioned::new(answer))
-        .context("cannot encode the output as JSON");
-    // Control characters are escaped already.
-    write_stdout((text.map_err(Failure::unable)? + "\n").as_bytes())
+    write_stdout(&escape_legacy_commands(commands))
 }
 
-/// Writes why a call failed to stdout, for programs: one line, after what was written before.
-pub(crate) fn print_error(error: &impl Serialize) {
-    if let Ok(line) = serde_json::to_string(&Versioned::new(&BTreeMap::from([("error", error)]))) {
-        // The exit status says it too.
-        let _ = write_stdout((line + "\n").as_bytes());
-    }
-}
-
-fn write_stdout(bytes: &[u8]) -> Result<(), Failure> {
-    reader(io::stdout().lock().write_all(bytes)).map(drop)
-}
-
-/// Writes a note or a warning to stderr.
-pub(crate) fn notice(line: impl Display) {
-    if !is_quiet() {
-        error(line);
-    }
-}
-
-/// Writes an error to stderr that the answer has too, when no answer is written.
-#[cfg(feature = "gate")]
-pub(crate) fn error_if_quiet(line: impl Display) {
+/// Prints a result as one JSON object with `format_version`, unless the run is quiet.
+pub(crate) fn print_json(result: &impl Serialize) -> Result<(), Failure> {
     if is_quiet() {
-        error(line);
+        return Ok(());
+    }
+    let json = serde_json::to_string_pretty(&Versioned::new(result))
+        .context("cannot encode the output as JSON")
+        .map_err(Failure::new)?;
+    // JSON needs no further escaping, because it has no raw control characters.
+    write_stdout(&(json + "\n"))
+}
+
+/// Prints an error to stdout as one line of JSON, after any earlier output.
+pub(crate) fn print_json_error(error: &impl Serialize) {
+    let object = BTreeMap::from([("error", error)]);
+    if let Ok(json) = serde_json::to_string(&Versioned::new(&object)) {
+        // If this fails, the exit status still reports the failure.
+        _ = write_stdout(&(json + "\n"));
     }
 }
 
-/// Writes an error to stderr.
-pub(crate) fn error(line: impl Display) {
-    let mut text = line.to_string();
-    // Logs get each message on one line, so that they can be searched.
+fn write_stdout(text: &str) -> Result<(), Failure> {
+    check_stdout_write(io::stdout().lock().write_all(text.as_bytes()))?;
+    Ok(())
+}
+
+/// Converts the result of a write to stdout. A closed pipe is not an error.
+fn check_stdout_write(result: io::Result<()>) -> Result<PipeReader, Failure> {
+    match result {
+        Ok(()) => Ok(PipeReader::Present),
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(PipeReader::Gone),
+        Err(error) => Err(Failure::new(error).context("cannot write to standard output")),
+    }
+}
+
+/// Prints a note or a warning to stderr, unless the run is quiet. Line breaks are escaped, except
+/// in a message that starts with one: that is a paragraph which the caller has laid out.
+pub(crate) fn notice(message: impl Display) {
+    if is_quiet() {
+        return;
+    }
+    let message = message.to_string();
+    if message.starts_with('\n') {
+        print_error(message);
+    } else {
+        print_error(one_line(&message));
+    }
+}
+
+/// Prints a [`notice`] that an empty line separates from the earlier output.
+pub(crate) fn notice_after_blank_line(message: impl Display) {
+    notice(format_args!("\n{}", one_line(&message.to_string())));
+}
+
+/// Prints an error that is otherwise a part of the result, which a quiet run does not print.
+#[cfg(feature = "gate")]
+pub(crate) fn error_if_quiet(message: impl Display) {
+    if is_quiet() {
+        print_error(message);
+    }
+}
+
+/// Prints a message to stderr, even in a quiet run. The message may have several lines.
+pub(crate) fn print_error(message: impl Display) {
+    let mut text = message.to_string();
+    // Messages are wrapped only on a terminal, so that logs can be searched for them.
     let is_terminal = io::stderr().is_terminal();
     if is_terminal {
         text = wrap_prose(&text);
     }
-    text = plain_text(&text);
+    text = escape_text(&text);
     if is_terminal && color::is_allowed() {
         text = color::highlight(&text);
     }
     // There is no way to report that stderr is gone.
-    let _ = writeln!(io::stderr().lock(), "{text}");
+    _ = writeln!(io::stderr().lock(), "{text}");
 }
 
 /// Wraps long lines between words. Indented lines are left alone, because they hold commands to
@@ -176,108 +166,67 @@ fn wrap_prose(text: &str) -> String {
             wrapped += line;
             wrapped += "\n";
         } else {
-            wrapped += &filled("", 2, line);
+            wrapped += &wrap("", 2, line);
         }
     }
     wrapped.trim_end_matches('\n').to_owned()
 }
 
-/// Prints clap's help or version text.
-pub(crate) fn print_usage(text: &clap::Error) {
-    print_clap_text(text, &text.render().to_string());
+/// Prints the summary of a quiet run to stderr, if there is one. The caller prints an error after
+/// it.
+pub(crate) fn print_quiet_summary() {
+    if let Some(summary) = quiet::withheld_output().and_then(|withheld| withheld.summary) {
+        print_error(summary.trim_end());
+    }
 }
 
-/// Prints `shown`, the text of a clap error after any redaction. It keeps clap's colours if nothing
-/// had to be changed.
-pub(crate) fn print_clap_text(original: &clap::Error, shown: &str) {
-    if plain_text(shown) == original.render().to_string() {
+/// Prints to stderr why a quiet run did not succeed: its summary, or else its full report.
+pub(crate) fn print_quiet_verdict() {
+    let Some(withheld) = quiet::withheld_output() else {
+        return;
+    };
+    let text = withheld.summary.unwrap_or(withheld.report);
+    if text.is_empty() {
+        print_error("FAILED: run the command again without --quiet to see why");
+    } else {
+        print_error(text.trim_end());
+    }
+}
+
+/// Prints the help that clap has returned as an error.
+pub(crate) fn print_clap_help(help: &clap::Error) {
+    print_clap_error(help, &help.render().to_string());
+}
+
+/// Prints `redacted`, the text of a clap error without secrets. clap's colors are kept if the text
+/// did not have to be changed.
+pub(crate) fn print_clap_error(original: &clap::Error, redacted: &str) {
+    if escape_text(redacted) == original.render().to_string() {
         // There is no way to report that the terminal is gone.
         _ = original.print();
     } else {
-        error(shown.trim_end());
+        print_error(redacted.trim_end());
     }
 }
 
-/// Text for people, of which no name becomes a command of GitHub's: it reads them from any line
-/// that a job writes, behind blanks too, and the older ones from the middle of a line.
-/// (actions/runner ActionCommand.cs)
-fn plain_text(text: &str) -> String {
-    let line = |line: &str| match line.trim_start().starts_with("::") {
-        true => line.replacen("::", "\\u{3a}:", 1),
-        false => line.to_owned(),
-    };
-    let text = without_old_commands(text);
-    if text.contains("::") {
-        text.split('\n').map(line).collect::<Vec<_>>().join("\n")
-    } else {
-        text
-    }
+/// The former name of [`LineStream`].
+#[deprecated(since = "TEMP", note = "renamed to `LineStream`")]
+pub(crate) type Lines = LineStream;
+
+/// The former name of [`PipeReader`].
+#[deprecated(since = "TEMP", note = "renamed to `PipeReader`")]
+pub(crate) type Reader = PipeReader;
+
+/// The former name of [`print_even_if_quiet`].
+#[deprecated(since = "TEMP", note = "renamed to `print_even_if_quiet`")]
+pub(crate) fn print_before_question(text: &str) -> Result<(), Failure> {
+    print_even_if_quiet(text)
 }
 
-/// Text without the commands that GitHub reads from the middle of a line.
-fn without_old_commands(text: &str) -> String {
-    printable(text).replace("##[", "#\\u{23}[")
-}
-
-/// Bytes that are written together: many lines, or all of a long one.
-const BUFFER_LEN: usize = 64 << 10;
-
-/// Standard output for long answers: lines as they come, and the quiet end of a pipe that has had
-/// enough.
-pub(crate) struct Lines(Option<BufWriter<io::StdoutLock<'static>>>);
-
-/// Whether somebody still reads.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Reader {
-    Present,
-    Gone,
-}
-
-impl Lines {
-    pub(crate) fn new() -> Lines {
-        Lines((!is_quiet()).then(|| BufWriter::with_capacity(BUFFER_LEN, io::stdout().lock())))
-    }
-
-    /// A line for people.
-    pub(crate) fn text(&mut self, line: &str) -> Result<Reader, Failure> {
-        let Some(stdout) = &mut self.0 else {
-            return Ok(Reader::Present);
-        };
-        reader(
-            stdout
-                .write_all(plain_text(line).as_bytes())
-                .and_then(|()| stdout.write_all(b"\n")),
-        )
-    }
-
-    /// A line for programs: one JSON object, with `format_version`.
-    pub(crate) fn json(&mut self, line: &impl Serialize) -> Result<Reader, Failure> {
-        self.raw_json(&Versioned::new(line))
-    }
-
-    /// A line of JSON that has a form of its own.
-    pub(crate) fn raw_json(&mut self, line: &impl Serialize) -> Result<Reader, Failure> {
-        let Some(stdout) = &mut self.0 else {
-            return Ok(Reader::Present);
-        };
-        let written = serde_json::to_writer(&mut *stdout, line).map_err(io::Error::from);
-        reader(written.and_then(|()| stdout.write_all(b"\n")))
-    }
-
-    pub(crate) fn end(mut self) -> Result<Reader, Failure> {
-        reader(self.0.as_mut().map_or(Ok(()), Write::flush))
-    }
-}
-
-fn reader(written: io::Result<()>) -> Result<Reader, Failure> {
-    match written {
-        Ok(()) => Ok(Reader::Present),
-        // `| head` has had enough.
-        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(Reader::Gone),
-        Err(error) => Err(Failure::unable(
-            anyhow::Error::new(error).context("cannot write to standard output"),
-        )),
-    }
+/// The former name of [`print_workflow_commands`].
+#[deprecated(since = "TEMP", note = "renamed to `print_workflow_commands`")]
+pub(crate) fn print_commands(commands: &str) -> Result<(), Failure> {
+    print_workflow_commands(commands)
 }
 
 #[cfg(test)]
@@ -285,19 +234,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_is_no_command_of_github() {
+    fn json_starts_with_the_format_version() {
+        let object = serde_json::json!({"a": 1});
         assert_eq!(
-            plain_text("  ::error::x  1\na::b"),
-            "  \\u{3a}:error::x  1\na::b"
-        );
-        assert_eq!(plain_text("of ##[error]x"), "of #\\u{23}[error]x");
-    }
-
-    #[test]
-    fn an_answer_begins_with_the_version_of_its_form() {
-        let answer = serde_json::json!({"a": 1});
-        assert_eq!(
-            serde_json::to_string(&Versioned::new(&answer)).unwrap(),
+            serde_json::to_string(&Versioned::new(&object)).unwrap(),
             r#"{"format_version":1,"a":1}"#
         );
     }

@@ -1,0 +1,47 @@
+//! The state of `--quiet`, which withholds the output and prints it only if the command fails.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// The withheld output. It is `None` without `--quiet`.
+static WITHHELD: Mutex<Option<WithheldOutput>> = Mutex::new(None);
+
+/// The output of a quiet run.
+#[derive(Debug, Clone, Default)]
+pub(super) struct WithheldOutput {
+    /// All text that the command would have written to stdout.
+    pub(super) report: String,
+    /// The most severe findings and the verdict, if the command has any errors or warnings.
+    pub(super) summary: Option<String>,
+}
+
+fn lock_withheld() -> MutexGuard<'static, Option<WithheldOutput>> {
+    WITHHELD.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Turns quiet mode on or off. A quiet run prints only errors, and the text before a prompt.
+pub(crate) fn set_quiet(is_quiet: bool) {
+    *lock_withheld() = is_quiet.then(WithheldOutput::default);
+}
+
+pub(super) fn is_quiet() -> bool {
+    lock_withheld().is_some()
+}
+
+/// Sets the text that a quiet run prints instead of its full report if it fails.
+pub(crate) fn set_quiet_summary(summary: String) {
+    if let Some(withheld) = lock_withheld().as_mut() {
+        withheld.summary = Some(summary);
+    }
+}
+
+/// Appends text to the withheld report of a quiet run.
+pub(super) fn withhold(text: &str) {
+    if let Some(withheld) = lock_withheld().as_mut() {
+        withheld.report.push_str(text);
+    }
+}
+
+/// Returns the output that has been withheld so far, or `None` without `--quiet`.
+pub(super) fn withheld_output() -> Option<WithheldOutput> {
+    lock_withheld().clone()
+}

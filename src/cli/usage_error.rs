@@ -1,0 +1,69 @@
+//! Prints what clap returns instead of options: the help, the version, or a usage error.
+
+use std::process::ExitCode;
+
+use clap::error::{ContextKind, ErrorKind};
+
+use super::args::argv::Argv;
+use super::args::help;
+use super::args::redact::{escape_arguments, redact_arguments};
+use super::failure::{EXIT_INCOMPLETE, Failure};
+use super::failure_report;
+use super::render::output::{self, notice, notice_after_blank_line};
+
+/// Prints a clap error, and returns the exit status. The `warnings` about the environment precede a
+/// usage error, because they may explain it.
+pub(super) fn report(error: &clap::Error, argv: &Argv<'_>, warnings: &[String]) -> ExitCode {
+    match error.kind() {
+        ErrorKind::DisplayHelp => help::print_requested(argv),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            help::print_for_missing_arguments(argv)
+        }
+        ErrorKind::DisplayVersion => print_redacted(error, argv),
+        _ => report_invalid_usage(error, argv, warnings),
+    }
+    if error.use_stderr() {
+        ExitCode::from(EXIT_INCOMPLETE)
+    } else {
+        ExitCode::SUCCESS
+    }
+}
+
+/// Reports a command line that clap rejected, on stderr and in every requested format.
+fn report_invalid_usage(error: &clap::Error, argv: &Argv<'_>, warnings: &[String]) {
+    for warning in warnings {
+        notice(warning);
+    }
+    let failure = to_failure(error).map_text(|text| redact_arguments(text, argv));
+    failure_report::write_requested_formats(&failure, argv);
+    print_redacted(error, argv);
+    if let Some(origin) = origin_of_invalid_value(error, argv) {
+        notice_after_blank_line(format_args!("note: the value comes from {origin}"));
+    }
+}
+
+fn print_redacted(error: &clap::Error, argv: &Argv<'_>) {
+    let redacted = redact_arguments(&error.render().to_string(), argv);
+    output::print_clap_error(error, &escape_arguments(&redacted, argv));
+}
+
+/// Converts a usage error to a failure, with clap's first tip as the hint.
+///
+/// clap offers its message only as a part of the rendered error, in which the message is the first
+/// paragraph. Tips, the usage and a pointer to `--help` follow.
+fn to_failure(error: &clap::Error) -> Failure {
+    let rendered = error.render().to_string();
+    let text = rendered.strip_prefix("error: ").unwrap_or(&rendered);
+    let mut paragraphs = text.split("\n\n").map(str::trim);
+    let message = paragraphs.next().unwrap_or_default().to_owned();
+    let tip = paragraphs.find_map(|paragraph| paragraph.strip_prefix("tip: "));
+    Failure::new(anyhow::Error::msg(message)).optional_hint(tip)
+}
+
+/// Returns the environment variable or config key that set the value which clap rejected.
+fn origin_of_invalid_value<'a>(error: &clap::Error, argv: &'a Argv<'_>) -> Option<&'a str> {
+    // clap does not report the id of the flag, but only `--flag <VALUE>` or `--flag[=<BOOL>]`.
+    let synopsis = error.get(ContextKind::InvalidArg)?.to_string();
+    let flag = argv.flag(synopsis.split([' ', '[', '=']).next()?)?;
+    argv.tokens_of(flag).next()?.origin.as_deref()
+}
