@@ -32,7 +32,7 @@ use args::argv::Argv;
 use args::default_directory::{self, DefaultDirectory};
 use args::env::{self, Environment};
 use args::{help, normalize, op_cdtr, redact};
-use clap::{Arg, CommandFactory, FromArgMatches, Parser};
+use clap::{CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
 use commands::{
@@ -237,11 +237,9 @@ fn resolve(
 /// Assigns the positional arguments that clap does not declare to the flags that they represent.
 fn assign_positionals(argv: &mut Argv<'_>, environment: &Environment) -> Result<(), Failure> {
     let commands = argv.commands().to_vec();
-    let is_in_environment = |arg: &Arg| environment.has_value(&commands, arg);
-
     redact::refuse_unquoted_header(argv)?;
-    restore::place_backup(argv, is_in_environment)?;
-    argv.assign_directories(is_in_environment)
+    restore::place_backup(argv, |arg| environment.has_value(&commands, arg))?;
+    argv.assign_directories(|arg| environment.has_value(&commands, arg))
 }
 
 /// Lets clap validate `argv` and convert it to typed options.

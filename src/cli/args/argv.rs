@@ -33,7 +33,7 @@ const HELP_FLAGS: [&str; 4] = ["-h", "--help", "-V", "--version"];
 /// Flags of the Go tool of the same name that are accepted and ignored. They are not declared to
 /// clap, so that they never appear in help, completions or suggestions.
 const IGNORED_FLAGS_WITH_VALUE: [&str; 2] = ["--log.level", "--log.format"];
-/// The same as [`IGNORED_FLAGS_WITH_VALUE`], for flags that do not consume the next argument.
+/// The ignored flags of the Go tool that do not consume the next argument.
 const IGNORED_SWITCHES: [&str; 2] = ["--log.color", "--log.pid"];
 /// The Go tool nests all its subcommands under this one, which is therefore accepted and ignored.
 const IGNORED_SUBCOMMAND: &str = "raft";

@@ -113,9 +113,9 @@ impl StateSource {
         StateSource::open_in_place(path)
     }
 
-    #[cfg(feature = "gate")]
     /// The former name of [`Self::replace_temp_path`].
     #[deprecated(since = "TEMP", note = "renamed to `replace_temp_path`")]
+    #[cfg(feature = "gate")]
     pub(crate) fn named(&self, text: &str) -> String {
         self.replace_temp_path(text)
     }

@@ -233,7 +233,7 @@ mod tests {
         assert_eq!(root.uid, 0);
         assert_eq!(root.gids.first(), Some(&0));
 
-        for invalid in ["", "nobody-like-this", "0:no-such-group", "1:2:3", "-1"] {
+        for invalid in ["", "no-such-user", "0:no-such-group", "1:2:3", "-1"] {
             assert!(parse_user(invalid).is_err(), "{invalid:?}");
         }
     }

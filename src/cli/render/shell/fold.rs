@@ -96,15 +96,15 @@ mod tests {
     #[test]
     fn long_command_is_broken_before_a_flag() {
         assert_eq!(
-            fold_command("tool verb --flag x", 5),
-            "     tool verb --flag x\n"
+            fold_command("tool plan --flag x", 5),
+            "     tool plan --flag x\n"
         );
 
         let first = "x".repeat(40);
         let second = "y".repeat(40);
         assert_eq!(
-            fold_command(&format!("tool verb --a {first} --b {second}"), 5),
-            format!("     tool verb --a {first} \\\n       --b {second}\n")
+            fold_command(&format!("tool plan --a {first} --b {second}"), 5),
+            format!("     tool plan --a {first} \\\n       --b {second}\n")
         );
     }
 }
