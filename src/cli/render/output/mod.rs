@@ -70,7 +70,7 @@ pub(crate) fn print_even_if_quiet(text: &str) -> Result<(), Failure> {
     write_stdout(&text)
 }
 
-/// Prints the GitHub workflow commands that [`super::github`] has rendered, unless the run is
+/// Prints the GitHub workflow commands that the `github` module has rendered, unless the run is
 /// quiet.
 pub(crate) fn print_workflow_commands(commands: &str) -> Result<(), Failure> {
     if is_quiet() {
