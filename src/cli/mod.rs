@@ -36,8 +36,8 @@ use clap::{CommandFactory, FromArgMatches, Parser};
 #[cfg(feature = "gate")]
 use commands::gate;
 use commands::{
-    backup, backups, compact, completions, explain, generate, handover, info, log, man, pages, recover,
-    restore, salvage, snapshot, verify,
+    backup, backups, compact, completions, explain, generate, handover, info, log, man, pages,
+    recover, restore, salvage, snapshot, verify,
 };
 use failure::{Failure, Verdict};
 use render::output::{self, notice};
