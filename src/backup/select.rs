@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::condition::{Condition, Corruption, Grade};
 use super::error::{Error, NoBackup};
-use super::shelf::{Listed, list};
+use super::retention::{Listed, list};
 use crate::cluster::member_meant;
 use crate::raft::Suffrage;
 use crate::report::lossy_path;
@@ -29,7 +29,8 @@ pub(crate) struct SkippedBackup {
     /// The id of the first finding that shows corruption, or `None` if the backup cannot be read.
     pub(crate) finding: Option<&'static str>,
     pub(crate) reason: String,
-    /// How far its unsafe head is ahead of the chosen backups, or `None` if a manifest does not say.
+    /// How far its unsafe head is ahead of the chosen backups, or `None` if a manifest does not
+    /// say.
     pub(crate) blocks_lost: Option<u64>,
 }
 

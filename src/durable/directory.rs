@@ -1,4 +1,5 @@
-//! A directory that is held open: what is done in it is done in this one, even if its path leads elsewhere by then.
+//! A directory that is held open: what is done in it is done in this one, even if its path leads
+//! elsewhere by then.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -11,7 +12,7 @@ use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, openat, stat
 use rustix::io::Errno;
 
 use super::error::IoError;
-use super::open::regular;
+use super::read::regular;
 use super::volume::full_sync;
 
 const READ: OFlags = OFlags::RDONLY
@@ -45,7 +46,8 @@ impl Directory {
         self.enter(name.as_ref(), READ | OFlags::NOFOLLOW)
     }
 
-    /// Opens what a part of a path means from here: `..` is the directory above, and a symbolic link is followed.
+    /// Opens what a part of a path means from here: `..` is the directory above, and a symbolic
+    /// link is followed.
     pub(super) fn step(&self, part: Component<'_>) -> Result<Directory, IoError> {
         self.enter(part.as_os_str(), READ)
     }
@@ -72,7 +74,8 @@ impl Directory {
         })
     }
 
-    /// For `map_err`: what was being done to the entry `name`, or with an empty one to this directory.
+    /// For `map_err`: what was being done to the entry `name`, or with an empty one to this
+    /// directory.
     fn when<E: Into<io::Error>>(&self, doing: &'static str, name: &OsStr) -> impl Fn(E) -> IoError {
         move |error| IoError {
             doing,
@@ -81,7 +84,8 @@ impl Directory {
         }
     }
 
-    /// The directory that holds the last part of `path`, which has nothing but names, and that part.
+    /// The directory that holds the last part of `path`, which has nothing but names, and that
+    /// part.
     pub(super) fn parent_of<'a>(&self, path: &'a Path) -> Result<(Directory, &'a OsStr), IoError> {
         let name = path
             .file_name()
@@ -149,7 +153,8 @@ impl Directory {
         )?))
     }
 
-    /// Makes the file `name`, or the names in the directory `name`, durable. Not through a symbolic link.
+    /// Makes the file `name`, or the names in the directory `name`, durable. Not through a symbolic
+    /// link.
     pub(super) fn sync(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
         full_sync(openat(
             &self.fd,
@@ -204,12 +209,14 @@ impl Directory {
         let Some(stat) = self.look_at(name)? else {
             return Ok(false);
         };
-        // The device alone is misleading both ways: a bind mount has the same, a file from a lower layer of overlayfs another.
-        // (Linux Documentation/filesystems/overlayfs.rst, Inode properties)
+        // The device alone is misleading both ways: a bind mount has the same, a file from a lower
+        // layer of overlayfs another. (Linux Documentation/filesystems/overlayfs.rst, Inode
+        // properties)
         Ok(is_mount_root(self.fd.as_fd(), name).unwrap_or(stat.st_dev != self.metadata()?.st_dev))
     }
 
-    /// Whether this directory is one of `others`, which are named by device and inode, or is in one of them.
+    /// Whether this directory is one of `others`, which are named by device and inode, or is in one
+    /// of them.
     pub(crate) fn is_within(&self, others: &[(u64, u64)]) -> io::Result<bool> {
         let mut at = self.try_clone()?;
         let mut last = None;

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use super::directory::Directory;
 use super::error::{Error, IoError, JournalError};
-use super::identity::Identity;
-use super::open::{ReadError, read_bounded};
+use super::fingerprint::Identity;
+use super::read::{ReadError, read_bounded};
 use crate::report::check_version;
 
 /// Prefix of a stage's name.
@@ -23,11 +23,13 @@ pub(crate) const REPLACED_PREFIX: &str = ".replaced-";
 const UNFINISHED_PREFIX: &str = ".op-conductor-init";
 /// Name of the journal in its stage.
 pub(super) const JOURNAL: &str = "journal.json";
-/// Name of the caller's record of a replacement: in the stage at first, and in `.replaced-<time>` in the end.
+/// Name of the caller's record of a replacement: in the stage at first, and in `.replaced-<time>`
+/// in the end.
 pub(crate) const RECORD_FILE: &str = ".replacement.json";
 /// 1 had the inodes of old and new alone in 0.1.0, and their whole identities in 0.2.0.
 const VERSION: u32 = 2;
-/// Bytes of the longest journal that is read: one of 10,000 servers with the longest names is shorter.
+/// Bytes of the longest journal that is read: one of 10,000 servers with the longest names is
+/// shorter.
 const MAX_LEN: u64 = 16 << 20;
 
 /// Whether an entry of this name was left by this tool: something unfinished, or replaced state.
@@ -61,8 +63,8 @@ pub(crate) struct Journal {
 pub(crate) struct Entry {
     /// Its name, or that of the directory that stays, a slash, and its name.
     pub name: String,
-    /// Identity of the new entry, or `None` if the old entry is only removed. The key is required, so that a damaged
-    /// journal does not read as a removal.
+    /// Identity of the new entry, or `None` if the old entry is only removed. The key is required,
+    /// so that a damaged journal does not read as a removal.
     #[serde(deserialize_with = "Option::deserialize")]
     pub new: Option<Identity>,
     /// Identity of the old entry; none if there was none.
@@ -139,8 +141,9 @@ pub(crate) struct Pending {
     pub stage: PathBuf,
     /// Number of the user who owns it.
     pub uid: u32,
-    /// Whether it can be trusted: it belongs to this user or to root, nobody else could have changed it, and it has
-    /// directories where there should be directories. Anything else isn't settled.
+    /// Whether it can be trusted: it belongs to this user or to root, nobody else could have
+    /// changed it, and it has directories where there should be directories. Anything else
+    /// isn't settled.
     pub is_trusted: bool,
     /// The decision.
     pub decided: Decided,
@@ -158,7 +161,8 @@ pub(crate) enum Decided {
 }
 
 impl Pending {
-    /// Whether the directory `name`, or something in it, may be old though others are new, or new though others are old.
+    /// Whether the directory `name`, or something in it, may be old though others are new, or new
+    /// though others are old.
     pub(crate) fn may_have_moved(&self, name: &str) -> bool {
         match &self.decided {
             Decided::Nothing => false,
@@ -172,7 +176,8 @@ impl Pending {
         self.decided != Decided::Nothing
     }
 
-    /// The error for a replacement that isn't trusted, or of which nobody knows what was decided: it is not settled.
+    /// The error for a replacement that isn't trusted, or of which nobody knows what was decided:
+    /// it is not settled.
     pub(crate) fn refusal(&self) -> Error {
         let stage = self.stage.clone();
         match self.is_trusted {
@@ -247,8 +252,8 @@ fn look(root: &Directory, name: &OsStr) -> Result<Option<Pending>, Error> {
     }))
 }
 
-/// Whether a stage in `root` was made by this user or by root, and changed by nobody who couldn't do the same without it: a
-/// journal that somebody else wrote could have any file moved anywhere.
+/// Whether a stage in `root` was made by this user or by root, and changed by nobody who couldn't
+/// do the same without it: a journal that somebody else wrote could have any file moved anywhere.
 fn is_trusted(root: &Directory, stage: &Directory) -> Result<bool, IoError> {
     let is_own = |stat: &Stat| [geteuid().as_raw(), 0].contains(&stat.st_uid);
     let stat = stage.metadata()?;
@@ -276,17 +281,18 @@ fn is_trusted(root: &Directory, stage: &Directory) -> Result<bool, IoError> {
 
 /// Whether nobody else may write to a stage who may not do so in `root` either.
 ///
-/// Kubernetes gives all of a volume to the pod's fsGroup at each mount, stages too, and lets that group write everywhere.
-/// (kubernetes pkg/volume/volume_linux.go changeFilePermission) Who is in it can rename and replace each entry of `root`
-/// already, and a journal can't do more: its names don't lead out of `root`. In a sticky directory they couldn't.
+/// Kubernetes gives all of a volume to the pod's fsGroup at each mount, stages too, and lets that
+/// group write everywhere. (kubernetes pkg/volume/volume_linux.go changeFilePermission) Who is in
+/// it can rename and replace each entry of `root` already, and a journal can't do more: its names
+/// don't lead out of `root`. In a sticky directory they couldn't.
 fn is_closed(stage: &Stat, root: &Stat) -> bool {
     let is_group_free = stage.st_mode & 0o020 != 0;
     let may_do_it_anyway = root.st_gid == stage.st_gid && root.st_mode & 0o1020 == 0o020;
     stage.st_mode & 0o007 == 0 && (!is_group_free || may_do_it_anyway)
 }
 
-/// Whether it was interrupted before it was decided, by 0.1.0: that made `old` with the stage, whose name ended in 6 letters.
-/// Since then `old` is made when it is decided, and there are 12.
+/// Whether it was interrupted before it was decided, by 0.1.0: that made `old` with the stage,
+/// whose name ended in 6 letters. Since then `old` is made when it is decided, and there are 12.
 fn is_undecided_of_0_1_0(stage: &Directory) -> bool {
     stage.name().len() == STAGE_PREFIX.len() + 6
         && stage
@@ -300,7 +306,8 @@ fn read_journal(stage: &Directory) -> Result<Decided, Error> {
     let file = match stage.open_file(JOURNAL) {
         Ok(file) => file,
         Err(source) if source.kind() == io::ErrorKind::NotFound => {
-            // These are made when it is decided, and removed before the journal: somebody removed that, but not what it is about.
+            // These are made when it is decided, and removed before the journal: somebody removed
+            // that, but not what it is about.
             let is_moved = stage.look_at("old")?.is_some() || stage.look_at("aside")?.is_some();
             return Ok(if is_moved && !is_undecided_of_0_1_0(stage) {
                 Decided::Unknown

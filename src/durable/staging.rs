@@ -8,17 +8,18 @@ use std::path::{Component, Path, PathBuf};
 use super::directory::Directory;
 use super::disk::{At, Disk, Owner};
 use super::error::{Error, IoError};
-use super::identity::Identity;
+use super::fingerprint::Identity;
 use super::journal::{Entry, JOURNAL, Journal, RECORD_FILE, REPLACED_PREFIX, STAGE_PREFIX};
-use super::new_tree::NewTree;
 use super::replaceable::check_itself;
+use super::staged_tree::NewTree;
 use super::swap::{Settled, Swap};
 use super::{Moved, ROOT_MODE, Recovery, Root, utc_now};
 
 /// Mode of the record. It holds no secret, and every user who can read the old state needs it.
 const RECORD_MODE: u32 = 0o644;
 
-/// New entries of the output directory. Dropped without [`Staging::commit`], it leaves nothing behind.
+/// New entries of the output directory. Dropped without [`Staging::commit`], it leaves nothing
+/// behind.
 #[derive(Debug)]
 pub struct Staging {
     root: Root,
@@ -82,11 +83,12 @@ impl Staging {
         &self.root
     }
 
-    /// From now on the directory `name` of the output directory stays, and entries in it are replaced: paths that begin
-    /// with `name` name these.
+    /// From now on the directory `name` of the output directory stays, and entries in it are
+    /// replaced: paths that begin with `name` name these.
     ///
     /// # Errors
-    /// [`Error::Symlink`] and [`Error::MountPoint`] for what can't hold entries of the same replacement.
+    /// [`Error::Symlink`] and [`Error::MountPoint`] for what can't hold entries of the same
+    /// replacement.
     pub(crate) fn replace_within(&mut self, name: &str) -> Result<(), Error> {
         check_itself(&self.root.directory, name.as_ref())?;
         let at = At::new(self.new.top(), name);
@@ -98,7 +100,8 @@ impl Staging {
 
     /// Makes a directory, of exactly this mode.
     ///
-    /// `path` is relative to the output directory; its first part is the entry that will be replaced.
+    /// `path` is relative to the output directory; its first part is the entry that will be
+    /// replaced.
     pub fn create_dir(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<(), Error> {
         self.enter(path.as_ref())?;
         self.new
@@ -118,15 +121,16 @@ impl Staging {
             .map(drop)
     }
 
-    /// Makes a file that the caller writes, and whose mode and owner it sets at the end. As for `path`, see
-    /// [`Staging::create_dir`].
+    /// Makes a file that the caller writes, and whose mode and owner it sets at the end. As for
+    /// `path`, see [`Staging::create_dir`].
     pub fn create_file(&mut self, path: impl AsRef<Path>) -> Result<File, Error> {
         self.enter(path.as_ref())?;
         let (directory, name) = self.new.top().parent_of(path.as_ref())?;
         self.root.disk.write_new(At::new(&directory, name), &[])
     }
 
-    /// Creates a symbolic link. It belongs to the owner of the whole stage if there is one, and otherwise to `owner`.
+    /// Creates a symbolic link. It belongs to the owner of the whole stage if there is one, and
+    /// otherwise to `owner`.
     pub(crate) fn create_symlink(
         &mut self,
         path: &Path,
@@ -143,7 +147,8 @@ impl Staging {
             .set_owner(At::new(&directory, name), self.root.owner.or(owner))
     }
 
-    /// Makes the commit remove the entry `name`, which is then kept like a replaced entry. The entry need not exist.
+    /// Makes the commit remove the entry `name`, which is then kept like a replaced entry. The
+    /// entry need not exist.
     pub(crate) fn remove(&mut self, name: &str) -> Result<(), Error> {
         let name = self.entry_name(Path::new(name))?;
         let old_inode = self.root.inode_after(&name)?;
@@ -157,8 +162,8 @@ impl Staging {
         Ok(())
     }
 
-    /// Links an entry that is not replaced into the stage, so that the stage can be read as the complete future state.
-    /// The link is not committed.
+    /// Links an entry that is not replaced into the stage, so that the stage can be read as the
+    /// complete future state. The link is not committed.
     pub(crate) fn link_unchanged(&mut self, name: &str) -> Result<(), Error> {
         let current = self.root.path_after(name);
         let target = std::path::absolute(&current).map_err(IoError::when("resolving", &current))?;
@@ -173,13 +178,14 @@ impl Staging {
         self.entries.iter().map(|entry| entry.name.as_str())
     }
 
-    /// Path at which an entry of the output directory is staged: what is there may be read until the commit.
+    /// Path at which an entry of the output directory is staged: what is there may be read until
+    /// the commit.
     pub fn staged(&self, path: impl AsRef<Path>) -> PathBuf {
         self.new.top().path().join(path)
     }
 
-    /// As [`Staging::staged`], by the handle where the system has a path for that: what is written there is written to the
-    /// stage, even if somebody renames the directory.
+    /// As [`Staging::staged`], by the handle where the system has a path for that: what is written
+    /// there is written to the stage, even if somebody renames the directory.
     pub fn held(&self, path: impl AsRef<Path>) -> PathBuf {
         // proc(5) /proc/pid/fd: the link leads to the directory itself.
         let by_handle = PathBuf::from(format!(
@@ -253,8 +259,9 @@ impl Staging {
 
     /// Makes everything durable, settles what was interrupted, decides, and swaps the entries in.
     ///
-    /// Before anything is moved `hold` is called: it locks the stores in what will move, or returns an error, and then
-    /// nothing is decided. What it locks must stay locked until this returns.
+    /// Before anything is moved `hold` is called: it locks the stores in what will move, or returns
+    /// an error, and then nothing is decided. What it locks must stay locked until this
+    /// returns.
     pub fn commit<E: From<Error>>(
         self,
         hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>,
@@ -262,9 +269,11 @@ impl Staging {
         self.commit_with_record(hold, |_| Ok(None))
     }
 
-    /// Commits like [`Staging::commit`], and stores the bytes that `describe` returns with the replaced entries.
+    /// Commits like [`Staging::commit`], and stores the bytes that `describe` returns with the
+    /// replaced entries.
     ///
-    /// `describe` runs while the old entries are in place and locked. It is not called if there are none.
+    /// `describe` runs while the old entries are in place and locked. It is not called if there are
+    /// none.
     pub(crate) fn commit_with_record<E: From<Error>>(
         mut self,
         hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>,
@@ -311,7 +320,8 @@ impl Staging {
         Ok(())
     }
 
-    /// Returns the name of the entry that `path` belongs to: its first component, or its first two in a directory that stays.
+    /// Returns the name of the entry that `path` belongs to: its first component, or its first two
+    /// in a directory that stays.
     fn entry_name(&self, path: &Path) -> Result<String, Error> {
         let is_in_staying = self.staying.iter().any(|name| path.starts_with(name));
         let entry: PathBuf = path
@@ -329,7 +339,8 @@ impl Staging {
         }
     }
 
-    /// Writes the record to the stage. It must be durable before the journal, because the journal commits it.
+    /// Writes the record to the stage. It must be durable before the journal, because the journal
+    /// commits it.
     fn write_record(&mut self, record: &[u8]) -> Result<(), Error> {
         let at = At::new(&self.stage, RECORD_FILE);
         let file = self.root.disk.write_new(at, record)?;
@@ -363,7 +374,8 @@ impl Staging {
         Ok(journal)
     }
 
-    /// Identifies the old and the new version of each entry, and fails if one has changed since it was staged.
+    /// Identifies the old and the new version of each entry, and fails if one has changed since it
+    /// was staged.
     fn journal_entries(&self) -> Result<Vec<Entry>, Error> {
         let mut entries = Vec::new();
         for StagedEntry {
@@ -416,7 +428,8 @@ impl Drop for Staging {
     }
 }
 
-/// Writes a journal to its stage, in place of the one that may be there: durable before it has its name.
+/// Writes a journal to its stage, in place of the one that may be there: durable before it has its
+/// name.
 fn write_journal(disk: &mut Disk, stage: &Directory, journal: &Journal) -> Result<(), Error> {
     let (beside, at) = (At::new(stage, "journal.new"), At::new(stage, JOURNAL));
     // What a call left that was killed here.

@@ -8,9 +8,9 @@ use super::ROOT_MODE;
 use super::directory::Directory;
 use super::disk::{At, Disk};
 use super::error::{Error, IoError};
-use super::identity::Identity;
+use super::fingerprint::Identity;
 use super::journal::{Entry, JOURNAL, Journal, RECORD_FILE, altered};
-use super::whereabouts::{Holder, Whereabouts};
+use super::swap_state::{Holder, Whereabouts};
 
 /// A decided replacement.
 #[derive(Debug)]
@@ -276,15 +276,16 @@ impl<'a> Swap<'a> {
         Ok(None)
     }
 
-    /// Renames the replaced entries, and the entries that were in the way, to `.replaced-*` directories. Returns the first
-    /// such directory.
+    /// Renames the replaced entries, and the entries that were in the way, to `.replaced-*`
+    /// directories. Returns the first such directory.
     fn retire(&self, disk: &mut Disk, direction: Direction) -> Result<Option<PathBuf>, Error> {
         let old = self.retire_side(disk, Side::Old, direction)?;
         let aside = self.retire_side(disk, Side::Aside, direction)?;
         Ok(old.or(aside))
     }
 
-    /// Renames one side of the stage to a `.replaced-*` directory, or removes it if it holds only empty directories.
+    /// Renames one side of the stage to a `.replaced-*` directory, or removes it if it holds only
+    /// empty directories.
     fn retire_side(
         &self,
         disk: &mut Disk,
@@ -310,7 +311,8 @@ impl<'a> Swap<'a> {
             }
         }
 
-        // The record describes a finished replacement. An interrupted call may have moved it here before a rollback.
+        // The record describes a finished replacement. An interrupted call may have moved it here
+        // before a rollback.
         let needs_record = has_entries && side == Side::Old && direction == Direction::Finish;
         let record = At::new(&directory, RECORD_FILE);
         if needs_record {
@@ -348,7 +350,8 @@ impl<'a> Swap<'a> {
     /// Removes the journal, and with it all meaning of the stage, then the stage.
     fn clear(&self, disk: &mut Disk) -> Result<(), Error> {
         disk.remove_file(At::new(self.stage, JOURNAL))?;
-        // Should the journal come back, or the stage stay, then the next command deals with it and nothing is half.
+        // Should the journal come back, or the stage stay, then the next command deals with it and
+        // nothing is half.
         let _ = disk
             .sync_directory(self.stage)
             .and_then(|()| disk.remove_tree(At::new(self.root, self.stage.name())));

@@ -32,7 +32,8 @@ fn something_new_is_there_whole_or_not_at_all_wherever_it_stops() {
             if result.is_ok() && crash {
                 made += 1;
             }
-            // The next one removes what is left, and takes the next name where the first one is taken.
+            // The next one removes what is left, and takes the next name where the first one is
+            // taken.
             let next = make(Disk::default(), &root).unwrap();
             assert_eq!(
                 next,

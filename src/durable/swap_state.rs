@@ -1,4 +1,5 @@
-//! Places of an entry's new and old version, whatever has happened since the replacement was decided.
+//! Places of an entry's new and old version, whatever has happened since the replacement was
+//! decided.
 //!
 //! Without interference an entry goes through these states, forward or back:
 //!
@@ -12,13 +13,14 @@
 //!
 //! An entry that is only removed has no new version: it is either in its place or in `old/`.
 //!
-//! A node may have run on what is in its place since. Then that stays: the replacement is finished if it is the new one, and
-//! undone if it is the old one.
+//! A node may have run on what is in its place since. Then that stays: the replacement is finished
+//! if it is the new one, and undone if it is the old one.
 //!
-//! The names alone don't say whether something was exchanged, so the journal has an [`Identity`] of both. What is in the stage
-//! is what it was, unless somebody changed it by hand; what is in the place may have been used since.
+//! The names alone don't say whether something was exchanged, so the journal has an [`Identity`] of
+//! both. What is in the stage is what it was, unless somebody changed it by hand; what is in the
+//! place may have been used since.
 
-use super::identity::Identity;
+use super::fingerprint::Identity;
 use super::journal::Entry;
 
 /// Content of each of the three places where an entry may be.
@@ -41,7 +43,8 @@ pub(super) struct Whereabouts {
 pub(super) struct Seen {
     /// The new one, or what was made of it.
     is_new: bool,
-    /// The old one, or what was made of it. An empty directory can be both: then it makes no difference.
+    /// The old one, or what was made of it. An empty directory can be both: then it makes no
+    /// difference.
     is_old: bool,
     /// Nothing was added, removed or written since.
     pub(super) is_unchanged: bool,
@@ -148,7 +151,8 @@ impl Whereabouts {
         }
     }
 
-    /// Whether the old one is in its place, or can be moved there; where there was none, whether the new one isn't in it.
+    /// Whether the old one is in its place, or can be moved there; where there was none, whether
+    /// the new one isn't in it.
     pub(super) fn can_undo(&self) -> bool {
         if self.is_removal {
             return match self.kept {
@@ -181,10 +185,11 @@ fn is_whole(seen: Option<Seen>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::super::identity::Identity;
+    use super::super::fingerprint::Identity;
     use super::*;
 
-    /// `n` is the new one and `o` the old one, as capitals when they were changed since; `f` is something else.
+    /// `n` is the new one and `o` the old one, as capitals when they were changed since; `f` is
+    /// something else.
     fn identity(letter: char) -> Option<Identity> {
         let written = |inode, written_ns| Identity {
             inode,

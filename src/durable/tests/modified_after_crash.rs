@@ -146,7 +146,8 @@ fn copy(from: &Path, to: &Path) {
     fs::set_permissions(to, metadata.permissions()).unwrap();
 }
 
-/// Whether each entry is what it was, or each what it should be. What a person or a node put there is neither.
+/// Whether each entry is what it was, or each what it should be. What a person or a node put there
+/// is neither.
 fn is_one_state(found: &Tree) -> bool {
     let begins =
         |path: &str, with: &str| found.get(path).is_some_and(|text| text.starts_with(with));
@@ -211,8 +212,9 @@ fn check_next(root: &Path, case: &str) -> bool {
     refused
 }
 
-/// The steps at which a crash leaves a replacement half done, with and without exchange. One that leaves the same as another is
-/// left out: a sync changes nothing that anybody sees, and some steps are the same without exchange.
+/// The steps at which a crash leaves a replacement half done, with and without exchange. One that
+/// leaves the same as another is left out: a sync changes nothing that anybody sees, and some steps
+/// are the same without exchange.
 static HALF_DONE: LazyLock<Vec<(usize, bool)>> = LazyLock::new(|| {
     let (mut left, mut found, mut steps) = (BTreeSet::new(), Vec::new(), 0);
     for exchange in [true, false] {
@@ -238,7 +240,8 @@ static HALF_DONE: LazyLock<Vec<(usize, bool)>> = LazyLock::new(|| {
     found
 });
 
-/// Files of a directory, but for what differs between two directories: the stage's name, and the numbers in the journal.
+/// Files of a directory, but for what differs between two directories: the stage's name, and the
+/// numbers in the journal.
 fn comparable(root: &Path, stage: &Path) -> Tree {
     let stage = stage.file_name().unwrap().to_str().unwrap();
     let same = |(path, text): (String, String)| {
@@ -260,8 +263,9 @@ fn left_behind() -> Vec<TempDir> {
         .collect()
 }
 
-/// Changes what is there after each crash that leaves a replacement half done, or in a copy of that, and calls the next command. For
-/// each: whether it refused, and whether all new entries were in their place.
+/// Changes what is there after each crash that leaves a replacement half done, or in a copy of
+/// that, and calls the next command. For each: whether it refused, and whether all new entries were
+/// in their place.
 fn refusals(name: &str, change: Change, copied: Option<&[TempDir]>) -> Vec<(bool, bool)> {
     let next = |(number, (at, exchange)): (usize, &(usize, bool))| {
         let dir = match copied {
@@ -297,7 +301,8 @@ fn a_copied_volume_and_nodes_that_ran_do_not_keep_a_replacement_from_its_end() {
     let left = left_behind();
     for (name, change) in HARMLESS {
         for is_copied in [false, true] {
-            // When the old ones are gone from the stage, a new one that was used since isn't recognized in a copy.
+            // When the old ones are gone from the stage, a new one that was used since isn't
+            // recognized in a copy.
             let refusals = refusals(name, change, is_copied.then_some(&left));
             let refused = refusals
                 .iter()

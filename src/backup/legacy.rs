@@ -1,5 +1,5 @@
-//! State without a manifest that is restored as a backup is: backups of the Go tool of this name, which have databases alone, and what
-//! a replacement kept.
+//! State without a manifest that is restored as a backup is: backups of the Go tool of this name,
+//! which have databases alone, and what a replacement kept.
 
 use std::path::Path;
 
@@ -16,8 +16,8 @@ pub const GO_TOOL_FILE: &str = "backup-metadata.txt";
 /// Bytes of the longest one that is read: it has a few lines.
 const MAX_METADATA_LEN: u64 = 1 << 20;
 
-/// Describes a backup of the Go tool by a manifest, and what is wrong with that. The tool copied each `*.db` with its path in the
-/// state directory.
+/// Describes a backup of the Go tool by a manifest, and what is wrong with that. The tool copied
+/// each `*.db` with its path in the state directory.
 pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
     let metadata = read_file(&path.join(GO_TOOL_FILE), MAX_METADATA_LEN)?;
     let metadata = String::from_utf8_lossy(&metadata);

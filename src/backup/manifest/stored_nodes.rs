@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{ConfigurationInfo, NodeEntry, NodeInfo};
 use crate::raft::Server;
@@ -27,7 +28,8 @@ enum Reference {
     Inline(ConfigurationInfo),
 }
 
-/// A configuration, or how it differs from the whole one at `like`: only the servers that are different.
+/// A configuration, or how it differs from the whole one at `like`: only the servers that are
+/// different.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct Configuration {
     #[serde(flatten)]

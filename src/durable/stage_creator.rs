@@ -1,20 +1,21 @@
 //! The call that makes a stage, and whether it may still be at work.
 //!
-//! A flock on a directory says it only to whom it reaches. One on NFS or FUSE is known to one mount of one machine, and a
-//! server that exports a directory doesn't see those of its clients. (Linux fs/nfs/dir.c nfs_dir_operations and fs/fuse/dir.c
-//! fuse_dir_operations have no flock) So a stage says in its name who makes it, from the moment it exists:
+//! A flock on a directory says it only to whom it reaches. One on NFS or FUSE is known to one mount
+//! of one machine, and a server that exports a directory doesn't see those of its clients. (Linux
+//! fs/nfs/dir.c nfs_dir_operations and fs/fuse/dir.c fuse_dir_operations have no flock) So a stage
+//! says in its name who makes it, from the moment it exists:
 //!
 //! ```text
 //! .op-conductor-init~new-3fg0q1vk2m7d.seq-1.4242.7f3a9c0e.fe01.disk
 //!                        random       host  process  boot device kind of file system
 //! ```
 //!
-//! Nobody removes or settles the stage of a call that a lock doesn't reach, unless nothing has changed in it for a long time.
+//! Nobody removes or settles the stage of a call that a lock doesn't reach, unless nothing has
+//! changed in it for a long time.
 
 use std::ffi::OsStr;
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 use rustix::system::uname;
 
@@ -22,8 +23,8 @@ use super::directory::Directory;
 use super::utc_now;
 use super::volume::is_disk;
 
-/// Time without a change in a stage after which its call counts as ended, for one that may still be copying: shorter
-/// than a day, so that a daily backup removes what the last one left.
+/// Time without a change in a stage after which its call counts as ended, for one that may still be
+/// copying: shorter than a day, so that a daily backup removes what the last one left.
 pub(super) const COPYING: Duration = Duration::from_secs(12 * 60 * 60);
 /// The same after the commit point, when only renames are left.
 pub(super) const SWAPPING: Duration = Duration::from_secs(10 * 60);
@@ -97,14 +98,16 @@ impl Maker {
         })
     }
 
-    /// Whether a lock of this call is known to `other`: both reach the directory by the same mounted file system.
+    /// Whether a lock of this call is known to `other`: both reach the directory by the same
+    /// mounted file system.
     fn shares_locks_with(&self, other: &Maker) -> bool {
         let is_same_kernel =
             self.boot == other.boot && (self.boot.is_some() || (self.is_disk && other.is_disk));
         is_same_kernel && self.device == other.device
     }
 
-    /// Whether this call's kernel has ended: `now` has the same disk, and one kernel has it at a time.
+    /// Whether this call's kernel has ended: `now` has the same disk, and one kernel has it at a
+    /// time.
     fn is_before(&self, now: &Maker) -> bool {
         self.is_disk && now.is_disk && self.boot != now.boot
     }
@@ -128,7 +131,8 @@ impl fmt::Display for Maker {
     }
 }
 
-/// Whether the call that made `stage` may still be at work. `here` holds the lock that it would have, if that reaches so far.
+/// Whether the call that made `stage` may still be at work. `here` holds the lock that it would
+/// have, if that reaches so far.
 pub(super) fn may_be_at_work(
     stage: &Directory,
     here: &Maker,
@@ -141,7 +145,8 @@ pub(super) fn may_be_at_work(
     Ok(!is_known && !is_quiet(stage, patience)?)
 }
 
-/// Whether nothing has changed in a stage for so long, by its file system's clock and by this machine's.
+/// Whether nothing has changed in a stage for so long, by its file system's clock and by this
+/// machine's.
 fn is_quiet(stage: &Directory, patience: Duration) -> io::Result<bool> {
     let changed = newest_change(stage, MOST_DEPTH)?;
     let seconds = i64::try_from(patience.as_secs()).unwrap_or(i64::MAX);

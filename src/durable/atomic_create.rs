@@ -1,4 +1,5 @@
-//! Something new in a directory, which replaces nothing: made out of sight, and there by one rename when it is complete.
+//! Something new in a directory, which replaces nothing: made out of sight, and there by one rename
+//! when it is complete.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -12,9 +13,9 @@ use super::directory::Directory;
 use super::disk::{At, Disk, is_directory};
 use super::error::{Error, IoError};
 use super::lock_file::{Flock, LockKind, try_flock};
-use super::maker::{COPYING, Maker, may_be_at_work};
-use super::new_tree::NewTree;
 use super::root::{Created, make_directories, remove_directories};
+use super::stage_creator::{COPYING, Maker, may_be_at_work};
+use super::staged_tree::NewTree;
 
 /// Prefix of the name of the temporary directory.
 const PREFIX: &str = ".op-conductor-init~new-";
@@ -25,7 +26,8 @@ const TRIES: u32 = 100;
 #[derive(Debug)]
 pub(crate) struct Publication {
     directory: Directory,
-    /// Directory in which it is made. The lock is on it, for those whom that reaches; others leave it alone while it changes.
+    /// Directory in which it is made. The lock is on it, for those whom that reaches; others leave
+    /// it alone while it changes.
     stage: NewTree,
     /// Directories that were made to reach `directory`, outermost first.
     created: Vec<Created>,
@@ -33,8 +35,8 @@ pub(crate) struct Publication {
 }
 
 impl Publication {
-    /// Begins in `directory`, which is made where it is missing. What a process left there that didn't come to its end is
-    /// removed.
+    /// Begins in `directory`, which is made where it is missing. What a process left there that
+    /// didn't come to its end is removed.
     pub(crate) fn begin(directory: &Path) -> Result<Publication, Error> {
         Publication::begin_on(Disk::default(), directory)
     }
@@ -74,7 +76,8 @@ impl Publication {
         self.stage.create_dir(&mut self.disk, path.as_ref(), mode)
     }
 
-    /// Makes a file for the caller to write, of exactly this mode. As for `path`, see [`Publication::create_dir`].
+    /// Makes a file for the caller to write, of exactly this mode. As for `path`, see
+    /// [`Publication::create_dir`].
     pub(crate) fn create_file(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<File, Error> {
         self.stage
             .write_file(&mut self.disk, path.as_ref(), &[], mode)
@@ -102,7 +105,8 @@ impl Publication {
         self.stage.remove(&mut self.disk, path.as_ref())
     }
 
-    /// Makes all durable, and renames what is called `made` to the first of the `names` that is free.
+    /// Makes all durable, and renames what is called `made` to the first of the `names` that is
+    /// free.
     pub(crate) fn publish(
         mut self,
         made: &str,
@@ -158,8 +162,8 @@ impl Publication {
             disk.remove_file(entry)?;
             return disk.sync_directory(&directory);
         }
-        // Renamed in its place, because a full disk has no room for a directory to move it to. The lock says that it isn't left
-        // over.
+        // Renamed in its place, because a full disk has no room for a directory to move it to. The
+        // lock says that it isn't left over.
         let old = directory.child(name)?;
         try_flock(&old, LockKind::Exclusive).map_err(IoError::when("locking", old.path()))?;
         let hidden = format!("{PREFIX}{name}");
@@ -187,7 +191,8 @@ fn is_not_found(error: &Error) -> bool {
     matches!(error, Error::Io(error) if error.is_not_found())
 }
 
-/// Makes a directory and locks it. Another process may take it for left over in between, and remove it.
+/// Makes a directory and locks it. Another process may take it for left over in between, and remove
+/// it.
 fn make_stage(disk: &mut Disk, directory: &Directory) -> Result<Directory, Error> {
     for _ in 0..TRIES {
         let stage = match disk.create_temp_dir(directory, PREFIX) {

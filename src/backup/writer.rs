@@ -1,8 +1,10 @@
-//! Making a backup: each server's files are copied, hashed and recorded, byte for byte when its node is stopped.
+//! Making a backup: each server's files are copied, hashed and recorded, byte for byte when its
+//! node is stopped.
 //!
-//! A node that runs is copied without its lock: the log first, then the stable store, then the snapshots. raft raises its term
-//! before it appends an entry of that term, so the copied term is never older than the copied log; and a snapshot that is newer
-//! than the log is seen, because its index is after the log's end. A copy that doesn't fit together is made again.
+//! A node that runs is copied without its lock: the log first, then the stable store, then the
+//! snapshots. raft raises its term before it appends an entry of that term, so the copied term is
+//! never older than the copied log; and a snapshot that is newer than the log is seen, because its
+//! index is after the log's end. A copy that doesn't fit together is made again.
 
 use std::collections::HashSet;
 use std::fs::{File, Metadata};
@@ -36,7 +38,8 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 /// Bytes that are read, hashed and written at a time: few enough to stay in a core's cache.
 const CHUNK_LEN: usize = 256 << 10;
-/// Bytes of a file that is worth sharing: the system first writes what it still has to write of that.
+/// Bytes of a file that is worth sharing: the system first writes what it still has to write of
+/// that.
 const LONG: u64 = 1 << 20;
 
 /// A backup that is being made.
@@ -67,7 +70,8 @@ impl Making<'_> {
             todo.iter().try_for_each(|dir| self.add_server(dir))?;
             let report = verify_to(&self.new.path().join(MADE), Depth::Structure, None, &())?;
             let bad = Validity::new(&report.findings).unusable_servers();
-            // Another leader may have been elected between two copies: the earlier one must not look as if it had been rolled back.
+            // Another leader may have been elected between two copies: the earlier one must not
+            // look as if it had been rolled back.
             let bad: HashSet<&str> = bad.chain(report.set_back()).collect();
             let running = self
                 .manifest
@@ -288,7 +292,8 @@ impl Making<'_> {
         }
     }
 
-    /// Writes the entries of a log to a new database, chunk by chunk: each is read within one committed state.
+    /// Writes the entries of a log to a new database, chunk by chunk: each is read within one
+    /// committed state.
     fn copy_entries(&mut self, from: &Path, path: &str) -> Result<(), Error> {
         let fail = |source| Error::Bolt {
             path: from.to_owned(),
@@ -299,7 +304,8 @@ impl Making<'_> {
             let sequence = reader
                 .bucket(LOGS_BUCKET)?
                 .map_or(0, |bucket| bucket.header().sequence);
-            // A log store has this bucket too, and keeps it empty. (raft-boltdb v2/bolt_store.go initialize)
+            // A log store has this bucket too, and keeps it empty. (raft-boltdb v2/bolt_store.go
+            // initialize)
             let Some(bucket) = reader.bucket(CONF_BUCKET)? else {
                 return Ok((reader.metas().page_size, sequence, None));
             };
@@ -325,8 +331,9 @@ impl Making<'_> {
                 }
                 Err(error) => return Err(error.into()),
             };
-            // After a snapshot the node cut its log up to an entry that was not read yet. A log with a gap of its own still has
-            // the entry before that: its node was sent a snapshot.
+            // After a snapshot the node cut its log up to an entry that was not read yet. A log
+            // with a gap of its own still has the entry before that: its node was sent
+            // a snapshot.
             if let Some(last) = last.filter(|last| last.0.checked_add(1) != Some(index.0))
                 && Entries::open_file(from, last)?
                     .few()
@@ -375,7 +382,8 @@ impl Making<'_> {
                 files.try_for_each(|file| self.add_file(&from.join(file), &format!("{to}/{file}")))
             });
             match copied {
-                // raft keeps one and removes the one before. (op-conductor consensus/raft.go NewFileSnapshotStore)
+                // raft keeps one and removes the one before. (op-conductor consensus/raft.go
+                // NewFileSnapshotStore)
                 Err(Error::Io(error)) if error.is_not_found() => {
                     return Err(moved(Movement::Removed { name: name.clone() }));
                 }
@@ -456,8 +464,8 @@ impl From<CopyError> for Error {
     }
 }
 
-/// Reads `source` to its end, and writes it to `target` if there is one. Returns the number of bytes
-/// and their SHA-256. The paths are for error messages.
+/// Reads `source` to its end, and writes it to `target` if there is one. Returns the number of
+/// bytes and their SHA-256. The paths are for error messages.
 pub(super) fn copy(
     source: &mut dyn Read,
     source_path: &Path,

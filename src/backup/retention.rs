@@ -63,7 +63,8 @@ impl Listed {
     }
 }
 
-/// Returns when a backup was made. If its manifest is corrupt, the time in its name is more reliable.
+/// Returns when a backup was made. If its manifest is corrupt, the time in its name is more
+/// reliable.
 fn creation_time(name: &str, backup: &Backup) -> Timestamp {
     match time_in_name(stem(name)) {
         Some(time) if backup.has_modified_manifest() => time,
@@ -71,8 +72,9 @@ fn creation_time(name: &str, backup: &Backup) -> Timestamp {
     }
 }
 
-/// Lists the backups in `directory`, oldest first, by their manifests alone. One that can't be read takes its place by the
-/// time in its name. Of those that somebody has renamed, which [`prune`] never removes, only what opens as one is listed.
+/// Lists the backups in `directory`, oldest first, by their manifests alone. One that can't be read
+/// takes its place by the time in its name. Of those that somebody has renamed, which [`prune`]
+/// never removes, only what opens as one is listed.
 pub fn list(directory: &Path) -> Result<Vec<Listed>, Error> {
     let [own, others] = names(directory)?;
     let open = |name: String| match Backup::open(&directory.join(&name)) {
@@ -105,15 +107,17 @@ pub struct Pruned {
     pub removed: Vec<String>,
     /// Names of those that are kept, oldest first.
     pub kept: Vec<String>,
-    /// Backups that are kept beyond the number, because every newer one of their servers is in worse condition.
+    /// Backups that are kept beyond the number, because every newer one of their servers is in
+    /// worse condition.
     pub last_sound: Vec<String>,
-    /// Backups that are kept beyond the number, because Raft cannot start from any backup of their servers.
+    /// Backups that are kept beyond the number, because Raft cannot start from any backup of their
+    /// servers.
     pub none_sound: Vec<String>,
-    /// The kept backups of each set of servers in which no backup passes verification. A set that has
-    /// no more than the number to keep is not verified.
+    /// The kept backups of each set of servers in which no backup passes verification. A set that
+    /// has no more than the number to keep is not verified.
     pub none_valid: Vec<String>,
-    /// Backups that are kept and not counted, because a wrong clock dated them in the future: if they counted as the
-    /// newest, all others would look old until then.
+    /// Backups that are kept and not counted, because a wrong clock dated them in the future: if
+    /// they counted as the newest, all others would look old until then.
     pub from_the_future: Vec<String>,
     /// Names of what is left alone: no manifest of this tool says what it is.
     pub left: Vec<String>,
@@ -124,11 +128,12 @@ pub struct Pruned {
 /// The servers that a backup is of: id and address of each. Two clusters may have the same ids.
 type ServerSet = BTreeSet<(String, Option<String>)>;
 
-/// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a set
-/// that passes [`verify`](super::verify).
+/// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a
+/// set that passes [`verify`](super::verify).
 ///
 /// # Errors
-/// Nothing is removed when a backup can't be looked at, as opposed to one that is looked at and damaged.
+/// Nothing is removed when a backup can't be looked at, as opposed to one that is looked at and
+/// damaged.
 pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<Pruned, Error> {
     let _alone = if dry_run {
         None
@@ -152,7 +157,8 @@ pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<Pruned, Err
     Ok(pruned)
 }
 
-/// The backups of each set of servers, oldest first. What no manifest of this tool describes is left alone.
+/// The backups of each set of servers, oldest first. What no manifest of this tool describes is
+/// left alone.
 fn sets(directory: &Path, pruned: &mut Pruned) -> Result<BTreeMap<ServerSet, Vec<String>>, Error> {
     let latest = utc_now().saturating_add(SKEW).unwrap_or(Timestamp::MAX);
     let mut found = Vec::new();
@@ -198,7 +204,8 @@ fn servers(manifest: &Manifest) -> ServerSet {
 /// Decides which backups of one set of servers are removed. `names` is sorted oldest first.
 ///
 /// Beyond the newest `keep`, a usable backup is kept if it is in better condition than every newer
-/// one. That preserves the newest backup that passes verification, and the one that `restore` chooses.
+/// one. That preserves the newest backup that passes verification, and the one that `restore`
+/// chooses.
 fn choose(
     directory: &Path,
     mut names: Vec<String>,

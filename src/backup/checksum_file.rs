@@ -8,7 +8,8 @@ use std::collections::BTreeSet;
 /// The lower-case hash and the name of each listed file.
 pub(super) type Sums = BTreeSet<(String, String)>;
 
-/// Parses a list in one of the formats that `sha256sum -c` reads. Returns `None` if a line is malformed.
+/// Parses a list in one of the formats that `sha256sum -c` reads. Returns `None` if a line is
+/// malformed.
 pub(super) fn parse(text: &str) -> Option<Sums> {
     let lines = text
         .lines()

@@ -1,4 +1,5 @@
-//! Identity by which an entry is recognized after a crash, also in a copy of the volume, where its inode is another.
+//! Identity by which an entry is recognized after a crash, also in a copy of the volume, where its
+//! inode is another.
 
 use std::ffi::OsStr;
 use std::io;
@@ -26,7 +27,8 @@ pub(crate) struct Identity {
     pub file_count: u64,
     /// Bytes of all regular files.
     pub total_len: u64,
-    /// Time at which the newest regular file was written, in nanoseconds since 1970. A copy of a volume keeps it.
+    /// Time at which the newest regular file was written, in nanoseconds since 1970. A copy of a
+    /// volume keeps it.
     pub written_ns: Option<i64>,
 }
 
@@ -84,7 +86,8 @@ impl Identity {
         Ok(Some(identity))
     }
 
-    /// Whether it has the files of the recorded one, as far as that can be seen without reading them.
+    /// Whether it has the files of the recorded one, as far as that can be seen without reading
+    /// them.
     pub(super) fn has_contents_of(&self, recorded: &Identity) -> bool {
         if recorded.file_count == 0 {
             return self.inode == recorded.inode;

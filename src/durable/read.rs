@@ -1,5 +1,5 @@
-//! Opening and reading what somebody else may have put there, within bounds. Only for input that a user names in place of a file, as
-//! for `<(command)` or `-`, is anybody waited for.
+//! Opening and reading what somebody else may have put there, within bounds. Only for input that a
+//! user names in place of a file, as for `<(command)` or `-`, is anybody waited for.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -13,7 +13,8 @@ use super::error::IoError;
 
 /// Opens a file for reading.
 ///
-/// Opening a pipe waits until somebody writes to it, so nothing but a regular file is opened for good.
+/// Opening a pipe waits until somebody writes to it, so nothing but a regular file is opened for
+/// good.
 ///
 /// # Errors
 /// [`io::ErrorKind::InvalidInput`] for what is not a regular file; what the system says otherwise.
@@ -21,8 +22,8 @@ pub fn open_file(path: &Path) -> io::Result<File> {
     open(path, OFlags::empty())
 }
 
-/// Opens a file for reading, but not through a symbolic link of that name: it could lead to a file that only this user may
-/// read.
+/// Opens a file for reading, but not through a symbolic link of that name: it could lead to a file
+/// that only this user may read.
 ///
 /// # Errors
 /// As [`open_file`], and `ELOOP` for a symbolic link.
@@ -138,7 +139,8 @@ pub(crate) fn read_given(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> 
     )
 }
 
-/// Whether it is a named pipe. What a shell opens for a command isn't one here: that is a link that leads to no path.
+/// Whether it is a named pipe. What a shell opens for a command isn't one here: that is a link that
+/// leads to no path.
 fn is_named_pipe(path: &Path) -> io::Result<bool> {
     let is_pipe = path.metadata()?.file_type().is_fifo();
     Ok(is_pipe
