@@ -1,9 +1,9 @@
-//! The condition of a backup: the result of verifying it, reduced to what a choice among backups needs.
+//! Grades a backup by the result of verifying it, so that backups can be ranked.
 
 use std::path::Path;
 
 use super::error::Error;
-use super::open::verify;
+use super::verification::verify;
 use crate::report::with_sources;
 use crate::state::Validity;
 
@@ -45,7 +45,7 @@ impl Condition {
             Ok(verified) => Ok(Condition::from_validity(Validity::new(
                 &verified.report.findings,
             ))),
-            Err(error) if error.is_damage() => {
+            Err(error) if error.is_corruption() => {
                 let corruption = Corruption {
                     finding: None,
                     description: with_sources(&error),
@@ -59,6 +59,7 @@ impl Condition {
         }
     }
 
+    /// Grades a backup by the findings of its verification.
     fn from_validity(validity: Validity<'_>) -> Condition {
         let grade = if validity.passes() {
             Grade::Valid

@@ -1,105 +1,115 @@
-//! State without a manifest that is restored as a backup is: backups of the Go tool of this name,
-//! which have databases alone, and what a replacement kept.
+//! Synthesizes a manifest for state that has none, so that it can be restored like a backup.
+//!
+//! That applies to backups of the Go version of op-conductor-init, which contain only databases,
+//! and to `.replaced-*` directories.
 
+use std::fs::Metadata;
 use std::path::Path;
 
+use jiff::Timestamp;
+
 use super::error::{Error, NoBackup};
-use super::manifest::{DirectoryEntry, FileEntry, Layout, Manifest, NodeEntry, NodeInfo};
-use super::names::listing;
+use super::manifest::{DirectoryEntry, FileEntry, Layout, Manifest, NodeEntry};
+use super::names::sorted_entries;
 use crate::durable::{IoError, read_file};
 use crate::report::{Finding, FindingId};
 use crate::state::copy::{CopiedAs, each_part};
 use crate::state::{CLUSTER_FILE, StateDir};
 
-/// A file that the Go tool leaves in each of its backups.
+/// The file that the Go tool writes into each of its backups.
 pub const GO_TOOL_FILE: &str = "backup-metadata.txt";
-/// Bytes of the longest one that is read: it has a few lines.
-const MAX_METADATA_LEN: u64 = 1 << 20;
+/// The size limit of that file, which normally has a few lines.
+const MAX_GO_TOOL_FILE_LEN: u64 = 1 << 20;
 
-/// Describes a backup of the Go tool by a manifest, and what is wrong with that. The tool copied
-/// each `*.db` with its path in the state directory.
-pub(super) fn describe(path: &Path) -> Result<(Manifest, Vec<Finding>), Error> {
-    let metadata = read_file(&path.join(GO_TOOL_FILE), MAX_METADATA_LEN)?;
-    let metadata = String::from_utf8_lossy(&metadata);
-    let source = metadata
+/// Returns a manifest for a backup of the Go tool, which copied each `*.db` file under its path in
+/// the state directory.
+pub(super) fn describe_go_backup(path: &Path) -> Result<Manifest, Error> {
+    let metadata_path = path.join(GO_TOOL_FILE);
+    let bytes = read_file(&metadata_path, MAX_GO_TOOL_FILE_LEN)?;
+    let text = String::from_utf8_lossy(&bytes);
+    let source = text
         .lines()
         .find_map(|line| line.strip_prefix("Source directory:"))
         .unwrap_or_default()
         .trim();
-    let mut manifest = manifest_of(path, Path::new(source))?;
-    let modified = path
-        .join(GO_TOOL_FILE)
-        .metadata()
-        .and_then(|metadata| metadata.modified());
-    manifest.created = modified
-        .ok()
-        .and_then(|time| time.try_into().ok())
-        .unwrap_or(manifest.created);
+
+    let mut manifest = synthesize_manifest(path, Path::new(source))?;
+    if let Some(modified) = modification_time(&metadata_path) {
+        manifest.created = modified;
+    }
+    Ok(manifest)
+}
+
+fn modification_time(path: &Path) -> Option<Timestamp> {
+    path.metadata().ok()?.modified().ok()?.try_into().ok()
+}
+
+/// Returns the warning that applies to every backup of the Go tool.
+pub(super) fn go_backup_warning() -> Finding {
     let message = "the Go version of op-conductor-init created this backup, so it has no checksums and no snapshots, and may be inconsistent if the server was running";
-    let finding = Finding::warning(FindingId::BackupFromGoTool, message)
+    Finding::warning(FindingId::BackupFromGoTool, message)
         .in_file(GO_TOOL_FILE)
-        .hint("create a new backup with this version, because backups of the Go version can only be partly verified");
-    Ok((manifest, vec![finding]))
+        .hint("create a new backup with this version, because backups of the Go version can only be partly verified")
 }
 
-/// A manifest of the state in `path`, which was in `source`. Nobody noted its hashes.
-pub(super) fn manifest_of(path: &Path, source: &Path) -> Result<Manifest, Error> {
+/// Returns a manifest without checksums for the state in `path`, which originally was in `source`.
+/// `path` holds the files of one server, or the directories of several.
+pub(super) fn synthesize_manifest(path: &Path, source: &Path) -> Result<Manifest, Error> {
     let mut manifest = Manifest::new(source, Layout::Node);
-    // One server's own directory doesn't say whose it is, but where it was.
-    add(
-        &mut manifest,
-        path,
-        source
-            .file_name()
-            .and_then(|name| name.to_str())
-            .unwrap_or("server"),
-    )?;
+    // The files of a single server do not reveal its id, so it is taken from the original path.
+    let id = source
+        .file_name()
+        .and_then(|name| name.to_str())
+        .unwrap_or("server");
+    add_server(&mut manifest, path, id)?;
+    if !manifest.nodes.is_empty() {
+        return Ok(manifest);
+    }
+
+    manifest.layout = Layout::Nodes;
+    for (name, entry) in sorted_entries(path)? {
+        add_server(&mut manifest, &entry.path(), &name)?;
+    }
+    manifest
+        .files
+        .extend(describe_file(&path.join(CLUSTER_FILE), CLUSTER_FILE));
     if manifest.nodes.is_empty() {
-        manifest.layout = Layout::Nodes;
-        listing(path)?
-            .iter()
-            .try_for_each(|(name, entry)| add(&mut manifest, &entry.path(), name))?;
-        manifest
-            .files
-            .extend(file(&path.join(CLUSTER_FILE), CLUSTER_FILE));
+        return Err(Error::no_backup(path, NoBackup::NoDatabase));
     }
-    match manifest.nodes.is_empty() {
-        true => Err(Error::NoBackup {
-            path: path.to_owned(),
-            reason: NoBackup::NoDatabase,
-        }),
-        false => Ok(manifest),
-    }
+    Ok(manifest)
 }
 
-/// Adds the server in `directory`, if it has databases.
-fn add(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(), Error> {
+/// Adds the server in `directory` to the manifest, if it has at least one database.
+fn add_server(manifest: &mut Manifest, directory: &Path, id: &str) -> Result<(), Error> {
     let dir = StateDir::new(directory);
     if !dir.log_path().is_file() && !dir.stable_path().is_file() {
         return Ok(());
     }
-    manifest.nodes.push(NodeEntry {
-        id: id.to_owned(),
-        running: false,
-        rewritten: Vec::new(),
-        info: NodeInfo::default(),
-    });
-    each_part(&dir, &mut |part, from, inside| {
-        let path = format!("{id}/{}", inside.display());
-        if part == CopiedAs::Directory {
-            let like = from.metadata().map_err(IoError::when("inspecting", from))?;
+    manifest.nodes.push(NodeEntry::new(id));
+    each_part(&dir, &mut |kind, source, relative_path| {
+        let path = format!("{id}/{}", relative_path.display());
+        if kind == CopiedAs::Directory {
+            let metadata = source
+                .metadata()
+                .map_err(IoError::context("inspecting", source))?;
             manifest
                 .directories
-                .push(DirectoryEntry::like(path.trim_end_matches('/'), &like));
+                .push(DirectoryEntry::new(path.trim_end_matches('/'), &metadata));
         }
-        manifest.files.extend(file(from, &path));
+        manifest.files.extend(describe_file(source, &path));
         Ok(())
     })
 }
 
-fn file(from: &Path, path: &str) -> Option<FileEntry> {
-    let like = from.metadata().ok().filter(std::fs::Metadata::is_file)?;
-    Some(FileEntry::like(path, &like, (like.len(), String::new())))
+/// Returns an entry called `path`, without a checksum, if `source` is a regular file.
+fn describe_file(source: &Path, path: &str) -> Option<FileEntry> {
+    let metadata = source.metadata().ok().filter(Metadata::is_file)?;
+    Some(FileEntry::new(
+        path,
+        &metadata,
+        metadata.len(),
+        String::new(),
+    ))
 }
 
 #[cfg(test)]
@@ -110,40 +120,39 @@ mod tests {
     use super::*;
     use crate::raft::{LOG_FILE, STABLE_FILE};
 
-    /// Of the server's own directory, or of the one above.
     #[test]
-    fn one_database_is_enough_for_a_server() {
-        for (inside, name) in [
+    fn one_database_is_enough_for_a_server_in_either_layout() {
+        for (subdir, name) in [
             ("", LOG_FILE),
             ("", STABLE_FILE),
             ("a", LOG_FILE),
             ("a", STABLE_FILE),
         ] {
             let dir = tempfile::tempdir().unwrap();
-            fs::write(dir.path().join(GO_TOOL_FILE), "Source directory: /data/a\n").unwrap();
-            let database = dir.path().join(inside).join(name);
+            let metadata_path = dir.path().join(GO_TOOL_FILE);
+            fs::write(&metadata_path, "Source directory: /data/a\n").unwrap();
+            let database = dir.path().join(subdir).join(name);
             fs::create_dir_all(database.parent().unwrap()).unwrap();
             fs::write(&database, "").unwrap();
             fs::set_permissions(&database, Permissions::from_mode(0o640)).unwrap();
-            let (manifest, _) = describe(dir.path()).unwrap();
+
+            let manifest = describe_go_backup(dir.path()).unwrap();
             let files: Vec<_> = manifest
                 .files
                 .iter()
-                .map(|it| (it.path.clone(), it.mode))
+                .map(|file| (file.path.clone(), file.mode))
                 .collect();
             assert_eq!(files, [(format!("a/{name}"), 0o640)]);
             assert_eq!(manifest.nodes[0].id, "a");
-            assert!(!manifest.nodes[0].running, "nobody knows");
-            let written = fs::metadata(dir.path().join(GO_TOOL_FILE))
-                .unwrap()
-                .modified()
-                .unwrap();
-            assert_eq!(
-                manifest.created,
-                jiff::Timestamp::try_from(written).unwrap()
+            assert!(
+                !manifest.nodes[0].running,
+                "the Go tool does not record this"
             );
+            let modified = fs::metadata(&metadata_path).unwrap().modified().unwrap();
+            assert_eq!(manifest.created, Timestamp::try_from(modified).unwrap());
+
             fs::remove_file(database).unwrap();
-            let error = describe(dir.path()).unwrap_err();
+            let error = describe_go_backup(dir.path()).unwrap_err();
             assert!(
                 matches!(
                     error,

@@ -1,4 +1,4 @@
-//! A directory of backups: their names, what each has, and removing old ones.
+//! The retention policy of `backups prune`, which removes old backups but keeps the last valid one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -7,198 +7,139 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::Serialize;
 
-use super::archive::EXTENSION;
 use super::condition::{Condition, Grade};
 use super::error::Error;
-use super::manifest::{Manifest, NodeEntry, NodeInfo};
-use super::names::{names, names_in, stem};
-use super::open::{Backup, Form};
-use crate::durable::{self, LOCK_TIMEOUT, Publication, time_in_name, utc_now};
-use crate::report::with_sources;
+use super::listing::creation_time;
+use super::manifest::{Manifest, NodeEntry};
+use super::names::names_in;
+use super::open::Backup;
+use crate::durable::{self, AtomicCreate, LOCK_TIMEOUT, utc_now};
 
-/// Maximum difference between the clocks of several machines.
-const SKEW: Duration = Duration::from_secs(300);
+/// The maximum difference between the clocks of the hosts that create and prune backups.
+const MAX_CLOCK_SKEW: Duration = Duration::from_secs(300);
 
-/// One backup of a directory.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
-pub struct Listed {
-    /// Its name in the directory.
-    pub name: String,
-    /// Whether it is one file.
-    pub archive: bool,
-    /// Time at which it was begun.
-    pub created: Option<Timestamp>,
-    /// The directory it is of.
-    pub source: Option<String>,
-    /// Bytes of the files it holds.
-    pub size: Option<u64>,
-    /// Its servers and their state.
-    pub nodes: Vec<NodeEntry>,
-    /// Whether the Go tool made it, without hashes.
-    #[serde(rename = "by_ancestor")]
-    pub by_go_tool: bool,
-    /// As 0.1.0 called it.
-    #[doc(hidden)]
-    #[serde(skip)]
-    pub by_ancestor: bool,
-    /// Reason why it can't be read.
-    pub problem: Option<String>,
-}
-
-impl Listed {
-    fn new(name: String, backup: &Backup) -> Listed {
-        let manifest = backup.manifest();
-        Listed {
-            created: Some(creation_time(&name, backup)),
-            name,
-            archive: backup.form() == Form::Archive,
-
-            source: Some(manifest.source.clone()),
-            size: Some(manifest.total_size()),
-            nodes: manifest.nodes.clone(),
-            by_go_tool: backup.by_go_tool(),
-            by_ancestor: backup.by_go_tool(),
-            problem: None,
-        }
-    }
-}
-
-/// Returns when a backup was made. If its manifest is corrupt, the time in its name is more
-/// reliable.
-fn creation_time(name: &str, backup: &Backup) -> Timestamp {
-    match time_in_name(stem(name)) {
-        Some(time) if backup.has_modified_manifest() => time,
-        _ => backup.manifest().created,
-    }
-}
-
-/// Lists the backups in `directory`, oldest first, by their manifests alone. One that can't be read
-/// takes its place by the time in its name. Of those that somebody has renamed, which [`prune`]
-/// never removes, only what opens as one is listed.
-pub fn list(directory: &Path) -> Result<Vec<Listed>, Error> {
-    let [own, others] = names(directory)?;
-    let open = |name: String| match Backup::open(&directory.join(&name)) {
-        Ok(backup) => Listed::new(name, &backup),
-        Err(error) => {
-            let (archive, problem) = (name.ends_with(EXTENSION), Some(with_sources(&error)));
-            Listed {
-                name,
-                archive,
-                problem,
-                ..Listed::default()
-            }
-        }
-    };
-    let others = others
-        .into_iter()
-        .map(open)
-        .filter(|listed| listed.problem.is_none());
-    let mut listed: Vec<Listed> = own.into_iter().map(open).chain(others).collect();
-    // The sort is stable: backups of one moment stay in the order of their names.
-    listed.sort_by_key(|it| it.created.or_else(|| time_in_name(stem(&it.name))));
-    Ok(listed)
-}
-
-/// Outcome for the backups in a directory.
+/// What [`prune`] did with the backups in a directory, or would do in a dry run. All fields hold
+/// names.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[non_exhaustive]
-pub struct Pruned {
-    /// Names of those that were removed, or would be, oldest first.
+pub struct PruneReport {
+    /// The removed backups, oldest first for each set of servers.
     pub removed: Vec<String>,
-    /// Names of those that are kept, oldest first.
+    /// The kept backups, oldest first for each set of servers.
     pub kept: Vec<String>,
-    /// Backups that are kept beyond the number, because every newer one of their servers is in
-    /// worse condition.
+    /// The backups that are kept beyond the limit, because every newer backup of their servers is
+    /// in worse condition.
     pub last_sound: Vec<String>,
-    /// Backups that are kept beyond the number, because Raft cannot start from any backup of their
-    /// servers.
+    /// The backups that are kept beyond the limit, because Raft cannot start from any backup of
+    /// their servers.
     pub none_sound: Vec<String>,
     /// The kept backups of each set of servers in which no backup passes verification. A set that
-    /// has no more than the number to keep is not verified.
+    /// does not exceed the limit is not verified.
     pub none_valid: Vec<String>,
-    /// Backups that are kept and not counted, because a wrong clock dated them in the future: if
-    /// they counted as the newest, all others would look old until then.
+    /// The backups that a wrong clock dated in the future. They are kept but not counted, because
+    /// they would otherwise displace the backups that really are the newest.
     pub from_the_future: Vec<String>,
-    /// Names of what is left alone: no manifest of this tool says what it is.
+    /// The entries that were not touched, because they have no valid manifest of this tool.
     pub left: Vec<String>,
-    /// Names of what calls that were killed had left, and that is removed, or would be.
+    /// The removed staging directories of processes that were killed.
     pub cleaned: Vec<String>,
 }
 
-/// The servers that a backup is of: id and address of each. Two clusters may have the same ids.
+/// The id and the address of each server in a backup. Ids alone do not distinguish two clusters.
 type ServerSet = BTreeSet<(String, Option<String>)>;
+
+/// A backup to which the retention policy applies.
+struct PruneCandidate {
+    name: String,
+    created: Timestamp,
+    servers: ServerSet,
+}
 
 /// Removes all but the newest `keep` backups of each set of servers, but never the newest one of a
 /// set that passes [`verify`](super::verify).
 ///
 /// # Errors
-/// Nothing is removed when a backup can't be looked at, as opposed to one that is looked at and
-/// damaged.
-pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<Pruned, Error> {
-    let _alone = if dry_run {
+/// Fails without removing anything if a backup cannot be read because of an I/O error. A corrupt
+/// backup is not an error.
+pub fn prune(directory: &Path, keep: usize, dry_run: bool) -> Result<PruneReport, Error> {
+    let _lock = if dry_run {
         None
     } else {
         Some(durable::lock_exclusive(directory, LOCK_TIMEOUT)?)
     };
-    let mut pruned = Pruned::default();
-    for backups in sets(directory, &mut pruned)?.into_values() {
-        choose(directory, backups, keep, &mut pruned)?;
+
+    let mut report = PruneReport::default();
+    for names in group_by_servers(directory, &mut report)?.into_values() {
+        apply_retention(directory, names, keep, &mut report)?;
     }
-    pruned.kept.extend_from_slice(&pruned.from_the_future);
+    report.kept.extend_from_slice(&report.from_the_future);
+
     if dry_run {
-        pruned.cleaned = Publication::left_over(directory)?;
-    } else {
-        pruned.cleaned = Publication::remove_left_over(directory)?;
-        pruned
-            .removed
-            .iter()
-            .try_for_each(|name| Publication::retire(directory, name))?;
+        report.cleaned = AtomicCreate::list_abandoned(directory)?;
+        return Ok(report);
     }
-    Ok(pruned)
+    report.cleaned = AtomicCreate::remove_abandoned(directory)?;
+    for name in &report.removed {
+        AtomicCreate::remove_published(directory, name)?;
+    }
+    Ok(report)
 }
 
-/// The backups of each set of servers, oldest first. What no manifest of this tool describes is
-/// left alone.
-fn sets(directory: &Path, pruned: &mut Pruned) -> Result<BTreeMap<ServerSet, Vec<String>>, Error> {
-    let latest = utc_now().saturating_add(SKEW).unwrap_or(Timestamp::MAX);
-    let mut found = Vec::new();
+/// Returns the names of the backups of each set of servers, oldest first. The backups that are
+/// exempt from retention are added to `report` instead.
+fn group_by_servers(
+    directory: &Path,
+    report: &mut PruneReport,
+) -> Result<BTreeMap<ServerSet, Vec<String>>, Error> {
+    let latest_plausible = utc_now()
+        .saturating_add(MAX_CLOCK_SKEW)
+        .unwrap_or(Timestamp::MAX);
+    let mut candidates = Vec::new();
     for name in names_in(directory)? {
         match Backup::open(&directory.join(&name)) {
-            Ok(backup) if backup.by_go_tool() => pruned.left.push(name),
-            Ok(backup) if creation_time(&name, &backup) > latest => {
-                pruned.from_the_future.push(name)
+            Ok(backup) if backup.by_go_tool() => report.left.push(name),
+            Ok(backup) => {
+                let created = creation_time(&name, &backup);
+                if created > latest_plausible {
+                    report.from_the_future.push(name);
+                } else {
+                    candidates.push(PruneCandidate {
+                        name,
+                        created,
+                        servers: server_set(backup.manifest()),
+                    });
+                }
             }
-            Ok(backup) => found.push((
-                creation_time(&name, &backup),
-                servers(backup.manifest()),
-                name,
-            )),
-            Err(error) if error.is_damage() => pruned.left.push(name),
+            Err(error) if error.is_corruption() => report.left.push(name),
             Err(error) => return Err(error),
         }
     }
-    // Stable: those of one moment stay in the order of their names.
-    found.sort_by_key(|(created, ..)| *created);
-    let mut sets: BTreeMap<ServerSet, Vec<String>> = BTreeMap::new();
-    found
-        .into_iter()
-        .for_each(|(_, servers, name)| sets.entry(servers).or_default().push(name));
-    Ok(sets)
+
+    // The sort is stable, so backups with the same time stay in the order of their names.
+    candidates.sort_by_key(|candidate| candidate.created);
+    let mut groups: BTreeMap<ServerSet, Vec<String>> = BTreeMap::new();
+    for candidate in candidates {
+        groups
+            .entry(candidate.servers)
+            .or_default()
+            .push(candidate.name);
+    }
+    Ok(groups)
 }
 
-fn servers(manifest: &Manifest) -> ServerSet {
-    let address = |id: &str, info: &NodeInfo| {
-        let servers = &info.configuration.as_ref()?.servers;
-        servers
-            .iter()
-            .find(|server| server.id == id)
-            .map(|server| server.address.clone())
-    };
+fn server_set(manifest: &Manifest) -> ServerSet {
     manifest
         .nodes
         .iter()
-        .map(|node| (node.id.clone(), address(&node.id, &node.info)))
+        .map(|node| (node.id.clone(), own_address(node)))
         .collect()
+}
+
+/// Returns the address that a server has in its own latest configuration.
+fn own_address(node: &NodeEntry) -> Option<String> {
+    let members = &node.info.configuration.as_ref()?.servers;
+    let member = members.iter().find(|member| member.id == node.id)?;
+    Some(member.address.clone())
 }
 
 /// Decides which backups of one set of servers are removed. `names` is sorted oldest first.
@@ -206,46 +147,47 @@ fn servers(manifest: &Manifest) -> ServerSet {
 /// Beyond the newest `keep`, a usable backup is kept if it is in better condition than every newer
 /// one. That preserves the newest backup that passes verification, and the one that `restore`
 /// chooses.
-fn choose(
+fn apply_retention(
     directory: &Path,
-    mut names: Vec<String>,
+    names: Vec<String>,
     keep: usize,
-    pruned: &mut Pruned,
+    report: &mut PruneReport,
 ) -> Result<(), Error> {
-    let old_count = names.len().saturating_sub(keep);
-    if old_count == 0 {
-        pruned.kept.append(&mut names);
+    let excess_count = names.len().saturating_sub(keep);
+    if excess_count == 0 {
+        report.kept.extend(names);
         return Ok(());
     }
 
-    let mut best = Grade::Unusable;
+    // Verify from newest to oldest, until a valid backup is found.
+    let mut best_grade = Grade::Unusable;
     let mut better_than_newer = Vec::new();
     for (position, name) in names.iter().enumerate().rev() {
         let grade = Condition::check(&directory.join(name))?.grade;
-        if grade > best {
-            best = grade;
+        if grade > best_grade {
+            best_grade = grade;
             better_than_newer.push(position);
         }
-        if best == Grade::Valid {
+        if best_grade == Grade::Valid {
             break;
         }
     }
 
     for (position, name) in names.into_iter().enumerate() {
-        if position < old_count {
-            if best == Grade::Unusable {
-                pruned.none_sound.push(name.clone());
+        if position < excess_count {
+            if best_grade == Grade::Unusable {
+                report.none_sound.push(name.clone());
             } else if better_than_newer.contains(&position) {
-                pruned.last_sound.push(name.clone());
+                report.last_sound.push(name.clone());
             } else {
-                pruned.removed.push(name);
+                report.removed.push(name);
                 continue;
             }
         }
-        if best != Grade::Valid {
-            pruned.none_valid.push(name.clone());
+        if best_grade != Grade::Valid {
+            report.none_valid.push(name.clone());
         }
-        pruned.kept.push(name);
+        report.kept.push(name);
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! The choice of what to restore or recover from a directory of backups.
+//! Chooses the backups to restore or recover from, given a directory of backups.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::condition::{Condition, Corruption, Grade};
 use super::error::{Error, NoBackup};
-use super::retention::{Listed, list};
+use super::listing::{BackupInfo, list};
 use crate::cluster::member_meant;
 use crate::raft::Suffrage;
 use crate::report::lossy_path;
@@ -29,103 +29,122 @@ pub(crate) struct SkippedBackup {
     /// The id of the first finding that shows corruption, or `None` if the backup cannot be read.
     pub(crate) finding: Option<&'static str>,
     pub(crate) reason: String,
-    /// How far its unsafe head is ahead of the chosen backups, or `None` if a manifest does not
-    /// say.
+    /// The number of blocks by which its unsafe head is ahead of the chosen backups, if known.
     pub(crate) blocks_lost: Option<u64>,
 }
 
-/// Chooses the newest backups in `directory` that together hold all voters, or the server `only`.
+/// A corrupt backup that was passed over.
+struct RejectedBackup<'a> {
+    backup: &'a BackupInfo,
+    corruption: Corruption,
+}
+
+/// The backups that were chosen and rejected, both newest first.
+#[derive(Default)]
+struct BackupChoice<'a> {
+    chosen: Vec<&'a BackupInfo>,
+    rejected: Vec<RejectedBackup<'a>>,
+}
+
+/// Chooses the newest backups in `directory` that together hold all voters, or `only_server`.
 ///
 /// An unusable backup is always skipped. One whose only corruption is a wrong block hash is skipped
 /// only if an older backup of the same servers is intact. An error about the cluster is not
 /// corruption, and is left to the safety checks of the caller.
-pub(crate) fn select(directory: &Path, only: Option<&str>) -> Result<Selection, Error> {
+pub(crate) fn select(directory: &Path, only_server: Option<&str>) -> Result<Selection, Error> {
     let mut candidates = list(directory)?;
     candidates.reverse();
-    if only.is_none() {
+    if only_server.is_none() {
         retain_newest_cluster(&mut candidates);
     }
 
-    let mut conditions = Conditions {
-        directory,
-        checked: HashMap::new(),
-    };
-    // The ids that no chosen backup holds yet. Without `only`, the first chosen backup names them.
-    let mut wanted: Option<Vec<String>> = only.map(|id| vec![id.to_owned()]);
-    let mut chosen = Vec::new();
-    let mut rejected = Vec::new();
-    for (position, candidate) in candidates.iter().enumerate() {
-        if let Some(wanted) = &wanted {
-            if wanted.is_empty() {
-                break;
-            }
-            if let Some(problem) = &candidate.problem {
-                // Without its manifest, we cannot rule out that the backup holds a wanted server.
-                rejected.push((
-                    candidate,
-                    Corruption {
-                        finding: None,
-                        description: problem.clone(),
-                    },
-                ));
-                continue;
-            }
-            if !wanted.iter().any(|id| holds(candidate, id)) {
-                continue;
-            }
-        }
-
-        let condition = conditions.get(candidate)?;
-        if let Some(corruption) = condition.corruption {
-            let older = &candidates[position + 1..];
-            if condition.grade == Grade::Unusable
-                || conditions.has_intact_substitute(candidate, older, only)?
-            {
-                rejected.push((candidate, corruption));
-                continue;
-            }
-        }
-        wanted
-            .get_or_insert_with(|| voters(candidate))
-            .retain(|id| !holds(candidate, id));
-        chosen.push(candidate);
-    }
-
+    let BackupChoice { chosen, rejected } = choose_backups(directory, &candidates, only_server)?;
     if chosen.is_empty() {
-        return Err(nothing_chosen(directory, rejected));
+        return Err(no_usable_backup_error(directory, rejected));
     }
+
     let chosen_head = chosen
         .iter()
-        .filter_map(|backup| unsafe_head(backup, only))
+        .filter_map(|backup| highest_unsafe_head(backup, only_server))
         .max();
-    let skipped = rejected
-        .into_iter()
-        .map(|(backup, corruption)| SkippedBackup {
+    let mut skipped = Vec::new();
+    for RejectedBackup { backup, corruption } in rejected {
+        let heads = highest_unsafe_head(backup, only_server).zip(chosen_head);
+        skipped.push(SkippedBackup {
             backup: directory.join(&backup.name),
             finding: corruption.finding,
             reason: corruption.description,
-            blocks_lost: unsafe_head(backup, only)
-                .zip(chosen_head)
-                .map(|(head, chosen)| head.saturating_sub(chosen)),
+            blocks_lost: heads.map(|(head, chosen_head)| head.saturating_sub(chosen_head)),
         });
+    }
     let backups = chosen
         .iter()
         .map(|backup| directory.join(&backup.name))
         .collect();
-    Ok(Selection {
-        backups,
-        skipped: skipped.collect(),
-    })
+    Ok(Selection { backups, skipped })
+}
+
+/// Goes through `candidates`, which are sorted newest first, until all wanted servers are covered.
+fn choose_backups<'a>(
+    directory: &Path,
+    candidates: &'a [BackupInfo],
+    only_server: Option<&str>,
+) -> Result<BackupChoice<'a>, Error> {
+    let mut conditions = ConditionCache {
+        directory,
+        checked: HashMap::new(),
+    };
+    let mut choice = BackupChoice::default();
+    // These are the ids that no chosen backup holds yet. Without `only_server`, they are unknown
+    // until the first backup is chosen.
+    let mut wanted_ids: Option<Vec<String>> = only_server.map(|id| vec![id.to_owned()]);
+
+    for (position, backup) in candidates.iter().enumerate() {
+        if let Some(wanted_ids) = &wanted_ids {
+            if wanted_ids.is_empty() {
+                break;
+            }
+            if let Some(problem) = &backup.problem {
+                // Without its manifest, we cannot rule out that the backup holds a wanted server.
+                let corruption = Corruption {
+                    finding: None,
+                    description: problem.clone(),
+                };
+                choice.rejected.push(RejectedBackup { backup, corruption });
+                continue;
+            }
+            if !wanted_ids.iter().any(|id| holds_server(backup, id)) {
+                continue;
+            }
+        }
+
+        let condition = conditions.get(backup)?;
+        if let Some(corruption) = condition.corruption {
+            let older = &candidates[position + 1..];
+            if condition.grade == Grade::Unusable
+                || conditions.has_intact_substitute(backup, older, only_server)?
+            {
+                choice.rejected.push(RejectedBackup { backup, corruption });
+                continue;
+            }
+        }
+        wanted_ids
+            .get_or_insert_with(|| voter_ids(backup))
+            .retain(|id| !holds_server(backup, id));
+        choice.chosen.push(backup);
+    }
+    Ok(choice)
 }
 
 /// Verifies the backups of a directory on demand, each at most once.
-struct Conditions<'a> {
+struct ConditionCache<'a> {
     directory: &'a Path,
     checked: HashMap<String, Condition>,
 }
 
-impl Conditions<'_> {
-    fn get(&mut self, backup: &Listed) -> Result<Condition, Error> {
+impl ConditionCache<'_> {
+    /// Returns the condition of `backup`, and verifies it on first use.
+    fn get(&mut self, backup: &BackupInfo) -> Result<Condition, Error> {
         if let Some(condition) = self.checked.get(&backup.name) {
             return Ok(condition.clone());
         }
@@ -137,13 +156,13 @@ impl Conditions<'_> {
     /// Returns whether one of the `older` backups is intact and can take the place of `corrupt`.
     fn has_intact_substitute(
         &mut self,
-        corrupt: &Listed,
-        older: &[Listed],
-        only: Option<&str>,
+        corrupt: &BackupInfo,
+        older: &[BackupInfo],
+        only_server: Option<&str>,
     ) -> Result<bool, Error> {
         for backup in older {
-            let is_substitute = match only {
-                Some(id) => holds(backup, id),
+            let is_substitute = match only_server {
+                Some(id) => holds_server(backup, id),
                 None => holds_same_servers(backup, corrupt),
             };
             if is_substitute && self.get(backup)?.grade >= Grade::Intact {
@@ -156,7 +175,7 @@ impl Conditions<'_> {
 
 /// Removes the backups that share no server with the newest one, so that a corrupt backup is never
 /// replaced by the backup of another cluster. `backups` is sorted newest first.
-fn retain_newest_cluster(backups: &mut Vec<Listed>) {
+fn retain_newest_cluster(backups: &mut Vec<BackupInfo>) {
     let Some(newest) = backups.iter().find(|backup| backup.problem.is_none()) else {
         return;
     };
@@ -164,23 +183,24 @@ fn retain_newest_cluster(backups: &mut Vec<Listed>) {
     backups.retain(|backup| backup.problem.is_some() || !server_ids(backup).is_disjoint(&cluster));
 }
 
-/// Returns whether `older` holds the servers of `newer`, apart from those that were not voters yet.
-fn holds_same_servers(older: &Listed, newer: &Listed) -> bool {
-    let voters = voters(older);
-    let shares_a_server = newer.nodes.iter().any(|node| holds(older, &node.id));
+/// Returns whether `older` holds the servers of `newer`, except those that were not voters yet.
+fn holds_same_servers(older: &BackupInfo, newer: &BackupInfo) -> bool {
+    let voters = voter_ids(older);
+    let shares_a_server = newer.nodes.iter().any(|node| holds_server(older, &node.id));
     shares_a_server
         && newer
             .nodes
             .iter()
-            .all(|node| holds(older, &node.id) || !voters.contains(&node.id))
+            .all(|node| holds_server(older, &node.id) || !voters.contains(&node.id))
 }
 
-fn holds(backup: &Listed, id: &str) -> bool {
+/// Returns whether `backup` has the state of the server that `id` refers to.
+fn holds_server(backup: &BackupInfo, id: &str) -> bool {
     member_meant(id, backup.nodes.iter().map(|node| node.id.as_str())).is_some()
 }
 
 /// Returns the ids of the voters in the newest configuration of a backup.
-fn voters(backup: &Listed) -> Vec<String> {
+fn voter_ids(backup: &BackupInfo) -> Vec<String> {
     let configurations = backup
         .nodes
         .iter()
@@ -197,41 +217,43 @@ fn voters(backup: &Listed) -> Vec<String> {
 }
 
 /// Returns the ids of the servers that a backup holds, and of their voters.
-fn server_ids(backup: &Listed) -> BTreeSet<String> {
+fn server_ids(backup: &BackupInfo) -> BTreeSet<String> {
     backup
         .nodes
         .iter()
         .map(|node| node.id.clone())
-        .chain(voters(backup))
+        .chain(voter_ids(backup))
         .collect()
 }
 
-/// Returns the highest block number in the manifest, among all servers or for the server `only`.
-fn unsafe_head(backup: &Listed, only: Option<&str>) -> Option<u64> {
-    let only =
-        only.and_then(|id| member_meant(id, backup.nodes.iter().map(|node| node.id.as_str())));
-    let nodes = backup
+/// Returns the highest block number in the manifest, among all servers or for `only_server`.
+fn highest_unsafe_head(backup: &BackupInfo, only_server: Option<&str>) -> Option<u64> {
+    let server_ids = backup.nodes.iter().map(|node| node.id.as_str());
+    let only_id = only_server.and_then(|id| member_meant(id, server_ids));
+    backup
         .nodes
         .iter()
-        .filter(|node| only.is_none_or(|id| node.id == id));
-    nodes
+        .filter(|node| only_id.is_none_or(|id| node.id == id))
         .filter_map(|node| Some(node.info.unsafe_head.as_ref()?.number))
         .max()
 }
 
-fn nothing_chosen(directory: &Path, rejected: Vec<(&Listed, Corruption)>) -> Error {
-    let path = directory.to_owned();
+/// Returns the error for a directory from which no backup could be chosen.
+fn no_usable_backup_error(directory: &Path, rejected: Vec<RejectedBackup<'_>>) -> Error {
     if rejected.is_empty() {
-        return Error::NoBackup {
-            path,
-            reason: NoBackup::NoneSound,
-        };
+        return Error::no_backup(directory, NoBackup::NoneSound);
     }
     let backups = rejected
         .into_iter()
-        .map(|(backup, corruption)| (backup.name.clone(), corruption.description));
+        .map(|rejected| {
+            (
+                rejected.backup.name.clone(),
+                rejected.corruption.description,
+            )
+        })
+        .collect();
     Error::AllCorrupt {
-        path,
-        backups: backups.collect(),
+        path: directory.to_owned(),
+        backups,
     }
 }

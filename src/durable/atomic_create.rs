@@ -1,5 +1,8 @@
-//! Something new in a directory, which replaces nothing: made out of sight, and there by one rename
-//! when it is complete.
+//! Atomic creation and removal of a single file or directory, such as a backup.
+//!
+//! Nothing is replaced, so no journal is needed. The new entry is built in a hidden stage and gets
+//! its name by one rename, after it is durable. A crash leaves the complete entry or no entry, and
+//! possibly an abandoned stage, which the next process removes.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -9,81 +12,89 @@ use std::path::{Path, PathBuf};
 use rustix::fs::FileType;
 use rustix::process::geteuid;
 
-use super::directory::Directory;
-use super::disk::{At, Disk, is_directory};
+use super::create_dirs::CreatedDirs;
+use super::directory::{Directory, is_directory};
+use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
-use super::lock_file::{Flock, LockKind, try_flock};
-use super::root::{Created, make_directories, remove_directories};
-use super::stage_creator::{COPYING, Maker, may_be_at_work};
-use super::staged_tree::NewTree;
+use super::flock::{Flock, LockKind, try_flock};
+use super::names::has_prefix;
+use super::stage_creator::{STAGING_IDLE_TIMEOUT, StageCreator, may_be_in_use};
+use super::staged_tree::StagedTree;
 
-/// Prefix of the name of the temporary directory.
-const PREFIX: &str = ".op-conductor-init~new-";
-/// Attempts to begin while others begin and end in the same directory.
-const TRIES: u32 = 100;
+/// The prefix of the name of a hidden stage.
+const HIDDEN_PREFIX: &str = ".op-conductor-init~new-";
+/// The maximum number of retries if other processes remove the directories that we have created.
+const MAX_RETRIES: u32 = 100;
 
-/// A new file or directory. Dropped without [`Publication::publish`], it leaves nothing behind.
+/// A new file or directory under construction.
+///
+/// Paths are relative to [`AtomicCreate::path`]. Dropping this value without calling
+/// [`AtomicCreate::publish`] leaves nothing behind.
 #[derive(Debug)]
-pub(crate) struct Publication {
-    directory: Directory,
-    /// Directory in which it is made. The lock is on it, for those whom that reaches; others leave
-    /// it alone while it changes.
-    stage: NewTree,
-    /// Directories that were made to reach `directory`, outermost first.
-    created: Vec<Created>,
+pub(crate) struct AtomicCreate {
+    /// The directory in which the new entry will appear.
+    destination: Directory,
+    /// The hidden stage. It is locked, so that other processes do not treat it as abandoned.
+    /// Processes that cannot see the lock leave it alone as long as it keeps changing.
+    stage: StagedTree,
+    /// The directories that were created to reach `destination`.
+    created_dirs: CreatedDirs,
     disk: Disk,
 }
 
-impl Publication {
-    /// Begins in `directory`, which is made where it is missing. What a process left there that
-    /// didn't come to its end is removed.
-    pub(crate) fn begin(directory: &Path) -> Result<Publication, Error> {
-        Publication::begin_on(Disk::default(), directory)
+impl AtomicCreate {
+    /// Creates `destination` if it is missing, removes abandoned stages from it, and creates a new
+    /// stage in it.
+    pub(crate) fn begin(destination: &Path) -> Result<AtomicCreate, Error> {
+        AtomicCreate::begin_with_disk(Disk::default(), destination)
     }
 
-    pub(super) fn begin_on(mut disk: Disk, directory: &Path) -> Result<Publication, Error> {
-        let mut created = Vec::new();
-        let mut begin = || {
-            let directory = make_directories(&mut disk, directory, None, &mut created)?;
-            remove_left_over(&mut disk, &directory)?;
-            let stage = make_stage(&mut disk, &directory)?;
-            Ok((directory, stage))
-        };
-        let mut begun = begin();
-        for _ in 0..TRIES {
-            // Who made the directory, and then failed, has removed it again.
-            match &begun {
-                Err(error) if is_not_found(error) => begun = begin(),
-                _ => break,
+    /// Begins like [`AtomicCreate::begin`], and makes all changes through `disk`.
+    pub(super) fn begin_with_disk(mut disk: Disk, path: &Path) -> Result<AtomicCreate, Error> {
+        let mut created_dirs = CreatedDirs::default();
+        let mut retry_count = 0;
+        loop {
+            match prepare_destination(&mut disk, path, &mut created_dirs) {
+                Ok((destination, stage)) => {
+                    let stage = StagedTree::new(stage, None);
+                    return Ok(AtomicCreate {
+                        destination,
+                        stage,
+                        created_dirs,
+                        disk,
+                    });
+                }
+                // Another process has created the directory, failed, and removed it again.
+                Err(error)
+                    if error.has_io_kind(io::ErrorKind::NotFound) && retry_count < MAX_RETRIES =>
+                {
+                    retry_count += 1
+                }
+                Err(error) => {
+                    created_dirs.remove(&mut disk);
+                    return Err(error);
+                }
             }
         }
-        let (directory, stage) = begun.inspect_err(|_| remove_directories(&mut disk, &created))?;
-        Ok(Publication {
-            directory,
-            stage: NewTree::new(stage, None),
-            created,
-            disk,
-        })
     }
 
-    /// Path at which it is being made: whatever has a name in there can be published.
+    /// Returns the path of the stage. Any entry directly inside it can be published.
     pub(crate) fn path(&self) -> &Path {
         self.stage.top().path()
     }
 
-    /// Makes a directory, of exactly this mode. `path` is relative to [`Publication::path`].
+    /// Creates a directory with the given mode, regardless of the umask.
     pub(crate) fn create_dir(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<(), Error> {
         self.stage.create_dir(&mut self.disk, path.as_ref(), mode)
     }
 
-    /// Makes a file for the caller to write, of exactly this mode. As for `path`, see
-    /// [`Publication::create_dir`].
+    /// Creates an empty file with the given mode, for the caller to write.
     pub(crate) fn create_file(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<File, Error> {
         self.stage
             .write_file(&mut self.disk, path.as_ref(), &[], mode)
     }
 
-    /// Writes a file, of exactly this mode. As for `path`, see [`Publication::create_dir`].
+    /// Creates a file with the given content and mode.
     pub(crate) fn write_file(
         &mut self,
         path: impl AsRef<Path>,
@@ -91,154 +102,177 @@ impl Publication {
         mode: u32,
     ) -> Result<(), Error> {
         self.stage
-            .write_file(&mut self.disk, path.as_ref(), bytes, mode)
-            .map(drop)
+            .write_file(&mut self.disk, path.as_ref(), bytes, mode)?;
+        Ok(())
     }
 
-    /// Removes a directory with all that is in it.
+    /// Removes a file, or a directory with its content, from the stage.
     pub(crate) fn remove(&mut self, path: impl AsRef<Path>) -> Result<(), Error> {
         self.stage.remove(&mut self.disk, path.as_ref())
     }
 
-    /// Removes a file.
-    pub(crate) fn remove_file(&mut self, path: impl AsRef<Path>) -> Result<(), Error> {
-        self.stage.remove(&mut self.disk, path.as_ref())
-    }
-
-    /// Makes all durable, and renames what is called `made` to the first of the `names` that is
-    /// free.
+    /// Syncs the stage, and moves its entry `staged_name` to the first of `candidate_names` that is
+    /// free in the destination. Returns the final path.
     pub(crate) fn publish(
         mut self,
-        made: &str,
-        names: impl IntoIterator<Item = String>,
+        staged_name: &str,
+        candidate_names: impl IntoIterator<Item = String>,
     ) -> Result<PathBuf, Error> {
+        // The content must be durable before the name is, or a crash could expose a partial entry.
         self.stage.sync(&mut self.disk)?;
-        for (parent, _) in &self.created {
-            self.disk.sync_directory(parent)?;
-        }
-        let made = At::new(self.stage.top(), made);
-        for name in names {
-            let place = At::new(&self.directory, &name);
-            match self.disk.rename_new(made, place) {
-                Err(Error::Io(IoError { source, .. }))
-                    if source.kind() == io::ErrorKind::AlreadyExists => {}
-                renamed => {
-                    renamed?;
-                    self.created.clear();
-                    self.disk.sync_directory(&self.directory)?;
-                    return Ok(place.path());
+        self.created_dirs.sync(&mut self.disk)?;
+
+        let staged = EntryRef::new(self.stage.top(), staged_name);
+        for name in candidate_names {
+            let target = EntryRef::new(&self.destination, &name);
+            match self.disk.rename_no_replace(staged, target) {
+                Ok(()) => {
+                    self.created_dirs.keep();
+                    self.disk.sync_directory(&self.destination)?;
+                    return Ok(target.path());
                 }
+                Err(error) if error.has_io_kind(io::ErrorKind::AlreadyExists) => {}
+                Err(error) => return Err(error),
             }
         }
-        Err(Error::Io(IoError {
-            doing: "naming",
-            path: made.path(),
-            source: io::ErrorKind::AlreadyExists.into(),
-        }))
+        Err(IoError::new(
+            "naming",
+            &staged.path(),
+            io::ErrorKind::AlreadyExists.into(),
+        )
+        .into())
     }
 
-    /// Names of what calls that were killed left in `directory`.
-    pub(crate) fn left_over(directory: &Path) -> Result<Vec<String>, Error> {
-        let found = left_over(&open(directory)?)?;
-        Ok(found
+    /// Returns the names of the stages that killed processes left in `directory`.
+    pub(crate) fn list_abandoned(directory: &Path) -> Result<Vec<String>, Error> {
+        let stages = lock_abandoned_stages(&open_directory(directory)?)?;
+        Ok(stages
             .into_iter()
-            .map(|(name, _)| name.to_string_lossy().into_owned())
+            .map(|stage| stage.name.to_string_lossy().into_owned())
             .collect())
     }
 
-    /// Removes what calls that were killed left in `directory`; its names.
-    pub(crate) fn remove_left_over(directory: &Path) -> Result<Vec<String>, Error> {
-        remove_left_over(&mut Disk::default(), &open(directory)?)
+    /// Removes the stages that killed processes left in `directory`, and returns their names.
+    pub(crate) fn remove_abandoned(directory: &Path) -> Result<Vec<String>, Error> {
+        remove_abandoned_stages(&mut Disk::default(), &open_directory(directory)?)
     }
 
-    /// Removes an entry of `directory`: it is gone at once, and whole until then.
-    pub(crate) fn retire(directory: &Path, name: &str) -> Result<(), Error> {
-        let (mut disk, directory) = (Disk::default(), open(directory)?);
-        let entry = At::new(&directory, name);
-        if !directory
-            .look_at(name)?
-            .is_some_and(|stat| is_directory(&stat))
-        {
+    /// Removes the entry `name` from `directory` atomically. A crash leaves either the complete
+    /// entry, or a hidden remainder that counts as an abandoned stage.
+    pub(crate) fn remove_published(directory: &Path, name: &str) -> Result<(), Error> {
+        let mut disk = Disk::default();
+        let parent = open_directory(directory)?;
+        let entry = EntryRef::new(&parent, name);
+        if !parent.lstat(name)?.is_some_and(|stat| is_directory(&stat)) {
             disk.remove_file(entry)?;
-            return disk.sync_directory(&directory);
+            return disk.sync_directory(&parent);
         }
-        // Renamed in its place, because a full disk has no room for a directory to move it to. The
-        // lock says that it isn't left over.
-        let old = directory.child(name)?;
-        try_flock(&old, LockKind::Exclusive).map_err(IoError::when("locking", old.path()))?;
-        let hidden = format!("{PREFIX}{name}");
-        disk.rename_new(entry, At::new(&directory, &hidden))?;
-        disk.sync_directory(&directory)?;
-        disk.remove_tree(At::new(&directory, &hidden))
+
+        // The lock keeps other processes from treating the hidden directory as abandoned.
+        let locked = parent.child(name)?;
+        try_flock(&locked, LockKind::Exclusive)
+            .map_err(IoError::context("locking", locked.path()))?;
+
+        // The entry is renamed in place, because a full disk has no space for a new stage.
+        let hidden_name = format!("{HIDDEN_PREFIX}{name}");
+        let hidden = EntryRef::new(&parent, &hidden_name);
+        disk.rename_no_replace(entry, hidden)?;
+        disk.sync_directory(&parent)?;
+        disk.remove_tree(hidden)
     }
 }
 
-impl Drop for Publication {
+impl Drop for AtomicCreate {
     fn drop(&mut self) {
-        // The error that led here matters more; what is left is removed by the next call.
+        // A failure is ignored, because the next process removes what is left.
         let _ = self
             .disk
-            .remove_tree(At::new(&self.directory, self.stage.top().name()));
-        remove_directories(&mut self.disk, &self.created);
+            .remove_tree(EntryRef::new(&self.destination, self.stage.top().name()));
+        self.created_dirs.remove(&mut self.disk);
     }
 }
 
-fn open(directory: &Path) -> Result<Directory, Error> {
-    Ok(Directory::open(directory).map_err(IoError::when("opening", directory))?)
+fn open_directory(path: &Path) -> Result<Directory, IoError> {
+    Directory::open(path).map_err(IoError::context("opening", path))
 }
 
-fn is_not_found(error: &Error) -> bool {
-    matches!(error, Error::Io(error) if error.is_not_found())
+/// Opens or creates the destination and cleans it up. Returns it together with a new stage.
+fn prepare_destination(
+    disk: &mut Disk,
+    path: &Path,
+    created_dirs: &mut CreatedDirs,
+) -> Result<(Directory, Directory), Error> {
+    let destination = created_dirs.open_or_create(disk, path, None)?;
+    remove_abandoned_stages(disk, &destination)?;
+    let stage = create_locked_stage(disk, &destination)?;
+    Ok((destination, stage))
 }
 
-/// Makes a directory and locks it. Another process may take it for left over in between, and remove
-/// it.
-fn make_stage(disk: &mut Disk, directory: &Directory) -> Result<Directory, Error> {
-    for _ in 0..TRIES {
-        let stage = match disk.create_temp_dir(directory, PREFIX) {
-            Err(error) if is_not_found(&error) && directory.is_named() => continue,
-            stage => stage?,
+/// Creates a stage and locks it. Between those two steps, another process may treat the stage as
+/// abandoned and remove it. In that case a new stage is created.
+fn create_locked_stage(disk: &mut Disk, destination: &Directory) -> Result<Directory, Error> {
+    for _ in 0..MAX_RETRIES {
+        let stage = match disk.create_temp_dir(destination, HIDDEN_PREFIX) {
+            Ok(stage) => stage,
+            Err(error) if error.has_io_kind(io::ErrorKind::NotFound) && destination.is_linked() => {
+                continue;
+            }
+            Err(error) => return Err(error),
         };
         let is_locked = try_flock(&stage, LockKind::Exclusive)
-            .map_err(IoError::when("locking", stage.path()))?;
-        if is_locked && directory.look_at(stage.name()).is_ok_and(|it| it.is_some()) {
+            .map_err(IoError::context("locking", stage.path()))?;
+        if is_locked && destination.contains(stage.name()).unwrap_or(false) {
             return Ok(stage);
         }
     }
     Err(Error::Changed {
-        path: directory.path().to_owned(),
+        path: destination.path().to_owned(),
     })
 }
 
-/// Stages whose calls have ended, with their locks. Another user's isn't ours to remove.
-fn left_over(directory: &Directory) -> Result<Vec<(OsString, Flock<Directory>)>, Error> {
-    let here = Maker::here(directory).map_err(IoError::when("reading", directory.path()))?;
-    let mut found = Vec::new();
-    for (name, kind) in directory.entries()? {
-        if kind != FileType::Directory || !name.as_encoded_bytes().starts_with(PREFIX.as_bytes()) {
+/// A stage whose creator has exited, locked by the current process.
+struct AbandonedStage {
+    name: OsString,
+    _lock: Flock<Directory>,
+}
+
+/// Finds and locks the abandoned stages in `directory`. Stages of other users are ignored.
+fn lock_abandoned_stages(directory: &Directory) -> Result<Vec<AbandonedStage>, Error> {
+    let current =
+        StageCreator::current(directory).map_err(IoError::context("reading", directory.path()))?;
+    let mut abandoned = Vec::new();
+    for (name, file_type) in directory.entries()? {
+        if file_type != FileType::Directory || !has_prefix(&name, HIDDEN_PREFIX) {
             continue;
         }
+        // A stage that cannot be inspected is skipped, because another process may have removed it.
         let Ok(stage) = directory.child(&name) else {
             continue;
         };
         let is_ours = stage
-            .metadata()
+            .stat()
             .is_ok_and(|stat| stat.st_uid == geteuid().as_raw());
-        let is_free = is_ours && try_flock(&stage, LockKind::Exclusive).unwrap_or(false);
-        // What can't be looked at any more was removed by another call.
-        if is_free && !may_be_at_work(&stage, &here, COPYING).unwrap_or(true) {
-            found.push((name, Flock(stage)));
+        let is_locked_by_us = is_ours && try_flock(&stage, LockKind::Exclusive).unwrap_or(false);
+        if is_locked_by_us && !may_be_in_use(&stage, &current, STAGING_IDLE_TIMEOUT).unwrap_or(true)
+        {
+            abandoned.push(AbandonedStage {
+                name,
+                _lock: Flock(stage),
+            });
         }
     }
-    Ok(found)
+    Ok(abandoned)
 }
 
-/// Removes abandoned stages, as far as they can be removed; returns their names.
-fn remove_left_over(disk: &mut Disk, directory: &Directory) -> Result<Vec<String>, Error> {
+/// Removes the abandoned stages in `directory`. Returns the names of those that could be removed.
+fn remove_abandoned_stages(disk: &mut Disk, directory: &Directory) -> Result<Vec<String>, Error> {
     let mut removed = Vec::new();
-    for (name, _lock) in left_over(directory)? {
-        if disk.remove_tree(At::new(directory, &name)).is_ok() {
-            removed.push(name.to_string_lossy().into_owned());
+    for stage in lock_abandoned_stages(directory)? {
+        if disk
+            .remove_tree(EntryRef::new(directory, &stage.name))
+            .is_ok()
+        {
+            removed.push(stage.name.to_string_lossy().into_owned());
         }
     }
     Ok(removed)

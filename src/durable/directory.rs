@@ -1,5 +1,4 @@
-//! A directory that is held open: what is done in it is done in this one, even if its path leads
-//! elsewhere by then.
+//! A handle to an open directory, and operations relative to that handle.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
@@ -12,236 +11,273 @@ use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, Stat, fstat, openat, stat
 use rustix::io::Errno;
 
 use super::error::IoError;
-use super::read::regular;
+use super::read::require_regular_file;
 use super::volume::full_sync;
 
-const READ: OFlags = OFlags::RDONLY
+/// Flags that open an entry for reading, without blocking if it is a pipe.
+const READ_FLAGS: OFlags = OFlags::RDONLY
     .union(OFlags::CLOEXEC)
     .union(OFlags::NONBLOCK);
-/// Enough to open what is in a directory, even one that may not be read.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const PASS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-const PASS: OFlags = READ;
 
-/// A directory, and the path by which it was found, which is for messages and for reading only.
+/// Flags that open a directory only to reach its entries. On Linux that needs no read permission.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+const TRAVERSE_FLAGS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+const TRAVERSE_FLAGS: OFlags = READ_FLAGS;
+
+/// The device and inode numbers of a directory, which are the same through every path and mount.
+pub(crate) type DirectoryId = (u64, u64);
+
+/// An open directory.
+///
+/// All operations go through the file descriptor, so they affect this directory even if its path
+/// is renamed or redirected.
 #[derive(Debug)]
 pub(crate) struct Directory {
     fd: OwnedFd,
+    /// The path by which the directory was opened. It is used only for messages and for reading.
     path: PathBuf,
 }
 
 impl Directory {
-    /// Opens a directory. This follows symbolic links: call it once, with what the user named.
+    /// Opens a directory. This follows symbolic links, so call it once, with the user's path.
     pub(crate) fn open(path: &Path) -> io::Result<Directory> {
-        let fd = rustix::fs::open(path, READ | OFlags::DIRECTORY, Mode::empty())?;
-        Ok(Directory {
-            fd,
-            path: path.to_owned(),
-        })
+        Directory::open_with_flags(path, READ_FLAGS)
     }
 
-    /// Opens the directory `name` in this one, not through a symbolic link.
-    pub(crate) fn child(&self, name: impl AsRef<OsStr>) -> Result<Directory, IoError> {
-        self.enter(name.as_ref(), READ | OFlags::NOFOLLOW)
+    /// Opens a directory that need not be readable, in order to reach its entries.
+    pub(crate) fn open_for_traversal(path: &Path) -> io::Result<Directory> {
+        Directory::open_with_flags(path, TRAVERSE_FLAGS)
     }
 
-    /// Opens what a part of a path means from here: `..` is the directory above, and a symbolic
-    /// link is followed.
-    pub(super) fn step(&self, part: Component<'_>) -> Result<Directory, IoError> {
-        self.enter(part.as_os_str(), READ)
-    }
-
-    /// As [`Directory::open`], of a directory that only leads to others and need not be readable.
+    #[deprecated(since = "TEMP", note = "renamed to `open_for_traversal`")]
     pub(crate) fn open_to_pass(path: &Path) -> io::Result<Directory> {
-        let fd = rustix::fs::open(path, PASS | OFlags::DIRECTORY, Mode::empty())?;
+        Directory::open_for_traversal(path)
+    }
+
+    fn open_with_flags(path: &Path, flags: OFlags) -> io::Result<Directory> {
+        let fd = rustix::fs::open(path, flags | OFlags::DIRECTORY, Mode::empty())?;
         Ok(Directory {
             fd,
             path: path.to_owned(),
         })
     }
 
-    /// As [`Directory::step`], to a directory that only leads to others.
-    pub(super) fn pass(&self, part: Component<'_>) -> Result<Directory, IoError> {
-        self.enter(part.as_os_str(), PASS)
+    /// Opens the subdirectory `name` without following a symbolic link.
+    pub(crate) fn child(&self, name: impl AsRef<OsStr>) -> Result<Directory, IoError> {
+        self.open_relative(name.as_ref(), READ_FLAGS | OFlags::NOFOLLOW)
     }
 
-    fn enter(&self, name: &OsStr, flags: OFlags) -> Result<Directory, IoError> {
-        let fd = openat(&self.fd, name, flags | OFlags::DIRECTORY, Mode::empty());
+    /// Opens the directory that `component` leads to, following `..` and symbolic links.
+    pub(super) fn follow(&self, component: Component<'_>) -> Result<Directory, IoError> {
+        self.open_relative(component.as_os_str(), READ_FLAGS)
+    }
+
+    /// Opens a directory like [`Directory::follow`], but only in order to reach its entries.
+    pub(super) fn traverse(&self, component: Component<'_>) -> Result<Directory, IoError> {
+        self.open_relative(component.as_os_str(), TRAVERSE_FLAGS)
+    }
+
+    fn open_relative(&self, name: &OsStr, flags: OFlags) -> Result<Directory, IoError> {
+        let fd = openat(&self.fd, name, flags | OFlags::DIRECTORY, Mode::empty())
+            .map_err(|errno| self.entry_error("opening", name, errno))?;
         Ok(Directory {
-            fd: fd.map_err(self.when("opening", name))?,
+            fd,
             path: self.path.join(name),
         })
     }
 
-    /// For `map_err`: what was being done to the entry `name`, or with an empty one to this
-    /// directory.
-    fn when<E: Into<io::Error>>(&self, doing: &'static str, name: &OsStr) -> impl Fn(E) -> IoError {
-        move |error| IoError {
-            doing,
-            path: self.path.iter().chain(Path::new(name)).collect(),
-            source: error.into(),
+    /// Opens the parent of the relative `path` without following symbolic links. Returns that
+    /// directory and the last component. The caller must ensure that `path` contains no `..`.
+    pub(super) fn open_parent<'a>(
+        &self,
+        path: &'a Path,
+    ) -> Result<(Directory, &'a OsStr), IoError> {
+        let Some(name) = path.file_name() else {
+            return Err(self.entry_error("opening", path.as_ref(), io::ErrorKind::InvalidInput));
+        };
+        let mut parent = self.try_clone()?;
+        for component in path.parent().unwrap_or(Path::new("")).components() {
+            parent = parent.child(component)?;
         }
+        Ok((parent, name))
     }
 
-    /// The directory that holds the last part of `path`, which has nothing but names, and that
-    /// part.
-    pub(super) fn parent_of<'a>(&self, path: &'a Path) -> Result<(Directory, &'a OsStr), IoError> {
-        let name = path
-            .file_name()
-            .ok_or(io::ErrorKind::InvalidInput)
-            .map_err(self.when("opening", path.as_ref()))?;
-        let mut parents = path.parent().into_iter().flat_map(Path::components);
-        Ok((
-            parents.try_fold(self.try_clone()?, |parent, part| parent.child(part))?,
-            name,
-        ))
-    }
-
-    /// Whether it still has a name somewhere.
-    pub(super) fn is_named(&self) -> bool {
-        self.metadata().is_ok_and(|stat| stat.st_nlink > 0)
-    }
-
-    /// Another handle on the same directory.
+    /// Returns another handle to the same directory.
     pub(super) fn try_clone(&self) -> Result<Directory, IoError> {
+        let fd = self
+            .fd
+            .try_clone()
+            .map_err(|error| self.error("opening", error))?;
         Ok(Directory {
-            fd: self
-                .fd
-                .try_clone()
-                .map_err(self.when("opening", "".as_ref()))?,
+            fd,
             path: self.path.clone(),
         })
     }
 
-    /// The path by which it was found.
+    /// Returns the path by which the directory was opened.
     pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
-    /// The last name of its path.
+    /// Returns the last component of the directory's path.
     pub(super) fn name(&self) -> &OsStr {
         self.path.file_name().unwrap_or_default()
     }
 
-    pub(super) fn metadata(&self) -> Result<Stat, IoError> {
-        fstat(&self.fd).map_err(self.when("inspecting", "".as_ref()))
+    /// Returns the metadata of the directory itself.
+    pub(super) fn stat(&self) -> Result<Stat, IoError> {
+        fstat(&self.fd).map_err(|errno| self.error("inspecting", errno))
     }
 
-    /// Metadata of the entry `name`, if there is one; a symbolic link is itself.
-    pub(super) fn look_at(&self, name: impl AsRef<OsStr>) -> Result<Option<Stat>, IoError> {
+    /// Returns the device and inode numbers of the directory.
+    #[allow(
+        clippy::unnecessary_cast,
+        reason = "the field types differ between platforms"
+    )]
+    pub(crate) fn id(&self) -> io::Result<DirectoryId> {
+        let stat = self.stat()?;
+        Ok((stat.st_dev as u64, stat.st_ino as u64))
+    }
+
+    /// Returns whether the directory has not been removed since it was opened.
+    pub(super) fn is_linked(&self) -> bool {
+        self.stat().is_ok_and(|stat| stat.st_nlink > 0)
+    }
+
+    /// Returns the metadata of the entry `name` if it exists, without following a symbolic link.
+    pub(super) fn lstat(&self, name: impl AsRef<OsStr>) -> Result<Option<Stat>, IoError> {
         match statat(&self.fd, name.as_ref(), AtFlags::SYMLINK_NOFOLLOW) {
+            Ok(stat) => Ok(Some(stat)),
             Err(Errno::NOENT | Errno::NOTDIR) => Ok(None),
-            stat => stat
-                .map(Some)
-                .map_err(self.when("inspecting", name.as_ref())),
+            Err(errno) => Err(self.entry_error("inspecting", name.as_ref(), errno)),
         }
     }
 
-    /// The inode of what is called `name` in here.
+    /// Returns whether the entry `name` exists. A dangling symbolic link counts as an entry.
+    pub(super) fn contains(&self, name: impl AsRef<OsStr>) -> Result<bool, IoError> {
+        Ok(self.lstat(name)?.is_some())
+    }
+
+    /// Returns the inode number of the entry `name` if it exists.
     pub(super) fn inode(&self, name: impl AsRef<OsStr>) -> Result<Option<u64>, IoError> {
-        Ok(self.look_at(name)?.map(|stat| stat.st_ino))
+        Ok(self.lstat(name)?.map(|stat| stat.st_ino))
     }
 
-    /// Opens a regular file in here for reading, not through a symbolic link and without waiting.
+    /// Opens the regular file `name` for reading, without following a symbolic link or blocking.
     pub(super) fn open_file(&self, name: impl AsRef<OsStr>) -> io::Result<File> {
-        regular(File::from(openat(
+        let fd = openat(
             &self.fd,
             name.as_ref(),
-            READ | OFlags::NOFOLLOW,
+            READ_FLAGS | OFlags::NOFOLLOW,
             Mode::empty(),
-        )?))
+        )?;
+        require_regular_file(File::from(fd))
     }
 
-    /// Makes the file `name`, or the names in the directory `name`, durable. Not through a symbolic
-    /// link.
-    pub(super) fn sync(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
-        full_sync(openat(
+    /// Syncs the file or subdirectory `name` to disk, without following a symbolic link.
+    pub(super) fn sync_entry(&self, name: impl AsRef<OsStr>) -> io::Result<()> {
+        let fd = openat(
             &self.fd,
             name.as_ref(),
-            READ | OFlags::NOFOLLOW,
+            READ_FLAGS | OFlags::NOFOLLOW,
             Mode::empty(),
-        )?)
+        )?;
+        full_sync(fd)
     }
 
-    /// Names and types of the entries, sorted by name.
+    /// Returns the names and types of the entries, sorted by name.
     pub(crate) fn entries(&self) -> Result<Vec<(OsString, FileType)>, IoError> {
-        let (mut entries, reading) = (Vec::new(), self.when("reading", "".as_ref()));
-        for entry in Dir::read_from(&self.fd).map_err(&reading)? {
-            let entry = entry.map_err(&reading)?;
+        let mut entries = Vec::new();
+        for entry in Dir::read_from(&self.fd).map_err(|errno| self.error("reading", errno))? {
+            let entry = entry.map_err(|errno| self.error("reading", errno))?;
             let name = OsStr::from_bytes(entry.file_name().to_bytes());
             if name == "." || name == ".." {
                 continue;
             }
-            let kind = match entry.file_type() {
-                // Some file systems don't say it here.
-                FileType::Unknown => match self.look_at(name)? {
-                    Some(stat) => FileType::from_raw_mode(stat.st_mode),
-                    None => continue,
-                },
-                kind => kind,
-            };
-            entries.push((name.to_owned(), kind));
+
+            let mut file_type = entry.file_type();
+            // Some file systems do not report the type in a listing.
+            if file_type == FileType::Unknown {
+                let Some(stat) = self.lstat(name)? else {
+                    continue;
+                };
+                file_type = FileType::from_raw_mode(stat.st_mode);
+            }
+            entries.push((name.to_owned(), file_type));
         }
-        entries.sort_by(|a, b| a.0.cmp(&b.0));
+        entries.sort_by(|(left, _), (right, _)| left.cmp(right));
         Ok(entries)
     }
 
-    /// Removes a file of a replacement that is over.
-    pub(crate) fn remove_file(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
-        unlinkat(&self.fd, name.as_ref(), AtFlags::empty())
-            .map_err(self.when("removing", name.as_ref()))
-    }
-
-    /// Removes a directory if it is empty.
-    pub(crate) fn remove_dir(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
-        unlinkat(&self.fd, name.as_ref(), AtFlags::REMOVEDIR)
-            .map_err(self.when("removing", name.as_ref()))
-    }
-
+    /// Returns whether the directory has no entries.
     pub(crate) fn is_empty(&self) -> Result<bool, IoError> {
         Ok(self.entries()?.is_empty())
     }
 
-    /// Whether `name` is where another file system, or another part of this one, is mounted.
-    pub(crate) fn is_mount_point(&self, name: impl AsRef<OsStr>) -> io::Result<bool> {
-        let name = name.as_ref();
-        let Some(stat) = self.look_at(name)? else {
-            return Ok(false);
-        };
-        // The device alone is misleading both ways: a bind mount has the same, a file from a lower
-        // layer of overlayfs another. (Linux Documentation/filesystems/overlayfs.rst, Inode
-        // properties)
-        Ok(is_mount_root(self.fd.as_fd(), name).unwrap_or(stat.st_dev != self.metadata()?.st_dev))
+    /// Removes the file `name`. The removal is neither journaled nor synced.
+    pub(crate) fn remove_file(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
+        unlinkat(&self.fd, name.as_ref(), AtFlags::empty())
+            .map_err(|errno| self.entry_error("removing", name.as_ref(), errno))
     }
 
-    /// Whether this directory is one of `others`, which are named by device and inode, or is in one
-    /// of them.
-    pub(crate) fn is_within(&self, others: &[(u64, u64)]) -> io::Result<bool> {
-        let mut at = self.try_clone()?;
-        let mut last = None;
+    /// Removes the subdirectory `name`, which must be empty.
+    pub(crate) fn remove_dir(&self, name: impl AsRef<OsStr>) -> Result<(), IoError> {
+        unlinkat(&self.fd, name.as_ref(), AtFlags::REMOVEDIR)
+            .map_err(|errno| self.entry_error("removing", name.as_ref(), errno))
+    }
+
+    /// Returns whether the entry `name` is a mount point. Bind mounts count.
+    pub(crate) fn is_mount_point(&self, name: impl AsRef<OsStr>) -> io::Result<bool> {
+        let name = name.as_ref();
+        let Some(stat) = self.lstat(name)? else {
+            return Ok(false);
+        };
+        let reported_by_kernel = is_mount_root(self.fd.as_fd(), name);
+        // The device number is only a fallback, because it can be wrong both ways. A bind mount has
+        // the same device, and a file from a lower layer of overlayfs has a different one.
+        // (Linux Documentation/filesystems/overlayfs.rst, Inode properties)
+        let is_on_other_device = stat.st_dev != self.stat()?.st_dev;
+        Ok(reported_by_kernel.unwrap_or(is_on_other_device))
+    }
+
+    /// Returns whether the id of this directory, or of one of its ancestors, is among `ids`.
+    pub(crate) fn is_within(&self, ids: &[DirectoryId]) -> io::Result<bool> {
+        let mut current = self.try_clone()?;
+        let mut previous_id = None;
         loop {
-            let id = at.id()?;
-            if others.contains(&id) {
+            let id = current.id()?;
+            if ids.contains(&id) {
                 return Ok(true);
             }
-            // The directory above the root is the root.
-            if last == Some(id) {
+            // The root directory is its own parent.
+            if previous_id == Some(id) {
                 return Ok(false);
             }
-            last = Some(id);
-            at = at.pass(Component::ParentDir)?;
+            previous_id = Some(id);
+            current = current.traverse(Component::ParentDir)?;
         }
     }
 
-    /// Device and inode: the same for the same directory, by whatever path or mount.
-    #[allow(
-        clippy::unnecessary_cast,
-        reason = "their types differ between systems"
-    )]
-    pub(crate) fn id(&self) -> io::Result<(u64, u64)> {
-        let stat = self.metadata()?;
-        Ok((stat.st_dev as u64, stat.st_ino as u64))
+    /// Returns the error for a failed operation on the directory itself.
+    fn error(&self, operation: &'static str, source: impl Into<io::Error>) -> IoError {
+        self.entry_error(operation, OsStr::new(""), source)
+    }
+
+    /// Returns the error for a failed operation on the entry `name`.
+    fn entry_error(
+        &self,
+        operation: &'static str,
+        name: &OsStr,
+        source: impl Into<io::Error>,
+    ) -> IoError {
+        // Unlike `join`, collecting the components adds no trailing slash for an empty name.
+        let path = self.path.iter().chain(Path::new(name)).collect();
+        IoError {
+            doing: operation,
+            path,
+            source: source.into(),
+        }
     }
 }
 
@@ -251,21 +287,30 @@ impl AsFd for Directory {
     }
 }
 
-/// Whether a file system is mounted there, by the kernel: that needs Linux 5.8.
+/// Returns whether `stat` describes a directory.
+pub(super) fn is_directory(stat: &Stat) -> bool {
+    FileType::from_raw_mode(stat.st_mode) == FileType::Directory
+}
+
+/// Queries the kernel for whether `name` is the root of a mount. Returns `None` before Linux 5.8.
 #[cfg(any(target_os = "linux", target_os = "android"))]
 fn is_mount_root(directory: BorrowedFd<'_>, name: &OsStr) -> Option<bool> {
     use rustix::fs::{StatxAttributes, StatxFlags, statx};
-    let statx = statx(
+
+    let stat = statx(
         directory,
         name,
         AtFlags::SYMLINK_NOFOLLOW,
         StatxFlags::BASIC_STATS,
     )
     .ok()?;
-    let is_known = statx
+    if !stat
         .stx_attributes_mask
-        .contains(StatxAttributes::MOUNT_ROOT);
-    is_known.then(|| statx.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+        .contains(StatxAttributes::MOUNT_ROOT)
+    {
+        return None;
+    }
+    Some(stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android")))]

@@ -1,44 +1,43 @@
-//! Identity by which an entry is recognized after a crash, also in a copy of the volume, where its
-//! inode is another.
+//! Fingerprints by which recovery recognizes the old and the new version of an entry.
+//!
+//! An inode number alone is not enough, because it changes when the volume is copied.
 
-use std::ffi::OsStr;
 use std::io;
 
 use rustix::fs::{FileType, Stat};
 use serde::{Deserialize, Serialize};
 
-use super::directory::Directory;
-use super::disk::At;
+use super::disk::EntryRef;
 use super::error::{Error, IoError};
 
-/// Directories within directories that are counted.
-const MOST_DEPTH: u32 = 64;
+/// The maximum depth of the directories that contribute to a fingerprint.
+const MAX_DEPTH: u32 = 64;
 
-/// In nanoseconds.
-const SECOND: i64 = 1_000_000_000;
+const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
-/// A file or directory as it was when a replacement was decided.
+/// A summary of the metadata of a file or directory tree. It is stored in the journal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Recorded")]
-pub(crate) struct Identity {
-    /// Its inode. A copy has another one.
+pub(crate) struct EntryFingerprint {
+    /// The inode number of the entry. A copy has a different one.
     pub inode: u64,
-    /// Number of files and directories, itself included; 0 when only the inode was recorded.
+    /// The number of files and directories, including the entry itself. It is 0 if the journal
+    /// recorded only the inode.
     pub file_count: u64,
-    /// Bytes of all regular files.
+    /// The total size of all regular files, in bytes.
     pub total_len: u64,
-    /// Time at which the newest regular file was written, in nanoseconds since 1970. A copy of a
-    /// volume keeps it.
+    /// The latest modification time of a regular file, in nanoseconds since the Unix epoch. A copy
+    /// of the volume preserves it. It is `None` if there are no regular files.
     pub written_ns: Option<i64>,
 }
 
-/// An identity in a journal.
+/// The encodings of a fingerprint in a journal.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Recorded {
-    /// All that 0.1.0 wrote.
-    Inode(u64),
-    Whole {
+    /// Release 0.1.0 recorded only the inode.
+    InodeOnly(u64),
+    Full {
         inode: u64,
         file_count: u64,
         total_len: u64,
@@ -46,21 +45,16 @@ enum Recorded {
     },
 }
 
-impl From<Recorded> for Identity {
-    fn from(recorded: Recorded) -> Identity {
+impl From<Recorded> for EntryFingerprint {
+    fn from(recorded: Recorded) -> EntryFingerprint {
         match recorded {
-            Recorded::Inode(inode) => Identity {
-                inode,
-                file_count: 0,
-                total_len: 0,
-                written_ns: None,
-            },
-            Recorded::Whole {
+            Recorded::InodeOnly(inode) => EntryFingerprint::from_inode(inode),
+            Recorded::Full {
                 inode,
                 file_count,
                 total_len,
                 written_ns,
-            } => Identity {
+            } => EntryFingerprint {
                 inode,
                 file_count,
                 total_len,
@@ -70,58 +64,69 @@ impl From<Recorded> for Identity {
     }
 }
 
-impl Identity {
-    /// Identity of the present entry, if there is one. A symbolic link is itself.
-    pub(super) fn of(at: At<'_>) -> Result<Option<Identity>, Error> {
-        let Some(stat) = at.directory.look_at(at.name)? else {
-            return Ok(None);
-        };
-        let mut identity = Identity {
-            inode: stat.st_ino,
+impl EntryFingerprint {
+    fn from_inode(inode: u64) -> EntryFingerprint {
+        EntryFingerprint {
+            inode,
             file_count: 0,
             total_len: 0,
             written_ns: None,
-        };
-        identity.add(at.directory, at.name, &stat, MOST_DEPTH)?;
-        Ok(Some(identity))
+        }
     }
 
-    /// Whether it has the files of the recorded one, as far as that can be seen without reading
-    /// them.
-    pub(super) fn has_contents_of(&self, recorded: &Identity) -> bool {
+    /// Computes the fingerprint of `entry` if it exists. Symbolic links are not followed.
+    pub(super) fn compute(entry: EntryRef<'_>) -> Result<Option<EntryFingerprint>, Error> {
+        let Some(stat) = entry.directory.lstat(entry.name)? else {
+            return Ok(None);
+        };
+        let mut fingerprint = EntryFingerprint::from_inode(stat.st_ino);
+        fingerprint.add_tree(entry, &stat, MAX_DEPTH)?;
+        Ok(Some(fingerprint))
+    }
+
+    /// Returns whether the entry has the same content as `recorded`, according to metadata alone.
+    pub(super) fn matches_content(&self, recorded: &EntryFingerprint) -> bool {
         if recorded.file_count == 0 {
             return self.inode == recorded.inode;
         }
-        // Some copies keep full seconds only, tar's among them.
-        let in_seconds = recorded
+        // Some tools, such as tar, truncate times to seconds when they copy a file.
+        let truncated_ns = recorded
             .written_ns
-            .map(|written| written - written % SECOND);
-        (self.file_count, self.total_len) == (recorded.file_count, recorded.total_len)
-            && [recorded.written_ns, in_seconds].contains(&self.written_ns)
+            .map(|nanos| nanos - nanos % NANOS_PER_SECOND);
+        let has_same_time =
+            self.written_ns == recorded.written_ns || self.written_ns == truncated_ns;
+        has_same_time
+            && self.file_count == recorded.file_count
+            && self.total_len == recorded.total_len
     }
 
-    fn add(
+    /// Adds `entry`, whose metadata is `stat`, and everything below it to the totals.
+    fn add_tree(
         &mut self,
-        directory: &Directory,
-        name: &OsStr,
+        entry: EntryRef<'_>,
         stat: &Stat,
-        depth: u32,
+        remaining_depth: u32,
     ) -> Result<(), IoError> {
         self.file_count += 1;
         match FileType::from_raw_mode(stat.st_mode) {
             FileType::RegularFile => {
                 self.total_len += u64::try_from(stat.st_size).unwrap_or_default();
-                self.written_ns = self.written_ns.max(Some(written_ns(stat)));
+                self.written_ns = self.written_ns.max(Some(mtime_ns(stat)));
             }
-            FileType::Directory if depth > 0 => {
-                let inner = match directory.child(name) {
-                    // What this user may not read is not counted, now and later.
+            FileType::Directory if remaining_depth > 0 => {
+                let directory = match entry.directory.child(entry.name) {
+                    Ok(directory) => directory,
+                    // Recovery skips an unreadable directory too, so the fingerprints still match.
                     Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Ok(()),
-                    inner => inner?,
+                    Err(error) => return Err(error),
                 };
-                for (name, _) in inner.entries()? {
-                    if let Some(stat) = inner.look_at(&name)? {
-                        self.add(&inner, &name, &stat, depth - 1)?;
+                for (name, _) in directory.entries()? {
+                    if let Some(stat) = directory.lstat(&name)? {
+                        self.add_tree(
+                            EntryRef::new(&directory, &name),
+                            &stat,
+                            remaining_depth - 1,
+                        )?;
                     }
                 }
             }
@@ -131,8 +136,30 @@ impl Identity {
     }
 }
 
-fn written_ns(stat: &Stat) -> i64 {
+/// Returns the modification time in nanoseconds since the Unix epoch.
+fn mtime_ns(stat: &Stat) -> i64 {
+    let subsecond_ns = i64::try_from(stat.st_mtime_nsec).unwrap_or_default();
     stat.st_mtime
-        .saturating_mul(SECOND)
-        .saturating_add(i64::try_from(stat.st_mtime_nsec).unwrap_or_default())
+        .saturating_mul(NANOS_PER_SECOND)
+        .saturating_add(subsecond_ns)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::durable::Directory;
+
+    /// Raft creates no deeply nested directories, and the traversal must terminate.
+    #[test]
+    fn fingerprint_stops_at_depth_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("x/".repeat(70))).unwrap();
+        let directory = Directory::open(dir.path()).unwrap();
+
+        let fingerprint = EntryFingerprint::compute(EntryRef::new(&directory, "x"))
+            .unwrap()
+            .unwrap();
+        assert_eq!(fingerprint.file_count, 65);
+        assert_eq!(fingerprint.written_ns, None);
+    }
 }

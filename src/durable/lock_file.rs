@@ -1,147 +1,90 @@
-//! flock with a deadline, and the lock that other machines know: a flock on a file. File systems of networks pass that on to
-//! their server, and one on a directory they don't. (flock(2), NFS details; Linux fs/fuse/file.c fuse_file_flock)
+//! A lock file, which excludes other hosts from a directory on a network file system.
+//!
+//! Network file systems forward the lock on a file to their server, but not the lock on a
+//! directory. (flock(2), NFS details; Linux fs/fuse/file.c fuse_file_flock)
 
 use std::fs::File;
 use std::io;
-use std::os::fd::AsFd;
 use std::os::unix::fs::MetadataExt;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use rustix::fs::{FlockOperation, Mode, OFlags, flock, openat};
+use rustix::fs::{Mode, OFlags, openat};
 use rustix::io::Errno;
 
 use super::directory::Directory;
+use super::flock::{LockKind, flock_until};
 
-/// It is there only while it is held, unless a call is killed; the next one uses it then.
-const NAME: &str = ".op-conductor-init~lock";
+/// The name of the lock file. The file exists only while the lock is held. A crash leaves it behind
+/// unlocked, and the next process reuses it.
+const LOCK_FILE: &str = ".op-conductor-init~lock";
 
-/// Holds the lock of a directory until it is dropped.
+/// A guard that holds the lock file of a directory, and removes the file when it is dropped.
 #[derive(Debug)]
 pub(super) struct LockFile {
     directory: Directory,
     _file: File,
 }
 
-/// Another call has the lock.
-pub(super) struct Busy;
+/// Another process held the lock until the deadline.
+#[derive(Debug)]
+pub(super) struct LockTimedOut;
 
 impl LockFile {
-    /// Waits for the lock of `directory`; none where files can't be made or locked.
-    pub(super) fn take(directory: &Directory, deadline: Instant) -> Result<Option<LockFile>, Busy> {
+    /// Waits until `deadline` for the lock file of `directory`. Returns `None` if files cannot be
+    /// created or locked there.
+    pub(super) fn acquire(
+        directory: &Directory,
+        deadline: Instant,
+    ) -> Result<Option<LockFile>, LockTimedOut> {
         loop {
-            let flags = OFlags::RDWR
-                | OFlags::CREATE
-                | OFlags::NOFOLLOW
-                | OFlags::CLOEXEC
-                | OFlags::NONBLOCK;
-            let Ok(file) = openat(directory, NAME, flags, Mode::RUSR | Mode::WUSR).map(File::from)
-            else {
+            let Ok(file) = open_or_create(directory) else {
                 return Ok(None);
             };
-            let locked = flock_until(&file, LockKind::Exclusive, deadline);
-            // Who had it has removed it, so others don't know this one.
-            let is_current =
-                matches!(locked, Ok(true)) && is_same(&file, directory).unwrap_or(false);
-            let directory = directory.try_clone();
-            match (locked, directory) {
-                (Ok(true), Ok(directory)) if is_current => {
-                    return Ok(Some(LockFile {
-                        directory,
-                        _file: file,
-                    }));
+            match flock_until(&file, LockKind::Exclusive, deadline) {
+                Ok(true) => {
+                    // The previous holder removes the file, and a lock on a removed file excludes
+                    // nobody. In that case, try again with a new file.
+                    if is_current_lock_file(&file, directory).unwrap_or(false)
+                        && let Ok(directory) = directory.try_clone()
+                    {
+                        return Ok(Some(LockFile {
+                            directory,
+                            _file: file,
+                        }));
+                    }
                 }
-                (Ok(false), _) => return Err(Busy),
-                (Err(error), _) if Errno::from_io_error(&error) != Some(Errno::STALE) => {
-                    return Ok(None);
-                }
-                _ if Instant::now() > deadline => return Err(Busy),
-                _ => {}
+                Ok(false) => return Err(LockTimedOut),
+                // The previous holder was on another host, and has removed the file.
+                Err(error) if Errno::from_io_error(&error) == Some(Errno::STALE) => {}
+                Err(_) => return Ok(None),
+            }
+            if Instant::now() > deadline {
+                return Err(LockTimedOut);
             }
         }
     }
 }
 
-/// Whether the file still has its name. Opened anew, because what is known of names may be old.
-fn is_same(file: &File, directory: &Directory) -> io::Result<bool> {
-    let named = directory.open_file(NAME)?.metadata()?;
-    let held = file.metadata()?;
-    Ok((named.dev(), named.ino()) == (held.dev(), held.ino()))
-}
-
 impl Drop for LockFile {
     fn drop(&mut self) {
-        // While it is held: nobody else can have it yet.
-        let _ = self.directory.remove_file(NAME);
+        // The file is removed while it is still locked, so it cannot be another process's lock.
+        let _ = self.directory.remove_file(LOCK_FILE);
     }
 }
 
-/// Time between attempts to get a lock. (bbolt bolt_unix.go flockRetryTimeout)
-pub(super) const POLL: Duration = Duration::from_millis(50);
-
-/// Others who may hold a lock at the same time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum LockKind {
-    /// Nobody.
-    Exclusive,
-    /// Others who only read.
-    Shared,
+fn open_or_create(directory: &Directory) -> io::Result<File> {
+    let flags =
+        OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::CLOEXEC | OFlags::NONBLOCK;
+    let fd = openat(directory, LOCK_FILE, flags, Mode::RUSR | Mode::WUSR)?;
+    Ok(File::from(fd))
 }
 
-/// A file whose flock ends when this is dropped. Closing it isn't enough: a program that another thread is just starting has all open
-/// files of this process, and with them their locks. (flock(2))
-#[derive(Debug)]
-pub(crate) struct Flock<F: AsFd = File>(pub(crate) F);
-
-impl<F: AsFd> Drop for Flock<F> {
-    fn drop(&mut self) {
-        unlock(&self.0);
-    }
-}
-
-/// Ends the flock on `file`, if there is one.
-pub(super) fn unlock(file: impl AsFd) {
-    let _ = flock(file, FlockOperation::Unlock);
-}
-
-/// Whether an error of a flock says that the file system has none.
-pub(crate) fn has_no_locks(error: &io::Error) -> bool {
-    // The last two are one number on Linux and two on macOS.
-    let unsupported = [
-        Errno::BADF,
-        Errno::NOLCK,
-        Errno::NOSYS,
-        Errno::OPNOTSUPP,
-        Errno::NOTSUP,
-    ];
-    Errno::from_io_error(error).is_some_and(|errno| unsupported.contains(&errno))
-}
-
-/// Takes the flock if it is free, and says so.
-pub(crate) fn try_flock(file: impl AsFd, kind: LockKind) -> io::Result<bool> {
-    let operation = match kind {
-        LockKind::Exclusive => FlockOperation::NonBlockingLockExclusive,
-        LockKind::Shared => FlockOperation::NonBlockingLockShared,
-    };
-    match flock(file, operation) {
-        Ok(()) => Ok(true),
-        Err(Errno::WOULDBLOCK | Errno::INTR) => Ok(false),
-        Err(errno) => Err(errno.into()),
-    }
-}
-
-/// Takes the flock, asking at least once; says whether it was had before `deadline`.
-pub(crate) fn flock_until(file: impl AsFd, kind: LockKind, deadline: Instant) -> io::Result<bool> {
-    loop {
-        if try_flock(&file, kind)? {
-            return Ok(true);
-        }
-        let left = deadline.saturating_duration_since(Instant::now());
-        if left.is_zero() {
-            return Ok(false);
-        }
-        sleep(left.min(POLL));
-    }
+/// Returns whether the lock file's name still refers to `file`. The name is opened again, because
+/// a plain lookup could be answered from a stale cache.
+fn is_current_lock_file(file: &File, directory: &Directory) -> io::Result<bool> {
+    let current = directory.open_file(LOCK_FILE)?.metadata()?;
+    let locked = file.metadata()?;
+    Ok(current.dev() == locked.dev() && current.ino() == locked.ino())
 }
 
 #[cfg(test)]
@@ -150,29 +93,43 @@ mod tests {
 
     use super::*;
 
+    fn acquire(directory: &Directory, timeout_ms: u64) -> Result<Option<LockFile>, LockTimedOut> {
+        LockFile::acquire(
+            directory,
+            Instant::now() + Duration::from_millis(timeout_ms),
+        )
+    }
+
     #[test]
-    fn one_call_at_a_time_has_the_lock_and_leaves_nothing() {
+    fn lock_file_is_exclusive_and_removed_on_release() {
         let dir = tempfile::tempdir().unwrap();
         let directory = Directory::open(dir.path()).unwrap();
-        let take = |wait| LockFile::take(&directory, Instant::now() + Duration::from_millis(wait));
-        let held = take(0).ok().flatten().unwrap();
-        assert!(take(0).is_err());
+        let lock = acquire(&directory, 0).unwrap().unwrap();
+        assert!(acquire(&directory, 0).is_err());
+
         std::thread::scope(|scope| {
-            let next = scope.spawn(|| take(5_000).ok().flatten().is_some());
+            let waiter = scope.spawn(|| acquire(&directory, 5_000).unwrap().is_some());
             std::thread::sleep(Duration::from_millis(100));
-            drop(held);
-            assert!(next.join().unwrap(), "who waited takes a new one");
+            drop(lock);
+            assert!(waiter.join().unwrap(), "the waiter locks a new file");
         });
         assert!(directory.entries().unwrap().is_empty());
-        std::fs::write(dir.path().join(NAME), "").unwrap();
-        assert!(
-            take(0).ok().flatten().is_some(),
-            "one that a killed call left is used"
-        );
-        std::fs::create_dir(dir.path().join(NAME)).unwrap();
-        assert!(
-            take(0).is_ok_and(|lock| lock.is_none()),
-            "no file can be made"
-        );
+    }
+
+    #[test]
+    fn lock_file_of_killed_process_is_reused() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(LOCK_FILE), "").unwrap();
+        let directory = Directory::open(dir.path()).unwrap();
+        assert!(acquire(&directory, 0).unwrap().is_some());
+        assert!(directory.entries().unwrap().is_empty());
+    }
+
+    #[test]
+    fn no_lock_is_taken_if_file_cannot_be_created() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir(dir.path().join(LOCK_FILE)).unwrap();
+        let directory = Directory::open(dir.path()).unwrap();
+        assert!(acquire(&directory, 0).unwrap().is_none());
     }
 }

@@ -1,5 +1,7 @@
-//! Opening and reading what somebody else may have put there, within bounds. Only for input that a
-//! user names in place of a file, as for `<(command)` or `-`, is anybody waited for.
+//! Opening and reading untrusted files, with size limits.
+//!
+//! Only [`open_input`] and [`read_input`] can block on another process, and only if the user asks
+//! for that with `-` or `<(command)`.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -11,46 +13,15 @@ use rustix::fs::{Mode, OFlags};
 
 use super::error::IoError;
 
-/// Opens a file for reading.
-///
-/// Opening a pipe waits until somebody writes to it, so nothing but a regular file is opened for
-/// good.
-///
-/// # Errors
-/// [`io::ErrorKind::InvalidInput`] for what is not a regular file; what the system says otherwise.
-pub fn open_file(path: &Path) -> io::Result<File> {
-    open(path, OFlags::empty())
-}
+/// The size of the read buffer. It is small enough to stay in a core's cache.
+const BUFFER_LEN: usize = 256 << 10;
+/// The first bytes of a gzip file: the magic number and the only compression method. (RFC 1952)
+const GZIP_MAGIC: &[u8] = b"\x1f\x8b\x08";
 
-/// Opens a file for reading, but not through a symbolic link of that name: it could lead to a file
-/// that only this user may read.
-///
-/// # Errors
-/// As [`open_file`], and `ELOOP` for a symbolic link.
-pub(crate) fn open_file_itself(path: &Path) -> io::Result<File> {
-    open(path, OFlags::NOFOLLOW)
-}
-
-fn open(path: &Path, more: OFlags) -> io::Result<File> {
-    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | more;
-    regular(File::from(rustix::fs::open(path, flags, Mode::empty())?))
-}
-
-/// Refuses what is not a regular file.
-pub(super) fn regular(file: File) -> io::Result<File> {
-    match file.metadata()?.is_file() {
-        true => Ok(file),
-        false => Err(io::Error::new(
-            io::ErrorKind::InvalidInput,
-            "expected a regular file",
-        )),
-    }
-}
-
-/// Reasons why a whole file can't be read.
+/// The reason why a file cannot be read into memory.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the messages say what they are")]
+#[expect(missing_docs, reason = "the error messages describe the variants")]
 pub enum ReadError {
     #[error(transparent)]
     Io(#[from] IoError),
@@ -59,22 +30,51 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// Whether the file doesn't exist.
+    /// Returns whether the file does not exist.
     pub fn is_not_found(&self) -> bool {
         matches!(self, ReadError::Io(error) if error.is_not_found())
     }
 }
 
-/// All bytes of a regular file that has at most `limit`.
-pub fn read_file(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
-    read_bounded(
-        open_file(path).map_err(IoError::when("reading", path))?,
-        path,
-        limit,
-    )
+/// Opens a regular file for reading. Unlike [`File::open`], this does not block on a named pipe.
+///
+/// # Errors
+/// Fails with [`io::ErrorKind::InvalidInput`] if `path` is not a regular file.
+pub fn open_file(path: &Path) -> io::Result<File> {
+    open_regular_file(path, OFlags::empty())
 }
 
-/// All bytes of `source`, which has at most `limit`; `path` says in an error what it is.
+/// Opens a file like [`open_file`], but fails with `ELOOP` if `path` is a symbolic link. A link
+/// could expose a file that only the current user is allowed to read.
+pub(crate) fn open_file_no_follow(path: &Path) -> io::Result<File> {
+    open_regular_file(path, OFlags::NOFOLLOW)
+}
+
+fn open_regular_file(path: &Path, extra_flags: OFlags) -> io::Result<File> {
+    let flags = OFlags::RDONLY | OFlags::CLOEXEC | OFlags::NONBLOCK | extra_flags;
+    let fd = rustix::fs::open(path, flags, Mode::empty())?;
+    require_regular_file(File::from(fd))
+}
+
+/// Returns `file` if it is a regular file, and an error otherwise.
+pub(super) fn require_regular_file(file: File) -> io::Result<File> {
+    if !file.metadata()?.is_file() {
+        return Err(not_a_regular_file());
+    }
+    Ok(file)
+}
+
+fn not_a_regular_file() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidInput, "expected a regular file")
+}
+
+/// Reads a regular file into memory. Fails if it is longer than `limit` bytes.
+pub fn read_file(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
+    let file = open_file(path).map_err(IoError::context("reading", path))?;
+    read_bounded(file, path, limit)
+}
+
+/// Reads `source` to its end. Fails if it is longer than `limit` bytes. `path` is used in errors.
 pub(crate) fn read_bounded(
     source: impl Read,
     path: &Path,
@@ -84,7 +84,7 @@ pub(crate) fn read_bounded(
     source
         .take(limit.saturating_add(1))
         .read_to_end(&mut bytes)
-        .map_err(IoError::when("reading", path))?;
+        .map_err(IoError::context("reading", path))?;
     if bytes.len() as u64 > limit {
         return Err(ReadError::TooLarge {
             path: path.to_owned(),
@@ -94,150 +94,149 @@ pub(crate) fn read_bounded(
     Ok(bytes)
 }
 
-/// Bytes that are read at a time: few enough to stay in a core's cache.
-const BUFFER_LEN: usize = 256 << 10;
-/// First bytes of a file that gzip made: its mark, and the only method there is. (RFC 1952)
-const GZIP: &[u8] = b"\x1f\x8b\x08";
-
-/// Opens it for reading; what gzip compressed is decompressed.
+/// Opens an input that the user named: a file, `<(command)`, or `-` for stdin. Gzip data is
+/// decompressed transparently.
 ///
 /// # Errors
-/// [`io::ErrorKind::InvalidInput`] for a named pipe: opening one waits for somebody who writes.
-pub(crate) fn open_given(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {
-    let source: Box<dyn Read + Send> = match path.as_os_str() == "-" {
-        true => Box::new(io::stdin()),
-        false if is_named_pipe(path)? => {
-            return Err(io::Error::new(
-                io::ErrorKind::InvalidInput,
-                "expected a regular file",
-            ));
-        }
-        false => Box::new(File::open(path)?),
+/// Fails with [`io::ErrorKind::InvalidInput`] for a named pipe, because opening one blocks until
+/// it has a writer.
+pub(crate) fn open_input(path: &Path) -> io::Result<Box<dyn BufRead + Send>> {
+    let source: Box<dyn Read + Send> = if path.as_os_str() == "-" {
+        Box::new(io::stdin())
+    } else if is_named_pipe(path)? {
+        return Err(not_a_regular_file());
+    } else {
+        Box::new(File::open(path)?)
     };
-    let mut first = Vec::with_capacity(GZIP.len());
     let mut source = BufReader::with_capacity(BUFFER_LEN, source);
-    (&mut source)
-        .take(GZIP.len() as u64)
-        .read_to_end(&mut first)?;
-    let is_compressed = first == GZIP;
-    let whole = io::Cursor::new(first).chain(source);
-    Ok(match is_compressed {
-        true => Box::new(BufReader::with_capacity(
+
+    let mut magic = Vec::with_capacity(GZIP_MAGIC.len());
+    source
+        .by_ref()
+        .take(GZIP_MAGIC.len() as u64)
+        .read_to_end(&mut magic)?;
+    let is_gzip = magic == GZIP_MAGIC;
+
+    // A pipe cannot be rewound, so the consumed bytes are put back in front of the stream.
+    let input = io::Cursor::new(magic).chain(source);
+    if is_gzip {
+        Ok(Box::new(BufReader::with_capacity(
             BUFFER_LEN,
-            MultiGzDecoder::new(whole),
-        )),
-        false => Box::new(whole),
-    })
+            MultiGzDecoder::new(input),
+        )))
+    } else {
+        Ok(Box::new(input))
+    }
 }
 
-/// All its bytes, of which there are at most `limit`.
-pub(crate) fn read_given(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
-    read_bounded(
-        open_given(path).map_err(IoError::when("reading", path))?,
-        path,
-        limit,
-    )
+/// Reads an input (see [`open_input`]) into memory. `limit` applies after decompression.
+pub(crate) fn read_input(path: &Path, limit: u64) -> Result<Vec<u8>, ReadError> {
+    let input = open_input(path).map_err(IoError::context("reading", path))?;
+    read_bounded(input, path, limit)
 }
 
-/// Whether it is a named pipe. What a shell opens for a command isn't one here: that is a link that
-/// leads to no path.
+/// Returns whether `path` is a named pipe. The pipe that a shell creates for `<(command)` does not
+/// count, because it has no path outside `/dev/fd`.
 fn is_named_pipe(path: &Path) -> io::Result<bool> {
     let is_pipe = path.metadata()?.file_type().is_fifo();
     Ok(is_pipe
         && path
             .canonicalize()
-            .is_ok_and(|real| !real.starts_with("/dev/fd")))
+            .is_ok_and(|resolved| !resolved.starts_with("/dev/fd")))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
     use std::io::Write;
     use std::os::fd::AsRawFd;
+    use std::process::Command;
 
     use super::*;
 
-    #[test]
-    fn only_a_regular_file_is_opened() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = |name: &str| directory.path().join(name);
-        std::fs::write(path("file"), "x").unwrap();
-        std::os::unix::fs::symlink("file", path("link")).unwrap();
-        assert!(
-            std::process::Command::new("mkfifo")
-                .arg(path("pipe"))
-                .status()
-                .unwrap()
-                .success()
-        );
-        let kind = |name: &str| {
-            open_file(&path(name))
-                .map(drop)
-                .map_err(|error| error.kind())
-        };
-        assert_eq!([kind("file"), kind("link")], [Ok(()), Ok(())]);
-        assert_eq!(
-            [kind("pipe"), kind("")],
-            [
-                Err(io::ErrorKind::InvalidInput),
-                Err(io::ErrorKind::InvalidInput)
-            ]
-        );
-        assert!(
-            open_file_itself(&path("file")).is_ok() && open_file_itself(&path("link")).is_err()
-        );
-        assert_eq!(kind("absent"), Err(io::ErrorKind::NotFound));
+    fn create_named_pipe(path: &Path) {
+        assert!(Command::new("mkfifo").arg(path).status().unwrap().success());
+    }
+
+    fn read_text(path: &Path) -> String {
+        String::from_utf8(read_input(path, 10_000).unwrap()).unwrap()
     }
 
     #[test]
-    fn a_file_longer_than_its_limit_is_refused_with_both() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("file");
-        std::fs::write(&path, "12345").unwrap();
-        assert_eq!(read_file(&path, 5).unwrap(), b"12345");
-        let error = read_file(&path, 4).unwrap_err();
-        assert!(matches!(error, ReadError::TooLarge { path: found, limit: 4 } if found == path));
+    fn open_file_accepts_only_regular_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("file");
+        let link = dir.path().join("link");
+        fs::write(&file, "x").unwrap();
+        std::os::unix::fs::symlink("file", &link).unwrap();
+        create_named_pipe(&dir.path().join("pipe"));
+
+        assert!(open_file(&file).is_ok());
+        assert!(open_file(&link).is_ok());
+        assert!(open_file_no_follow(&file).is_ok());
+        assert!(open_file_no_follow(&link).is_err());
+        for (name, expected) in [
+            ("pipe", io::ErrorKind::InvalidInput),
+            ("", io::ErrorKind::InvalidInput),
+            ("absent", io::ErrorKind::NotFound),
+        ] {
+            let error = open_file(&dir.path().join(name)).unwrap_err();
+            assert_eq!(error.kind(), expected, "{name:?}");
+        }
+    }
+
+    #[test]
+    fn oversized_file_is_rejected_with_path_and_limit() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("file");
+        fs::write(&file, "12345").unwrap();
+
+        assert_eq!(read_file(&file, 5).unwrap(), b"12345");
+        let error = read_file(&file, 4).unwrap_err();
+        assert!(matches!(error, ReadError::TooLarge { path, limit: 4 } if path == file));
         assert!(
-            read_file(&directory.path().join("absent"), 5)
+            read_file(&dir.path().join("absent"), 5)
                 .unwrap_err()
                 .is_not_found()
         );
     }
 
     #[test]
-    fn a_pipe_and_a_compressed_file_are_read_as_the_file_itself() {
-        let directory = tempfile::tempdir().unwrap();
-        let path = |name: &str| directory.path().join(name);
+    fn read_input_reads_plain_and_gzip_files() {
+        let dir = tempfile::tempdir().unwrap();
         let text = "text\n".repeat(1000);
-        std::fs::write(path("plain"), &text).unwrap();
-        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
-        gzip.write_all(text.as_bytes()).unwrap();
-        // As `cat one.gz two.gz` makes it.
-        std::fs::write(path("gz"), gzip.finish().unwrap().repeat(2)).unwrap();
-        std::fs::write(path("short"), "ab").unwrap();
-        let read = |path: &Path| String::from_utf8(read_given(path, 10_000).unwrap()).unwrap();
-        assert!(read(&path("plain")) == text && read(&path("gz")) == text.repeat(2));
-        assert_eq!(read(&path("short")), "ab");
+        for content in [text.as_str(), "ab"] {
+            let plain = dir.path().join("plain");
+            fs::write(&plain, content).unwrap();
+            assert_eq!(read_text(&plain), content);
+        }
+
+        let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        encoder.write_all(text.as_bytes()).unwrap();
+        let compressed = dir.path().join("gz");
+        // The file has two gzip members, like the output of `cat one.gz two.gz`.
+        fs::write(&compressed, encoder.finish().unwrap().repeat(2)).unwrap();
+        assert_eq!(read_text(&compressed), text.repeat(2));
         assert!(matches!(
-            read_given(&path("gz"), 9_999),
+            read_input(&compressed, 9_999),
             Err(ReadError::TooLarge { .. })
         ));
+    }
+
+    #[test]
+    fn input_may_be_an_anonymous_pipe_but_not_a_named_pipe() {
         let (reader, mut writer) = io::pipe().unwrap();
         writer.write_all(b"from a pipe").unwrap();
         drop(writer);
+        let anonymous = format!("/dev/fd/{}", reader.as_raw_fd());
+        assert_eq!(read_text(Path::new(&anonymous)), "from a pipe");
+
+        let dir = tempfile::tempdir().unwrap();
+        let named = dir.path().join("pipe");
+        create_named_pipe(&named);
         assert_eq!(
-            read(Path::new(&format!("/dev/fd/{}", reader.as_raw_fd()))),
-            "from a pipe"
-        );
-        assert!(
-            std::process::Command::new("mkfifo")
-                .arg(path("pipe"))
-                .status()
-                .unwrap()
-                .success()
-        );
-        assert_eq!(
-            open_given(&path("pipe")).err().map(|error| error.kind()),
-            Some(io::ErrorKind::InvalidInput)
+            open_input(&named).err().unwrap().kind(),
+            io::ErrorKind::InvalidInput
         );
     }
 }

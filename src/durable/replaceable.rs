@@ -1,4 +1,4 @@
-//! Entries that can't be replaced by renaming, or would be left behind by it.
+//! Checks for symbolic links and mount points, which a rename cannot replace correctly.
 
 use std::ffi::OsStr;
 use std::io;
@@ -8,18 +8,24 @@ use rustix::fs::FileType;
 use super::directory::Directory;
 use super::error::{Error, IoError};
 
-/// Whether a link of this name, in an entry that is replaced, leads to something that must not stay behind.
-pub(crate) type Guarded = fn(&OsStr) -> bool;
+/// Returns whether a symbolic link of the given name prevents its directory from being replaced,
+/// because the link's target is state that would be left behind.
+pub(crate) type LinkGuard = fn(&OsStr) -> bool;
 
-/// Checks that an entry can be replaced as a whole: it is itself no link or mount point, and has neither a mount point nor a link of a
-/// guarded name.
+/// Checks that the entry `name` can be replaced as a unit.
+///
+/// The entry must not be a symbolic link or a mount point, and must not directly contain a mount
+/// point or a guarded link. The rename would move these away with the directory, but the next
+/// mount, or whoever created the link, would put the old state back on top of the new state.
 pub(super) fn check_replaceable(
-    directory: &Directory,
+    parent: &Directory,
     name: &OsStr,
-    is_guarded: Guarded,
+    is_guarded: LinkGuard,
 ) -> Result<(), Error> {
-    check_itself(directory, name)?;
-    let inside = match directory.child(name) {
+    reject_link_or_mount(parent, name)?;
+
+    let directory = match parent.child(name) {
+        Ok(directory) => directory,
         Err(error)
             if matches!(
                 error.kind(),
@@ -28,31 +34,30 @@ pub(super) fn check_replaceable(
         {
             return Ok(());
         }
-        inside => inside?,
+        Err(error) => return Err(error.into()),
     };
-    // Gone with the directory, a link or a mount would come back over other state: at the next mount, or by who made it.
-    for (name, kind) in inside.entries()? {
-        if kind != FileType::Symlink || is_guarded(&name) {
-            check_itself(&inside, &name)?;
+    for (child_name, file_type) in directory.entries()? {
+        if file_type != FileType::Symlink || is_guarded(&child_name) {
+            reject_link_or_mount(&directory, &child_name)?;
         }
     }
     Ok(())
 }
 
-/// Checks that what is called `name` is neither a link nor a mount point.
-pub(super) fn check_itself(directory: &Directory, name: &OsStr) -> Result<(), Error> {
-    let path = directory.path().join(name);
-    match directory.look_at(name)? {
-        Some(stat) if FileType::from_raw_mode(stat.st_mode) == FileType::Symlink => {
-            Err(Error::Symlink { path })
-        }
-        Some(_)
-            if directory
-                .is_mount_point(name)
-                .map_err(IoError::when("inspecting", &path))? =>
-        {
-            Err(Error::MountPoint { path })
-        }
-        _ => Ok(()),
+/// Fails if the entry `name` is a symbolic link or a mount point.
+pub(super) fn reject_link_or_mount(parent: &Directory, name: &OsStr) -> Result<(), Error> {
+    let Some(stat) = parent.lstat(name)? else {
+        return Ok(());
+    };
+    let path = parent.path().join(name);
+    if FileType::from_raw_mode(stat.st_mode) == FileType::Symlink {
+        return Err(Error::Symlink { path });
     }
+    if parent
+        .is_mount_point(name)
+        .map_err(IoError::context("inspecting", &path))?
+    {
+        return Err(Error::MountPoint { path });
+    }
+    Ok(())
 }

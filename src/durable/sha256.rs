@@ -1,10 +1,10 @@
-//! SHA-256 in hexadecimal digits.
+//! SHA-256 digests as hexadecimal strings.
 
 use std::fmt;
 
 use ring::digest::{Context, SHA256, digest};
 
-/// The hash of bytes that come in parts.
+/// An incremental SHA-256 hasher.
 #[derive(Clone)]
 pub(crate) struct Sha256(Context);
 
@@ -21,17 +21,18 @@ impl fmt::Debug for Sha256 {
 }
 
 impl Sha256 {
+    /// Adds `bytes` to the hashed data.
     pub(crate) fn update(&mut self, bytes: impl AsRef<[u8]>) {
         self.0.update(bytes.as_ref());
     }
 
-    /// 64 digits.
+    /// Returns the digest as 64 lowercase hexadecimal digits.
     pub(crate) fn finish(self) -> String {
         const_hex::encode(self.0.finish())
     }
 }
 
-/// The hash of `bytes`, 64 digits.
+/// Returns the digest of `bytes` as 64 lowercase hexadecimal digits.
 pub(crate) fn sha256(bytes: impl AsRef<[u8]>) -> String {
     const_hex::encode(digest(&SHA256, bytes.as_ref()))
 }
@@ -40,15 +41,16 @@ pub(crate) fn sha256(bytes: impl AsRef<[u8]>) -> String {
 mod tests {
     use super::*;
 
-    /// FIPS 180-2, appendix B.2.
+    /// The test vector is from FIPS 180-2, appendix B.2.
     #[test]
-    fn the_hash_is_that_of_the_standard_whole_and_in_parts() {
+    fn one_shot_and_incremental_digests_match_test_vector() {
         let text = "abcdbcdecdefdefgefghfghighijhijkijkljklmklmnlmnomnopnopq";
         let expected = "248d6a61d20638b8e5c026930c3e6039a33ce45964ff2167f6ecedd419db06c1";
-        let mut parts = Sha256::default();
-        text.as_bytes()
-            .chunks(9)
-            .for_each(|part| parts.update(part));
-        assert_eq!([sha256(text), parts.finish()], [expected; 2]);
+        let mut hasher = Sha256::default();
+        for chunk in text.as_bytes().chunks(9) {
+            hasher.update(chunk);
+        }
+        assert_eq!(sha256(text), expected);
+        assert_eq!(hasher.finish(), expected);
     }
 }

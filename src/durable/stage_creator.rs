@@ -1,17 +1,19 @@
-//! The call that makes a stage, and whether it may still be at work.
+//! Identifies the process that created a stage, and decides whether it may still be running.
 //!
-//! A flock on a directory says it only to whom it reaches. One on NFS or FUSE is known to one mount
-//! of one machine, and a server that exports a directory doesn't see those of its clients. (Linux
-//! fs/nfs/dir.c nfs_dir_operations and fs/fuse/dir.c fuse_dir_operations have no flock) So a stage
-//! says in its name who makes it, from the moment it exists:
+//! Acquiring the lock on a directory proves that its previous holder has exited only if both
+//! processes see the same locks. On NFS and FUSE, a directory lock is local to one mount on one
+//! host, and the exporting server does not see the locks of its clients. (Linux fs/nfs/dir.c
+//! nfs_dir_operations and fs/fuse/dir.c fuse_dir_operations have no flock)
+//!
+//! A stage therefore has its creator in its name, from the moment it exists:
 //!
 //! ```text
 //! .op-conductor-init~new-3fg0q1vk2m7d.seq-1.4242.7f3a9c0e.fe01.disk
-//!                        random       host  process  boot device kind of file system
+//!                        random       host  pid  boot id  device, file system kind
 //! ```
 //!
-//! Nobody removes or settles the stage of a call that a lock doesn't reach, unless nothing has
-//! changed in it for a long time.
+//! If we cannot see the creator's locks, its stage is neither removed nor recovered until it has
+//! been idle for a long time.
 
 use std::ffi::OsStr;
 use std::time::Duration;
@@ -20,230 +22,270 @@ use std::{fmt, io};
 use rustix::system::uname;
 
 use super::directory::Directory;
-use super::utc_now;
-use super::volume::is_disk;
+use super::names::utc_now;
+use super::volume::is_local_file_system;
 
-/// Time without a change in a stage after which its call counts as ended, for one that may still be
-/// copying: shorter than a day, so that a daily backup removes what the last one left.
-pub(super) const COPYING: Duration = Duration::from_secs(12 * 60 * 60);
-/// The same after the commit point, when only renames are left.
-pub(super) const SWAPPING: Duration = Duration::from_secs(10 * 60);
+/// The idle time after which an uncommitted stage counts as abandoned. It is shorter than a day, so
+/// that a daily backup removes what the previous one left.
+pub(super) const STAGING_IDLE_TIMEOUT: Duration = Duration::from_secs(12 * 60 * 60);
+/// The idle time after which a committed stage counts as interrupted. Only renames remain by then.
+pub(super) const SWAP_IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
-/// Letters of a host's name that a stage has in its own.
-const HOST_LEN: usize = 64;
-/// Digits of the id of a boot that tell one from another.
-const BOOT_LEN: usize = 8;
-/// Directories within directories that are looked at.
-const MOST_DEPTH: u32 = 8;
+/// The maximum number of characters of the host name in a stage's name.
+const MAX_HOST_LEN: usize = 64;
+/// The number of digits of the boot id in a stage's name.
+const BOOT_ID_LEN: usize = 8;
+/// The maximum depth of the directories that are searched for recent changes.
+const MAX_DEPTH: u32 = 8;
 
-/// The call that makes a stage, as the stage's name has it.
+/// A process that creates stages. `Display` formats it as the suffix of a stage's name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Maker {
-    /// Name of its machine or container.
+pub(super) struct StageCreator {
+    /// The name of the host or container.
     pub(super) host: String,
-    /// Number of its process there.
-    pub(super) process: u32,
-    /// The boot of its kernel; none where that has no id.
-    boot: Option<String>,
-    /// The mounted file system by which it reaches the stage.
+    /// The process id on that host.
+    pub(super) pid: u32,
+    /// The first digits of the kernel's boot id, if the kernel has one.
+    boot_id: Option<String>,
+    /// The device number of the mount through which the process accesses the stage.
     device: u64,
-    /// Whether that is on a disk or in memory, which one kernel has for itself.
-    is_disk: bool,
+    /// Whether that file system is local, so that only one kernel uses it at a time.
+    is_local: bool,
 }
 
-impl Maker {
-    /// This process, at work in `directory`.
-    pub(super) fn here(directory: &Directory) -> io::Result<Maker> {
-        let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok();
-        let letter = |letter: char| {
-            if letter.is_ascii_alphanumeric() {
-                letter
-            } else {
-                '-'
-            }
-        };
-        Ok(Maker {
-            host: uname()
-                .nodename()
-                .to_string_lossy()
-                .chars()
-                .take(HOST_LEN)
-                .map(letter)
-                .collect(),
-            process: std::process::id(),
-            boot: boot.and_then(|id| Some(id.get(..BOOT_LEN)?.to_owned())),
-            device: directory.id()?.0,
-            is_disk: is_disk(directory)?,
+impl StageCreator {
+    /// Describes the current process as the creator of a stage in `directory`.
+    pub(super) fn current(directory: &Directory) -> io::Result<StageCreator> {
+        let boot_id = read_boot_id();
+        let host = sanitized_host_name();
+        let pid = std::process::id();
+        let (device, _inode) = directory.id()?;
+        let is_local = is_local_file_system(directory)?;
+        Ok(StageCreator {
+            host,
+            pid,
+            boot_id,
+            device,
+            is_local,
         })
     }
 
-    /// The one in the name of a stage; none for a stage that 0.2.0 or an older release made.
-    pub(super) fn in_name(name: &OsStr) -> Option<Maker> {
-        let mut parts = name.to_str()?.split('.').rev();
-        let is_disk = match parts.next()? {
+    /// Parses the creator from a stage's name. Releases up to 0.2.0 did not record one.
+    pub(super) fn from_stage_name(name: &OsStr) -> Option<StageCreator> {
+        let mut fields = name.to_str()?.split('.').rev();
+        let is_local = match fields.next()? {
             "disk" => true,
             "shared" => false,
             _ => return None,
         };
-        let device = u64::from_str_radix(parts.next()?, 16).ok()?;
-        let boot = Some(parts.next()?)
-            .filter(|boot| !boot.is_empty())
-            .map(str::to_owned);
-        Some(Maker {
-            process: parts.next()?.parse().ok()?,
-            host: parts.next()?.to_owned(),
-            boot,
+        let device = u64::from_str_radix(fields.next()?, 16).ok()?;
+        let boot_id = match fields.next()? {
+            "" => None,
+            id => Some(id.to_owned()),
+        };
+        let pid = fields.next()?.parse().ok()?;
+        let host = fields.next()?.to_owned();
+        Some(StageCreator {
+            host,
+            pid,
+            boot_id,
             device,
-            is_disk,
+            is_local,
         })
     }
 
-    /// Whether a lock of this call is known to `other`: both reach the directory by the same
-    /// mounted file system.
-    fn shares_locks_with(&self, other: &Maker) -> bool {
-        let is_same_kernel =
-            self.boot == other.boot && (self.boot.is_some() || (self.is_disk && other.is_disk));
-        is_same_kernel && self.device == other.device
+    /// Returns whether both processes see the same locks, because they use the same mounted file
+    /// system under the same kernel.
+    fn shares_locks_with(&self, other: &StageCreator) -> bool {
+        // Without boot ids, only a local file system rules out a second kernel.
+        let is_kernel_identifiable = self.boot_id.is_some() || (self.is_local && other.is_local);
+        is_kernel_identifiable && self.boot_id == other.boot_id && self.device == other.device
     }
 
-    /// Whether this call's kernel has ended: `now` has the same disk, and one kernel has it at a
-    /// time.
-    fn is_before(&self, now: &Maker) -> bool {
-        self.is_disk && now.is_disk && self.boot != now.boot
+    /// Returns whether this process ran under a kernel that has since stopped. That is certain if
+    /// `current` accesses the same local disk under a different boot id.
+    fn is_from_earlier_boot(&self, current: &StageCreator) -> bool {
+        self.is_local && current.is_local && self.boot_id != current.boot_id
     }
 }
 
-impl fmt::Display for Maker {
+impl fmt::Display for StageCreator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Maker {
-            host,
-            process,
-            boot,
-            device,
-            is_disk,
-        } = self;
-        let kind = if *is_disk { "disk" } else { "shared" };
+        let boot_id = self.boot_id.as_deref().unwrap_or_default();
+        let kind = if self.is_local { "disk" } else { "shared" };
         write!(
             f,
-            "{host}.{process}.{}.{device:x}.{kind}",
-            boot.as_deref().unwrap_or_default()
+            "{}.{}.{boot_id}.{:x}.{kind}",
+            self.host, self.pid, self.device
         )
     }
 }
 
-/// Whether the call that made `stage` may still be at work. `here` holds the lock that it would
-/// have, if that reaches so far.
-pub(super) fn may_be_at_work(
+/// Returns the first digits of the boot id, which only Linux provides.
+fn read_boot_id() -> Option<String> {
+    let boot_id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
+    boot_id.get(..BOOT_ID_LEN).map(str::to_owned)
+}
+
+/// Returns the truncated host name, with a hyphen for each character that is not alphanumeric.
+fn sanitized_host_name() -> String {
+    uname()
+        .nodename()
+        .to_string_lossy()
+        .chars()
+        .take(MAX_HOST_LEN)
+        .map(|character| {
+            if character.is_ascii_alphanumeric() {
+                character
+            } else {
+                '-'
+            }
+        })
+        .collect()
+}
+
+/// Returns whether the creator of `stage` may still be running.
+///
+/// The `current` process must hold the lock that a running creator would hold.
+pub(super) fn may_be_in_use(
     stage: &Directory,
-    here: &Maker,
-    patience: Duration,
+    current: &StageCreator,
+    idle_timeout: Duration,
 ) -> io::Result<bool> {
-    let is_known = match Maker::in_name(stage.name()) {
-        Some(maker) => maker.shares_locks_with(here) || maker.is_before(here),
-        None => here.is_disk,
+    let has_creator_exited = match StageCreator::from_stage_name(stage.name()) {
+        Some(creator) => {
+            creator.shares_locks_with(current) || creator.is_from_earlier_boot(current)
+        }
+        None => current.is_local,
     };
-    Ok(!is_known && !is_quiet(stage, patience)?)
+    Ok(!has_creator_exited && !is_idle(stage, idle_timeout)?)
 }
 
-/// Whether nothing has changed in a stage for so long, by its file system's clock and by this
-/// machine's.
-fn is_quiet(stage: &Directory, patience: Duration) -> io::Result<bool> {
-    let changed = newest_change(stage, MOST_DEPTH)?;
-    let seconds = i64::try_from(patience.as_secs()).unwrap_or(i64::MAX);
-    Ok(utc_now().as_second().saturating_sub(changed) > seconds)
+/// Returns whether nothing in `stage` was modified during the last `idle_timeout`. This compares
+/// the file system's timestamps with the local clock.
+fn is_idle(stage: &Directory, idle_timeout: Duration) -> io::Result<bool> {
+    let modified_secs = latest_mtime_secs(stage, MAX_DEPTH)?;
+    let idle_secs = utc_now().as_second().saturating_sub(modified_secs);
+    Ok(idle_secs > i64::try_from(idle_timeout.as_secs()).unwrap_or(i64::MAX))
 }
 
-/// In seconds since 1970.
-#[allow(clippy::unnecessary_cast, reason = "its type differs between systems")]
-fn newest_change(directory: &Directory, depth: u32) -> io::Result<i64> {
-    let mut newest = directory.metadata()?.st_mtime as i64;
+/// Returns the latest modification time in a directory tree, in seconds since the Unix epoch.
+#[allow(
+    clippy::unnecessary_cast,
+    reason = "the field type differs between platforms"
+)]
+fn latest_mtime_secs(directory: &Directory, remaining_depth: u32) -> io::Result<i64> {
+    let mut latest = directory.stat()?.st_mtime as i64;
     for (name, _) in directory.entries()? {
-        let Some(stat) = directory.look_at(&name)? else {
+        let Some(stat) = directory.lstat(&name)? else {
             continue;
         };
-        newest = newest.max(stat.st_mtime as i64);
-        if let Some(inner) = depth
-            .checked_sub(1)
-            .and_then(|_| directory.child(&name).ok())
+        latest = latest.max(stat.st_mtime as i64);
+        if remaining_depth > 0
+            && let Ok(subdir) = directory.child(&name)
         {
-            newest = newest.max(newest_change(&inner, depth - 1)?);
+            latest = latest.max(latest_mtime_secs(&subdir, remaining_depth - 1)?);
         }
     }
-    Ok(newest)
+    Ok(latest)
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+    use std::path::Path;
+    use std::time::SystemTime;
+
     use super::*;
 
-    fn maker(boot: &str, device: u64, is_disk: bool) -> Maker {
-        let boot = Some(boot.to_owned()).filter(|boot| !boot.is_empty());
-        Maker {
+    /// Returns a process that uses a local disk.
+    fn on_local_disk(boot_id: Option<&str>, device: u64) -> StageCreator {
+        StageCreator {
             host: "seq-1".to_owned(),
-            process: 42,
-            boot,
+            pid: 42,
+            boot_id: boot_id.map(str::to_owned),
             device,
-            is_disk,
+            is_local: true,
         }
     }
 
-    #[test]
-    fn a_stage_has_its_maker_in_its_name() {
-        for made in [maker("7f3a9c0e", 0xfe01, true), maker("", 0, false)] {
-            let name = format!(".op-conductor-init-x7rq2w.{made}");
-            assert_eq!(Maker::in_name(name.as_ref()), Some(made));
+    /// Returns a process that uses a network mount.
+    fn on_network(boot_id: Option<&str>, device: u64) -> StageCreator {
+        StageCreator {
+            is_local: false,
+            ..on_local_disk(boot_id, device)
         }
-        for released in [
+    }
+
+    fn create_stage(parent: &Path, creator: &StageCreator) -> Directory {
+        let path = parent.join(format!("x.{creator}"));
+        fs::create_dir(&path).unwrap();
+        Directory::open(&path).unwrap()
+    }
+
+    /// Sets the modification time of `path` to well before the idle timeout.
+    fn backdate(path: &Path) {
+        let modified = SystemTime::now() - STAGING_IDLE_TIMEOUT * 2;
+        fs::File::open(path)
+            .unwrap()
+            .set_modified(modified)
+            .unwrap();
+    }
+
+    #[test]
+    fn creator_round_trips_through_stage_name() {
+        for creator in [on_local_disk(Some("7f3a9c0e"), 0xfe01), on_network(None, 0)] {
+            let name = format!(".op-conductor-init-x7rq2w.{creator}");
+            assert_eq!(StageCreator::from_stage_name(name.as_ref()), Some(creator));
+        }
+        for legacy_name in [
             ".op-conductor-init-x7Rq2w",
             ".op-conductor-init~new-raft-backup-20260131-235959.tar.zst",
         ] {
-            assert_eq!(Maker::in_name(released.as_ref()), None);
+            assert_eq!(StageCreator::from_stage_name(legacy_name.as_ref()), None);
         }
     }
 
     #[test]
-    fn a_call_has_ended_only_where_its_lock_or_its_disk_says_so() {
-        let here = maker("a", 1, true);
-        let (mount, other_mount) = (maker("a", 2, false), maker("a", 3, false));
-        for (made, seen_by, is_known) in [
-            (maker("a", 1, true), &here, true),
-            (maker("b", 7, true), &here, true), // before a reboot
-            (maker("b", 7, false), &here, false), // a client of this machine's NFS
-            (maker("b", 7, true), &mount, false), // the machine that exports the directory
-            (maker("a", 2, false), &mount, true),
-            (maker("a", 3, false), &mount, false),
-            (maker("a", 2, false), &other_mount, false),
-            (maker("b", 2, false), &mount, false),
-            (maker("", 2, false), &maker("", 2, false), false), // kernels that can't be told apart
+    fn stage_is_in_use_unless_lock_or_reboot_proves_that_creator_exited() {
+        let local = on_local_disk(Some("a"), 1);
+        let mount = on_network(Some("a"), 2);
+        let other_mount = on_network(Some("a"), 3);
+        for (creator, current, is_in_use) in [
+            (on_local_disk(Some("a"), 1), &local, false),
+            // The host was rebooted.
+            (on_local_disk(Some("b"), 7), &local, false),
+            // The creator is an NFS client of this host.
+            (on_network(Some("b"), 7), &local, true),
+            // The creator runs on the host that exports the directory.
+            (on_local_disk(Some("b"), 7), &mount, true),
+            (on_network(Some("a"), 2), &mount, false),
+            (on_network(Some("a"), 3), &mount, true),
+            (on_network(Some("a"), 2), &other_mount, true),
+            (on_network(Some("b"), 2), &mount, true),
+            // Without boot ids, the kernels cannot be distinguished.
+            (on_network(None, 2), &on_network(None, 2), true),
         ] {
             let dir = tempfile::tempdir().unwrap();
-            std::fs::create_dir(dir.path().join(format!("x.{made}"))).unwrap();
-            let stage = Directory::open(&dir.path().join(format!("x.{made}"))).unwrap();
-            assert_eq!(
-                may_be_at_work(&stage, seen_by, COPYING).unwrap(),
-                !is_known,
-                "{made} seen by {seen_by}"
-            );
+            let stage = create_stage(dir.path(), &creator);
+            let actual = may_be_in_use(&stage, current, STAGING_IDLE_TIMEOUT).unwrap();
+            assert_eq!(actual, is_in_use, "{creator} seen by {current}");
         }
     }
 
     #[test]
-    fn a_stage_of_another_machine_is_left_over_when_nothing_in_it_is_new() {
+    fn stage_of_another_host_is_abandoned_once_all_its_files_are_idle() {
         let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join(format!("x.{}", maker("b", 7, false)));
-        std::fs::create_dir_all(path.join("new")).unwrap();
-        std::fs::write(path.join("new/db"), "").unwrap();
-        let stage = Directory::open(&path).unwrap();
-        let set_age = |path: &std::path::Path, age: Duration| {
-            let file = std::fs::File::open(path).unwrap();
-            file.set_modified(std::time::SystemTime::now() - age)
-                .unwrap();
-        };
-        let may_be_at_work = || may_be_at_work(&stage, &maker("a", 1, true), COPYING).unwrap();
-        set_age(&path, COPYING * 2);
-        set_age(&path.join("new"), COPYING * 2);
-        assert!(may_be_at_work(), "a file in it is new");
-        set_age(&path.join("new/db"), COPYING * 2);
-        assert!(!may_be_at_work());
+        let stage = create_stage(dir.path(), &on_network(Some("b"), 7));
+        fs::create_dir(stage.path().join("new")).unwrap();
+        fs::write(stage.path().join("new/db"), "").unwrap();
+        let current = on_local_disk(Some("a"), 1);
+
+        backdate(stage.path());
+        backdate(&stage.path().join("new"));
+        assert!(may_be_in_use(&stage, &current, STAGING_IDLE_TIMEOUT).unwrap());
+
+        backdate(&stage.path().join("new/db"));
+        assert!(!may_be_in_use(&stage, &current, STAGING_IDLE_TIMEOUT).unwrap());
     }
 }

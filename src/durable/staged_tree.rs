@@ -1,4 +1,4 @@
-//! A tree of files and directories that is being made.
+//! A tree of new files and directories that is not yet visible under its final name.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -7,50 +7,51 @@ use std::path::{Path, PathBuf};
 use rustix::fs::FileType;
 
 use super::directory::Directory;
-use super::disk::{At, Disk, Owner};
+use super::disk::{Disk, EntryRef, Owner};
 use super::error::Error;
 
-/// The directory below which all is made. All paths are relative to it.
+/// A directory tree under construction. All paths are relative to its top directory.
 #[derive(Debug)]
-pub(super) struct NewTree {
+pub(super) struct StagedTree {
     top: Directory,
-    /// Owner of all of it, if not this user.
+    /// The owner of everything that is created, or `None` for the current user.
     owner: Option<Owner>,
-    /// Paths of all that was made and not removed again.
-    made: BTreeSet<PathBuf>,
+    /// The paths that were created and not removed again.
+    created: BTreeSet<PathBuf>,
 }
 
-impl NewTree {
-    pub(super) fn new(top: Directory, owner: Option<Owner>) -> NewTree {
-        NewTree {
+impl StagedTree {
+    pub(super) fn new(top: Directory, owner: Option<Owner>) -> StagedTree {
+        StagedTree {
             top,
             owner,
-            made: BTreeSet::new(),
+            created: BTreeSet::new(),
         }
     }
 
+    /// Returns the top directory of the tree.
     pub(super) fn top(&self) -> &Directory {
         &self.top
     }
 
-    /// Makes a directory, of exactly this mode.
+    /// Creates a directory with the given mode, regardless of the umask.
     pub(super) fn create_dir(
         &mut self,
         disk: &mut Disk,
         path: &Path,
         mode: u32,
     ) -> Result<(), Error> {
-        let (parent, name) = self.top.parent_of(path)?;
-        let at = At::new(&parent, name);
-        let made = disk.create_dir(at)?;
-        // The owner first: changing it may clear bits of the mode.
-        disk.set_owner(at, self.owner)?;
-        disk.set_mode_of(&made, at, mode)?;
-        self.made.insert(path.to_owned());
+        let (parent, name) = self.top.open_parent(path)?;
+        let entry = EntryRef::new(&parent, name);
+        let directory = disk.create_dir(entry)?;
+        // The owner is set first, because changing it can clear mode bits.
+        disk.set_owner(entry, self.owner)?;
+        disk.set_mode_by_handle(&directory, entry, mode)?;
+        self.created.insert(path.to_owned());
         Ok(())
     }
 
-    /// Writes a file, of exactly this mode.
+    /// Creates a file with the given content and mode, regardless of the umask.
     pub(super) fn write_file(
         &mut self,
         disk: &mut Disk,
@@ -58,50 +59,56 @@ impl NewTree {
         bytes: &[u8],
         mode: u32,
     ) -> Result<File, Error> {
-        let (parent, name) = self.top.parent_of(path)?;
-        let at = At::new(&parent, name);
-        let file = disk.write_new(at, bytes)?;
-        disk.set_owner(at, self.owner)?;
-        disk.set_mode_of(&file, at, mode)?;
-        self.made.insert(path.to_owned());
+        let (parent, name) = self.top.open_parent(path)?;
+        let entry = EntryRef::new(&parent, name);
+        let file = disk.write_new(entry, bytes)?;
+        disk.set_owner(entry, self.owner)?;
+        disk.set_mode_by_handle(&file, entry, mode)?;
+        self.created.insert(path.to_owned());
         Ok(file)
     }
 
-    /// Removes something with all that is in it.
+    /// Removes a file, or a directory with its content.
     pub(super) fn remove(&mut self, disk: &mut Disk, path: &Path) -> Result<(), Error> {
-        let (parent, name) = self.top.parent_of(path)?;
-        self.made.retain(|made| !made.starts_with(path));
-        disk.remove_tree(At::new(&parent, name))
+        let (parent, name) = self.top.open_parent(path)?;
+        self.created.retain(|created| !created.starts_with(path));
+        disk.remove_tree(EntryRef::new(&parent, name))
     }
 
-    /// Makes all of it durable.
+    /// Syncs every file and directory in the tree, children before their parents.
     ///
     /// # Errors
-    /// [`Error::Vanished`] when something that was made isn't there any more, whoever removed it.
+    /// Fails with [`Error::Vanished`] if another program has removed something that was created.
     pub(super) fn sync(&self, disk: &mut Disk) -> Result<(), Error> {
         let mut paths = Vec::new();
-        list(&self.top, Path::new(""), &mut paths)?;
-        disk.sync_all(&self.top, &paths)?;
+        collect_paths(&self.top, Path::new(""), &mut paths)?;
+        disk.sync_paths(&self.top, &paths)?;
         disk.sync_directory(&self.top)?;
-        let there: BTreeSet<PathBuf> = paths.into_iter().collect();
-        match self.made.difference(&there).next() {
-            Some(path) => Err(Error::Vanished {
-                path: self.top.path().join(path),
-            }),
-            None => Ok(()),
+
+        let present: BTreeSet<PathBuf> = paths.into_iter().collect();
+        if let Some(missing) = self.created.difference(&present).next() {
+            return Err(Error::Vanished {
+                path: self.top.path().join(missing),
+            });
         }
+        Ok(())
     }
 }
 
-/// Adds the paths of the files and directories below `directory`, which is at `path` itself.
-fn list(directory: &Directory, path: &Path, paths: &mut Vec<PathBuf>) -> Result<(), Error> {
-    for (name, kind) in directory.entries()? {
-        let path = path.join(&name);
-        if kind == FileType::Directory {
-            list(&directory.child(&name)?, &path, paths)?;
+/// Appends the paths of everything below `directory` to `paths`, children before their parents.
+/// `prefix` is the path of `directory` in the tree.
+fn collect_paths(
+    directory: &Directory,
+    prefix: &Path,
+    paths: &mut Vec<PathBuf>,
+) -> Result<(), Error> {
+    for (name, file_type) in directory.entries()? {
+        let path = prefix.join(&name);
+        if file_type == FileType::Directory {
+            collect_paths(&directory.child(&name)?, &path, paths)?;
         }
         // A symbolic link cannot be opened. It becomes durable with its directory.
-        if kind != FileType::Symlink {
+        if file_type != FileType::Symlink {
             paths.push(path);
         }
     }

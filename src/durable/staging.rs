@@ -1,157 +1,152 @@
-//! Builds new entries in a staging directory and swaps them in.
+//! The first half of a replacement: building new entries in a stage, up to the commit point.
 
 use std::fs::{File, Metadata};
+use std::io;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
 
 use super::directory::Directory;
-use super::disk::{At, Disk, Owner};
+use super::disk::{Disk, EntryRef, Owner};
 use super::error::{Error, IoError};
-use super::fingerprint::Identity;
-use super::journal::{Entry, JOURNAL, Journal, RECORD_FILE, REPLACED_PREFIX, STAGE_PREFIX};
-use super::replaceable::check_itself;
-use super::staged_tree::NewTree;
-use super::swap::{Settled, Swap};
-use super::{Moved, ROOT_MODE, Recovery, Root, utc_now};
+use super::fingerprint::EntryFingerprint;
+use super::journal::{Entry, Journal};
+use super::names::{
+    JOURNAL_FILE, JOURNAL_TEMP_FILE, NEW_DIR, RECORD_FILE, STAGE_PREFIX, new_replaced_dir_name,
+};
+use super::replaceable::reject_link_or_mount;
+use super::staged_tree::StagedTree;
+use super::swap::{Swap, SwapOutcome};
+use super::{DIRECTORY_MODE, LockRequest, Recovery, Root};
 
-/// Mode of the record. It holds no secret, and every user who can read the old state needs it.
+/// The mode of the record. It holds no secret, and every user who can read the old state needs it.
 const RECORD_MODE: u32 = 0o644;
 
-/// New entries of the output directory. Dropped without [`Staging::commit`], it leaves nothing
-/// behind.
+/// A replacement that is being prepared.
+///
+/// Paths are relative to the output directory, and the first component of a path names the entry
+/// that will be replaced. The existing entries are untouched until [`Staging::commit`]. Dropping
+/// this value without a commit removes the stage.
 #[derive(Debug)]
 pub struct Staging {
     root: Root,
     stage: Directory,
-    /// The new entries.
-    new: NewTree,
-    /// Names of directories of the output directory that stay, and in which entries are replaced.
-    staying: Vec<String>,
+    /// The `new/` directory of the stage.
+    new_tree: StagedTree,
+    /// The subdirectories that stay in place while entries inside them are replaced.
+    retained_dirs: Vec<String>,
     entries: Vec<StagedEntry>,
-    /// After the commit point the stage is the journal's, and no more ours to remove.
-    decided: bool,
+    /// Whether the journal is durable. If so, recovery needs the stage, and `drop` must keep it.
+    is_committed: bool,
 }
 
 /// An entry that the commit will replace, create or remove.
 #[derive(Debug)]
 struct StagedEntry {
     name: String,
-    /// Inode of the entry that had this name when staging began.
+    /// The inode of the old version at the time when the entry was staged.
     old_inode: Option<u64>,
     is_removal: bool,
 }
 
-/// Outcome of a commit.
+/// The outcome of a successful commit.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Committed {
-    /// Directory that has the entries from before, if there were any.
+    /// The directory that preserves the old entries, if there were any.
     pub replaced: Option<PathBuf>,
-    /// Replacements that earlier calls had left unfinished; they were settled first.
+    /// The interrupted replacements that were recovered before the commit.
     pub recovered: Vec<Recovery>,
 }
 
 impl Staging {
+    /// Creates an empty stage in `root`.
     pub(super) fn begin(mut root: Root) -> Result<Staging, Error> {
         let stage = root.disk.create_temp_dir(&root.directory, STAGE_PREFIX)?;
-        let made = root.disk.create_dir(At::new(&stage, "new"));
-        let made = made.and_then(|new| {
-            root.disk
-                .set_mode(At::new(&stage, "new"), ROOT_MODE)
-                .map(|()| new)
-        });
-        // The error that led here matters more; what is left is removed by the next command.
-        let new = made.inspect_err(|_| {
-            _ = root
-                .disk
-                .remove_tree(At::new(&root.directory, stage.name()))
-        })?;
-        let new = NewTree::new(new, root.owner);
+        let new_dir = create_new_dir(&mut root.disk, &stage)
+            .inspect_err(|_| discard_stage(&mut root, &stage))?;
+        let new_tree = StagedTree::new(new_dir, root.owner);
         Ok(Staging {
             root,
             stage,
-            new,
-            staying: Vec::new(),
+            new_tree,
+            retained_dirs: Vec::new(),
             entries: Vec::new(),
-            decided: false,
+            is_committed: false,
         })
     }
 
-    /// The output directory.
+    /// Returns the output directory.
     pub fn root(&self) -> &Root {
         &self.root
     }
 
-    /// From now on the directory `name` of the output directory stays, and entries in it are
-    /// replaced: paths that begin with `name` name these.
+    /// Keeps the subdirectory `name` in place. From now on, a path that starts with `name` replaces
+    /// an entry inside that subdirectory.
     ///
     /// # Errors
-    /// [`Error::Symlink`] and [`Error::MountPoint`] for what can't hold entries of the same
-    /// replacement.
+    /// Fails with [`Error::Symlink`] or [`Error::MountPoint`] if entries cannot be renamed between
+    /// the stage and the subdirectory.
     pub(crate) fn replace_within(&mut self, name: &str) -> Result<(), Error> {
-        check_itself(&self.root.directory, name.as_ref())?;
-        let at = At::new(self.new.top(), name);
-        let made = self.root.disk.create_dir(at)?;
-        self.root.disk.set_mode_of(&made, at, ROOT_MODE)?;
-        self.staying.push(name.to_owned());
+        reject_link_or_mount(&self.root.directory, name.as_ref())?;
+        let entry = EntryRef::new(self.new_tree.top(), name);
+        let directory = self.root.disk.create_dir(entry)?;
+        self.root
+            .disk
+            .set_mode_by_handle(&directory, entry, DIRECTORY_MODE)?;
+        self.retained_dirs.push(name.to_owned());
         Ok(())
     }
 
-    /// Makes a directory, of exactly this mode.
-    ///
-    /// `path` is relative to the output directory; its first part is the entry that will be
-    /// replaced.
+    /// Stages a directory with the given mode, regardless of the umask.
     pub fn create_dir(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<(), Error> {
-        self.enter(path.as_ref())?;
-        self.new
+        self.register_entry(path.as_ref())?;
+        self.new_tree
             .create_dir(&mut self.root.disk, path.as_ref(), mode)
     }
 
-    /// Writes a file, of exactly this mode. As for `path`, see [`Staging::create_dir`].
+    /// Stages a file with the given content and mode, regardless of the umask.
     pub fn write_file(
         &mut self,
         path: impl AsRef<Path>,
         bytes: &[u8],
         mode: u32,
     ) -> Result<(), Error> {
-        self.enter(path.as_ref())?;
-        self.new
-            .write_file(&mut self.root.disk, path.as_ref(), bytes, mode)
-            .map(drop)
+        self.register_entry(path.as_ref())?;
+        self.new_tree
+            .write_file(&mut self.root.disk, path.as_ref(), bytes, mode)?;
+        Ok(())
     }
 
-    /// Makes a file that the caller writes, and whose mode and owner it sets at the end. As for
-    /// `path`, see [`Staging::create_dir`].
+    /// Stages an empty file. The caller writes it, and then sets its mode and owner.
     pub fn create_file(&mut self, path: impl AsRef<Path>) -> Result<File, Error> {
-        self.enter(path.as_ref())?;
-        let (directory, name) = self.new.top().parent_of(path.as_ref())?;
-        self.root.disk.write_new(At::new(&directory, name), &[])
+        self.register_entry(path.as_ref())?;
+        let (parent, name) = self.new_tree.top().open_parent(path.as_ref())?;
+        self.root.disk.write_new(EntryRef::new(&parent, name), &[])
     }
 
-    /// Creates a symbolic link. It belongs to the owner of the whole stage if there is one, and
-    /// otherwise to `owner`.
+    /// Stages a symbolic link. It belongs to the owner that was passed to [`Root::open`], or
+    /// otherwise to `fallback_owner`.
     pub(crate) fn create_symlink(
         &mut self,
         path: &Path,
         target: &Path,
-        owner: Option<Owner>,
+        fallback_owner: Option<Owner>,
     ) -> Result<(), Error> {
-        self.enter(path)?;
-        let (directory, name) = self.new.top().parent_of(path)?;
+        self.register_entry(path)?;
+        let (parent, name) = self.new_tree.top().open_parent(path)?;
+        let link = EntryRef::new(&parent, name);
+        self.root.disk.create_symlink(link, target)?;
         self.root
             .disk
-            .create_symlink(At::new(&directory, name), target)?;
-        self.root
-            .disk
-            .set_owner(At::new(&directory, name), self.root.owner.or(owner))
+            .set_owner(link, self.root.owner.or(fallback_owner))
     }
 
-    /// Makes the commit remove the entry `name`, which is then kept like a replaced entry. The
-    /// entry need not exist.
+    /// Makes the commit remove the entry `name`, if it exists. The removed entry is preserved like
+    /// a replaced one.
     pub(crate) fn remove(&mut self, name: &str) -> Result<(), Error> {
         let name = self.entry_name(Path::new(name))?;
-        let old_inode = self.root.inode_after(&name)?;
+        let old_inode = self.root.effective_inode(&name)?;
         if old_inode.is_some() {
             self.entries.push(StagedEntry {
                 name,
@@ -165,12 +160,13 @@ impl Staging {
     /// Links an entry that is not replaced into the stage, so that the stage can be read as the
     /// complete future state. The link is not committed.
     pub(crate) fn link_unchanged(&mut self, name: &str) -> Result<(), Error> {
-        let current = self.root.path_after(name);
-        let target = std::path::absolute(&current).map_err(IoError::when("resolving", &current))?;
-        let (directory, last) = self.new.top().parent_of(Path::new(name))?;
+        let current = self.root.effective_path(name);
+        let target =
+            std::path::absolute(&current).map_err(IoError::context("resolving", &current))?;
+        let (parent, file_name) = self.new_tree.top().open_parent(Path::new(name))?;
         self.root
             .disk
-            .create_symlink(At::new(&directory, last), &target)
+            .create_symlink(EntryRef::new(&parent, file_name), &target)
     }
 
     /// Returns the names of the entries that the commit will replace, create or remove.
@@ -178,139 +174,139 @@ impl Staging {
         self.entries.iter().map(|entry| entry.name.as_str())
     }
 
-    /// Path at which an entry of the output directory is staged: what is there may be read until
-    /// the commit.
-    pub fn staged(&self, path: impl AsRef<Path>) -> PathBuf {
-        self.new.top().path().join(path)
+    /// Returns the location of `path` in the stage, where it can be read until the commit.
+    pub fn staged_path(&self, path: impl AsRef<Path>) -> PathBuf {
+        self.new_tree.top().path().join(path)
     }
 
-    /// As [`Staging::staged`], by the handle where the system has a path for that: what is written
-    /// there is written to the stage, even if somebody renames the directory.
-    pub fn held(&self, path: impl AsRef<Path>) -> PathBuf {
-        // proc(5) /proc/pid/fd: the link leads to the directory itself.
-        let by_handle = PathBuf::from(format!(
-            "/proc/self/fd/{}",
-            self.new.top().as_fd().as_raw_fd()
-        ));
-        let is_there = by_handle.metadata().is_ok_and(|metadata| {
-            self.new
-                .top()
+    /// Returns the location of `path` in the stage, in a form that stays valid if the output
+    /// directory is renamed. Use it for writing. Without `/proc`, this is [`Staging::staged_path`].
+    pub fn pinned_path(&self, path: impl AsRef<Path>) -> PathBuf {
+        let new_dir = self.new_tree.top();
+        // This link leads to the open directory itself. (proc(5), /proc/pid/fd)
+        let fd_link = PathBuf::from(format!("/proc/self/fd/{}", new_dir.as_fd().as_raw_fd()));
+        if let Ok(target) = fd_link.metadata()
+            && new_dir
                 .id()
-                .is_ok_and(|id| id == (metadata.dev(), metadata.ino()))
-        });
-        if is_there {
-            by_handle.join(path)
-        } else {
-            self.staged(path)
+                .is_ok_and(|id| id == (target.dev(), target.ino()))
+        {
+            return fd_link.join(path);
         }
+        self.staged_path(path)
     }
 
-    /// Sets exactly this mode, and the owner of all that is staged.
+    /// Sets the mode of a staged path, and gives it to the owner that was passed to [`Root::open`].
     pub fn set_mode(&mut self, path: impl AsRef<Path>, mode: u32) -> Result<(), Error> {
         self.set_attributes(path, mode, None)
     }
 
-    /// Sets exactly this mode, and the owner of all that is staged, or else `owner`.
+    /// Sets the mode of a staged path, and gives it to the owner that was passed to [`Root::open`],
+    /// or otherwise to `fallback_owner`.
     pub(crate) fn set_attributes(
         &mut self,
         path: impl AsRef<Path>,
         mode: u32,
-        owner: Option<Owner>,
+        fallback_owner: Option<Owner>,
     ) -> Result<(), Error> {
-        self.change_attributes(path.as_ref(), mode, self.root.owner.or(owner))
+        self.set_owner_and_mode(path.as_ref(), self.root.owner.or(fallback_owner), mode)
     }
 
-    /// Sets the mode and the owner of what is replaced.
+    /// Gives a staged path the mode and the owner of `original`.
     pub(crate) fn copy_attributes(
         &mut self,
         path: impl AsRef<Path>,
-        like: &Metadata,
+        original: &Metadata,
     ) -> Result<(), Error> {
-        self.change_attributes(
-            path.as_ref(),
-            like.mode(),
-            Some(Owner {
-                uid: like.uid(),
-                gid: like.gid(),
-            }),
-        )
+        let owner = Owner {
+            uid: original.uid(),
+            gid: original.gid(),
+        };
+        self.set_owner_and_mode(path.as_ref(), Some(owner), original.mode())
     }
 
-    /// Sets the owner where it is another, and the mode: not everybody may set what is so already.
-    fn change_attributes(
+    /// Sets the owner and then the mode, because changing the owner can clear mode bits.
+    fn set_owner_and_mode(
         &mut self,
         path: &Path,
-        mode: u32,
         owner: Option<Owner>,
+        mode: u32,
     ) -> Result<(), Error> {
-        self.enter(path)?;
-        let (directory, name) = self.new.top().parent_of(path)?;
-        let now = directory.look_at(name)?.map(|it| Owner {
-            uid: it.st_uid,
-            gid: it.st_gid,
+        self.register_entry(path)?;
+        let (parent, name) = self.new_tree.top().open_parent(path)?;
+        let entry = EntryRef::new(&parent, name);
+
+        // `chown` can be denied even if it would change nothing, so it is skipped in that case.
+        let current_owner = parent.lstat(name)?.map(|stat| Owner {
+            uid: stat.st_uid,
+            gid: stat.st_gid,
         });
-        // The owner first: changing it may clear bits of the mode.
-        self.root.disk.set_owner(
-            At::new(&directory, name),
-            owner.filter(|owner| now != Some(*owner)),
-        )?;
-        self.root.disk.set_mode(At::new(&directory, name), mode)
+        if owner != current_owner {
+            self.root.disk.set_owner(entry, owner)?;
+        }
+        self.root.disk.set_mode(entry, mode)
     }
 
-    /// Makes everything durable, settles what was interrupted, decides, and swaps the entries in.
+    /// Syncs the stage, recovers interrupted replacements, writes the journal, and swaps the
+    /// entries in.
     ///
-    /// Before anything is moved `hold` is called: it locks the stores in what will move, or returns
-    /// an error, and then nothing is decided. What it locks must stay locked until this
-    /// returns.
+    /// `lock_entries` is called before anything is moved. It must lock the stores in the entries
+    /// that will move, and keep them locked until this method returns. If it fails, nothing is
+    /// committed.
     pub fn commit<E: From<Error>>(
         self,
-        hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>,
+        lock_entries: &mut dyn FnMut(LockRequest<'_>) -> Result<(), E>,
     ) -> Result<Committed, E> {
-        self.commit_with_record(hold, |_| Ok(None))
+        self.commit_with_record(lock_entries, |_| Ok(None))
     }
 
-    /// Commits like [`Staging::commit`], and stores the bytes that `describe` returns with the
+    /// Commits like [`Staging::commit`], and stores the bytes that `build_record` returns with the
     /// replaced entries.
     ///
-    /// `describe` runs while the old entries are in place and locked. It is not called if there are
-    /// none.
+    /// `build_record` runs while the old entries are in place and locked. It is not called if there
+    /// are none.
     pub(crate) fn commit_with_record<E: From<Error>>(
         mut self,
-        hold: &mut dyn FnMut(Moved<'_>) -> Result<(), E>,
-        describe: impl FnOnce(&Staging) -> Result<Option<Vec<u8>>, E>,
+        lock_entries: &mut dyn FnMut(LockRequest<'_>) -> Result<(), E>,
+        build_record: impl FnOnce(&Staging) -> Result<Option<Vec<u8>>, E>,
     ) -> Result<Committed, E> {
-        self.make_durable()?;
-        let recovered = self.root.settle(hold)?;
-        hold(Moved::Entries)?;
+        // A crash during these steps leaves a stage without a journal, which is discarded.
+        self.sync_stage()?;
+        let recovered = self.root.recover(lock_entries)?;
+        lock_entries(LockRequest::Entries)?;
         let has_old_entries = self.entries.iter().any(|entry| entry.old_inode.is_some());
-        if has_old_entries && let Some(record) = describe(&self)? {
+        if has_old_entries && let Some(record) = build_record(&self)? {
             self.write_record(&record)?;
         }
-        let journal = self.decide()?;
-        let swap = Swap::new(&self.root.directory, &self.stage, &journal);
-        let settled = swap.settle(&mut self.root.disk);
-        if let Ok(Settled {
-            undone: Some(cause),
+
+        // This is the commit point. After a crash from here on, the next command resumes the swap.
+        let journal = self.commit_journal()?;
+        let outcome =
+            Swap::new(&self.root.directory, &self.stage, &journal).run(&mut self.root.disk);
+        if let Ok(SwapOutcome {
+            rollback_cause: Some(cause),
             ..
-        }) = settled
+        }) = outcome
         {
             return Err(Error::Undone {
                 cause: Box::new(cause),
             }
             .into());
         }
-        self.root.created.clear();
+
+        // The output directory must stay even if the swap failed, because it holds the journal.
+        self.root.created_dirs.keep();
         Ok(Committed {
-            replaced: settled?.replaced,
+            replaced: outcome?.replaced_dir,
             recovered,
         })
     }
 
-    /// Registers the entry that `path` belongs to.
-    fn enter(&mut self, path: &Path) -> Result<(), Error> {
+    /// Adds the entry that `path` belongs to, unless it is already part of the replacement.
+    fn register_entry(&mut self, path: &Path) -> Result<(), Error> {
         let name = self.entry_name(path)?;
+        // Consecutive paths usually belong to the same entry, so the search starts at the end.
         if !self.entries.iter().rev().any(|entry| entry.name == name) {
-            let old_inode = self.root.inode_after(&name)?;
+            let old_inode = self.root.effective_inode(&name)?;
             self.entries.push(StagedEntry {
                 name,
                 old_inode,
@@ -321,83 +317,77 @@ impl Staging {
     }
 
     /// Returns the name of the entry that `path` belongs to: its first component, or its first two
-    /// in a directory that stays.
+    /// inside a retained directory. Fails if `path` could escape from the stage.
     fn entry_name(&self, path: &Path) -> Result<String, Error> {
-        let is_in_staying = self.staying.iter().any(|name| path.starts_with(name));
-        let entry: PathBuf = path
-            .components()
-            .take(if is_in_staying { 2 } else { 1 })
-            .collect();
+        let is_in_retained_dir = self.retained_dirs.iter().any(|name| path.starts_with(name));
+        let component_count = if is_in_retained_dir { 2 } else { 1 };
+        let entry: PathBuf = path.components().take(component_count).collect();
+
         let is_below_root = path
             .components()
-            .all(|part| matches!(part, Component::Normal(_)));
+            .all(|component| matches!(component, Component::Normal(_)));
         match entry.to_str() {
             Some(name) if is_below_root && !name.is_empty() => Ok(name.to_owned()),
-            _ => {
-                Err(IoError::when("staging", path)(std::io::ErrorKind::InvalidInput.into()).into())
-            }
+            _ => Err(IoError::new("staging", path, io::ErrorKind::InvalidInput.into()).into()),
         }
     }
 
-    /// Writes the record to the stage. It must be durable before the journal, because the journal
-    /// commits it.
+    /// Makes the new entries durable, and every directory name that leads to them. A journal must
+    /// never refer to data that a power failure can lose.
+    fn sync_stage(&mut self) -> Result<(), Error> {
+        let disk = &mut self.root.disk;
+        self.new_tree.sync(disk)?;
+        disk.sync_directory(&self.stage)?;
+        disk.sync_directory(&self.root.directory)?;
+        self.root.created_dirs.sync(disk)
+    }
+
+    /// Writes the record to the stage. It must be durable before the journal, which commits it.
     fn write_record(&mut self, record: &[u8]) -> Result<(), Error> {
-        let at = At::new(&self.stage, RECORD_FILE);
-        let file = self.root.disk.write_new(at, record)?;
-        self.root.disk.set_mode_of(&file, at, RECORD_MODE)?;
-        self.root.disk.sync(at)?;
-        self.root.disk.sync_directory(&self.stage)
+        let disk = &mut self.root.disk;
+        let entry = EntryRef::new(&self.stage, RECORD_FILE);
+        let file = disk.write_new(entry, record)?;
+        disk.set_mode_by_handle(&file, entry, RECORD_MODE)?;
+        disk.sync_entry(entry)?;
+        disk.sync_directory(&self.stage)
     }
 
-    fn make_durable(&mut self) -> Result<(), Error> {
-        self.new.sync(&mut self.root.disk)?;
-        self.root.disk.sync_directory(&self.stage)?;
-        self.root.disk.sync_directory(&self.root.directory)?;
-        for (parent, _) in &self.root.created {
-            self.root.disk.sync_directory(parent)?;
-        }
-        Ok(())
-    }
-
-    /// The way to the commit point.
-    fn decide(&mut self) -> Result<Journal, Error> {
-        let journal = Journal::new(replaced_name(), self.journal_entries()?);
-        let synced = write_journal(&mut self.root.disk, &self.stage, &journal);
-        if let Err(error) = synced {
-            // Not surely durable, so it must not stay decided, either.
-            if self.stage.look_at(JOURNAL).is_ok_and(|stat| stat.is_some()) {
-                self.root.disk.remove_file(At::new(&self.stage, JOURNAL))?;
+    /// Builds the journal and makes it durable, which commits the replacement.
+    fn commit_journal(&mut self) -> Result<Journal, Error> {
+        let journal = Journal::new(new_replaced_dir_name(), self.journal_entries()?);
+        if let Err(error) = write_journal(&mut self.root.disk, &self.stage, &journal) {
+            // The rename may have succeeded although the sync failed. The caller is about to report
+            // a failure, so the next command must not find a journal and roll it forward.
+            if self.stage.contains(JOURNAL_FILE).unwrap_or(false) {
+                self.root
+                    .disk
+                    .remove_file(EntryRef::new(&self.stage, JOURNAL_FILE))?;
             }
             return Err(error);
         }
-        self.decided = true;
+        self.is_committed = true;
         Ok(journal)
     }
 
-    /// Identifies the old and the new version of each entry, and fails if one has changed since it
-    /// was staged.
+    /// Fingerprints both versions of each entry. Fails if a version has appeared, disappeared or
+    /// been replaced since the entry was staged.
     fn journal_entries(&self) -> Result<Vec<Entry>, Error> {
         let mut entries = Vec::new();
-        for StagedEntry {
-            name,
-            old_inode,
-            is_removal,
-        } in &self.entries
-        {
-            let new = identity_below(self.new.top(), name)?;
-            if new.is_none() != *is_removal {
+        for staged in &self.entries {
+            let new = fingerprint_entry(self.new_tree.top(), &staged.name)?;
+            if new.is_none() != staged.is_removal {
                 return Err(Error::Changed {
-                    path: self.staged(name),
+                    path: self.staged_path(&staged.name),
                 });
             }
-            let old = identity_below(&self.root.directory, name)?;
-            if old.as_ref().map(|old| old.inode) != *old_inode {
+            let old = fingerprint_entry(&self.root.directory, &staged.name)?;
+            if old.as_ref().map(|old| old.inode) != staged.old_inode {
                 return Err(Error::Changed {
-                    path: self.root.path().join(name),
+                    path: self.root.path().join(&staged.name),
                 });
             }
             entries.push(Entry {
-                name: name.clone(),
+                name: staged.name.clone(),
                 new,
                 old,
             });
@@ -406,40 +396,48 @@ impl Staging {
     }
 }
 
-/// Returns the identity of the entry `name` below `top`, if the entry exists.
-fn identity_below(top: &Directory, name: &str) -> Result<Option<Identity>, Error> {
-    let Ok((directory, last)) = top.parent_of(Path::new(name)) else {
-        return Err(Error::Changed {
-            path: top.path().join(name),
-        });
-    };
-    Identity::of(At::new(&directory, last))
-}
-
 impl Drop for Staging {
     fn drop(&mut self) {
-        if !self.decided {
-            // The error that led here matters more; what is left is removed by the next command.
-            let _ = self
-                .root
-                .disk
-                .remove_tree(At::new(&self.root.directory, self.stage.name()));
+        if !self.is_committed {
+            discard_stage(&mut self.root, &self.stage);
         }
     }
 }
 
-/// Writes a journal to its stage, in place of the one that may be there: durable before it has its
-/// name.
-fn write_journal(disk: &mut Disk, stage: &Directory, journal: &Journal) -> Result<(), Error> {
-    let (beside, at) = (At::new(stage, "journal.new"), At::new(stage, JOURNAL));
-    // What a call left that was killed here.
-    disk.remove_tree(beside)?;
-    drop(disk.write_new(beside, &journal.encode())?);
-    disk.sync(beside)?;
-    disk.rename_over(beside, at)?;
-    disk.sync_directory(stage)
+/// Creates the `new/` directory of `stage`.
+fn create_new_dir(disk: &mut Disk, stage: &Directory) -> Result<Directory, Error> {
+    let entry = EntryRef::new(stage, NEW_DIR);
+    let directory = disk.create_dir(entry)?;
+    disk.set_mode(entry, DIRECTORY_MODE)?;
+    Ok(directory)
 }
 
-fn replaced_name() -> String {
-    format!("{REPLACED_PREFIX}{}", utc_now().strftime("%Y%m%d-%H%M%S"))
+/// Removes an uncommitted stage. A failure is ignored, because it would hide the error that led
+/// here, and the next command removes what is left.
+fn discard_stage(root: &mut Root, stage: &Directory) {
+    let _ = root
+        .disk
+        .remove_tree(EntryRef::new(&root.directory, stage.name()));
+}
+
+/// Returns the fingerprint of the entry `name` below `top`, if the entry exists.
+fn fingerprint_entry(top: &Directory, name: &str) -> Result<Option<EntryFingerprint>, Error> {
+    let Ok((parent, file_name)) = top.open_parent(Path::new(name)) else {
+        return Err(Error::Changed {
+            path: top.path().join(name),
+        });
+    };
+    EntryFingerprint::compute(EntryRef::new(&parent, file_name))
+}
+
+/// Writes the journal atomically. Its content is synced before the rename, so a crash leaves either
+/// no journal or a complete one.
+fn write_journal(disk: &mut Disk, stage: &Directory, journal: &Journal) -> Result<(), Error> {
+    let temporary = EntryRef::new(stage, JOURNAL_TEMP_FILE);
+    // A process that was killed here may have left the temporary file.
+    disk.remove_tree(temporary)?;
+    disk.write_new(temporary, &journal.encode())?;
+    disk.sync_entry(temporary)?;
+    disk.rename(temporary, EntryRef::new(stage, JOURNAL_FILE))?;
+    disk.sync_directory(stage)
 }

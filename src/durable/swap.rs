@@ -1,58 +1,66 @@
-//! From the commit point on: each entry swapped in, or all put back.
+//! The second half of a replacement: swapping all entries in after the commit point, or rolling
+//! all of them back.
+//!
+//! The same code runs for a commit and for recovery after a crash. It relies on three invariants:
+//!
+//! - Each step starts by inspecting the disk, so it can be repeated after a crash at any point.
+//! - Entries are only exchanged, or renamed to a free name, so no version is ever overwritten.
+//! - The journal is removed only after all renames are durable.
 
 use std::path::{Path, PathBuf};
 
 use rustix::io::Errno;
 
-use super::ROOT_MODE;
+use super::DIRECTORY_MODE;
 use super::directory::Directory;
-use super::disk::{At, Disk};
+use super::disk::{Disk, EntryRef};
 use super::error::{Error, IoError};
-use super::fingerprint::Identity;
-use super::journal::{Entry, JOURNAL, Journal, RECORD_FILE, altered};
-use super::swap_state::{Holder, Whereabouts};
+use super::fingerprint::EntryFingerprint;
+use super::journal::{Entry, Journal};
+use super::names::{ASIDE_DIR, JOURNAL_FILE, NEW_DIR, OLD_DIR, RECORD_FILE};
+use super::swap_state::{EntryLocations, Occupant, SwapState};
 
-/// A decided replacement.
+/// A committed replacement, at any point of its execution.
 #[derive(Debug)]
 pub(super) struct Swap<'a> {
-    pub(super) root: &'a Directory,
-    pub(super) stage: &'a Directory,
-    pub(super) journal: &'a Journal,
+    root: &'a Directory,
+    stage: &'a Directory,
+    journal: &'a Journal,
 }
 
-/// Outcome of a decided replacement.
+/// The result of a swap that left all entries new, or all entries old.
 #[derive(Debug)]
-pub(super) struct Settled {
-    /// Directory that has what was replaced, or was in the way.
-    pub(super) replaced: Option<PathBuf>,
-    /// Reason why it was undone; none if it was finished.
-    pub(super) undone: Option<Error>,
+pub(super) struct SwapOutcome {
+    /// The directory that preserves the old entries, or whatever was in the way of a rollback.
+    pub(super) replaced_dir: Option<PathBuf>,
+    /// The reason why the swap was rolled back, or `None` if it was completed.
+    pub(super) rollback_cause: Option<Error>,
 }
 
-/// Direction of a replacement.
+/// The direction in which a swap moves the entries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Direction {
-    Finish,
-    Undo,
+pub(super) enum SwapDirection {
+    RollForward,
+    RollBack,
 }
 
-/// A directory of the stage.
+/// A subdirectory of the stage.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Side {
-    /// New entries.
+enum StageArea {
+    /// Holds the new versions until they are swapped in.
     New,
-    /// Entries that they replace.
+    /// Receives the old versions.
     Old,
-    /// Entries that somebody put or changed in a place to which an old entry returns.
+    /// Receives foreign or modified entries that occupy a path to which an old version returns.
     Aside,
 }
 
-impl Side {
-    fn name(self) -> &'static str {
+impl StageArea {
+    fn dir_name(self) -> &'static str {
         match self {
-            Side::New => "new",
-            Side::Old => "old",
-            Side::Aside => "aside",
+            StageArea::New => NEW_DIR,
+            StageArea::Old => OLD_DIR,
+            StageArea::Aside => ASIDE_DIR,
         }
     }
 }
@@ -66,280 +74,347 @@ impl<'a> Swap<'a> {
         }
     }
 
-    /// Finishes the replacement from wherever it is, or undoes it.
+    /// Completes the swap from its current state, or rolls it back if it cannot be completed.
     ///
     /// # Errors
-    /// [`Error::Altered`] when it can be neither; then nothing was changed.
-    pub(super) fn settle(&self, disk: &mut Disk) -> Result<Settled, Error> {
-        let finished = match self.direction()? {
-            Direction::Finish => self.finish(disk),
-            Direction::Undo => Err(self.obstacle()?),
+    /// Fails with [`Error::Altered`], without changing anything, if neither direction is possible.
+    /// Fails with [`Error::Unfinished`] if the journal remains for the next command.
+    pub(super) fn run(&self, disk: &mut Disk) -> Result<SwapOutcome, Error> {
+        let rollback_cause = match self.choose_direction()? {
+            SwapDirection::RollForward => self.roll_forward(disk).err(),
+            SwapDirection::RollBack => Some(Error::Changed {
+                path: self.find_obstacle()?,
+            }),
         };
-        let unfinished = |cause| Error::Unfinished {
+
+        let Some(cause) = rollback_cause else {
+            let replaced_dir = self
+                .clean_up(disk, SwapDirection::RollForward)
+                .map_err(|error| self.unfinished_error(error))?;
+            return Ok(SwapOutcome {
+                replaced_dir,
+                rollback_cause: None,
+            });
+        };
+
+        let rollback = self
+            .roll_back(disk)
+            .and_then(|()| self.clean_up(disk, SwapDirection::RollBack));
+        match rollback {
+            Ok(replaced_dir) => Ok(SwapOutcome {
+                replaced_dir,
+                rollback_cause: Some(cause),
+            }),
+            // The original failure is more useful to the user than that of the rollback.
+            Err(_) => Err(self.unfinished_error(cause)),
+        }
+    }
+
+    fn unfinished_error(&self, cause: Error) -> Error {
+        Error::Unfinished {
             stage: self.stage.path().to_owned(),
             cause: Box::new(cause),
-        };
-        let undone = match finished {
-            Ok(()) => None,
-            Err(cause) => match self.undo(disk) {
-                Ok(()) => Some(cause),
-                Err(_) => return Err(unfinished(cause)),
-            },
-        };
-        let direction = if undone.is_some() {
-            Direction::Undo
-        } else {
-            Direction::Finish
-        };
-        match self
-            .retire(disk, direction)
-            .and_then(|replaced| self.clear(disk).map(|()| replaced))
-        {
-            Ok(replaced) => Ok(Settled { replaced, undone }),
-            Err(error) => Err(unfinished(undone.unwrap_or(error))),
         }
     }
 
-    /// Forward if all new entries are there, else back if all old ones are.
-    pub(super) fn direction(&self) -> Result<Direction, Error> {
-        let (mut no_new, mut no_old) = (Vec::new(), Vec::new());
+    /// Chooses to roll forward if every entry allows that, and otherwise to roll back if every
+    /// entry allows that. Fails with [`Error::Altered`] if neither holds.
+    pub(super) fn choose_direction(&self) -> Result<SwapDirection, Error> {
+        let mut missing_new = Vec::new();
+        let mut missing_old = Vec::new();
         for entry in &self.journal.entries {
-            let found = self.whereabouts(entry)?;
-            if !found.can_finish() {
-                no_new.push(self.staged(Side::New, &entry.name));
+            let state = self.inspect_entry(entry)?;
+            if !state.can_roll_forward() {
+                missing_new.push(self.area_path(StageArea::New, entry));
             }
-            if !found.can_undo() {
-                let is_kept = found.kept.is_some();
-                no_old.push(if is_kept {
-                    self.staged(Side::Old, &entry.name)
+            if !state.can_roll_back() {
+                let path = if state.in_old.is_some() {
+                    self.area_path(StageArea::Old, entry)
                 } else {
-                    self.root.path().join(&entry.name)
-                });
+                    self.live_path(entry)
+                };
+                missing_old.push(path);
             }
         }
-        match (no_new.is_empty(), no_old.is_empty()) {
-            (true, _) => Ok(Direction::Finish),
-            (false, true) => Ok(Direction::Undo),
-            (false, false) => Err(altered(self.stage.path(), [no_new, no_old].concat())),
+
+        if missing_new.is_empty() {
+            Ok(SwapDirection::RollForward)
+        } else if missing_old.is_empty() {
+            Ok(SwapDirection::RollBack)
+        } else {
+            Err(Error::altered(
+                self.stage.path(),
+                [missing_new, missing_old].concat(),
+            ))
         }
     }
 
-    /// Present path of the entry that will be called `name` after this, before anything is moved.
-    pub(super) fn path_after(&self, name: &str, direction: Direction) -> Option<PathBuf> {
+    /// Returns the path that prevents the swap from rolling forward: a foreign entry if there is
+    /// one, and otherwise the staged path of the first entry that cannot be completed.
+    fn find_obstacle(&self) -> Result<PathBuf, Error> {
+        if let Some(entry) = self.find_entry(|state| state.occupant() == Occupant::Foreign)? {
+            return Ok(self.live_path(entry));
+        }
+        let blocked = self.find_entry(|state| !state.can_roll_forward())?;
+        let name = blocked.map_or("", |entry| &entry.name);
+        Ok(self.stage.path().join(NEW_DIR).join(name))
+    }
+
+    /// Returns the current path of the version that will be at `name` once the swap has run in
+    /// `direction`. If nothing will be there, the returned path does not exist.
+    ///
+    /// Returns `None` if the journal does not list the entry, or the entry cannot be inspected.
+    pub(super) fn effective_path(&self, name: &str, direction: SwapDirection) -> Option<PathBuf> {
         let entry = self
             .journal
             .entries
             .iter()
             .find(|entry| entry.name == name)?;
-        let found = self.whereabouts(entry).ok()?;
-        let staged = |side| self.staged(side, name);
-        Some(match (direction, found.holder()) {
-            (Direction::Finish, _) if entry.new.is_none() && found.kept.is_some() => {
-                self.root.path().join(name)
+        let state = self.inspect_entry(entry).ok()?;
+        let is_new_live = state.occupant() == Occupant::New;
+        let is_old_moved = state.in_old.is_some();
+
+        let path = match direction {
+            SwapDirection::RollForward if is_new_live || (entry.is_removal() && is_old_moved) => {
+                self.live_path(entry)
             }
-            (Direction::Finish, Holder::New) => self.root.path().join(name),
-            (Direction::Finish, _) => staged(Side::New),
-            (Direction::Undo, _) if found.is_exchanged() => staged(Side::New),
-            // There is nothing where nothing was.
-            (Direction::Undo, Holder::New) => staged(Side::Old),
-            (Direction::Undo, _) if found.kept.is_some() => staged(Side::Old),
-            (Direction::Undo, _) => self.root.path().join(name),
-        })
-    }
-
-    fn staged(&self, side: Side, name: &str) -> PathBuf {
-        self.stage.path().join(side.name()).join(name)
-    }
-
-    fn finish(&self, disk: &mut Disk) -> Result<(), Error> {
-        self.journal
-            .entries
-            .iter()
-            .try_for_each(|entry| self.finish_entry(disk, entry))?;
-        self.sync(disk)
-    }
-
-    fn finish_entry(&self, disk: &mut Disk, entry: &Entry) -> Result<(), Error> {
-        let found = self.whereabouts(entry)?;
-        if !found.can_finish() {
-            return Err(Error::Changed {
-                path: self.root.path().join(&entry.name),
-            });
-        }
-        if entry.new.is_none() {
-            return self.finish_removal(disk, entry, &found);
-        }
-        if found.staged.is_none() {
-            return Ok(());
-        }
-        let [new, old] = [Side::New, Side::Old].map(|side| self.room(disk, side, entry));
-        let (new, place, old) = (new?, self.place(entry)?, old?);
-        let [staged, place, kept] =
-            [&new, &place, &old].map(|directory| At::new(directory, entry.last_name()));
-        match found.holder() {
-            Holder::Old if disk.exchange(staged, place).map_err(immovable)? => {
-                disk.rename_new(staged, kept)
+            SwapDirection::RollForward => self.area_path(StageArea::New, entry),
+            SwapDirection::RollBack if state.is_exchanged() => {
+                self.area_path(StageArea::New, entry)
             }
-            Holder::Old => {
-                disk.rename_new(place, kept).map_err(immovable)?;
-                disk.rename_new(staged, place)
+            SwapDirection::RollBack if is_new_live || is_old_moved => {
+                self.area_path(StageArea::Old, entry)
             }
-            Holder::Nobody => disk.rename_new(staged, place),
-            Holder::New | Holder::Other => disk.rename_new(staged, kept),
-        }
+            SwapDirection::RollBack => self.live_path(entry),
+        };
+        Some(path)
     }
 
-    /// Moves an entry that has no new version to `old/`, unless that has happened already.
-    fn finish_removal(
+    /// Swaps in all entries and makes the renames durable.
+    fn roll_forward(&self, disk: &mut Disk) -> Result<(), Error> {
+        for entry in &self.journal.entries {
+            let state = self.inspect_entry(entry)?;
+            if !state.can_roll_forward() {
+                return Err(Error::Changed {
+                    path: self.live_path(entry),
+                });
+            }
+            if entry.is_removal() {
+                self.remove_entry(disk, entry, &state)?;
+            } else {
+                self.swap_in_entry(disk, entry, &state)?;
+            }
+        }
+        self.sync_renames(disk)
+    }
+
+    /// Moves the new version of `entry` to its live path and the old version to `old/`, skipping
+    /// the renames that have already happened.
+    fn swap_in_entry(
         &self,
         disk: &mut Disk,
         entry: &Entry,
-        found: &Whereabouts,
+        state: &SwapState,
     ) -> Result<(), Error> {
-        if found.kept.is_some() || found.place.is_none() {
+        if state.in_new.is_none() {
             return Ok(());
         }
-        let place = self.place(entry)?;
-        let old = self.room(disk, Side::Old, entry)?;
-        disk.rename_new(
-            At::new(&place, entry.last_name()),
-            At::new(&old, entry.last_name()),
-        )
-        .map_err(immovable)
+        // Both areas are created before an error of either is reported.
+        let new_parent = self.ensure_area_parent(disk, StageArea::New, entry);
+        let old_parent = self.ensure_area_parent(disk, StageArea::Old, entry);
+        let new_parent = new_parent?;
+        let live_parent = self.open_live_parent(entry)?;
+        let old_parent = old_parent?;
+        let in_new = EntryRef::new(&new_parent, entry.file_name());
+        let live = EntryRef::new(&live_parent, entry.file_name());
+        let in_old = EntryRef::new(&old_parent, entry.file_name());
+
+        match state.occupant() {
+            Occupant::Old => {
+                if disk
+                    .try_exchange(in_new, live)
+                    .map_err(classify_rename_error)?
+                {
+                    // A crash here leaves the new version live, and the old version in `new/`.
+                    disk.rename_no_replace(in_new, in_old)
+                } else {
+                    disk.rename_no_replace(live, in_old)
+                        .map_err(classify_rename_error)?;
+                    // A crash here leaves the live path vacant, and both versions in the stage.
+                    disk.rename_no_replace(in_new, live)
+                }
+            }
+            Occupant::Vacant => disk.rename_no_replace(in_new, live),
+            // The exchange has already happened, so `new/` holds the old version.
+            Occupant::New | Occupant::Foreign => disk.rename_no_replace(in_new, in_old),
+        }
     }
 
-    fn undo(&self, disk: &mut Disk) -> Result<(), Error> {
-        // All or nothing here, too.
-        if let Some(entry) = self.first(|found| !found.can_undo())? {
+    /// Moves an entry that has no new version to `old/`, unless that has already happened.
+    fn remove_entry(&self, disk: &mut Disk, entry: &Entry, state: &SwapState) -> Result<(), Error> {
+        if state.in_old.is_some() || state.live.is_none() {
+            return Ok(());
+        }
+        let live_parent = self.open_live_parent(entry)?;
+        let old_parent = self.ensure_area_parent(disk, StageArea::Old, entry)?;
+        let live = EntryRef::new(&live_parent, entry.file_name());
+        let in_old = EntryRef::new(&old_parent, entry.file_name());
+        disk.rename_no_replace(live, in_old)
+            .map_err(classify_rename_error)
+    }
+
+    /// Restores all old entries in reverse order, and makes the renames durable. Moves nothing
+    /// unless every entry can be restored.
+    fn roll_back(&self, disk: &mut Disk) -> Result<(), Error> {
+        if let Some(entry) = self.find_entry(|state| !state.can_roll_back())? {
             return Err(Error::Changed {
-                path: self.root.path().join(&entry.name),
+                path: self.live_path(entry),
             });
         }
-        self.journal
-            .entries
-            .iter()
-            .rev()
-            .try_for_each(|entry| self.undo_entry(disk, entry))?;
-        self.sync(disk)
+        for entry in self.journal.entries.iter().rev() {
+            self.roll_back_entry(disk, entry)?;
+        }
+        self.sync_renames(disk)
     }
 
-    fn undo_entry(&self, disk: &mut Disk, entry: &Entry) -> Result<(), Error> {
-        let found = self.whereabouts(entry)?;
-        let returns = found.is_exchanged() || found.kept.is_some();
-        let is_new = found.holder() == Holder::New;
-        if !returns && !is_new {
+    /// Vacates the live path of `entry` and moves the old version back, if there was one.
+    fn roll_back_entry(&self, disk: &mut Disk, entry: &Entry) -> Result<(), Error> {
+        let state = self.inspect_entry(entry)?;
+        let is_old_in_stage = state.is_exchanged() || state.in_old.is_some();
+        let is_new_live = state.occupant() == Occupant::New;
+        if !is_old_in_stage && !is_new_live {
             return Ok(());
         }
-        let place = self.place(entry)?;
-        let (place, name) = (At::new(&place, entry.last_name()), entry.last_name());
-        let old = self.room(disk, Side::Old, entry)?;
-        let new = self.room(disk, Side::New, entry)?;
-        if found.is_exchanged() {
-            disk.rename_new(At::new(&new, name), At::new(&old, name))?;
+        let name = entry.file_name();
+        let live_parent = self.open_live_parent(entry)?;
+        let old_parent = self.ensure_area_parent(disk, StageArea::Old, entry)?;
+        let new_parent = self.ensure_area_parent(disk, StageArea::New, entry)?;
+        let live = EntryRef::new(&live_parent, name);
+        let in_old = EntryRef::new(&old_parent, name);
+
+        // Free the name in `new/`. A crash after this looks like a completed swap of the entry.
+        if state.is_exchanged() {
+            disk.rename_no_replace(EntryRef::new(&new_parent, name), in_old)?;
         }
-        if let Some(seen) = found.place {
-            let is_as_staged =
-                is_new && seen.is_unchanged && (found.staged.is_none() || found.is_exchanged());
-            let room = if is_as_staged {
-                new
+
+        // `new/` is deleted with the stage, so only an unmodified new version may return there.
+        // Anything else goes to `aside/`, which is preserved.
+        if let Some(occupant) = state.live {
+            let is_free_in_new = state.in_new.is_none() || state.is_exchanged();
+            let destination = if is_new_live && occupant.is_unchanged && is_free_in_new {
+                new_parent
             } else {
-                self.room(disk, Side::Aside, entry)?
+                self.ensure_area_parent(disk, StageArea::Aside, entry)?
             };
-            disk.rename_new(place, At::new(&room, name))?;
+            disk.rename_no_replace(live, EntryRef::new(&destination, name))?;
         }
-        if returns {
-            disk.rename_new(At::new(&old, name), place)
-        } else {
-            Ok(())
+
+        // A crash here leaves the live path vacant, and both versions in the stage.
+        if is_old_in_stage {
+            disk.rename_no_replace(in_old, live)?;
         }
+        Ok(())
     }
 
-    /// The error that names the obstacle to finishing it.
-    fn obstacle(&self) -> Result<Error, Error> {
-        let is_taken = |found: &Whereabouts| found.holder() == Holder::Other;
-        let path = match self.first(is_taken)? {
-            Some(entry) => self.root.path().join(&entry.name),
-            None => {
-                let entry = self.first(|found| !found.can_finish())?;
-                self.staged(Side::New, entry.map_or("", |entry| &entry.name))
+    /// Syncs every directory that the renames may have changed. Without this, a power failure could
+    /// revert a rename after the journal is gone, and nothing would detect the mixed state.
+    fn sync_renames(&self, disk: &mut Disk) -> Result<(), Error> {
+        let mut subdirs: Vec<PathBuf> = self
+            .journal
+            .entries
+            .iter()
+            .filter_map(Entry::parent_name)
+            .map(PathBuf::from)
+            .collect();
+        subdirs.dedup();
+        disk.sync_paths(self.root, &subdirs)?;
+
+        let mut stage_dirs = Vec::new();
+        for area in [StageArea::New, StageArea::Old, StageArea::Aside] {
+            let Some(area_dir) = open_subdir(self.stage, area.dir_name())? else {
+                continue;
+            };
+            let area_path = Path::new(area.dir_name());
+            for subdir in &subdirs {
+                if area_dir.child(subdir).is_ok() {
+                    stage_dirs.push(area_path.join(subdir));
+                }
             }
-        };
-        Ok(Error::Changed { path })
-    }
-
-    fn first(&self, is_it: impl Fn(&Whereabouts) -> bool) -> Result<Option<&Entry>, Error> {
-        for entry in &self.journal.entries {
-            if is_it(&self.whereabouts(entry)?) {
-                return Ok(Some(entry));
-            }
+            stage_dirs.push(area_path.to_owned());
         }
-        Ok(None)
+        disk.sync_paths(self.stage, &stage_dirs)?;
+
+        disk.sync_directory(self.root)?;
+        disk.sync_directory(self.stage)
     }
 
-    /// Renames the replaced entries, and the entries that were in the way, to `.replaced-*`
-    /// directories. Returns the first such directory.
-    fn retire(&self, disk: &mut Disk, direction: Direction) -> Result<Option<PathBuf>, Error> {
-        let old = self.retire_side(disk, Side::Old, direction)?;
-        let aside = self.retire_side(disk, Side::Aside, direction)?;
-        Ok(old.or(aside))
-    }
-
-    /// Renames one side of the stage to a `.replaced-*` directory, or removes it if it holds only
-    /// empty directories.
-    fn retire_side(
+    /// Moves the displaced entries to `.replaced-*` directories, and then removes the journal and
+    /// the stage. Returns the first of those directories.
+    ///
+    /// The entries are already all new or all old. After a crash, the next command finds the
+    /// journal, has nothing left to swap, and repeats the cleanup.
+    fn clean_up(
         &self,
         disk: &mut Disk,
-        side: Side,
-        direction: Direction,
+        direction: SwapDirection,
     ) -> Result<Option<PathBuf>, Error> {
-        let Some(directory) = find(self.stage, side.name())? else {
+        let old_dir = self.preserve_area(disk, StageArea::Old, direction)?;
+        let aside_dir = self.preserve_area(disk, StageArea::Aside, direction)?;
+        disk.remove_file(EntryRef::new(self.stage, JOURNAL_FILE))?;
+
+        // Errors no longer matter, because the state is consistent. If the journal reappears or the
+        // stage remains, the next command removes it.
+        if disk.sync_directory(self.stage).is_ok() {
+            let _ = disk.remove_tree(EntryRef::new(self.root, self.stage.name()));
+        }
+        Ok(old_dir.or(aside_dir))
+    }
+
+    /// Renames an area of the stage to a `.replaced-*` directory, and returns the new path. An area
+    /// that holds only empty directories is removed instead.
+    fn preserve_area(
+        &self,
+        disk: &mut Disk,
+        area: StageArea,
+        direction: SwapDirection,
+    ) -> Result<Option<PathBuf>, Error> {
+        let Some(area_dir) = open_subdir(self.stage, area.dir_name())? else {
             return Ok(None);
         };
-        let mut has_record = false;
-        let mut has_entries = false;
-        for (name, _) in directory.entries()? {
-            if name == RECORD_FILE {
-                has_record = true;
-            } else if directory
-                .child(&name)
-                .and_then(|entry| entry.is_empty())
-                .unwrap_or(false)
-            {
-                disk.remove_dir(At::new(&directory, &name))?;
-            } else {
-                has_entries = true;
-            }
-        }
+        let content = remove_empty_subdirs(disk, &area_dir)?;
 
-        // The record describes a finished replacement. An interrupted call may have moved it here
-        // before a rollback.
-        let needs_record = has_entries && side == Side::Old && direction == Direction::Finish;
-        let record = At::new(&directory, RECORD_FILE);
+        // The record describes a completed replacement, and must be durable inside the area before
+        // the area is renamed. An interrupted process may have moved it here before a rollback.
+        let needs_record = content.has_entries
+            && area == StageArea::Old
+            && direction == SwapDirection::RollForward;
+        let record = EntryRef::new(&area_dir, RECORD_FILE);
         if needs_record {
-            if !has_record && self.stage.look_at(RECORD_FILE)?.is_some() {
-                disk.rename_new(At::new(self.stage, RECORD_FILE), record)?;
+            if !content.has_record && self.stage.contains(RECORD_FILE)? {
+                disk.rename_no_replace(EntryRef::new(self.stage, RECORD_FILE), record)?;
             }
-            disk.sync_directory(&directory)?;
-        } else if has_record {
+            disk.sync_directory(&area_dir)?;
+        } else if content.has_record {
             disk.remove_file(record)?;
         }
 
-        let from = At::new(self.stage, side.name());
-        if !has_entries {
-            disk.remove_dir(from)?;
+        let area_entry = EntryRef::new(self.stage, area.dir_name());
+        if !content.has_entries {
+            disk.remove_dir(area_entry)?;
             return Ok(None);
         }
-        let name = self.free_name()?;
-        let replaced = At::new(self.root, &name);
-        disk.rename_new(from, replaced)?;
+        let name = self.unused_replaced_name()?;
+        let replaced = EntryRef::new(self.root, &name);
+        disk.rename_no_replace(area_entry, replaced)?;
         disk.sync_directory(self.root)?;
         Ok(Some(replaced.path()))
     }
 
-    fn free_name(&self) -> Result<String, Error> {
+    /// Returns the journal's `.replaced-*` name, with the suffix `-2`, `-3`, ... if it is taken.
+    fn unused_replaced_name(&self) -> Result<String, Error> {
         let mut name = self.journal.replaced.clone();
         for suffix in 2_u32.. {
-            if self.root.inode(&name)?.is_none() {
+            if !self.root.contains(&name)? {
                 break;
             }
             name = format!("{}-{suffix}", self.journal.replaced);
@@ -347,115 +422,144 @@ impl<'a> Swap<'a> {
         Ok(name)
     }
 
-    /// Removes the journal, and with it all meaning of the stage, then the stage.
-    fn clear(&self, disk: &mut Disk) -> Result<(), Error> {
-        disk.remove_file(At::new(self.stage, JOURNAL))?;
-        // Should the journal come back, or the stage stay, then the next command deals with it and
-        // nothing is half.
-        let _ = disk
-            .sync_directory(self.stage)
-            .and_then(|()| disk.remove_tree(At::new(self.root, self.stage.name())));
-        Ok(())
-    }
-
-    fn sync(&self, disk: &mut Disk) -> Result<(), Error> {
-        let mut within: Vec<PathBuf> = self
-            .journal
-            .entries
-            .iter()
-            .filter_map(|entry| Some(entry.directory()?.into()))
-            .collect();
-        within.dedup();
-        disk.sync_all(self.root, &within)?;
-        let mut staged = Vec::new();
-        for side in [Side::New, Side::Old, Side::Aside] {
-            if let Some(directory) = find(self.stage, side.name())? {
-                let is_there = |name: &&PathBuf| directory.child(name.as_path()).is_ok();
-                staged.extend(
-                    within
-                        .iter()
-                        .filter(is_there)
-                        .map(|name| Path::new(side.name()).join(name)),
-                );
-                staged.push(side.name().into());
+    /// Returns the first entry whose state satisfies `predicate`.
+    fn find_entry(&self, predicate: impl Fn(&SwapState) -> bool) -> Result<Option<&Entry>, Error> {
+        for entry in &self.journal.entries {
+            if predicate(&self.inspect_entry(entry)?) {
+                return Ok(Some(entry));
             }
         }
-        disk.sync_all(self.stage, &staged)?;
-        disk.sync_directory(self.root)?;
-        disk.sync_directory(self.stage)
+        Ok(None)
     }
 
-    fn whereabouts(&self, entry: &Entry) -> Result<Whereabouts, Error> {
-        let identity = |directory: Directory| Identity::of(At::new(&directory, entry.last_name()));
-        let staged = |side: Side| match find(self.stage, side.name())? {
-            Some(side) => holding(side, entry)?.map_or(Ok(None), identity),
-            None => Ok(None),
-        };
-        Ok(Whereabouts::new(
+    /// Inspects the three locations at which a version of `entry` may be.
+    fn inspect_entry(&self, entry: &Entry) -> Result<SwapState, Error> {
+        let in_new = self.fingerprint_in_area(StageArea::New, entry)?;
+        let live = EntryFingerprint::compute(EntryRef::new(
+            &self.open_live_parent(entry)?,
+            entry.file_name(),
+        ))?;
+        let in_old = self.fingerprint_in_area(StageArea::Old, entry)?;
+        Ok(SwapState::new(
             entry,
-            [
-                staged(Side::New)?,
-                identity(self.place(entry)?)?,
-                staged(Side::Old)?,
-            ],
+            EntryLocations {
+                in_new,
+                live,
+                in_old,
+            },
         ))
     }
 
-    /// The directory in which the entry has its place.
-    fn place(&self, entry: &Entry) -> Result<Directory, Error> {
-        let missing = || {
-            altered(
-                self.stage.path(),
-                vec![self.root.path().join(entry.directory().unwrap_or_default())],
-            )
+    /// Returns the fingerprint of whatever has the name of `entry` in an area of the stage.
+    fn fingerprint_in_area(
+        &self,
+        area: StageArea,
+        entry: &Entry,
+    ) -> Result<Option<EntryFingerprint>, Error> {
+        let Some(area_dir) = open_subdir(self.stage, area.dir_name())? else {
+            return Ok(None);
         };
-        holding(self.root.try_clone()?, entry)?.ok_or_else(missing)
+        let Some(parent) = open_entry_parent(area_dir, entry)? else {
+            return Ok(None);
+        };
+        EntryFingerprint::compute(EntryRef::new(&parent, entry.file_name()))
     }
 
-    /// The directory for the entry on a side of the stage, which is made where it is missing.
-    fn room(&self, disk: &mut Disk, side: Side, entry: &Entry) -> Result<Directory, Error> {
-        let side = make(disk, self.stage, side.name())?;
-        entry
-            .directory()
-            .into_iter()
-            .try_fold(side, |side, name| make(disk, &side, name))
+    /// Returns the path at which op-conductor reads `entry`.
+    fn live_path(&self, entry: &Entry) -> PathBuf {
+        self.root.path().join(&entry.name)
     }
-}
 
-/// The directory that has an entry itself: `top`, or the one in it that stays.
-fn holding(top: Directory, entry: &Entry) -> Result<Option<Directory>, Error> {
-    match entry.directory() {
-        None => Ok(Some(top)),
-        Some(name) => find(&top, name),
+    /// Returns the path of `entry` in an area of the stage.
+    fn area_path(&self, area: StageArea, entry: &Entry) -> PathBuf {
+        self.stage.path().join(area.dir_name()).join(&entry.name)
     }
-}
 
-fn make(disk: &mut Disk, parent: &Directory, name: &str) -> Result<Directory, Error> {
-    if let Some(there) = find(parent, name)? {
-        return Ok(there);
+    /// Opens the parent of the live path of `entry`. Fails with [`Error::Altered`] if it is gone.
+    fn open_live_parent(&self, entry: &Entry) -> Result<Directory, Error> {
+        let Some(parent) = open_entry_parent(self.root.try_clone()?, entry)? else {
+            let missing = self
+                .root
+                .path()
+                .join(entry.parent_name().unwrap_or_default());
+            return Err(Error::altered(self.stage.path(), vec![missing]));
+        };
+        Ok(parent)
     }
-    let made = disk.create_dir(At::new(parent, name))?;
-    disk.set_mode(At::new(parent, name), ROOT_MODE)?;
-    Ok(made)
-}
 
-/// A directory, unless there is none: a link or a file in its place is none.
-fn find(parent: &Directory, name: &str) -> Result<Option<Directory>, Error> {
-    match parent.child(name) {
-        Err(error)
-            if matches!(
-                Errno::from_io_error(&error.source),
-                Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP)
-            ) =>
-        {
-            Ok(None)
+    /// Opens the parent of `entry` in an area of the stage, and creates it if it is missing.
+    fn ensure_area_parent(
+        &self,
+        disk: &mut Disk,
+        area: StageArea,
+        entry: &Entry,
+    ) -> Result<Directory, Error> {
+        let area_dir = ensure_subdir(disk, self.stage, area.dir_name())?;
+        match entry.parent_name() {
+            Some(name) => ensure_subdir(disk, &area_dir, name),
+            None => Ok(area_dir),
         }
-        found => Ok(Some(found?)),
     }
 }
 
-/// The error of a rename, made specific where the entry can't be moved.
-fn immovable(error: Error) -> Error {
+/// What an area of the stage contains, apart from empty directories.
+#[derive(Debug, Default)]
+struct AreaContent {
+    has_record: bool,
+    has_entries: bool,
+}
+
+/// Removes the empty subdirectories of an area, and reports what remains.
+fn remove_empty_subdirs(disk: &mut Disk, area_dir: &Directory) -> Result<AreaContent, Error> {
+    let mut content = AreaContent::default();
+    for (name, _) in area_dir.entries()? {
+        if name == RECORD_FILE {
+            content.has_record = true;
+        } else if area_dir
+            .child(&name)
+            .and_then(|subdir| subdir.is_empty())
+            .unwrap_or(false)
+        {
+            disk.remove_dir(EntryRef::new(area_dir, &name))?;
+        } else {
+            content.has_entries = true;
+        }
+    }
+    Ok(content)
+}
+
+/// Opens the directory that directly contains `entry`, which is `top` or a subdirectory of it.
+fn open_entry_parent(top: Directory, entry: &Entry) -> Result<Option<Directory>, Error> {
+    match entry.parent_name() {
+        Some(name) => open_subdir(&top, name),
+        None => Ok(Some(top)),
+    }
+}
+
+/// Opens the subdirectory `name`, and creates it if it is missing.
+fn ensure_subdir(disk: &mut Disk, parent: &Directory, name: &str) -> Result<Directory, Error> {
+    if let Some(existing) = open_subdir(parent, name)? {
+        return Ok(existing);
+    }
+    let entry = EntryRef::new(parent, name);
+    let created = disk.create_dir(entry)?;
+    disk.set_mode(entry, DIRECTORY_MODE)?;
+    Ok(created)
+}
+
+/// Opens the subdirectory `name`. Returns `None` if it is missing, a file or a symbolic link.
+fn open_subdir(parent: &Directory, name: &str) -> Result<Option<Directory>, Error> {
+    match parent.child(name) {
+        Ok(directory) => Ok(Some(directory)),
+        Err(error) => match Errno::from_io_error(&error.source) {
+            Some(Errno::NOENT | Errno::NOTDIR | Errno::LOOP) => Ok(None),
+            _ => Err(error.into()),
+        },
+    }
+}
+
+/// Converts the error of a rename into a more specific one if the entry cannot be moved at all.
+fn classify_rename_error(error: Error) -> Error {
     let Error::Io(IoError { path, source, .. }) = &error else {
         return error;
     };

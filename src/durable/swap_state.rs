@@ -1,275 +1,321 @@
-//! Places of an entry's new and old version, whatever has happened since the replacement was
-//! decided.
+//! The progress of one entry in a swap, and the directions in which it can continue. No I/O
+//! happens here.
 //!
-//! Without interference an entry goes through these states, forward or back:
+//! The *live path* is where op-conductor reads the entry. Without interference, an entry passes
+//! through these states, forward or backward, and a crash leaves it in one of them:
 //!
 //! ```text
-//!                        new/   place   old/
-//! not begun              new    old
-//! exchanged              old    new            where the file system can exchange
-//! between two renames    new            old    where it can't
-//! done                          new     old
+//!                        new/   live   old/
+//! not started            new    old
+//! exchanged              old    new           if the file system can exchange
+//! between two renames    new           old    if it cannot
+//! complete                      new    old
 //! ```
 //!
-//! An entry that is only removed has no new version: it is either in its place or in `old/`.
+//! An entry that is only removed has no new version, and is either at its live path or in `old/`.
 //!
-//! A node may have run on what is in its place since. Then that stays: the replacement is finished
-//! if it is the new one, and undone if it is the old one.
-//!
-//! The names alone don't say whether something was exchanged, so the journal has an [`Identity`] of
-//! both. What is in the stage is what it was, unless somebody changed it by hand; what is in the
-//! place may have been used since.
+//! The names alone do not show whether an exchange has happened, so the journal has a fingerprint
+//! of both versions. A version in the stage changes only if a user edits it. The live version,
+//! however, may have been modified by a server since the crash. Such a version must stay live: the
+//! swap rolls forward if it is the new one, and rolls back if it is the old one.
 
-use super::fingerprint::Identity;
+use super::fingerprint::EntryFingerprint;
 use super::journal::Entry;
 
-/// Content of each of the three places where an entry may be.
+/// The fingerprints of whatever exists at each of the three locations of an entry.
 #[derive(Debug)]
-pub(super) struct Whereabouts {
-    /// In `new/`.
-    pub(super) staged: Option<Seen>,
-    /// In the place where op-conductor looks for it.
-    pub(super) place: Option<Seen>,
-    /// In `old/`.
-    pub(super) kept: Option<Seen>,
-    /// Whether something was there before.
-    had_old: bool,
-    /// Whether the entry is only removed.
+pub(super) struct EntryLocations {
+    pub(super) in_new: Option<EntryFingerprint>,
+    pub(super) live: Option<EntryFingerprint>,
+    pub(super) in_old: Option<EntryFingerprint>,
+}
+
+/// Which version of an entry is at each of its three locations. `None` means that nothing is there.
+#[derive(Debug)]
+pub(super) struct SwapState {
+    /// The version in the `new/` directory of the stage.
+    pub(super) in_new: Option<VersionMatch>,
+    /// The version at the live path.
+    pub(super) live: Option<VersionMatch>,
+    /// The version in the `old/` directory of the stage.
+    pub(super) in_old: Option<VersionMatch>,
+    /// Whether the entry existed before the replacement.
+    has_old_version: bool,
+    /// Whether the entry has no new version.
     is_removal: bool,
 }
 
-/// The version of an entry that something is recognized as.
+/// The result of comparing a file or directory with the two fingerprints in the journal.
+///
+/// An empty directory can be both versions at once, and then the difference does not matter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Seen {
-    /// The new one, or what was made of it.
+pub(super) struct VersionMatch {
+    /// Whether it is the new version, possibly modified.
     is_new: bool,
-    /// The old one, or what was made of it. An empty directory can be both: then it makes no
-    /// difference.
+    /// Whether it is the old version, possibly modified.
     is_old: bool,
-    /// Nothing was added, removed or written since.
+    /// Whether nothing was added, removed or written since the commit point.
     pub(super) is_unchanged: bool,
 }
 
-/// Holder of the place.
+/// What occupies the live path of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Holder {
-    Nobody,
+pub(super) enum Occupant {
+    Vacant,
     Old,
     New,
-    /// An entry that is neither, as far as that can be seen.
-    Other,
+    /// Something that cannot be identified as either version.
+    Foreign,
 }
 
-impl Seen {
-    pub(super) fn new(entry: &Entry, found: &Identity) -> Seen {
-        let has_new = entry
+impl VersionMatch {
+    /// Identifies `actual` as a version of `entry`: by content if that is unambiguous, and
+    /// otherwise by inode.
+    fn new(entry: &Entry, actual: &EntryFingerprint) -> VersionMatch {
+        let has_new_content = entry
             .new
             .as_ref()
-            .is_some_and(|new| found.has_contents_of(new));
-        let has_old = entry
+            .is_some_and(|new| actual.matches_content(new));
+        let has_old_content = entry
             .old
             .as_ref()
-            .is_some_and(|old| found.has_contents_of(old));
-        let (is_new, is_old) = match (has_new, has_old) {
-            (true, false) | (false, true) => (has_new, has_old),
-            // Both or neither: the inode decides, unless this is a copy.
-            _ if entry
-                .new
-                .as_ref()
-                .is_some_and(|new| new.inode == found.inode) =>
-            {
-                (true, false)
-            }
-            _ if entry
-                .old
-                .as_ref()
-                .is_some_and(|old| old.inode == found.inode) =>
-            {
-                (false, true)
-            }
-            _ => (
-                has_new && found.written_ns.is_none(),
-                has_old && found.written_ns.is_none(),
-            ),
-        };
-        Seen {
-            is_new,
-            is_old,
-            is_unchanged: has_new || has_old,
-        }
-    }
-}
+            .is_some_and(|old| actual.matches_content(old));
+        let has_new_inode = entry
+            .new
+            .as_ref()
+            .is_some_and(|new| new.inode == actual.inode);
+        let has_old_inode = entry
+            .old
+            .as_ref()
+            .is_some_and(|old| old.inode == actual.inode);
+        let is_unchanged = has_new_content || has_old_content;
 
-impl Whereabouts {
-    pub(super) fn new(entry: &Entry, [staged, place, kept]: [Option<Identity>; 3]) -> Whereabouts {
-        let seen = |found: Option<Identity>| found.map(|found| Seen::new(entry, &found));
-        Whereabouts {
-            staged: seen(staged),
-            place: seen(place),
-            kept: seen(kept),
-            had_old: entry.old.is_some(),
-            is_removal: entry.new.is_none(),
-        }
-    }
-
-    /// Holder of the place.
-    pub(super) fn holder(&self) -> Holder {
-        match self.place {
-            None => Holder::Nobody,
-            Some(place) if place.is_new && !self.is_staged() => Holder::New,
-            Some(place) if place.is_old && !self.is_exchanged() && self.kept.is_none() => {
-                Holder::Old
-            }
-            Some(_) => Holder::Other,
-        }
-    }
-
-    /// Whether the new one is still in `new/`.
-    fn is_staged(&self) -> bool {
-        self.staged.is_some_and(|staged| staged.is_new)
-    }
-
-    /// Whether the old one is in `new/`, by an exchange.
-    pub(super) fn is_exchanged(&self) -> bool {
-        self.staged
-            .is_some_and(|staged| staged.is_old && !staged.is_new)
-    }
-
-    /// Whether the new one is in its place, or can be moved there.
-    pub(super) fn can_finish(&self) -> bool {
-        if self.is_removal {
-            // Once the old entry has been moved, anything in its place was created later and stays.
-            let is_removed = self.kept.is_some() || self.place.is_none();
-            return is_removed || is_whole(self.place);
-        }
-        match self.holder() {
-            Holder::New => self.staged.is_none() || self.kept.is_none(),
-            Holder::Nobody => self.is_staged() && is_whole(self.staged),
-            // What was used since has more than the new one was made from.
-            Holder::Old => self.is_staged() && is_whole(self.staged) && is_whole(self.place),
-            Holder::Other => false,
-        }
-    }
-
-    /// Whether the old one is in its place, or can be moved there; where there was none, whether
-    /// the new one isn't in it.
-    pub(super) fn can_undo(&self) -> bool {
-        if self.is_removal {
-            return match self.kept {
-                Some(kept) => kept.is_unchanged && self.place.is_none(),
-                None => self.place.is_some(),
+        if has_new_content != has_old_content {
+            return VersionMatch {
+                is_new: has_new_content,
+                is_old: has_old_content,
+                is_unchanged,
             };
         }
-        // The new one, used since, or what can't be told from it: the old one has less.
-        let may_be_new = !self.is_staged() && matches!(self.holder(), Holder::New | Holder::Other);
-        if may_be_new && !is_whole(self.place) {
-            return false;
+        if has_new_inode || has_old_inode {
+            return VersionMatch {
+                is_new: has_new_inode,
+                is_old: !has_new_inode,
+                is_unchanged,
+            };
         }
-        match (self.is_exchanged(), self.kept) {
-            (true, Some(_)) => false,
-            (true, None) => is_whole(self.staged),
-            (false, Some(_)) => is_whole(self.kept),
-            (false, None) => match self.holder() {
-                Holder::Old => true,
-                Holder::New | Holder::Nobody => !self.had_old,
-                // What somebody put there stays, unless it may be the new one.
-                Holder::Other => self.is_staged(),
-            },
+        // In a copy of the volume the inodes do not help. Content that matches both versions is
+        // accepted only if it has no regular files, because then the versions are interchangeable.
+        let is_both = is_unchanged && actual.written_ns.is_none();
+        VersionMatch {
+            is_new: is_both,
+            is_old: is_both,
+            is_unchanged,
         }
     }
 }
 
-fn is_whole(seen: Option<Seen>) -> bool {
-    seen.is_some_and(|seen| seen.is_unchanged)
+impl SwapState {
+    /// Identifies the versions of `entry` that were found at its `locations`.
+    pub(super) fn new(entry: &Entry, locations: EntryLocations) -> SwapState {
+        SwapState {
+            in_new: locations
+                .in_new
+                .map(|actual| VersionMatch::new(entry, &actual)),
+            live: locations
+                .live
+                .map(|actual| VersionMatch::new(entry, &actual)),
+            in_old: locations
+                .in_old
+                .map(|actual| VersionMatch::new(entry, &actual)),
+            has_old_version: entry.old.is_some(),
+            is_removal: entry.is_removal(),
+        }
+    }
+
+    /// Returns what occupies the live path. A version that is also in the stage counts as foreign,
+    /// because the swap never duplicates a version.
+    pub(super) fn occupant(&self) -> Occupant {
+        let Some(live) = self.live else {
+            return Occupant::Vacant;
+        };
+        if live.is_new && !self.is_new_staged() {
+            Occupant::New
+        } else if live.is_old && !self.is_exchanged() && self.in_old.is_none() {
+            Occupant::Old
+        } else {
+            Occupant::Foreign
+        }
+    }
+
+    /// Returns whether the new version is still in `new/`.
+    fn is_new_staged(&self) -> bool {
+        self.in_new.is_some_and(|version| version.is_new)
+    }
+
+    /// Returns whether an exchange has left the old version in `new/`.
+    pub(super) fn is_exchanged(&self) -> bool {
+        self.in_new
+            .is_some_and(|version| version.is_old && !version.is_new)
+    }
+
+    /// Returns whether the new version is live, or can be made live without displacing newer data.
+    pub(super) fn can_roll_forward(&self) -> bool {
+        if self.is_removal {
+            // Once the old version has been moved, anything at the live path is newer and stays.
+            let is_removed = self.in_old.is_some() || self.live.is_none();
+            return is_removed || is_intact(self.live);
+        }
+
+        let is_new_ready = self.is_new_staged() && is_intact(self.in_new);
+        match self.occupant() {
+            // Whatever is left in `new/` still has to move to `old/`, so that name must be free.
+            Occupant::New => self.in_new.is_none() || self.in_old.is_none(),
+            Occupant::Vacant => is_new_ready,
+            // If a server has modified the old version, it has data that the new version lacks.
+            Occupant::Old => is_new_ready && is_intact(self.live),
+            Occupant::Foreign => false,
+        }
+    }
+
+    /// Returns whether the old version is live, or can be made live without displacing newer data.
+    /// For an entry that did not exist before, returns whether the new version can be withdrawn.
+    pub(super) fn can_roll_back(&self) -> bool {
+        if self.is_removal {
+            return match self.in_old {
+                Some(old) => old.is_unchanged && self.live.is_none(),
+                None => self.live.is_some(),
+            };
+        }
+
+        // If a server may have modified the new version, it has data that the old version lacks.
+        let may_new_be_live =
+            !self.is_new_staged() && matches!(self.occupant(), Occupant::New | Occupant::Foreign);
+        if may_new_be_live && !is_intact(self.live) {
+            return false;
+        }
+
+        if self.is_exchanged() {
+            return self.in_old.is_none() && is_intact(self.in_new);
+        }
+        if self.in_old.is_some() {
+            return is_intact(self.in_old);
+        }
+        match self.occupant() {
+            Occupant::Old => true,
+            Occupant::New | Occupant::Vacant => !self.has_old_version,
+            // A foreign entry can stay only if it is certainly not the new version.
+            Occupant::Foreign => self.is_new_staged(),
+        }
+    }
+}
+
+/// Returns whether a location holds a version that is unchanged since the commit point.
+fn is_intact(version: Option<VersionMatch>) -> bool {
+    version.is_some_and(|version| version.is_unchanged)
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::fingerprint::Identity;
     use super::*;
 
-    /// `n` is the new one and `o` the old one, as capitals when they were changed since; `f` is
-    /// something else.
-    fn identity(letter: char) -> Option<Identity> {
-        let written = |inode, written_ns| Identity {
+    /// The directions in which a swap can continue.
+    #[derive(Debug, PartialEq, Eq)]
+    enum Allowed {
+        Forward,
+        Back,
+        Either,
+        Neither,
+    }
+
+    /// Returns the fingerprint for a symbol: `n` is the new version and `o` the old one, in upper
+    /// case if modified. `f` is a foreign entry, and `-` is nothing.
+    fn fingerprint(symbol: char) -> Option<EntryFingerprint> {
+        let (inode, written_ns) = match symbol {
+            'n' => (1, 10),
+            'N' => (1, 11),
+            'o' => (2, 20),
+            'O' => (2, 21),
+            'f' => (3, 30),
+            _ => return None,
+        };
+        Some(EntryFingerprint {
             inode,
             file_count: 2,
             total_len: 3,
             written_ns: Some(written_ns),
+        })
+    }
+
+    /// Evaluates a layout of three symbols: the content of `new/`, the live path, and `old/`.
+    fn allowed_directions(entry: &Entry, layout: &str) -> Allowed {
+        let symbols: Vec<char> = layout.chars().collect();
+        let locations = EntryLocations {
+            in_new: fingerprint(symbols[0]),
+            live: fingerprint(symbols[1]),
+            in_old: fingerprint(symbols[2]),
         };
-        match letter {
-            'n' => Some(written(1, 10)),
-            'N' => Some(written(1, 11)),
-            'o' => Some(written(2, 20)),
-            'O' => Some(written(2, 21)),
-            'f' => Some(written(3, 30)),
-            _ => None,
+        let state = SwapState::new(entry, locations);
+        match (state.can_roll_forward(), state.can_roll_back()) {
+            (true, true) => Allowed::Either,
+            (true, false) => Allowed::Forward,
+            (false, true) => Allowed::Back,
+            (false, false) => Allowed::Neither,
         }
     }
 
     #[test]
-    fn where_things_are_says_which_ways_are_open() {
-        let (finish, undo, either, neither) =
-            ((true, false), (false, true), (true, true), (false, false));
+    fn locations_of_versions_determine_allowed_directions() {
         let entry = Entry {
             name: "a".to_owned(),
-            new: identity('n'),
-            old: identity('o'),
+            new: fingerprint('n'),
+            old: fingerprint('o'),
         };
-        // In `new/`, in its place, in `old/`.
-        for (places, expected) in [
-            // Without interference.
-            ("no-", either),
-            ("on-", either),
-            ("n-o", either),
-            ("-no", either),
-            // What isn't whole or isn't there can't be moved in.
-            ("No-", undo),
-            ("-o-", undo),
-            ("fo-", undo),
-            ("-n-", finish),
-            ("On-", finish),
-            ("-nO", finish),
-            // What was used since stays.
-            ("nO-", undo),
-            ("-No", finish),
-            // Somebody put something else in its place.
-            ("nf-", undo),
-            ("of-", neither),
-            ("-f-", neither),
-            ("-fo", neither),
-            // The old one was used, though there is a copy of it.
-            ("-Oo", neither),
+        for (layout, expected) in [
+            // These states occur without interference.
+            ("no-", Allowed::Either),
+            ("on-", Allowed::Either),
+            ("n-o", Allowed::Either),
+            ("-no", Allowed::Either),
+            // A modified or missing version cannot be moved to the live path.
+            ("No-", Allowed::Back),
+            ("-o-", Allowed::Back),
+            ("fo-", Allowed::Back),
+            ("-n-", Allowed::Forward),
+            ("On-", Allowed::Forward),
+            ("-nO", Allowed::Forward),
+            // A live version that was modified stays live.
+            ("nO-", Allowed::Back),
+            ("-No", Allowed::Forward),
+            // A foreign entry occupies the live path.
+            ("nf-", Allowed::Back),
+            ("of-", Allowed::Neither),
+            ("-f-", Allowed::Neither),
+            ("-fo", Allowed::Neither),
+            // The old version was modified, although a copy of it is in `old/`.
+            ("-Oo", Allowed::Neither),
         ] {
-            let identities: Vec<_> = places.chars().map(identity).collect();
-            let found = Whereabouts::new(&entry, identities.try_into().unwrap());
-            assert_eq!((found.can_finish(), found.can_undo()), expected, "{places}");
+            assert_eq!(allowed_directions(&entry, layout), expected, "{layout}");
         }
     }
 
     #[test]
-    fn a_removal_neither_moves_nor_overwrites_an_entry_that_was_used_since() {
+    fn removal_neither_moves_nor_overwrites_modified_entry() {
         let entry = Entry {
             name: "a".to_owned(),
             new: None,
-            old: identity('o'),
+            old: fingerprint('o'),
         };
-        // In its place, in `old/`, whether it can be finished, whether it can be undone.
-        for (place, kept, can_finish, can_undo) in [
-            ('o', '-', true, true),
-            ('-', 'o', true, true),
-            ('O', '-', false, true),
-            ('f', '-', false, true),
-            ('f', 'o', true, false),
-            ('-', 'O', true, false),
-            ('-', '-', true, false),
+        for (layout, expected) in [
+            ("-o-", Allowed::Either),
+            ("--o", Allowed::Either),
+            ("-O-", Allowed::Back),
+            ("-f-", Allowed::Back),
+            ("-fo", Allowed::Forward),
+            ("--O", Allowed::Forward),
+            ("---", Allowed::Forward),
         ] {
-            let found = Whereabouts::new(&entry, [None, identity(place), identity(kept)]);
-            assert_eq!(
-                (found.can_finish(), found.can_undo()),
-                (can_finish, can_undo),
-                "{place}{kept}"
-            );
+            assert_eq!(allowed_directions(&entry, layout), expected, "{layout}");
         }
     }
 }

@@ -1,6 +1,7 @@
-//! A mode as people write it: four octal digits in a string.
+//! A serde adapter that stores a file mode as a string of four octal digits, such as `"0600"`.
 
-use serde::{Deserialize, Deserializer, Serializer, de::Error};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serializer};
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes references")]
 pub(super) fn serialize<S: Serializer>(mode: &u32, serializer: S) -> Result<S::Ok, S::Error> {
@@ -9,10 +10,10 @@ pub(super) fn serialize<S: Serializer>(mode: &u32, serializer: S) -> Result<S::O
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u32, D::Error> {
     let text = String::deserialize(deserializer)?;
-    let mode = u32::from_str_radix(&text, 8)
-        .ok()
-        .filter(|mode| *mode <= 0o7777);
-    mode.ok_or_else(|| {
-        D::Error::custom(format_args!("expected a mode such as 0600, found {text:?}"))
-    })
+    match u32::from_str_radix(&text, 8) {
+        Ok(mode) if mode <= 0o7777 => Ok(mode),
+        _ => Err(D::Error::custom(format_args!(
+            "expected a mode such as 0600, found {text:?}"
+        ))),
+    }
 }

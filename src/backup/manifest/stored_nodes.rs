@@ -1,5 +1,10 @@
-//! The servers as they are written: each configuration once, and the nodes name it by its position.
+//! A serde adapter that stores the servers of a manifest with deduplicated configurations.
+//!
+//! Each server has a configuration that lists all members, so the size of a manifest would grow
+//! quadratically. Instead, each distinct configuration is stored once, possibly as a delta, and the
+//! servers refer to it by its position.
 
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use serde::de::Error;
@@ -8,182 +13,205 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::{ConfigurationInfo, NodeEntry, NodeInfo};
 use crate::raft::Server;
 
-/// Servers in the configurations of all nodes together; more would only fill the memory.
-const MOST_SERVERS: usize = 4 << 20;
-/// Whole configurations that others are compared with.
-const MOST_COMPARED: usize = 8;
+/// The maximum number of members in all expanded configurations together. It keeps a small manifest
+/// from exhausting the memory.
+const MAX_TOTAL_MEMBERS: usize = 4 << 20;
+/// The maximum number of full configurations that are tried as the base of a delta.
+const MAX_DELTA_BASES: usize = 8;
 
+/// The two keys that this adapter adds to the manifest.
 #[derive(Serialize, Deserialize)]
-struct Nodes {
+struct StoredNodes {
     #[serde(default)]
     configurations: Vec<Configuration>,
     nodes: Vec<NodeEntry<Reference>>,
 }
 
-/// A position in `configurations`; in format version 1 the configuration itself.
+/// A server's reference to its configuration.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Reference {
-    At(usize),
+    /// A position in `configurations`.
+    Position(usize),
+    /// The configuration itself, as in format version 1.
     Inline(ConfigurationInfo),
 }
 
-/// A configuration, or how it differs from the whole one at `like`: only the servers that are
-/// different.
+/// A stored configuration, which is either full or a delta.
 #[derive(PartialEq, Serialize, Deserialize)]
 struct Configuration {
+    /// The configuration. In a delta, it lists only the members that differ from the base.
     #[serde(flatten)]
     info: ConfigurationInfo,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    like: Option<usize>,
-}
-
-/// The servers of `info` that `whole` has otherwise, where these are few.
-fn changed(info: &ConfigurationInfo, whole: &ConfigurationInfo) -> Option<Vec<Arc<Server>>> {
-    let pairs = || info.servers.iter().zip(&whole.servers);
-    let is_alike =
-        info.servers.len() == whole.servers.len() && pairs().all(|(new, old)| new.id == old.id);
-    let servers: Vec<_> = pairs()
-        .filter(|(new, old)| new != old)
-        .map(|(new, _)| new.clone())
-        .collect();
-    (is_alike && 2 * servers.len() <= info.servers.len()).then_some(servers)
-}
-
-/// The same server with its configuration given in another way.
-fn give<C, D, E>(
-    node: NodeEntry<C>,
-    give: impl FnOnce(C) -> Result<D, E>,
-) -> Result<NodeEntry<D>, E> {
-    let NodeEntry {
-        id,
-        running,
-        rewritten,
-        info,
-    } = node;
-    let NodeInfo {
-        current_term,
-        vote,
-        first_index,
-        last_index,
-        last_term,
-        entry_count,
-        ..
-    } = info;
-    let (unsafe_head, snapshots) = (info.unsafe_head, info.snapshots);
-    let configuration = info.configuration.map(give).transpose()?;
-    let info = NodeInfo {
-        current_term,
-        vote,
-        first_index,
-        last_index,
-        last_term,
-        entry_count,
-        unsafe_head,
-        configuration,
-        snapshots,
-    };
-    Ok(NodeEntry {
-        id,
-        running,
-        rewritten,
-        info,
-    })
+    /// The position of the full configuration on which this delta is based.
+    #[serde(rename = "like", default, skip_serializing_if = "Option::is_none")]
+    base: Option<usize>,
 }
 
 pub(super) fn serialize<S: Serializer>(
     nodes: &[NodeEntry],
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
-    let mut configurations: Vec<Configuration> = Vec::new();
-    let mut refer = |mut info: ConfigurationInfo| {
-        let mut whole = configurations
-            .iter()
-            .enumerate()
-            .filter(|(_, known)| known.like.is_none())
-            .take(MOST_COMPARED);
-        let change = whole
-            .find_map(|(like, whole)| Some((like, changed(&info, &whole.info)?, whole.info.index)));
-        let like = change.as_ref().map(|(like, ..)| *like);
-        match change {
-            Some((like, servers, index)) if servers.is_empty() && index == info.index => {
-                return Ok(Reference::At(like));
-            }
-            Some((_, servers, _)) => info.servers = servers,
-            None => {}
-        }
-        let new = Configuration { info, like };
-        Ok(Reference::At(
-            configurations
-                .iter()
-                .position(|known| *known == new)
-                .unwrap_or_else(|| {
-                    configurations.push(new);
-                    configurations.len() - 1
-                }),
-        ))
+    let mut stored = StoredNodes {
+        configurations: Vec::new(),
+        nodes: Vec::new(),
     };
-    let nodes = nodes
-        .iter()
-        .cloned()
-        .map(|node| give(node, &mut refer))
-        .collect::<Result<_, S::Error>>()?;
-    Nodes {
-        configurations,
-        nodes,
+    for node in nodes {
+        let Ok(node) = map_configuration(node.clone(), |info| {
+            Ok::<_, Infallible>(Reference::Position(intern(
+                &mut stored.configurations,
+                info,
+            )))
+        });
+        stored.nodes.push(node);
     }
-    .serialize(serializer)
+    stored.serialize(serializer)
 }
 
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(
     deserializer: D,
 ) -> Result<Vec<NodeEntry>, D::Error> {
-    let Nodes {
-        configurations,
-        nodes,
-    } = Nodes::deserialize(deserializer)?;
-    let find = |at: usize| {
-        let missing = || {
-            D::Error::custom(format_args!(
-                "a server refers to configurations[{at}], which does not exist"
-            ))
-        };
-        configurations.get(at).ok_or_else(missing)
-    };
-    let mut room = MOST_SERVERS;
-    let mut resolve = |reference| {
-        let info = match reference {
-            Reference::Inline(inline) => inline,
-            Reference::At(at) => match find(at)? {
-                Configuration { info, like: None } => info.clone(),
-                Configuration {
-                    info,
-                    like: Some(like),
-                } => {
-                    let other = |server: &Arc<Server>| {
-                        info.servers.iter().find(|it| it.id == server.id).cloned()
-                    };
-                    let whole = &find(*like)?.info.servers;
-                    let servers = whole
-                        .iter()
-                        .map(|server| other(server).unwrap_or_else(|| server.clone()));
-                    ConfigurationInfo {
-                        index: info.index,
-                        servers: servers.collect(),
-                    }
-                }
+    let stored = StoredNodes::deserialize(deserializer)?;
+    let mut nodes = Vec::new();
+    let mut member_count = 0;
+    for node in stored.nodes {
+        let node = map_configuration(node, |reference| {
+            resolve::<D::Error>(&stored.configurations, reference)
+        })?;
+        if let Some(configuration) = &node.info.configuration {
+            member_count += configuration.servers.len();
+        }
+        if member_count > MAX_TOTAL_MEMBERS {
+            return Err(D::Error::custom(format_args!(
+                "the configurations list more than {MAX_TOTAL_MEMBERS} members in total"
+            )));
+        }
+        nodes.push(node);
+    }
+    Ok(nodes)
+}
+
+/// Returns the position of `info` in `table`, and adds it, as a delta if possible, if it is new.
+fn intern(table: &mut Vec<Configuration>, info: ConfigurationInfo) -> usize {
+    let stored = match find_delta(table, &info) {
+        Some((base, servers)) if servers.is_empty() && table[base].info.index == info.index => {
+            return base;
+        }
+        Some((base, servers)) => Configuration {
+            info: ConfigurationInfo {
+                index: info.index,
+                servers,
             },
-        };
-        let too_many = || {
-            D::Error::custom(format_args!(
-                "the configurations list more than {MOST_SERVERS} members in total"
-            ))
-        };
-        room = room.checked_sub(info.servers.len()).ok_or_else(too_many)?;
-        Ok(info)
+            base: Some(base),
+        },
+        None => Configuration { info, base: None },
     };
-    nodes
-        .into_iter()
-        .map(|node| give(node, &mut resolve))
-        .collect()
+    if let Some(position) = table.iter().position(|existing| *existing == stored) {
+        return position;
+    }
+    table.push(stored);
+    table.len() - 1
+}
+
+/// Finds a full configuration that is similar to `info`. Returns its position and the members of
+/// `info` that differ from it.
+fn find_delta(
+    table: &[Configuration],
+    info: &ConfigurationInfo,
+) -> Option<(usize, Vec<Arc<Server>>)> {
+    let full_configurations = table
+        .iter()
+        .enumerate()
+        .filter(|(_, stored)| stored.base.is_none());
+    for (position, base) in full_configurations.take(MAX_DELTA_BASES) {
+        if let Some(changed) = changed_members(&base.info.servers, &info.servers) {
+            return Some((position, changed));
+        }
+    }
+    None
+}
+
+/// Returns those of `members` that differ from `base`. Returns `None` if a delta is impossible
+/// because the ids or their order differ, or is not worthwhile because more than half have changed.
+fn changed_members(base: &[Arc<Server>], members: &[Arc<Server>]) -> Option<Vec<Arc<Server>>> {
+    if base.len() != members.len() {
+        return None;
+    }
+    let mut changed = Vec::new();
+    for (base_member, member) in base.iter().zip(members) {
+        if base_member.id != member.id {
+            return None;
+        }
+        if base_member != member {
+            changed.push(Arc::clone(member));
+        }
+    }
+    if 2 * changed.len() > members.len() {
+        None
+    } else {
+        Some(changed)
+    }
+}
+
+/// Expands a reference into a full configuration.
+fn resolve<E: Error>(
+    table: &[Configuration],
+    reference: Reference,
+) -> Result<ConfigurationInfo, E> {
+    let stored = match reference {
+        Reference::Inline(info) => return Ok(info),
+        Reference::Position(position) => configuration_at::<E>(table, position)?,
+    };
+    let Some(base) = stored.base else {
+        return Ok(stored.info.clone());
+    };
+
+    let mut servers = Vec::new();
+    for base_member in &configuration_at::<E>(table, base)?.info.servers {
+        let changed = stored
+            .info
+            .servers
+            .iter()
+            .find(|member| member.id == base_member.id);
+        servers.push(Arc::clone(changed.unwrap_or(base_member)));
+    }
+    Ok(ConfigurationInfo {
+        index: stored.info.index,
+        servers,
+    })
+}
+
+fn configuration_at<E: Error>(
+    table: &[Configuration],
+    position: usize,
+) -> Result<&Configuration, E> {
+    table.get(position).ok_or_else(|| {
+        E::custom(format_args!(
+            "a server refers to configurations[{position}], which does not exist"
+        ))
+    })
+}
+
+/// Converts the representation of a server's configuration, and keeps all other fields.
+fn map_configuration<Old, New, E>(
+    node: NodeEntry<Old>,
+    convert: impl FnOnce(Old) -> Result<New, E>,
+) -> Result<NodeEntry<New>, E> {
+    let info = node.info;
+    Ok(NodeEntry {
+        id: node.id,
+        running: node.running,
+        rewritten: node.rewritten,
+        info: NodeInfo {
+            current_term: info.current_term,
+            vote: info.vote,
+            first_index: info.first_index,
+            last_index: info.last_index,
+            last_term: info.last_term,
+            entry_count: info.entry_count,
+            unsafe_head: info.unsafe_head,
+            configuration: info.configuration.map(convert).transpose()?,
+            snapshots: info.snapshots,
+        },
+    })
 }

@@ -1,164 +1,133 @@
-//! Something new appears under its name, whole, or not at all.
+//! A new entry appears under its final name completely or not at all.
+
+use rustix::fs::{FlockOperation, flock};
 
 use super::*;
 
-/// Makes a directory with a file in it, under the first name that is free.
-fn make(disk: Disk, path: &Path) -> Result<PathBuf, Error> {
-    let mut publication = Publication::begin_on(disk, path)?;
-    publication.create_dir("made", 0o755)?;
-    publication.write_file("made/db", b"new", 0o600)?;
-    publication.publish("made", ["x".to_owned(), "x-2".to_owned()])
+/// Publishes a directory that contains one file, as `x`, or as `x-2` if that name is taken.
+pub(super) fn publish_directory(disk: Disk, destination: &Path) -> Result<PathBuf, Error> {
+    let mut output = AtomicCreate::begin_with_disk(disk, destination)?;
+    output.create_dir("made", 0o755)?;
+    output.write_file("made/db", b"new", 0o600)?;
+    output.publish("made", ["x".to_owned(), "x-2".to_owned()])
+}
+
+/// Stages a file called `made` that contains `content`.
+fn stage_file(destination: &Path, content: &[u8]) -> AtomicCreate {
+    let mut output = AtomicCreate::begin(destination).unwrap();
+    output.write_file("made", content, 0o600).unwrap();
+    output
+}
+
+/// Publishes on the faulty `disk`, and asserts that the entry is complete or absent, and that the
+/// next attempt cleans up. Returns whether the first attempt succeeded.
+fn check_faulty_publish(disk: Disk, step: usize) -> bool {
+    let dir = scratch_dir();
+    let destination = dir.path().join("new/root");
+    let result = publish_directory(disk, &destination);
+
+    let is_published = destination.join("x").exists();
+    if is_published {
+        assert_eq!(
+            read_tree(&destination.join("x")),
+            file_tree(&[("db", "new")]),
+            "step {step}"
+        );
+    }
+
+    let next = publish_directory(Disk::default(), &destination).unwrap();
+    let expected_name = if is_published { "x-2" } else { "x" };
+    assert_eq!(next, destination.join(expected_name), "step {step}");
+
+    let mut tree = read_tree(&destination);
+    tree.retain(|path, _| !path.starts_with("x-2"));
+    assert_eq!(
+        tree,
+        file_tree(&[("x/", ""), ("x/db", "new")]),
+        "step {step}: no stage remains"
+    );
+    result.is_ok()
 }
 
 #[test]
-fn something_new_is_there_whole_or_not_at_all_wherever_it_stops() {
-    let (mut stops, mut made) = (0, 0);
-    for at in 0.. {
-        for crash in [true, false] {
-            let dir = temp_dir();
-            let root = dir.path().join("new/root");
-            let disk = if crash {
-                crash_at(at, true)
-            } else {
-                error_at(at, true)
-            };
-            let result = make(disk, &root);
-            let whole = tree(&[("x/", ""), ("x/db", "new")]);
-            let there = root.join("x").exists();
-            assert!(
-                !there || read_tree(&root.join("x")) == tree(&[("db", "new")]),
-                "step {at}"
-            );
-            if result.is_ok() && crash {
-                made += 1;
-            }
-            // The next one removes what is left, and takes the next name where the first one is
-            // taken.
-            let next = make(Disk::default(), &root).unwrap();
-            assert_eq!(
-                next,
-                root.join(if there { "x-2" } else { "x" }),
-                "step {at}"
-            );
-            let mut found = read_tree(&root);
-            found.retain(|path, _| !path.starts_with("x-2"));
-            assert_eq!(found, whole, "step {at}: nothing is left over");
-            stops += 1;
-        }
-        if made > 0 {
+fn new_entry_is_complete_or_absent_after_a_fault_at_any_step() {
+    let mut fault_count = 0;
+    for step in 0.. {
+        let is_complete = check_faulty_publish(crash_at(step, Exchange::Supported), step);
+        check_faulty_publish(error_at(step, Exchange::Supported), step);
+        fault_count += 2;
+        if is_complete {
             break;
         }
     }
-    assert!(stops > 20, "there are steps to stop at: {stops}");
+    assert!(fault_count > 20, "only {fault_count} faults were injected");
 }
 
 #[test]
-fn what_another_process_is_making_is_left_alone() {
-    let dir = temp_dir();
-    let mut first = Publication::begin(dir.path()).unwrap();
-    first.write_file("made", b"1", 0o600).unwrap();
-    let mut second = Publication::begin(dir.path()).unwrap();
-    second.write_file("made", b"2", 0o600).unwrap();
+fn concurrent_stage_is_not_removed() {
+    let dir = scratch_dir();
+    let first = stage_file(dir.path(), b"1");
+    let second = stage_file(dir.path(), b"2");
     second.publish("made", ["second".to_owned()]).unwrap();
     first
         .publish("made", ["second".to_owned(), "first".to_owned()])
         .unwrap();
     assert_eq!(
         read_tree(dir.path()),
-        tree(&[("first", "1"), ("second", "2")])
+        file_tree(&[("first", "1"), ("second", "2")])
     );
 }
 
-/// As little as a reader's lock says that somebody is there.
 #[test]
-fn a_stage_is_left_over_when_nobody_has_any_lock_on_it() {
-    let dir = temp_dir();
-    let first = Publication::begin(dir.path()).unwrap();
-    let stage = fs::File::open(first.path()).unwrap();
-    assert!(
-        flock(&stage, FlockOperation::NonBlockingLockShared).is_err(),
-        "its own lock is for nobody else"
-    );
-    drop(first);
-    let left_over = dir.path().join(".op-conductor-init~new-dead");
-    fs::create_dir(&left_over).unwrap();
-    let reader = fs::File::open(&left_over).unwrap();
+fn stage_is_locked_exclusively() {
+    let dir = scratch_dir();
+    let output = AtomicCreate::begin(dir.path()).unwrap();
+    let stage = fs::File::open(output.path()).unwrap();
+    assert!(flock(&stage, FlockOperation::NonBlockingLockShared).is_err());
+}
+
+#[test]
+fn stage_is_abandoned_only_if_it_has_no_lock_at_all() {
+    let dir = scratch_dir();
+    let stage = dir.path().join(".op-conductor-init~new-dead");
+    fs::create_dir(&stage).unwrap();
+    let reader = fs::File::open(&stage).unwrap();
     flock(&reader, FlockOperation::LockShared).unwrap();
-    let publish = |name: &str| {
-        let mut publication = Publication::begin(dir.path()).unwrap();
-        publication.write_file("made", b"1", 0o600).unwrap();
-        publication.publish("made", [name.to_owned()]).unwrap();
-        left_over.exists()
-    };
-    assert!(publish("x"));
+
+    stage_file(dir.path(), b"1")
+        .publish("made", ["x".to_owned()])
+        .unwrap();
+    assert!(stage.exists());
+
     drop(reader);
-    assert!(!publish("y"));
+    stage_file(dir.path(), b"1")
+        .publish("made", ["y".to_owned()])
+        .unwrap();
+    assert!(!stage.exists());
 }
 
 #[test]
-fn another_name_is_tried_only_where_the_first_is_taken() {
-    let dir = temp_dir();
-    let mut publication = Publication::begin(dir.path()).unwrap();
-    publication.write_file("made", b"1", 0o600).unwrap();
-    let error = publication
-        .publish("made", ["x".repeat(300), "x".to_owned()])
+fn next_name_is_tried_only_if_the_first_is_taken() {
+    let dir = scratch_dir();
+    let too_long = "x".repeat(300);
+    let error = stage_file(dir.path(), b"1")
+        .publish("made", [too_long, "x".to_owned()])
         .unwrap_err();
-    assert!(
-        matches!(&error, Error::Io(IoError { source, .. }) if source.kind() == io::ErrorKind::InvalidFilename)
-    );
-    assert_eq!(read_tree(dir.path()), tree(&[]));
+    assert!(error.has_io_kind(io::ErrorKind::InvalidFilename));
+    assert_eq!(read_tree(dir.path()), FileTree::new());
 }
 
 #[test]
-fn something_new_is_synced_before_it_has_its_name() {
-    let dir = temp_dir();
-    let log = Arc::new(Mutex::new(Vec::new()));
-    let kept = Arc::clone(&log);
-    let watch: Watch = Box::new(move |step| {
-        let entry = match step {
-            Step::Write(path) => Some(("written", path.to_owned())),
-            Step::Sync(path) => Some(("synced", path.to_owned())),
-            Step::Rename(_, to) => Some(("named", to.to_owned())),
-            _ => None,
-        };
-        kept.lock().unwrap().extend(entry);
-        Ok(())
-    });
-    let place = dir.path().join("new");
-    make(Disk::watched(watch), &place).unwrap();
-    let log = log.lock().unwrap();
-    let last = |what: &str, end: &str| {
-        log.iter()
-            .rposition(|(done, path)| *done == what && path.ends_with(end))
-            .unwrap()
-    };
-    let named = last("named", "x");
-    assert!(
-        last("written", "made/db") < last("synced", "made/db"),
-        "{log:?}"
+fn removed_file_is_not_published() {
+    let dir = scratch_dir();
+    let mut output = AtomicCreate::begin(dir.path()).unwrap();
+    output.create_dir("made", 0o755).unwrap();
+    output.write_file("made/a", b"1", 0o600).unwrap();
+    output.write_file("made/b", b"2", 0o600).unwrap();
+    output.remove("made/a").unwrap();
+    output.publish("made", ["x".to_owned()]).unwrap();
+    assert_eq!(
+        read_tree(dir.path()),
+        file_tree(&[("x/", ""), ("x/b", "2")])
     );
-    assert!(
-        last("synced", "made/db") < named && last("synced", "made") < named,
-        "{log:?}"
-    );
-    assert!(
-        log[named..].contains(&("synced", place)),
-        "the name itself: {log:?}"
-    );
-    assert!(
-        log.contains(&("synced", dir.path().to_owned())),
-        "the name of the directory that was made for it: {log:?}"
-    );
-}
-
-#[test]
-fn what_was_removed_again_is_not_published() {
-    let dir = temp_dir();
-    let mut publication = Publication::begin(dir.path()).unwrap();
-    publication.create_dir("made", 0o755).unwrap();
-    publication.write_file("made/a", b"1", 0o600).unwrap();
-    publication.write_file("made/b", b"2", 0o600).unwrap();
-    publication.remove_file("made/a").unwrap();
-    publication.publish("made", ["x".to_owned()]).unwrap();
-    assert_eq!(read_tree(dir.path()), tree(&[("x/", ""), ("x/b", "2")]));
 }

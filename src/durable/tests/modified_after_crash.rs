@@ -1,4 +1,5 @@
-//! Between a crash and the next command people clean up, volumes are copied, and nodes start.
+//! Recovery when the directory was modified after the crash: users removed files, the volume was
+//! copied, or servers started.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -7,91 +8,102 @@ use std::time::SystemTime;
 
 use super::*;
 
-/// A change of the output directory and the stage in it.
-type Change = fn(&Path, &Path);
+/// Something that happens to the output directory between a crash and the next command.
+#[derive(Debug, Clone, Copy)]
+enum Interference {
+    Nothing,
+    /// Kubernetes assigns the volume to a pod's `fsGroup`.
+    ApplyFsGroup,
+    /// A server starts on this directory, and creates it if it is missing.
+    StartServer(&'static str),
+    /// This file in the stage is written again, if it exists.
+    RewriteInStage(&'static str),
+    RemoveFromStage(&'static [&'static str]),
+    RemoveLive(&'static str),
+    /// A user copies the old version of `a` back from the stage, and removes the new version.
+    CopyOldVersionBack,
+    /// This directory is removed, and a server creates it again.
+    RecreateLive(&'static str),
+}
 
-/// Changes after which a replacement can be finished or undone, whenever they come.
-const HARMLESS: [(&str, Change); 10] = [
-    ("nothing", |_, _| {}),
-    ("a volume's group", |root, _| give_to_group(root)),
-    ("a node started without b", |root, _| {
-        node_starts(&root.join("b"))
-    }),
-    ("a node started without a", |root, _| {
-        node_starts(&root.join("a"))
-    }),
-    ("a new file was removed", |_, stage| {
-        remove(&stage.join("new/a/db"))
-    }),
-    ("a new file was damaged", |_, stage| {
-        let path = stage.join("new/empty/db");
-        let _ = path.exists().then(|| fs::write(path, "new").unwrap());
-    }),
-    ("a new entry was removed", |_, stage| {
-        remove(&stage.join("new/stays/db"))
-    }),
-    ("an old file was removed", |_, stage| {
-        remove(&stage.join("old/a/db"))
-    }),
-    ("an old entry was removed", |_, stage| {
-        remove(&stage.join("old/cluster.json"))
-    }),
-    ("all old ones were removed", |_, stage| {
-        remove(&stage.join("old"))
-    }),
+/// Interference after which a replacement can always be completed or rolled back.
+const HARMLESS: [Interference; 10] = [
+    Interference::Nothing,
+    Interference::ApplyFsGroup,
+    Interference::StartServer("b"),
+    Interference::StartServer("a"),
+    Interference::RemoveFromStage(&["new/a/db"]),
+    Interference::RewriteInStage("new/empty/db"),
+    Interference::RemoveFromStage(&["new/stays/db"]),
+    Interference::RemoveFromStage(&["old/a/db"]),
+    Interference::RemoveFromStage(&["old/cluster.json"]),
+    Interference::RemoveFromStage(&["old"]),
 ];
 
-/// Files that are used in their places.
-const USED: [&str; 2] = ["a/db", "cluster.json"];
+/// Interference that can make both directions impossible.
+const HARMFUL: [Interference; 7] = [
+    Interference::RemoveFromStage(&["new"]),
+    Interference::RemoveFromStage(&["new", "old"]),
+    Interference::RemoveFromStage(&["journal.json"]),
+    Interference::RemoveLive("a"),
+    Interference::RemoveLive("stays"),
+    Interference::CopyOldVersionBack,
+    Interference::RecreateLive("a"),
+];
 
-/// Changes that can take what both ways need.
-const HARMFUL: [(&str, Change); 7] = [
-    ("all new ones were removed", |_, stage| {
-        remove(&stage.join("new"))
-    }),
-    ("all but the journal was removed", |_, stage| {
-        ["new", "old"].iter().for_each(|it| remove(&stage.join(it)))
-    }),
-    ("the journal was removed", |_, stage| {
-        remove(&stage.join("journal.json"))
-    }),
-    ("a was removed", |root, _| remove(&root.join("a"))),
-    ("a directory that stays was removed", |root, _| {
-        remove(&root.join("stays"))
-    }),
-    ("an old one was copied back", |root, stage| {
-        if stage.join("old/a").exists() {
-            remove(&stage.join("new/a"));
-            remove(&root.join("a"));
-            copy(&stage.join("old/a"), &root.join("a"));
+impl Interference {
+    fn apply(self, root: &Path, stage: &Path) {
+        match self {
+            Interference::Nothing => {}
+            Interference::ApplyFsGroup => make_group_writable(root),
+            Interference::StartServer(name) => start_server(&root.join(name)),
+            Interference::RewriteInStage(path) => {
+                if stage.join(path).exists() {
+                    fs::write(stage.join(path), "new").unwrap();
+                }
+            }
+            Interference::RemoveFromStage(paths) => {
+                for path in paths {
+                    remove_if_present(&stage.join(path));
+                }
+            }
+            Interference::RemoveLive(name) => remove_if_present(&root.join(name)),
+            Interference::CopyOldVersionBack => {
+                if stage.join("old/a").exists() {
+                    remove_if_present(&stage.join("new/a"));
+                    remove_if_present(&root.join("a"));
+                    copy_like_tar(&stage.join("old/a"), &root.join("a"));
+                }
+            }
+            Interference::RecreateLive(name) => {
+                remove_if_present(&root.join(name));
+                start_server(&root.join(name));
+            }
         }
-    }),
-    ("a was made again", |root, _| {
-        remove(&root.join("a"));
-        node_starts(&root.join("a"));
-    }),
-];
-
-/// As Kubernetes does it for a pod's fsGroup.
-fn give_to_group(path: &Path) {
-    let is_dir = path.is_dir();
-    let mode =
-        fs::metadata(path).unwrap().permissions().mode() | if is_dir { 0o2770 } else { 0o660 };
-    fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
-    if is_dir {
-        fs::read_dir(path)
-            .unwrap()
-            .for_each(|entry| give_to_group(&entry.unwrap().path()));
     }
 }
 
-fn append(path: &Path) {
+/// Changes modes recursively, as Kubernetes does for a pod's `fsGroup`.
+fn make_group_writable(path: &Path) {
+    let mode = fs::metadata(path).unwrap().permissions().mode();
+    if !path.is_dir() {
+        set_mode(path, mode | 0o660);
+        return;
+    }
+    set_mode(path, mode | 0o2770);
+    for entry in fs::read_dir(path).unwrap() {
+        make_group_writable(&entry.unwrap().path());
+    }
+}
+
+/// Simulates a server that writes to the file `path`, if the file exists.
+fn append_if_present(path: &Path) {
     if let Ok(text) = fs::read_to_string(path) {
         fs::write(path, text + ", used").unwrap();
     }
 }
 
-fn remove(path: &Path) {
+fn remove_if_present(path: &Path) {
     let _ = if path.is_dir() {
         fs::remove_dir_all(path)
     } else {
@@ -99,328 +111,341 @@ fn remove(path: &Path) {
     };
 }
 
-/// As op-conductor does it: what is there is used, what isn't is made.
-fn node_starts(directory: &Path) {
+/// Simulates the start of op-conductor, which creates its state if the directory is missing.
+fn start_server(directory: &Path) {
     if !directory.exists() {
         fs::create_dir(directory).unwrap();
         fs::write(directory.join("db"), "node").unwrap();
     }
 }
 
-/// A directory in which a replacement crashed at step `at`, and whether that was none.
-fn crashed(at: usize, exchange: bool) -> (TempDir, bool) {
-    let dir = temp_dir();
-    write_tree(dir.path(), &old());
-    let past = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000);
-    for path in old().keys().filter(|path| !path.ends_with('/')) {
-        fs::File::options()
-            .write(true)
-            .open(dir.path().join(path))
-            .unwrap()
-            .set_modified(past)
-            .unwrap();
-    }
-    let done = replace(crash_at(at, exchange), dir.path()).is_ok();
-    (dir, done)
+/// Sets the modification time of a file, in seconds since the Unix epoch.
+fn set_mtime(path: &Path, seconds: u64) {
+    let file = fs::File::options().write(true).open(path).unwrap();
+    file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds))
+        .unwrap();
 }
 
-/// As tar does it. (Another process would inherit the locks of the tests beside this one.)
-fn copy(from: &Path, to: &Path) {
+/// Copies a tree with its modes, and truncates times to seconds. Running `tar` itself is not an
+/// option, because a child process would inherit the locks of concurrent tests.
+fn copy_like_tar(from: &Path, to: &Path) {
     let metadata = fs::metadata(from).unwrap();
     if metadata.is_dir() {
         fs::create_dir_all(to).unwrap();
         for entry in fs::read_dir(from).unwrap() {
             let name = entry.unwrap().file_name();
-            copy(&from.join(&name), &to.join(&name));
+            copy_like_tar(&from.join(&name), &to.join(&name));
         }
     } else {
         fs::copy(from, to).unwrap();
-        let seconds = Duration::from_secs(u64::try_from(metadata.mtime()).unwrap());
-        fs::File::options()
-            .write(true)
-            .open(to)
-            .unwrap()
-            .set_modified(SystemTime::UNIX_EPOCH + seconds)
-            .unwrap();
+        set_mtime(to, u64::try_from(metadata.mtime()).unwrap());
     }
     fs::set_permissions(to, metadata.permissions()).unwrap();
 }
 
-/// Whether each entry is what it was, or each what it should be. What a person or a node put there
-/// is neither.
-fn is_one_state(found: &Tree) -> bool {
-    let begins =
-        |path: &str, with: &str| found.get(path).is_some_and(|text| text.starts_with(with));
-    let names = [
+/// Copies a directory, which gives all its files new inodes.
+fn copy_volume(original: &TempDir) -> TempDir {
+    let copy = scratch_dir();
+    copy_like_tar(original.path(), copy.path());
+    copy
+}
+
+/// A point at which [`replace`] crashes.
+#[derive(Debug, Clone, Copy)]
+struct CrashPoint {
+    step: usize,
+    exchange: Exchange,
+}
+
+impl CrashPoint {
+    /// Returns the directory that the crash leaves, or `None` if the replacement completes first.
+    fn reproduce(self) -> Option<TempDir> {
+        let dir = scratch_dir_with(&old_state());
+        // The old files must differ from the new ones in their modification times.
+        for path in old_state().keys().filter(|path| !path.ends_with('/')) {
+            set_mtime(&dir.path().join(path), 1_000_000_000);
+        }
+        match replace(crash_at(self.step, self.exchange), dir.path()) {
+            Ok(_) => None,
+            Err(_) => Some(dir),
+        }
+    }
+}
+
+/// The crash points that leave a committed replacement unfinished. Points that leave the same files
+/// as an earlier one, such as those after a sync, are omitted.
+static CRASH_POINTS: LazyLock<Vec<CrashPoint>> = LazyLock::new(|| {
+    let mut distinct_trees = BTreeSet::new();
+    let mut points = Vec::new();
+    let mut unfinished_count = 0;
+    for exchange in Exchange::ALL {
+        for step in 0.. {
+            let point = CrashPoint { step, exchange };
+            let Some(dir) = point.reproduce() else { break };
+            let Some(stage) = find_partial_stage(dir.path()) else {
+                continue;
+            };
+            unfinished_count += 1;
+            if distinct_trees.insert(read_normalized_tree(dir.path(), &stage)) {
+                points.push(point);
+            }
+        }
+    }
+    assert!(
+        unfinished_count > 40 && points.len() > 15,
+        "{unfinished_count}: {points:?}"
+    );
+    points
+});
+
+/// Reads `root` without the parts that differ between runs: the name of the stage and the content
+/// of the journal.
+fn read_normalized_tree(root: &Path, stage: &Path) -> FileTree {
+    let stage_name = stage.file_name().unwrap().to_str().unwrap();
+    let mut tree = FileTree::new();
+    for (path, mut text) in read_tree(root) {
+        if path.ends_with("journal.json") {
+            text.clear();
+        }
+        tree.insert(path.replace(stage_name, "stage"), text);
+    }
+    tree
+}
+
+/// Returns whether the live entries are not a mix of old and new. Files that a user or a server
+/// created count as neither.
+fn is_consistent(tree: &FileTree) -> bool {
+    let contents: Vec<&String> = [
         "a/db",
         "b/db",
         "empty/db",
         "stays/db",
         "stays/more",
         "cluster.json",
-    ];
-    let is_new = names.iter().any(|path| begins(path, "new"));
-    let is_old = names.iter().any(|path| begins(path, "old"));
-    // Without an old one there is nothing.
-    let all = if found.contains_key("stays/") {
-        vec!["b/", "empty/db", "stays/more"]
-    } else {
-        vec!["b/", "empty/db"]
-    };
-    let is_missing = all.iter().any(|path| !found.contains_key(*path));
-    !(is_new && (is_old || is_missing))
+    ]
+    .into_iter()
+    .filter_map(|path| tree.get(path))
+    .collect();
+    let has_new = contents.iter().any(|text| text.starts_with("new"));
+    let has_old = contents.iter().any(|text| text.starts_with("old"));
+
+    // These entries have no old version, so their absence counts as old.
+    let lacks_added_entry = !tree.contains_key("b/")
+        || !tree.contains_key("empty/db")
+        || (tree.contains_key("stays/") && !tree.contains_key("stays/more"));
+    !(has_new && (has_old || lacks_added_entry))
 }
 
-/// All texts but those that the replacement wrote, which can be written again.
-fn precious(found: &Tree) -> Vec<&str> {
-    let is_precious = |text: &&str| !text.is_empty() && *text != "new" && !text.starts_with('{');
-    let mut texts: Vec<&str> = found
+/// Returns the sorted file contents that must never be lost. The journal and the unmodified new
+/// files are excluded, because they can be written again.
+fn irreplaceable_contents(tree: &FileTree) -> Vec<&str> {
+    let mut contents: Vec<&str> = tree
         .values()
         .map(String::as_str)
-        .filter(is_precious)
+        .filter(|text| !text.is_empty() && *text != "new" && !text.starts_with('{'))
         .collect();
-    texts.sort_unstable();
-    texts
+    contents.sort_unstable();
+    contents
 }
 
-/// Runs the next command; an error must leave all as it is, and say what leads out of it.
-fn check_next(root: &Path, case: &str) -> bool {
+/// Executes the `mv` command on the last line of an [`Error::Altered`] message.
+fn run_suggested_mv(error: &Error) {
+    let message = error.to_string();
+    let command = message.lines().last().unwrap().trim_start();
+    let ["mv ", from, " ", to, ""] = command.split('\'').collect::<Vec<_>>()[..] else {
+        panic!("{command}")
+    };
+    fs::rename(from, to).unwrap();
+}
+
+/// Runs recovery, and asserts that the state ends up consistent with nothing lost. If recovery
+/// refuses, follows its advice and repeats the replacement. Returns whether it refused.
+fn recover_or_follow_advice(root: &Path, case: &str) -> bool {
     let before = read_tree(root);
-    let refused = match recover(Disk::default(), root) {
+    let is_refused = match recover(Disk::default(), root) {
         Ok(_) => false,
         Err(error @ Error::Altered { .. }) => {
             assert_eq!(read_tree(root), before, "{case}: a refusal changes nothing");
-            let text = error.to_string();
-            let command = text.lines().last().unwrap().trim_start();
-            let ["mv ", from, " ", to, ""] = command.split('\'').collect::<Vec<_>>()[..] else {
-                panic!("{command}")
-            };
-            fs::rename(from, to).unwrap();
+            run_suggested_mv(&error);
             replace(Disk::default(), root).unwrap();
             true
         }
         Err(error) => panic!("{case}: {error:?}"),
     };
+
     let after = read_tree(root);
-    assert!(is_one_state(&after), "{case}: {after:#?}");
+    assert!(is_consistent(&after), "{case}: {after:#?}");
     assert_eq!(
-        precious(&after),
-        precious(&before),
+        irreplaceable_contents(&after),
+        irreplaceable_contents(&before),
         "{case}: nothing is lost"
     );
-    assert_eq!(pending(root).unwrap(), [], "{case}");
-    refused
+    assert_eq!(find_pending_replacements(root).unwrap(), [], "{case}");
+    is_refused
 }
 
-/// The steps at which a crash leaves a replacement half done, with and without exchange. One that
-/// leaves the same as another is left out: a sync changes nothing that anybody sees, and some steps
-/// are the same without exchange.
-static HALF_DONE: LazyLock<Vec<(usize, bool)>> = LazyLock::new(|| {
-    let (mut left, mut found, mut steps) = (BTreeSet::new(), Vec::new(), 0);
-    for exchange in [true, false] {
-        for at in 0.. {
-            let (dir, done) = crashed(at, exchange);
-            if done {
-                break;
-            }
-            let Some(half) = pending(dir.path())
-                .unwrap()
-                .into_iter()
-                .find(Pending::may_be_half)
-            else {
-                continue;
-            };
-            steps += 1;
-            if left.insert(comparable(dir.path(), &half.stage)) {
-                found.push((at, exchange));
-            }
+/// Applies `interference` to a crashed directory and recovers it. Returns whether recovery refused.
+fn is_refused_after(interference: Interference, dir: &TempDir, case: &str) -> bool {
+    let stage = find_partial_stage(dir.path()).unwrap();
+    interference.apply(dir.path(), &stage);
+    recover_or_follow_advice(dir.path(), &format!("{case}, then {interference:?}"))
+}
+
+/// Returns whether the crash happened after all files had left the `new/` directory.
+fn is_fully_swapped(dir: &TempDir) -> bool {
+    let stage = find_partial_stage(dir.path()).unwrap();
+    read_tree(&stage.join("new"))
+        .keys()
+        .all(|path| path.ends_with('/'))
+}
+
+#[test]
+fn harmless_interference_does_not_block_recovery() {
+    for point in CRASH_POINTS.iter() {
+        let original = point.reproduce().unwrap();
+        for interference in HARMLESS {
+            let is_refused = is_refused_after(
+                interference,
+                &point.reproduce().unwrap(),
+                &format!("{point:?}"),
+            );
+            assert!(!is_refused, "{point:?}, {interference:?}");
+
+            // Once the old versions are gone, a copy does not allow a modified new version to be
+            // identified.
+            let is_copy_refused = is_refused_after(
+                interference,
+                &copy_volume(&original),
+                &format!("copy of {point:?}"),
+            );
+            assert!(
+                !is_copy_refused || is_fully_swapped(&original),
+                "copy of {point:?}, {interference:?}"
+            );
         }
     }
-    assert!(steps > 40 && found.len() > 15, "{steps}: {found:?}");
-    found
-});
-
-/// Files of a directory, but for what differs between two directories: the stage's name, and the
-/// numbers in the journal.
-fn comparable(root: &Path, stage: &Path) -> Tree {
-    let stage = stage.file_name().unwrap().to_str().unwrap();
-    let same = |(path, text): (String, String)| {
-        let text = if path.ends_with("journal.json") {
-            String::new()
-        } else {
-            text
-        };
-        (path.replace(stage, "stage"), text)
-    };
-    read_tree(root).into_iter().map(same).collect()
 }
 
-/// A directory for each of [`HALF_DONE`], to be copied.
-fn left_behind() -> Vec<TempDir> {
-    HALF_DONE
+#[test]
+fn harmful_interference_is_recovered_or_refused_with_advice() {
+    let originals: Vec<TempDir> = CRASH_POINTS
         .iter()
-        .map(|(at, exchange)| crashed(*at, *exchange).0)
-        .collect()
-}
-
-/// Changes what is there after each crash that leaves a replacement half done, or in a copy of
-/// that, and calls the next command. For each: whether it refused, and whether all new entries were
-/// in their place.
-fn refusals(name: &str, change: Change, copied: Option<&[TempDir]>) -> Vec<(bool, bool)> {
-    let next = |(number, (at, exchange)): (usize, &(usize, bool))| {
-        let dir = match copied {
-            Some(left) => copy_of(&left[number]),
-            None => crashed(*at, *exchange).0,
-        };
-        let half = pending(dir.path())
-            .unwrap()
-            .into_iter()
-            .find(Pending::may_be_half)
-            .unwrap();
-        let is_swapped = read_tree(&half.stage.join("new"))
-            .keys()
-            .all(|path| path.ends_with('/'));
-        change(dir.path(), &half.stage);
-        let case = format!(
-            "crash at step {at}, exchange {exchange}, copied {}, then {name}",
-            copied.is_some()
+        .map(|point| point.reproduce().unwrap())
+        .collect();
+    for interference in HARMFUL {
+        let mut was_refused = false;
+        let mut was_copy_refused = false;
+        for (point, original) in CRASH_POINTS.iter().zip(&originals) {
+            was_refused |= is_refused_after(
+                interference,
+                &point.reproduce().unwrap(),
+                &format!("{point:?}"),
+            );
+            was_copy_refused |= is_refused_after(
+                interference,
+                &copy_volume(original),
+                &format!("copy of {point:?}"),
+            );
+        }
+        assert!(was_refused, "{interference:?} was never refused");
+        assert!(
+            was_copy_refused,
+            "{interference:?} was never refused in a copy"
         );
-        (check_next(dir.path(), &case), is_swapped)
-    };
-    HALF_DONE.iter().enumerate().map(next).collect()
-}
-
-fn copy_of(dir: &TempDir) -> TempDir {
-    let other = temp_dir();
-    copy(dir.path(), other.path());
-    other
-}
-
-#[test]
-fn a_copied_volume_and_nodes_that_ran_do_not_keep_a_replacement_from_its_end() {
-    let left = left_behind();
-    for (name, change) in HARMLESS {
-        for is_copied in [false, true] {
-            // When the old ones are gone from the stage, a new one that was used since isn't
-            // recognized in a copy.
-            let refusals = refusals(name, change, is_copied.then_some(&left));
-            let refused = refusals
-                .iter()
-                .filter(|(refused, is_swapped)| *refused && !(is_copied && *is_swapped))
-                .count();
-            assert_eq!(refused, 0, "{name}, copied {is_copied}");
-        }
     }
 }
 
-/// Entries that a node confirmed since may be nowhere else.
+/// The log entries that a server has acknowledged since the crash may exist nowhere else.
 #[test]
-fn what_was_used_since_stays_in_its_place() {
-    for (at, exchange) in HALF_DONE.iter().copied() {
-        for (path, is_copied) in USED
-            .into_iter()
-            .flat_map(|path| [(path, false), (path, true)])
-        {
-            let (mut dir, _) = crashed(at, exchange);
-            if is_copied {
-                dir = copy_of(&dir);
-            }
-            let place = dir.path().join(path);
-            append(&place);
-            let used = fs::read_to_string(&place).ok();
-            let case = format!(
-                "crash at step {at}, exchange {exchange}, copied {is_copied}, then {path} was used"
-            );
-            let is_refused = check_next(dir.path(), &case);
-            assert!(is_copied || !is_refused, "{case}");
-            if let Some(used) = used.filter(|_| !is_refused) {
-                assert_eq!(fs::read_to_string(&place).unwrap(), used, "{case}");
+fn file_modified_after_crash_stays_live() {
+    for point in CRASH_POINTS.iter() {
+        for name in ["a/db", "cluster.json"] {
+            for is_copy in [false, true] {
+                let mut dir = point.reproduce().unwrap();
+                if is_copy {
+                    dir = copy_volume(&dir);
+                }
+                let path = dir.path().join(name);
+                append_if_present(&path);
+                let modified = fs::read_to_string(&path).ok();
+
+                let case = format!("{point:?}, copy {is_copy}, then {name} was modified");
+                if recover_or_follow_advice(dir.path(), &case) {
+                    assert!(is_copy, "{case}");
+                } else if let Some(modified) = modified {
+                    assert_eq!(read_text(&path), modified, "{case}");
+                }
             }
         }
     }
 }
 
 #[test]
-fn what_was_changed_by_hand_is_finished_or_undone_or_leads_to_a_way_out() {
-    let left = left_behind();
-    for (name, change) in HARMFUL {
-        for is_copied in [false, true] {
-            let refusals = refusals(name, change, is_copied.then_some(&left));
-            assert!(
-                refusals.iter().any(|(refused, _)| *refused),
-                "{name}, copied {is_copied}: never refused"
-            );
-        }
-    }
-}
-
-#[test]
-fn an_error_while_used_state_is_settled_leaves_it_all_old_or_all_new() {
-    // All of them take four times as long.
-    for (at, exchange) in HALF_DONE.iter().copied().step_by(4) {
-        for second in 0.. {
-            let (dir, _) = crashed(at, exchange);
-            append(&dir.path().join("a/db"));
+fn error_while_recovering_modified_state_loses_nothing() {
+    // Only every fourth crash point is tested, to save time.
+    for point in CRASH_POINTS.iter().step_by(4) {
+        for error_step in 0.. {
+            let dir = point.reproduce().unwrap();
+            append_if_present(&dir.path().join("a/db"));
             let before = read_tree(dir.path());
-            let case =
-                format!("crash at step {at}, exchange {exchange}, then an error at step {second}");
-            let (disk, steps) = counted(second, exchange);
+
+            let (disk, step_count) = counting_error_at(error_step, point.exchange);
             let result = recover(disk, dir.path());
-            let is_half = pending(dir.path())
-                .unwrap()
-                .iter()
-                .any(Pending::may_be_half);
+            let case = format!("{point:?}, then an error at step {error_step}: {result:?}");
+            let has_journal = find_partial_stage(dir.path()).is_some();
             assert!(
-                is_half || is_one_state(&read_tree(dir.path())),
-                "{case}: {result:?}"
+                has_journal || is_consistent(&read_tree(dir.path())),
+                "{case}"
             );
+
             recover(Disk::default(), dir.path()).unwrap();
             let after = read_tree(dir.path());
-            assert!(is_one_state(&after), "{case}: {result:?}");
-            assert_eq!(precious(&after), precious(&before), "{case}: {result:?}");
-            if steps.load(Ordering::Relaxed) <= second {
+            assert!(is_consistent(&after), "{case}");
+            assert_eq!(
+                irreplaceable_contents(&after),
+                irreplaceable_contents(&before),
+                "{case}"
+            );
+            if step_count.load(Ordering::Relaxed) <= error_step {
                 break;
             }
         }
     }
 }
 
-/// A command judges state before what was interrupted is settled.
+/// Reads a directory or a file. Returns `None` if `path` does not exist.
+fn read_entry(path: &Path) -> Option<FileTree> {
+    if path.is_dir() {
+        return Some(read_tree(path));
+    }
+    let text = fs::read_to_string(path).ok()?;
+    Some(file_tree(&[("", &text)]))
+}
+
+/// Commands run their safety checks before recovery, so they must see the state that it produces.
 #[test]
-fn an_entry_is_looked_at_where_it_comes_from_when_the_replacement_is_settled() {
-    let content = |path: &Path| match path.is_dir() {
-        true => Some(read_tree(path)),
-        false => fs::read_to_string(path)
-            .ok()
-            .map(|text| tree(&[("", &text)])),
-    };
-    for (at, exchange) in HALF_DONE.iter().copied() {
-        for is_undone in [false, true] {
-            let (dir, _) = crashed(at, exchange);
-            if is_undone {
-                remove(
-                    &pending(dir.path()).unwrap()[0]
-                        .stage
-                        .join("new/cluster.json"),
-                );
+fn effective_path_predicts_the_result_of_recovery() {
+    let names = [
+        "a",
+        "b",
+        "empty",
+        "stays/db",
+        "stays/more",
+        "cluster.json",
+        "foreign",
+    ];
+    for point in CRASH_POINTS.iter() {
+        for forces_rollback in [false, true] {
+            let dir = point.reproduce().unwrap();
+            if forces_rollback {
+                remove_if_present(&first_stage(dir.path()).join("new/cluster.json"));
             }
-            let mut root = Root::open(dir.path(), None, NO_TIME).unwrap();
-            let names = [
-                "a",
-                "b",
-                "empty",
-                "stays/db",
-                "stays/more",
-                "cluster.json",
-                "foreign",
-            ];
-            let before = names.map(|name| content(&root.path_after(name)));
-            root.settle(&mut free).unwrap();
-            let after = names.map(|name| content(&dir.path().join(name)));
-            assert_eq!(
-                before, after,
-                "crash at step {at}, exchange {exchange}, undone {is_undone}"
-            );
+
+            let mut root = open_root(dir.path()).unwrap();
+            let predicted = names.map(|name| read_entry(&root.effective_path(name)));
+            root.recover(&mut lock_nothing).unwrap();
+            let actual = names.map(|name| read_entry(&dir.path().join(name)));
+            assert_eq!(predicted, actual, "{point:?}, rollback {forces_rollback}");
         }
     }
 }

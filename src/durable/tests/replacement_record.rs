@@ -4,8 +4,8 @@ use super::*;
 
 const RECORD: &str = "the record";
 
-fn before() -> Tree {
-    tree(&[
+fn state_before() -> FileTree {
+    file_tree(&[
         ("a/", ""),
         ("a/db", "old"),
         ("gone/", ""),
@@ -15,70 +15,73 @@ fn before() -> Tree {
     ])
 }
 
-fn after() -> Tree {
-    let state = [("a/", ""), ("a/db", "new"), ("stays/", "")];
-    let mut expected = tree(&state);
-    expected.insert(".replaced/".to_owned(), String::new());
-    expected.insert(format!(".replaced/{RECORD_FILE}"), RECORD.to_owned());
-    expected.extend(
-        before()
-            .into_iter()
-            .map(|(path, text)| (format!(".replaced/{path}"), text)),
-    );
-    expected
+/// Returns the state after [`replace_and_remove`], as [`read_without_time`] reports it.
+fn state_after() -> FileTree {
+    let mut state = file_tree(&[
+        ("a/", ""),
+        ("a/db", "new"),
+        ("stays/", ""),
+        (".replaced/", ""),
+    ]);
+    state.insert(format!(".replaced/{RECORD_FILE}"), RECORD.to_owned());
+    for (path, text) in state_before() {
+        state.insert(format!(".replaced/{path}"), text);
+    }
+    state
 }
 
+/// Replaces one entry, removes two others, and stores a record.
 fn replace_and_remove(disk: Disk, path: &Path) -> Result<Committed, Error> {
-    let mut staging = Root::open_on(disk, path, None, NO_TIME)?.stage()?;
+    let mut staging = Root::open_with_disk(disk, path, None, NO_WAIT)?.stage()?;
     staging.remove("gone")?;
     staging.remove("absent")?;
     staging.create_dir("a", 0o755)?;
     staging.write_file("a/db", b"new", 0o600)?;
     staging.replace_within("stays")?;
     staging.remove("stays/gone")?;
-    staging.commit_with_record(&mut free, |_| Ok(Some(RECORD.into())))
+    staging.commit_with_record(&mut lock_nothing, |_| Ok(Some(RECORD.into())))
 }
 
 /// Reads a directory, and drops the time from the name of its `.replaced-*` directory.
-fn read_without_time(root: &Path) -> Tree {
-    let mut found = Tree::new();
+fn read_without_time(root: &Path) -> FileTree {
+    let mut tree = FileTree::new();
     for (path, text) in read_tree(root) {
-        match path.split_once('/') {
+        let path = match path.split_once('/') {
             Some((first, rest)) if first.starts_with(REPLACED_PREFIX) => {
-                found.insert(format!(".replaced/{rest}"), text)
+                format!(".replaced/{rest}")
             }
-            _ => found.insert(path, text),
+            _ => path,
         };
+        tree.insert(path, text);
     }
-    found
+    tree
 }
 
 #[test]
-fn a_crash_or_an_error_at_any_step_leaves_the_old_state_or_the_new_state_with_its_record() {
-    for exchange in [true, false] {
-        let dir = temp_dir();
-        write_tree(dir.path(), &before());
-        let (disk, step_count) = counted(usize::MAX, exchange);
+fn fault_at_any_step_leaves_old_state_or_new_state_with_record() {
+    for exchange in Exchange::ALL {
+        let dir = scratch_dir_with(&state_before());
+        let (disk, step_count) = counting_error_at(usize::MAX, exchange);
         replace_and_remove(disk, dir.path()).unwrap();
-        assert_eq!(read_without_time(dir.path()), after());
+        assert_eq!(read_without_time(dir.path()), state_after());
 
-        let mut finished_count = 0;
+        let mut completed_count = 0;
         let step_count = step_count.load(Ordering::Relaxed);
         for step in 0..step_count {
             for disk in [crash_at(step, exchange), error_at(step, exchange)] {
-                let dir = temp_dir();
-                write_tree(dir.path(), &before());
+                let dir = scratch_dir_with(&state_before());
                 let result = replace_and_remove(disk, dir.path());
                 recover(Disk::default(), dir.path()).unwrap();
-                let found = read_without_time(dir.path());
-                if found == after() {
-                    finished_count += 1;
+
+                let state = read_without_time(dir.path());
+                if state == state_after() {
+                    completed_count += 1;
                 } else {
-                    assert_eq!(found, before(), "step {step}, exchange {exchange}");
-                    assert!(result.is_err(), "step {step}, exchange {exchange}");
+                    assert_eq!(state, state_before(), "step {step}, {exchange:?}");
+                    assert!(result.is_err(), "step {step}, {exchange:?}");
                 }
             }
         }
-        assert!(0 < finished_count && finished_count < 2 * step_count);
+        assert!(0 < completed_count && completed_count < 2 * step_count);
     }
 }

@@ -1,61 +1,63 @@
-//! The output directory: made, held and kept from others, whatever its name is.
+//! Creating, opening and locking the output directory.
 
 use super::*;
 
-#[test]
-fn readers_share_a_directory_and_keep_writers_out() {
-    let dir = temp_dir();
-    let readers = [(); 2].map(|()| lock_shared(dir.path(), NO_TIME).unwrap());
-    assert!(matches!(
-        lock_exclusive(dir.path(), NO_TIME),
-        Err(Error::Locked { .. })
-    ));
-    assert!(matches!(
-        Root::open(dir.path(), None, NO_TIME),
-        Err(Error::Locked { .. })
-    ));
-    drop(readers);
-    let _writer = lock_exclusive(dir.path(), NO_TIME).unwrap();
-    assert!(
-        lock_shared(dir.path(), NO_TIME).is_err() && lock_exclusive(dir.path(), NO_TIME).is_err()
-    );
-}
-
-/// Makes what is about to be made, right before that.
-fn faster(make: fn(&Path)) -> Disk {
-    Disk::watched(Box::new(move |step| {
-        if let Step::CreateDir(path) = step
+/// Returns a disk that simulates a race: just before a directory is created, `create` runs on its
+/// path.
+fn racing_disk(create: fn(&Path)) -> Disk {
+    Disk::with_hook(move |operation| {
+        if let DiskOperation::CreateDir(path) = operation
             && !path.exists()
         {
-            make(path);
+            create(path);
         }
         Ok(())
-    }))
+    })
 }
 
 #[test]
-fn a_directory_that_another_process_makes_at_the_same_time_is_used_and_stays() {
-    let dir = temp_dir();
+fn shared_locks_coexist_and_exclude_writers() {
+    let dir = scratch_dir();
+    let first_reader = lock_shared(dir.path(), NO_WAIT).unwrap();
+    let second_reader = lock_shared(dir.path(), NO_WAIT).unwrap();
+    assert!(matches!(
+        lock_exclusive(dir.path(), NO_WAIT),
+        Err(Error::Locked { .. })
+    ));
+    assert!(matches!(open_root(dir.path()), Err(Error::Locked { .. })));
+    drop(first_reader);
+    drop(second_reader);
+
+    let _writer = lock_exclusive(dir.path(), NO_WAIT).unwrap();
+    assert!(lock_shared(dir.path(), NO_WAIT).is_err());
+    assert!(lock_exclusive(dir.path(), NO_WAIT).is_err());
+}
+
+#[test]
+fn concurrently_created_directory_is_used_and_kept() {
+    let dir = scratch_dir();
     let path = dir.path().join("x/y");
-    drop(
-        Root::open_on(
-            faster(|path| fs::create_dir(path).unwrap()),
-            &path,
-            None,
-            NO_TIME,
-        )
-        .unwrap(),
-    );
+    let disk = racing_disk(|path| fs::create_dir(path).unwrap());
+    drop(Root::open_with_disk(disk, &path, None, NO_WAIT).unwrap());
     assert!(path.exists());
-    let file = Root::open_on(
-        faster(|path| fs::write(path, "").unwrap()),
-        &dir.path().join("file"),
-        None,
-        NO_TIME,
+}
+
+#[test]
+fn concurrently_created_file_is_not_a_directory() {
+    let dir = scratch_dir();
+    let disk = racing_disk(|path| fs::write(path, "").unwrap());
+    let result = Root::open_with_disk(disk, &dir.path().join("file"), None, NO_WAIT);
+    assert!(
+        matches!(result, Err(Error::NotADirectory { .. })),
+        "{result:?}"
     );
-    assert!(matches!(file, Err(Error::NotADirectory { .. })), "{file:?}");
-    let refused = Disk::watched(Box::new(|_| Err(errno(Errno::ACCESS))));
-    let error = Root::open_on(refused, &dir.path().join("z"), None, NO_TIME).unwrap_err();
+}
+
+#[test]
+fn failure_to_create_the_directory_is_reported() {
+    let dir = scratch_dir();
+    let disk = Disk::with_hook(|_| Err(Errno::ACCESS.into()));
+    let error = Root::open_with_disk(disk, &dir.path().join("z"), None, NO_WAIT).unwrap_err();
     assert!(
         matches!(
             error,
@@ -69,97 +71,68 @@ fn a_directory_that_another_process_makes_at_the_same_time_is_used_and_stays() {
 }
 
 #[test]
-fn a_directory_is_held_whatever_becomes_of_its_name() {
-    let dir = temp_dir();
-    let (root, moved) = (dir.path().join("root"), dir.path().join("moved"));
+fn commit_follows_the_directory_when_it_is_renamed() {
+    let dir = scratch_dir();
+    let root = dir.path().join("root");
+    let moved = dir.path().join("moved");
     fs::create_dir(&root).unwrap();
-    write_tree(&root, &old());
-    let mut staging = Root::open(&root, None, NO_TIME).unwrap().stage().unwrap();
+    write_tree(&root, &old_state());
+    let mut staging = begin_staging(&root);
     fs::rename(&root, &moved).unwrap();
     fs::create_dir(&root).unwrap();
+
     staging.write_file("cluster.json", b"new", 0o600).unwrap();
-    let text = if cfg!(target_os = "linux") {
+    // Only Linux has a path that follows the handle. Elsewhere this write fails.
+    let expected = if cfg!(target_os = "linux") {
         "by the handle"
     } else {
         "new"
     };
-    let _ = fs::write(staging.held("cluster.json"), text);
-    staging.commit(&mut free).unwrap();
-    assert_eq!(
-        fs::read_to_string(moved.join("cluster.json")).unwrap(),
-        text
-    );
-    assert_eq!(read_tree(&root), Tree::new());
+    let _ = fs::write(staging.pinned_path("cluster.json"), expected);
+    staging.commit(&mut lock_nothing).unwrap();
+
+    assert_eq!(read_text(&moved.join("cluster.json")), expected);
+    assert_eq!(read_tree(&root), FileTree::new());
 }
 
 #[test]
-fn a_directory_within_another_is_found_by_any_way() {
-    let dir = temp_dir();
-    let path = |path: &str| dir.path().join(path);
-    fs::create_dir_all(path("a/b")).unwrap();
-    symlink(path("a/b"), path("link")).unwrap();
-    let within = |of: &str, other: &str| is_within(&path(of), [path(other).as_path()]).unwrap();
-    assert!(
-        within("a", "a")
-            && within("a/b/new/x", "a")
-            && within("link", "a")
-            && within("c/../a/b", "a")
-    );
-    assert!(
-        within("c/d/../../a/b", "a")
-            && !within("a", "a/b")
-            && !within("c", "a")
-            && !within("ab", "a")
-    );
-    assert!(
-        !within("c/a", "a"),
-        "another one, which is still to be made"
-    );
-    assert!(within("a/b/../b", "a/b") && !within("a/b/..", "a/b") && !within("a/..", "a"));
-    symlink("loop", path("loop")).unwrap();
-    assert!(
-        is_within(&path("loop/x"), [path("a").as_path()]).is_err(),
-        "where it leads can't be told"
-    );
-}
-
-#[test]
-fn the_output_directory_is_held_by_one_process() {
-    let dir = temp_dir();
-    let held = Root::open(dir.path(), None, NO_TIME).unwrap();
+fn root_is_locked_by_one_process_at_a_time() {
+    let dir = scratch_dir();
+    let first = open_root(dir.path()).unwrap();
     let second = Root::open(dir.path(), None, Duration::from_millis(60));
     assert!(matches!(second, Err(Error::Locked { path, .. }) if path == dir.path()));
-    drop(held);
-    assert!(Root::open(dir.path(), None, NO_TIME).is_ok());
-    assert_eq!(read_tree(dir.path()), Tree::new());
+
+    drop(first);
+    assert!(open_root(dir.path()).is_ok());
+    assert_eq!(read_tree(dir.path()), FileTree::new());
 }
 
+/// A child process that is being spawned holds such a duplicate.
 #[test]
-fn a_lock_ends_though_a_program_that_is_being_started_has_its_handle() {
-    let dir = temp_dir();
-    let root = Root::open(dir.path(), None, NO_TIME).unwrap();
-    let _inherited = root.directory.try_clone().unwrap();
+fn lock_is_released_despite_a_duplicated_descriptor() {
+    let dir = scratch_dir();
+    let root = open_root(dir.path()).unwrap();
+    let _root_duplicate = root.directory.try_clone().unwrap();
     drop(root);
-    let lock = lock_exclusive(dir.path(), NO_TIME).unwrap();
-    let _inherited = lock.0.try_clone().unwrap();
+
+    let lock = lock_exclusive(dir.path(), NO_WAIT).unwrap();
+    let _lock_duplicate = lock.0.try_clone().unwrap();
     drop(lock);
-    lock_exclusive(dir.path(), NO_TIME).unwrap();
+
+    lock_exclusive(dir.path(), NO_WAIT).unwrap();
 }
 
 #[test]
-fn a_path_over_dots_is_followed() {
-    let dir = temp_dir();
+fn path_may_lead_through_a_missing_directory_and_back() {
+    let dir = scratch_dir();
     replace(Disk::default(), &dir.path().join("x/../y")).unwrap();
     assert!(dir.path().join("y/a/db").exists());
 }
 
 #[test]
-fn a_file_in_place_of_the_directory_is_an_error() {
-    let dir = temp_dir();
+fn regular_file_cannot_be_the_root() {
+    let dir = scratch_dir();
     let path = dir.path().join("file");
     fs::write(&path, "").unwrap();
-    assert!(matches!(
-        Root::open(&path, None, NO_TIME),
-        Err(Error::NotADirectory { .. })
-    ));
+    assert!(matches!(open_root(&path), Err(Error::NotADirectory { .. })));
 }

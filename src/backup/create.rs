@@ -1,0 +1,342 @@
+//! The `backup` operation: checks the arguments, copies the servers, and publishes the result.
+
+use std::collections::HashSet;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use super::archive::{self, EXTENSION};
+use super::error::Error;
+use super::manifest::{Layout, MANIFEST_FILE, Manifest, SUMS_FILE};
+use super::names::{backup_name, candidate_names};
+use super::open::{Backup, BackupFormat};
+use super::writer::{BackupWriter, STAGED_DIR};
+use super::{BACKUP_DIR_MODE, METADATA_FILE_MODE};
+use crate::durable::{self, AtomicCreate, Directory, Flock, IoError, sha256};
+use crate::report::{Finding, Progress};
+use crate::state::{CLUSTER_FILE, Node, Part, Servers, StateDir, Store};
+
+/// The name of the archive in the stage.
+const STAGED_ARCHIVE: &str = "archive";
+
+/// A backup that was just created.
+#[derive(Debug)]
+pub struct NewBackup {
+    /// The path of the directory or archive.
+    pub path: PathBuf,
+    /// The description of the backup's content.
+    pub manifest: Manifest,
+    /// The findings that did not prevent the backup.
+    pub findings: Vec<Finding>,
+    /// The files that were not copied, because they are not part of Raft's state.
+    pub left_out: Vec<PathBuf>,
+}
+
+/// Creates a new backup in `backup_dir`. `state_dir` is a server's directory, or a directory that
+/// contains those of several servers.
+pub fn backup(
+    state_dir: &Path,
+    backup_dir: &Path,
+    format: BackupFormat,
+    lock_timeout: Duration,
+    progress: &dyn Progress,
+) -> Result<NewBackup, Error> {
+    let (new_backup, _) = backup_all(&[state_dir], backup_dir, format, lock_timeout, progress)?;
+    Ok(new_backup)
+}
+
+/// Creates one backup of the servers in all `state_dirs`. Also returns whether any of those
+/// servers has ever run.
+pub(crate) fn backup_all(
+    state_dirs: &[&Path],
+    backup_dir: &Path,
+    format: BackupFormat,
+    lock_timeout: Duration,
+    progress: &dyn Progress,
+) -> Result<(NewBackup, bool), Error> {
+    let sources = state_dirs
+        .iter()
+        .map(|path| Servers::find(path))
+        .collect::<Result<Vec<_>, _>>()?;
+    let server_dirs: Vec<StateDir> = sources.iter().flat_map(Servers::dirs).cloned().collect();
+    check_unique_ids(&server_dirs)?;
+    check_outside_state(backup_dir, state_dirs, &server_dirs)?;
+    check_holds_no_state(backup_dir)?;
+
+    let _locks = lock_sources(&sources, lock_timeout)?;
+    check_not_interrupted(&sources)?;
+
+    let total_len = server_dirs.iter().map(estimate_backup_len).sum();
+    progress.expect(total_len);
+    let output = begin_output(backup_dir, format, total_len)?;
+
+    let mut writer = BackupWriter::new(output, empty_manifest(state_dirs, &sources), progress);
+    if let Some(cluster_file) = find_cluster_file(&sources) {
+        writer.add_file(&cluster_file, CLUSTER_FILE)?;
+    }
+    let report = writer.add_servers(&server_dirs)?;
+    // The locks do not cover every directory, so a replacement may have begun during the copy.
+    check_not_interrupted(&sources)?;
+
+    let (output, manifest) = writer.finish();
+    let path = publish(output, &manifest, format)?;
+    let left_out = sources.iter().flat_map(find_excluded_files).collect();
+    let has_run = report.nodes.iter().any(Node::has_run);
+    Ok((
+        NewBackup {
+            path,
+            manifest,
+            findings: report.findings,
+            left_out,
+        },
+        has_run,
+    ))
+}
+
+/// Fails if two of the directories belong to the same server id.
+fn check_unique_ids(server_dirs: &[StateDir]) -> Result<(), Error> {
+    let mut ids = HashSet::new();
+    for dir in server_dirs {
+        if !ids.insert(dir.id()) {
+            return Err(Error::Twice {
+                id: dir.id().to_owned(),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Fails if `backup_dir` is inside a directory that is backed up, even through a link or a mount.
+fn check_outside_state(
+    backup_dir: &Path,
+    state_dirs: &[&Path],
+    server_dirs: &[StateDir],
+) -> Result<(), Error> {
+    let copied_dirs: Vec<PathBuf> = server_dirs.iter().flat_map(StateDir::directories).collect();
+    for state_dir in state_dirs
+        .iter()
+        .copied()
+        .chain(copied_dirs.iter().map(PathBuf::as_path))
+    {
+        if durable::is_within(backup_dir, [state_dir])
+            .map_err(IoError::context("inspecting", backup_dir))?
+        {
+            return Err(Error::Inside {
+                backup_dir: backup_dir.to_owned(),
+                state_dir: state_dir.to_owned(),
+            });
+        }
+    }
+    Ok(())
+}
+
+/// Fails if `backup_dir` contains Raft state, which suggests that the user swapped the arguments.
+fn check_holds_no_state(backup_dir: &Path) -> Result<(), Error> {
+    let Ok(servers) = Servers::find(backup_dir) else {
+        return Ok(());
+    };
+    // The Go tool's backup of one server looks like a server's directory, but is not live state.
+    if servers
+        .dirs()
+        .iter()
+        .any(|dir| Backup::open(dir.path()).is_err())
+    {
+        return Err(Error::HoldsState {
+            path: backup_dir.to_owned(),
+        });
+    }
+    Ok(())
+}
+
+/// Locks the state directories, so that no replacement begins during the backup. A directory that
+/// this user cannot read, such as the parent of a single server's directory, is not locked.
+fn lock_sources(
+    sources: &[Servers],
+    lock_timeout: Duration,
+) -> Result<Vec<Flock<Directory>>, Error> {
+    let mut locks = Vec::new();
+    for servers in sources {
+        match durable::lock_shared(servers.root(), lock_timeout) {
+            Ok(lock) => locks.push(lock),
+            Err(durable::Error::Io(error)) if error.kind() == io::ErrorKind::PermissionDenied => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(locks)
+}
+
+/// Fails if an interrupted replacement may have left the state partly old and partly new. Its stage
+/// can be in a state directory or in a server's own directory.
+fn check_not_interrupted(sources: &[Servers]) -> Result<(), Error> {
+    for servers in sources {
+        let server_paths = servers.dirs().iter().map(StateDir::path);
+        let directories = std::iter::once(servers.root()).chain(server_paths);
+        if let Some(stage) = durable::find_interrupted_stage(directories)? {
+            return Err(Error::Pending { stage });
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of bytes that a backup copies from a server's directory. Files that cannot be
+/// inspected count as empty.
+fn estimate_backup_len(dir: &StateDir) -> u64 {
+    let mut total_len = 0;
+    for database in [dir.log_path(), dir.stable_path()] {
+        total_len += match Store::read(&database) {
+            Ok(store) => store.copied_len(),
+            Err(_) => file_len(&database),
+        };
+    }
+    for snapshot in readable_entries(&dir.snapshots_path()) {
+        for file in readable_entries(&snapshot) {
+            total_len += file_len(&file);
+        }
+    }
+    total_len
+}
+
+fn file_len(path: &Path) -> u64 {
+    path.metadata().map_or(0, |metadata| metadata.len())
+}
+
+/// Returns the paths of the entries in `directory`, ignoring all errors.
+fn readable_entries(directory: &Path) -> Vec<PathBuf> {
+    match std::fs::read_dir(directory) {
+        Ok(entries) => entries.flatten().map(|entry| entry.path()).collect(),
+        Err(_) => Vec::new(),
+    }
+}
+
+/// Creates the stage for a backup of `total_len` bytes, and checks that there is space for it.
+fn begin_output(
+    backup_dir: &Path,
+    format: BackupFormat,
+    total_len: u64,
+) -> Result<AtomicCreate, Error> {
+    let mut output = AtomicCreate::begin(backup_dir)?;
+    let needed = match format {
+        BackupFormat::Directory => total_len,
+        // An archive is packed from the directory, so both exist at the same time.
+        BackupFormat::Archive => total_len.saturating_mul(2),
+    };
+    durable::ensure_free_space(backup_dir, needed, |free| Error::NoSpace {
+        path: backup_dir.to_owned(),
+        needed,
+        free,
+    })?;
+    output.create_dir(STAGED_DIR, BACKUP_DIR_MODE)?;
+    Ok(output)
+}
+
+/// Returns a manifest that records the source and its layout, but no content yet.
+fn empty_manifest(state_dirs: &[&Path], sources: &[Servers]) -> Manifest {
+    let layout = match sources {
+        [only] if only.is_one() => Layout::Node,
+        _ => Layout::Nodes,
+    };
+    let source = match state_dirs.first() {
+        Some(path) => std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf()),
+        None => PathBuf::new(),
+    };
+    Manifest::new(&source, layout)
+}
+
+/// Returns the first `cluster.json` that is a regular file. A symbolic link is ignored, because it
+/// could expose a file that only the current user is allowed to read.
+fn find_cluster_file(sources: &[Servers]) -> Option<PathBuf> {
+    sources
+        .iter()
+        .map(|servers| servers.root().join(CLUSTER_FILE))
+        .find(|path| {
+            path.symlink_metadata()
+                .is_ok_and(|metadata| metadata.is_file())
+        })
+}
+
+/// Adds the manifest and the checksum file, reads the backup back, and gives it its final name.
+fn publish(
+    mut output: AtomicCreate,
+    manifest: &Manifest,
+    format: BackupFormat,
+) -> Result<PathBuf, Error> {
+    let manifest_bytes = manifest.encode();
+    output.write_file(
+        Path::new(STAGED_DIR).join(MANIFEST_FILE),
+        &manifest_bytes,
+        METADATA_FILE_MODE,
+    )?;
+    let checksums = manifest.format_checksums(&sha256(&manifest_bytes));
+    output.write_file(
+        Path::new(STAGED_DIR).join(SUMS_FILE),
+        checksums.as_bytes(),
+        METADATA_FILE_MODE,
+    )?;
+
+    let name = backup_name(manifest);
+    let (staged_name, extension) = match format {
+        BackupFormat::Directory => (STAGED_DIR, ""),
+        BackupFormat::Archive => {
+            convert_to_archive(&mut output, manifest, &name)?;
+            (STAGED_ARCHIVE, EXTENSION)
+        }
+    };
+
+    if Backup::open(&output.path().join(staged_name))?.manifest() != manifest {
+        return Err(Error::NotSound {
+            findings: Vec::new(),
+        });
+    }
+    Ok(output.publish(staged_name, candidate_names(&name, extension))?)
+}
+
+/// Packs the staged directory into an archive, removes the directory, and fails if the archive does
+/// not match the manifest.
+fn convert_to_archive(
+    output: &mut AtomicCreate,
+    manifest: &Manifest,
+    name: &str,
+) -> Result<(), Error> {
+    let directory = output.path().join(STAGED_DIR);
+    let archive_path = output.path().join(STAGED_ARCHIVE);
+    let file = output.create_file(STAGED_ARCHIVE, METADATA_FILE_MODE)?;
+    archive::pack(&directory, name, manifest, file)
+        .map_err(IoError::context("writing", &archive_path))?;
+
+    let findings = Backup::open(&archive_path)?.check_files(&mut |_| Ok(None), &())?;
+    output.remove(STAGED_DIR)?;
+    if !findings.is_empty() {
+        return Err(Error::NotSound { findings });
+    }
+    Ok(())
+}
+
+/// Returns the paths that a backup omits: entries that do not belong to Raft, and a `cluster.json`
+/// that is not a regular file.
+fn find_excluded_files(servers: &Servers) -> Vec<PathBuf> {
+    let mut excluded: Vec<PathBuf> = servers
+        .strays()
+        .iter()
+        .map(|name| servers.root().join(name))
+        .collect();
+
+    let cluster_file = servers.root().join(CLUSTER_FILE);
+    if cluster_file
+        .symlink_metadata()
+        .is_ok_and(|metadata| !metadata.is_file())
+    {
+        excluded.push(cluster_file);
+    }
+
+    for dir in servers.dirs() {
+        let Ok(Some(names)) = dir.contents() else {
+            continue;
+        };
+        for name in names {
+            if Part::of(&name) == Part::Foreign {
+                excluded.push(dir.path().join(name));
+            }
+        }
+    }
+    excluded
+}

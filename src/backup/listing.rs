@@ -1,0 +1,99 @@
+//! Lists the backups in a directory, based on their manifests.
+
+use std::path::Path;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::archive::EXTENSION;
+use super::error::Error;
+use super::manifest::NodeEntry;
+use super::names::{find_backup_names, time_from_name};
+use super::open::{Backup, BackupFormat};
+use crate::report::with_sources;
+
+/// A summary of one backup in a directory.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
+pub struct BackupInfo {
+    /// The name of the backup in the directory.
+    pub name: String,
+    /// Whether the backup is an archive rather than a directory.
+    pub archive: bool,
+    /// The time at which the backup was started.
+    pub created: Option<Timestamp>,
+    /// The state directory that was backed up.
+    pub source: Option<String>,
+    /// The total size of the files in bytes, before compression.
+    pub size: Option<u64>,
+    /// The servers and their state.
+    pub nodes: Vec<NodeEntry>,
+    /// Whether the Go tool created the backup, which then has no checksums.
+    #[serde(rename = "by_ancestor")]
+    pub by_go_tool: bool,
+    /// The former name of `by_go_tool`.
+    #[doc(hidden)]
+    #[serde(skip)]
+    pub by_ancestor: bool,
+    /// The reason why the backup cannot be opened. If it is set, only `name` and `archive` are
+    /// known.
+    pub problem: Option<String>,
+}
+
+impl BackupInfo {
+    /// Summarizes the backup `name` in `directory`. An error is recorded in `problem`.
+    fn read(directory: &Path, name: String) -> BackupInfo {
+        match Backup::open(&directory.join(&name)) {
+            Ok(backup) => BackupInfo::from_backup(name, &backup),
+            Err(error) => BackupInfo {
+                archive: name.ends_with(EXTENSION),
+                name,
+                problem: Some(with_sources(&error)),
+                ..BackupInfo::default()
+            },
+        }
+    }
+
+    fn from_backup(name: String, backup: &Backup) -> BackupInfo {
+        let manifest = backup.manifest();
+        BackupInfo {
+            created: Some(creation_time(&name, backup)),
+            name,
+            archive: backup.format() == BackupFormat::Archive,
+            source: Some(manifest.source.clone()),
+            size: Some(manifest.total_size()),
+            nodes: manifest.nodes.clone(),
+            by_go_tool: backup.by_go_tool(),
+            by_ancestor: backup.by_go_tool(),
+            problem: None,
+        }
+    }
+}
+
+/// Returns when a backup was created. If its manifest is corrupt, the time in its name is used.
+pub(super) fn creation_time(name: &str, backup: &Backup) -> Timestamp {
+    match time_from_name(name) {
+        Some(time) if backup.has_modified_manifest() => time,
+        _ => backup.manifest().created,
+    }
+}
+
+/// Lists the backups in `directory`, oldest first, without verifying them.
+///
+/// A backup that cannot be opened is sorted by the time in its name. A backup that a user has
+/// renamed is listed only if it can be opened. [`prune`](super::prune) never removes a renamed one.
+pub fn list(directory: &Path) -> Result<Vec<BackupInfo>, Error> {
+    let names = find_backup_names(directory)?;
+    let mut backups = Vec::new();
+    for name in names.standard {
+        backups.push(BackupInfo::read(directory, name));
+    }
+    for name in names.renamed {
+        let backup = BackupInfo::read(directory, name);
+        if backup.problem.is_none() {
+            backups.push(backup);
+        }
+    }
+    // The sort is stable, so backups with the same time stay in the order of their names.
+    backups.sort_by_key(|backup| backup.created.or_else(|| time_from_name(&backup.name)));
+    Ok(backups)
+}

@@ -1,0 +1,313 @@
+//! Verification of a backup: its files against the manifest, and then the Raft state in them.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+
+use super::copy::{CopyError, copy_and_hash};
+use super::error::Error;
+use super::manifest::{FileEntry, Manifest, NodeEntry, NodeInfo};
+use super::open::{Backup, BackupFormat};
+use crate::durable::{IoError, ensure_free_space, temp_dir};
+use crate::payload::Release;
+use crate::report::{Finding, FindingId, Progress};
+use crate::state::Depth;
+use crate::verify::{Report, verify_to};
+
+/// The result of verifying a backup.
+#[derive(Debug)]
+pub struct Verified {
+    /// The backup that was verified.
+    pub backup: Backup,
+    /// All findings, about both the files and the Raft state.
+    pub report: Report,
+}
+
+/// Verifies every byte of a backup against its manifest, and then verifies the Raft state in it.
+/// An archive is unpacked to the system's temporary directory for that.
+pub fn verify(
+    path: &Path,
+    release: Option<Release>,
+    progress: &dyn Progress,
+) -> Result<Verified, Error> {
+    let backup = Backup::open(path)?;
+    progress.expect(backup.manifest().total_size());
+    let content = BackupContent::read(&backup, "verify", progress)?;
+    let has_corrupt_files = content.findings.iter().any(|finding| {
+        finding.is_any(&[FindingId::BackupFileMissing, FindingId::BackupFileChanged])
+    });
+
+    let mut report = match verify_to(&content.root, Depth::Structure, release, &()) {
+        Ok(report) => report,
+        // The corrupt files explain the failure, and they are reported below.
+        Err(_) if has_corrupt_files => Report::of_findings(Vec::new()),
+        Err(error) => return Err(error.into()),
+    };
+    if !has_corrupt_files && !backup.by_go_tool() {
+        report.add(compare_nodes(backup.manifest(), &report));
+    }
+    report.add(content.findings);
+    suppress_log_end_findings(&backup.manifest().nodes, &mut report);
+    Ok(Verified { backup, report })
+}
+
+/// The files of a backup in a readable directory, and their differences from the manifest.
+pub(crate) struct BackupContent {
+    /// The directory that contains the servers' directories: the backup itself, or `unpacked`.
+    pub(crate) root: PathBuf,
+    pub(crate) findings: Vec<Finding>,
+    /// The temporary copy, if one was needed. It is removed on drop.
+    pub(crate) unpacked: Option<TempDir>,
+}
+
+impl BackupContent {
+    /// Checks every file against the manifest. An archive, or a backup of the Go tool, is unpacked
+    /// in the same pass, to a temporary directory that has `purpose` in its name.
+    pub(crate) fn read(
+        backup: &Backup,
+        purpose: &str,
+        progress: &dyn Progress,
+    ) -> Result<BackupContent, Error> {
+        if backup.format() == BackupFormat::Directory && !backup.by_go_tool() {
+            let findings = backup.check_files(&mut |_| Ok(None), progress)?;
+            return Ok(BackupContent {
+                root: backup.path().to_owned(),
+                findings,
+                unpacked: None,
+            });
+        }
+
+        let unpacked = temp_dir(purpose)?;
+        let root = unpacked.path().to_owned();
+        let needed = backup.manifest().total_size();
+        ensure_free_space(&root, needed, |free| Error::NoTempSpace {
+            path: std::env::temp_dir(),
+            needed,
+            free,
+        })?;
+
+        for directory in &backup.manifest().directories {
+            let path = root.join(&directory.path);
+            fs::create_dir(&path).map_err(IoError::context("creating", &path))?;
+        }
+        let findings = backup.check_files(
+            &mut |entry| {
+                let path = root.join(&entry.path);
+                let file = File::create_new(&path).map_err(IoError::context("creating", &path))?;
+                Ok(Some(file))
+            },
+            progress,
+        )?;
+        Ok(BackupContent {
+            root,
+            findings,
+            unpacked: Some(unpacked),
+        })
+    }
+}
+
+/// A callback that creates the file to which a file of the backup is copied. It returns `None` if
+/// the file is only to be checked.
+pub(crate) type CreateTarget<'a> = &'a mut dyn FnMut(&FileEntry) -> Result<Option<File>, Error>;
+
+impl Backup {
+    /// Checks every file against the manifest, and copies it in the same pass to the file that
+    /// `create_target` returns. The findings include those about the manifest itself.
+    ///
+    /// A changed or missing file is an error. A file that the manifest does not list is a warning.
+    pub(crate) fn check_files(
+        &self,
+        create_target: CreateTarget<'_>,
+        progress: &dyn Progress,
+    ) -> Result<Vec<Finding>, Error> {
+        let mut findings = self.findings().to_vec();
+        let mut unvisited: BTreeMap<&str, &FileEntry> = self
+            .manifest()
+            .files
+            .iter()
+            .map(|entry| (entry.path.as_str(), entry))
+            .collect();
+
+        self.each_file(
+            &mut |path, content| {
+                if let Some(entry) = unvisited.remove(path) {
+                    let target = create_target(entry)?;
+                    findings.extend(self.check_file(entry, content, target.as_ref())?);
+                } else {
+                    let message =
+                        "the file is not listed in the backup's manifest, so `restore` ignores it";
+                    findings.push(
+                        Finding::warning(FindingId::BackupFileUnlisted, message).in_file(path),
+                    );
+                }
+                Ok(())
+            },
+            progress,
+        )?;
+
+        for path in unvisited.into_keys() {
+            let message =
+                "the file is listed in the manifest but missing from the backup".to_owned();
+            findings.push(corrupt_file_finding(
+                FindingId::BackupFileMissing,
+                path,
+                message,
+            ));
+        }
+        Ok(findings)
+    }
+
+    #[deprecated(since = "TEMP", note = "renamed to `check_files`")]
+    pub(crate) fn compare(
+        &self,
+        create_target: CreateTarget<'_>,
+        progress: &dyn Progress,
+    ) -> Result<Vec<Finding>, Error> {
+        self.check_files(create_target, progress)
+    }
+
+    /// Copies `content` to `target`, and returns a finding if its size or checksum differs from
+    /// `entry`.
+    fn check_file(
+        &self,
+        entry: &FileEntry,
+        content: &mut dyn Read,
+        target: Option<&File>,
+    ) -> Result<Option<Finding>, Error> {
+        // One extra byte proves that the file is too long. Copying the rest could fill the disk.
+        let mut content = content.take(entry.size.saturating_add(1));
+        let source_path = self.path().join(&entry.path);
+        let digest = match copy_and_hash(
+            &mut content,
+            &source_path,
+            target,
+            Path::new(&entry.path),
+            &(),
+        ) {
+            Ok(digest) => digest,
+            Err(CopyError::Read(error)) if self.format() == BackupFormat::Archive => {
+                return Err(Error::corrupt_archive(self.path(), error.source));
+            }
+            Err(error) => return Err(error.into()),
+        };
+
+        let message = if digest.len != entry.size {
+            format!(
+                "the file has {} bytes, but the manifest records {} bytes",
+                describe_len(digest.len, entry.size),
+                entry.size
+            )
+        } else if !self.by_go_tool() && digest.sha256 != entry.sha256 {
+            format!(
+                "checksum mismatch (the file's SHA-256 is {}, but the manifest records {})",
+                digest.sha256, entry.sha256
+            )
+        } else {
+            return Ok(None);
+        };
+        Ok(Some(corrupt_file_finding(
+            FindingId::BackupFileChanged,
+            &entry.path,
+            message,
+        )))
+    }
+}
+
+/// Formats the length of a file. If the file is longer than expected, it was not read to its end,
+/// so `read_len` is only a lower bound.
+fn describe_len(read_len: u64, expected_len: u64) -> String {
+    if read_len > expected_len {
+        format!("at least {read_len}")
+    } else {
+        read_len.to_string()
+    }
+}
+
+fn corrupt_file_finding(id: FindingId, path: &str, message: String) -> Finding {
+    Finding::error(id, message).in_file(path).hint(
+        "use a different backup or create a new one, and check the disk that holds this backup",
+    )
+}
+
+/// Reports each server whose state in `report` differs from its description in the manifest. The
+/// result is meaningful only if the files match their checksums.
+pub(crate) fn compare_nodes(manifest: &Manifest, report: &Report) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for entry in &manifest.nodes {
+        let node = report.nodes.iter().find(|node| node.id == entry.id);
+        if node.is_some_and(|node| NodeInfo::from(node) == entry.info) {
+            continue;
+        }
+        let message =
+            "the server's state in the backup does not match its description in the manifest";
+        let hint = "check whether the manifest was edited, or verify the backup with the version of op-conductor-init that created it";
+        findings.push(
+            Finding::error(FindingId::BackupServerMismatch, message)
+                .in_node(&entry.id)
+                .hint(hint),
+        );
+    }
+    findings
+}
+
+/// Removes the finding that the last log entries are on one server only, if that server was running
+/// during the backup. It appended those entries after the other servers had been copied.
+pub(super) fn suppress_log_end_findings(nodes: &[NodeEntry], report: &mut Report) {
+    report.findings.retain(|finding| {
+        let server_id = finding.place.node.as_ref();
+        let was_running = nodes
+            .iter()
+            .any(|node| node.running && server_id == Some(&node.id));
+        !(was_running && finding.is(FindingId::LogEndUnderReplicated))
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::report::Severity;
+
+    fn warning(id: &'static str, server_id: &str) -> Finding {
+        Finding::new(id, Severity::Warning, "").in_node(server_id)
+    }
+
+    #[test]
+    fn length_of_oversized_file_is_a_lower_bound() {
+        assert_eq!(describe_len(9, 10), "9");
+        assert_eq!(describe_len(11, 10), "at least 11");
+    }
+
+    #[test]
+    fn only_log_end_finding_of_running_server_is_suppressed() {
+        let nodes = [
+            NodeEntry {
+                running: true,
+                ..NodeEntry::new("running")
+            },
+            NodeEntry::new("stopped"),
+        ];
+        let mut report = Report::of_findings(vec![
+            warning("CLUSTER-015", "running"),
+            warning("CLUSTER-015", "stopped"),
+            warning("NODE-001", "running"),
+        ]);
+
+        suppress_log_end_findings(&nodes, &mut report);
+
+        let remaining: Vec<_> = report
+            .findings
+            .iter()
+            .map(|finding| (finding.id, finding.place.node.as_deref()))
+            .collect();
+        assert_eq!(
+            remaining,
+            [
+                ("CLUSTER-015", Some("stopped")),
+                ("NODE-001", Some("running"))
+            ]
+        );
+    }
+}
