@@ -18,7 +18,7 @@ use crate::durable::{self, AtomicCreate, LOCK_TIMEOUT, utc_now};
 /// The maximum difference between the clocks of the hosts that create and prune backups.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(300);
 
-/// What [`prune`] did with the backups in a directory, or would do in a dry run. All fields hold
+/// The actions that [`prune`] took in a directory, or would take in a dry run. All fields hold
 /// names.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[non_exhaustive]

@@ -43,7 +43,7 @@ impl LockFile {
             match flock_until(&file, LockKind::Exclusive, deadline) {
                 Ok(true) => {
                     // The previous holder removes the file, and a lock on a removed file excludes
-                    // nobody. In that case, try again with a new file.
+                    // no other process. In that case, try again with a new file.
                     if is_current_lock_file(&file, directory).unwrap_or(false)
                         && let Ok(directory) = directory.try_clone()
                     {

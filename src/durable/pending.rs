@@ -39,7 +39,7 @@ pub(crate) struct PendingReplacement {
     pub decided: JournalState,
 }
 
-/// What the journal of a stage shows about the replacement.
+/// The state of a replacement according to the journal in its stage.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum JournalState {
     /// There is no journal. The replacement was never committed or is complete, so the stage can

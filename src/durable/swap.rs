@@ -502,7 +502,7 @@ impl<'a> Swap<'a> {
     }
 }
 
-/// What an area of the stage contains, apart from empty directories.
+/// The content of an area of the stage, apart from empty directories.
 #[derive(Debug, Default)]
 struct AreaContent {
     has_record: bool,

@@ -58,7 +58,7 @@ pub(super) struct VersionMatch {
     pub(super) is_unchanged: bool,
 }
 
-/// What occupies the live path of an entry.
+/// The occupant of the live path of an entry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Occupant {
     Vacant,
