@@ -23,7 +23,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between two rounds of queries while waiting for a leader.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// What an op-conductor reports about its cluster.
+/// The members and the leader that an op-conductor reports.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct PeerReport {
     /// The redacted URL of the op-conductor.
@@ -53,7 +53,7 @@ enum PeerError {
     Unreachable { reason: String },
 }
 
-/// What the other servers show about whether the cluster has run, and about its leader.
+/// Evidence from the other servers of whether the cluster has been started, and of its leader.
 #[derive(Debug, Default)]
 pub(crate) struct PeerEvidence {
     reports: Vec<PeerReport>,
