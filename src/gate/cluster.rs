@@ -10,10 +10,10 @@ use serde_json::Value;
 
 use super::archive::Files;
 use super::container::{Container, Launch, Line, Storage, shown};
-use super::event::Event;
 use super::exit::{self, Shutdown};
 use super::image::Image;
-use super::site::Site;
+use super::network::Site;
+use super::node_event::Event;
 use super::timeline::{self, Happened, Moment};
 use super::{Error, RPC_PORT, START_TIMEOUT, locked, wait_for};
 
@@ -75,7 +75,8 @@ impl Cluster {
         format!("{id}:{RAFT_PORT}")
     }
 
-    /// Starts node `id` of raft alone at [`Cluster::address`] on a copy of the state in `directory`.
+    /// Starts node `id` of raft alone at [`Cluster::address`] on a copy of the state in
+    /// `directory`.
     pub async fn start(
         &mut self,
         image: &Image,
@@ -156,7 +157,8 @@ impl Cluster {
         self.nodes.get(id).ok_or_else(|| no_node(id))
     }
 
-    /// Stops a node and removes it; its files are copied to `directory`, and what it printed is kept.
+    /// Stops a node and removes it; its files are copied to `directory`, and what it printed is
+    /// kept.
     pub async fn take_away(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
         self.stop(id).await?;
         self.remove_stopped(id, directory).await
@@ -228,8 +230,9 @@ impl Cluster {
             .map(drop)
     }
 
-    /// Starts all nodes again on what they left, in the order of their addresses: Docker gives each the lowest free one, so each gets its
-    /// own. An op-node that went on asking for its op-conductor would else come to another one, and stay there.
+    /// Starts all nodes again on what they left, in the order of their addresses: Docker gives each
+    /// the lowest free one, so each gets its own. An op-node that went on asking for its
+    /// op-conductor would else come to another one, and stay there.
     pub async fn start_all(&self) -> Result<(), Error> {
         let by_address = locked(&self.by_address).clone();
         let others = self.nodes.keys().filter(|id| !by_address.contains(id));
@@ -275,8 +278,8 @@ impl Cluster {
 
     /// Returns the id and exit code of the first node that exited without being stopped.
     ///
-    /// A node whose port was taken is restarted once. If the host lacks memory, disk space or the port, the error is
-    /// [`Error::NoRoom`], because the exit says nothing about the release.
+    /// A node whose port was taken is restarted once. If the host lacks memory, disk space or the
+    /// port, the error is [`Error::NoRoom`], because the exit says nothing about the release.
     pub(super) async fn find_exited(&self) -> Result<Option<(String, i64)>, Error> {
         for (id, node) in &self.nodes {
             let start_count = self.start_count_since_stop(id);
@@ -287,7 +290,8 @@ impl Cluster {
                 continue;
             };
             let reason = self.exit_reason(id).await?;
-            // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name server or to a client.
+            // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name
+            // server or to a client.
             let is_port_taken = reason.contains("address already in use");
             if is_port_taken && start_count == 1 {
                 self.restart(id).await?;
@@ -410,7 +414,8 @@ impl Cluster {
         .await
     }
 
-    /// Returns the log line that best explains why a node exited or misbehaved since its last start.
+    /// Returns the log line that best explains why a node exited or misbehaved since its last
+    /// start.
     pub(super) async fn exit_reason(&self, id: &str) -> Result<String, Error> {
         let lines = self.node(id)?.lines_since_start().await?;
         Ok(exit::find_reason(&lines).unwrap_or_else(|| "(no output)".to_owned()))

@@ -1,8 +1,9 @@
 //! One container: the only place that creates, starts and stops one.
 //!
-//! This uses the Docker client that testcontainers finds, not testcontainers' own runner: the runner creates and starts
-//! in one call, so nothing can be unpacked in between; it has no network aliases (an address of the state is a name on
-//! the network), no owners of files, holds what it copies in memory, and copies no directory out.
+//! This uses the Docker client that testcontainers finds, not testcontainers' own runner: the
+//! runner creates and starts in one call, so nothing can be unpacked in between; it has no network
+//! aliases (an address of the state is a name on the network), no owners of files, holds what it
+//! copies in memory, and copies no directory out.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -24,9 +25,8 @@ use testcontainers::bollard::{Docker, body_try_stream};
 
 use super::archive::{Files, pack, unpack};
 use super::image::Image;
-use super::site::{Site, remove_container};
-use super::timeline;
-use super::{Error, LABEL, RPC_PORT};
+use super::network::{Site, remove_container};
+use super::{Error, LABEL, RPC_PORT, timeline};
 use crate::durable::IoError;
 
 /// Settings of a container to be started.
@@ -218,7 +218,8 @@ impl Container {
 
     /// Returns the non-empty lines that the container printed since its last start.
     ///
-    /// Lines are counted, because a program that exits at once can print before the start time that Docker records.
+    /// Lines are counted, because a program that exits at once can print before the start time that
+    /// Docker records.
     pub(super) async fn lines_since_start(&self) -> Result<Vec<String>, Error> {
         let lines = self
             .lines()
@@ -231,7 +232,8 @@ impl Container {
             .collect())
     }
 
-    /// Returns whether the container logs Raft's state changes. Raft logs the first one when it starts.
+    /// Returns whether the container logs Raft's state changes. Raft logs the first one when it
+    /// starts.
     pub(super) async fn logs_raft_states(&self) -> Result<bool, Error> {
         if !self.logs_raft_states.load(Ordering::Relaxed) {
             let has_state_line = self
@@ -324,8 +326,9 @@ fn body(site: &Site, launch: &Launch<'_>) -> Result<ContainerCreateBody, Error> 
         };
         host.network_mode = Some(site.name().to_owned());
         host.port_bindings = Some(HashMap::from([(rpc_port(), Some(vec![binding]))]));
-        // Who is stopped has no name here for a moment. Elsewhere that is the name of a real server, which must not be asked: its own
-        // loopback has no name server, and the wait for its answer is short.
+        // Who is stopped has no name here for a moment. Elsewhere that is the name of a real
+        // server, which must not be asked: its own loopback has no name server, and the
+        // wait for its answer is short.
         host.dns = Some(vec!["127.0.0.1".to_owned()]);
         host.dns_search = Some(vec![".".to_owned()]);
         host.dns_options = Some(vec!["timeout:1".to_owned(), "attempts:1".to_owned()]);

@@ -1,65 +1,66 @@
-//! Boots real raft nodes, or unmodified op-conductors, in containers on a state, and reports who led and who sequenced.
+//! Boots real raft nodes, or unmodified op-conductors, in containers on a state, and reports who
+//! led and who sequenced.
 //!
-//! [`run()`] is what the command does; [`testing`] is for tests that need something else of real nodes. Every container and
-//! network carries the label [`LABEL`], and is removed when its [`testing::Site`] ends or is dropped, also by a panic.
+//! [`run()`] is what the command does; [`testing`] is for tests that need something else of real
+//! nodes. Every container and network carries the label [`LABEL`], and is removed when its
+//! [`testing::Site`] ends or is dropped, also by a panic.
 
+mod address_map;
 mod archive;
 mod checks;
+mod cleanup;
 mod cluster;
-mod companion;
-mod conductor;
+mod conductor_cluster;
+mod conductor_image;
 mod container;
 mod error;
-mod event;
 mod exit;
-mod fitted;
 mod image;
-mod moved;
+mod network;
+mod node_event;
 mod options;
-mod program;
 mod report;
+mod reseed;
 mod rpc;
 mod run;
+mod sequencer;
 mod settings;
-mod site;
-mod sources;
 mod stack;
-mod staged;
-mod sweep;
+mod state_copy;
 mod target;
 mod timeline;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
-
+pub use address_map::MovedServer;
 pub(crate) use checks::CheckKind;
+pub(crate) use cleanup::{remove_all, sweep_dead};
 pub use error::{Cause, Cause as CallError, Cause as NoImage, Error, Error as StateCopyError};
 pub use image::Image;
-pub use moved::MovedServer;
+pub use network::docker_answers;
 pub use options::{GateOptions, Stack};
 pub(crate) use report::Fault;
 pub use report::{BootedImage, Check, Status, TargetReport};
 pub use run::run;
 pub(crate) use run::run_with_settings;
 pub(crate) use settings::{Settings, VerbatimFlag};
-pub use site::docker_answers;
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;
-pub use staged::StateCopy;
-pub(crate) use sweep::{remove_all, sweep_dead};
+pub use state_copy::StateCopy;
 pub use target::{Job, ParseTargetError, ParseUpgradeError, Target, Upgrade};
 pub use timeline::{Happened, Moment};
+use tokio::time::{Instant, sleep};
 
-/// Real nodes for tests of your own: make a [`Site`](testing::Site), and start raft nodes or op-conductors in it.
+/// Real nodes for tests of your own: make a [`Site`](testing::Site), and start raft nodes or
+/// op-conductors in it.
 pub mod testing {
     pub use super::cluster::{Campaign, Cluster};
-    pub use super::companion::{Call, ChainHead};
-    pub use super::conductor::{Conductors, Started};
-    pub use super::event::{Event, State, What};
-    pub use super::program::ConductorImage;
-    pub use super::site::Site;
+    pub use super::conductor_cluster::{Conductors, Started};
+    pub use super::conductor_image::ConductorImage;
+    pub use super::network::Site;
+    pub use super::node_event::{Event, State, What};
+    pub use super::sequencer::{Call, ChainHead};
     pub use super::stack::{Genesis, Place};
 }
 
@@ -67,8 +68,8 @@ pub mod testing {
 #[doc(hidden)]
 pub const LABEL: &str = "op-conductor-init.cluster";
 
-/// An Ecotone block that every known release reads, for those who have none at hand: made by op-service/eth, see
-/// tests/vectors/payload/README.md.
+/// An Ecotone block that every known release reads, for those who have none at hand: made by
+/// op-service/eth, see tests/vectors/payload/README.md.
 #[doc(hidden)]
 pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
 

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::checks::{CheckKind, Direction};
 use super::settings::IgnoredSetting;
-use super::staged::{StateCopy, describe_finding};
+use super::state_copy::{StateCopy, describe_finding};
 use super::target::{Job, Target, Upgrade};
 use super::timeline::Moment;
 use crate::payload::Head;
@@ -228,7 +228,8 @@ impl TargetReport {
             .find(|check| matches!(check.outcome, Status::Failed | Status::Unknown))
     }
 
-    /// Returns the checks up to and including the decisive one. Any later check was skipped because of it.
+    /// Returns the checks up to and including the decisive one. Any later check was skipped because
+    /// of it.
     pub(crate) fn reached_checks(&self) -> &[Check] {
         let decisive = self
             .checks
@@ -283,7 +284,8 @@ impl TargetReport {
         notes
     }
 
-    /// Returns the report as a JUnit test suite with one case per check. An inconclusive check is an error.
+    /// Returns the report as a JUnit test suite with one case per check. An inconclusive check is
+    /// an error.
     pub fn to_junit(&self) -> TestSuite {
         let mut suite = TestSuite::new(self.target.as_str());
         suite.set_time(Duration::from_secs_f64(self.seconds));

@@ -8,23 +8,24 @@ use tokio::time::Instant;
 use super::checks::{
     CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan,
 };
-use super::companion::{ChainHead, Companion};
-use super::conductor::Conductors;
+use super::conductor_cluster::Conductors;
+use super::conductor_image::ConductorImage;
 use super::container::Storage;
 use super::image::{Image, check_known};
+use super::network::{Site, docker_answers};
 use super::options::{GateOptions, Stack};
-use super::program::ConductorImage;
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
+use super::sequencer::{ChainHead, Companion};
 use super::settings::{Selection, Settings};
-use super::site::{Site, docker_answers};
 use super::stack::Chain;
-use super::staged::StateCopy;
+use super::state_copy::StateCopy;
 use super::target::Job;
 use super::timeline::longest_uptime;
 use super::{Error, OnProgress};
 use crate::report::with_sources;
 
-/// Runs a job on a copy of the state. Containers and networks are removed unless [`GateOptions::keep`] is set.
+/// Runs a job on a copy of the state. Containers and networks are removed unless
+/// [`GateOptions::keep`] is set.
 pub async fn run(
     staged: &StateCopy,
     job: &Job,
@@ -147,7 +148,8 @@ impl Runner<'_> {
 
     /// Builds every image that the job needs, and returns one program per target.
     ///
-    /// All builds come first, because a build uses every processor and would make a container time out.
+    /// All builds come first, because a build uses every processor and would make a container time
+    /// out.
     async fn prepare_programs(&self, site: &Site) -> Result<Vec<ConductorImage>, Error> {
         let mut images = Vec::new();
         for target in self.job.targets() {
@@ -223,7 +225,8 @@ impl Runner<'_> {
         .await
     }
 
-    /// Starts the servers and runs checks until one fails, or the next one needs a new cluster on the real stack.
+    /// Starts the servers and runs checks until one fails, or the next one needs a new cluster on
+    /// the real stack.
     async fn run_cluster(
         &mut self,
         staged: &StateCopy,
@@ -334,7 +337,8 @@ impl Runner<'_> {
         self.pending.is_empty() || self.has_failed()
     }
 
-    /// Sets the outcome and adds the checks that did not run, so that every report of a job lists the same checks.
+    /// Sets the outcome and adds the checks that did not run, so that every report of a job lists
+    /// the same checks.
     fn finish(mut self) -> TargetReport {
         if self.has_failed() {
             self.report.outcome = Status::Failed;

@@ -5,8 +5,8 @@ use tempfile::TempDir;
 
 use super::{CheckContext, CheckResult, fail};
 use crate::gate::Error;
-use crate::gate::staged::describe_finding;
-use crate::gate::sweep::temp_dir;
+use crate::gate::cleanup::temp_dir;
+use crate::gate::state_copy::describe_finding;
 use crate::report::{Severity, with_sources};
 use crate::verify::{self, Report};
 
@@ -17,8 +17,8 @@ impl CheckContext<'_> {
         Ok(self.verify_cluster_state().await? + &shutdown_note)
     }
 
-    /// Checks that `verify` finds no error for any release of the job, and that every server has the last block.
-    /// The servers may be running.
+    /// Checks that `verify` finds no error for any release of the job, and that every server has
+    /// the last block. The servers may be running.
     pub(super) async fn verify_cluster_state(&self) -> CheckResult {
         let directory = self.copy_cluster_state().await?;
         let mut detail = String::new();

@@ -12,24 +12,25 @@ mod upgrade;
 
 use std::time::Duration;
 
+pub(super) use kind::plan;
+pub(crate) use kind::{CheckKind, Direction};
+pub(super) use state::check_state;
 use tempfile::TempDir;
 use tokio::time::Instant;
+pub(super) use upgrade::SNAPSHOT_FLAGS;
 
 use super::cluster::Campaign;
-use super::conductor::Conductors;
+use super::conductor_cluster::Conductors;
+use super::conductor_image::ConductorImage;
 use super::options::GateOptions;
-use super::program::ConductorImage;
-use super::staged::StateCopy;
+use super::state_copy::StateCopy;
 use super::target::Job;
 use super::{Error, wait};
 use crate::payload::Head;
 use crate::report::with_sources;
-pub(super) use kind::plan;
-pub(crate) use kind::{CheckKind, Direction};
-pub(super) use state::check_state;
-pub(super) use upgrade::SNAPSHOT_FLAGS;
 
-/// Time in which every server runs a health check (one per second) and receives the committed entries.
+/// Time in which every server runs a health check (one per second) and receives the committed
+/// entries.
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// The ways in which a check does not pass.
@@ -88,14 +89,16 @@ pub(super) struct CheckContext<'a> {
     tip: Option<Vec<u8>>,
     /// The servers that the current round has yet to replace, in order.
     to_replace: Vec<String>,
-    /// The servers that the current round has replaced, each with the state that the previous release left.
+    /// The servers that the current round has replaced, each with the state that the previous
+    /// release left.
     replaced: Vec<(String, TempDir)>,
     /// The logs of the isolated servers of a failed `own-log` check.
     pub isolated_logs: String,
 }
 
 impl<'a> CheckContext<'a> {
-    /// Creates the context for servers that have just been started. `programs` is the old and the new release.
+    /// Creates the context for servers that have just been started. `programs` is the old and the
+    /// new release.
     pub(super) fn new(
         staged: &'a StateCopy,
         job: &'a Job,
@@ -173,7 +176,8 @@ impl<'a> CheckContext<'a> {
         self.options.timeout.as_secs()
     }
 
-    /// Returns whether the leader should start its sequencer. Raft alone and a paused op-conductor do not.
+    /// Returns whether the leader should start its sequencer. Raft alone and a paused op-conductor
+    /// do not.
     fn expects_sequencer(&self) -> bool {
         self.job.from().has_conductor() && self.staged.head.is_some()
     }
@@ -213,7 +217,8 @@ impl<'a> CheckContext<'a> {
         ))
     }
 
-    /// Waits until a server other than `previous` is the working leader. `event` is what happened to `previous`.
+    /// Waits until a server other than `previous` is the working leader. `event` is what happened
+    /// to `previous`.
     async fn wait_for_next_leader(&self, previous: &str, event: &str) -> CheckResult {
         self.require(
             &format!("{previous} {event}, and no other server took over"),
@@ -227,7 +232,8 @@ impl<'a> CheckContext<'a> {
         .await
     }
 
-    /// Polls until `probe` returns a value. On timeout, the check fails with `failure` as the reason.
+    /// Polls until `probe` returns a value. On timeout, the check fails with `failure` as the
+    /// reason.
     async fn require<T, F>(&self, failure: &str, probe: impl Fn() -> F) -> CheckResult<T>
     where
         F: Future<Output = CheckResult<Option<T>>>,
@@ -238,7 +244,8 @@ impl<'a> CheckContext<'a> {
         }
     }
 
-    /// Polls until `probe` returns a value, or returns `None` on timeout. Fails as soon as a server exits.
+    /// Polls until `probe` returns a value, or returns `None` on timeout. Fails as soon as a server
+    /// exits.
     async fn poll<T, F>(&self, probe: impl Fn() -> F) -> CheckResult<Option<T>>
     where
         F: Future<Output = CheckResult<Option<T>>>,

@@ -1,7 +1,9 @@
-//! The `own-log` and `rollback-log` checks: a release must load the state that the previous release left.
+//! The `own-log` and `rollback-log` checks: a release must load the state that the previous release
+//! left.
 //!
-//! A running cluster hides a release that discards its state, because the leader refills the emptied server. So the
-//! release is also started on a copy of that state, in a network in which it cannot reach any peer.
+//! A running cluster hides a release that discards its state, because the leader refills the
+//! emptied server. So the release is also started on a copy of that state, in a network in which it
+//! cannot reach any peer.
 
 use std::path::Path;
 
@@ -9,12 +11,12 @@ use tempfile::TempDir;
 
 use super::start::describe_difference;
 use super::{CheckContext, CheckResult, Direction, ensure_running, fail};
-use crate::gate::companion::{ChainHead, Companion};
-use crate::gate::conductor::Conductors;
+use crate::gate::cleanup::temp_dir;
+use crate::gate::conductor_cluster::Conductors;
+use crate::gate::conductor_image::{ConductorImage, ROLLUP_PATH};
 use crate::gate::container::Storage;
-use crate::gate::program::{ConductorImage, ROLLUP_PATH};
-use crate::gate::site::Site;
-use crate::gate::sweep::temp_dir;
+use crate::gate::network::Site;
+use crate::gate::sequencer::{ChainHead, Companion};
 use crate::gate::{Error, Image, wait};
 use crate::report::with_sources;
 use crate::state::{Depth, Node, StateDir};
@@ -105,7 +107,8 @@ impl CheckContext<'_> {
         let isolated = &*isolated;
         let copies = temp_dir()?;
         for (id, state) in states {
-            // The membership shows that the server opened its state, and the files show that it kept all of it.
+            // The membership shows that the server opened its state, and the files show that it
+            // kept all of it.
             let members = wait(self.options.timeout, || async {
                 ensure_running(isolated).await?;
                 CheckResult::Ok(isolated.members(id).await.ok())
@@ -131,7 +134,8 @@ impl CheckContext<'_> {
         Ok(())
     }
 
-    /// Starts each server under a host name that is not in the configuration, so that no server finds another.
+    /// Starts each server under a host name that is not in the configuration, so that no server
+    /// finds another.
     async fn start_isolated(
         &self,
         isolated: &mut Conductors,

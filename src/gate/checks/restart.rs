@@ -1,4 +1,5 @@
-//! The checks that interrupt the cluster: `restart`, and on the real stack `transfer`, `failover` and `restored`.
+//! The checks that interrupt the cluster: `restart`, and on the real stack `transfer`, `failover`
+//! and `restored`.
 
 use std::path::Path;
 use std::time::Duration;
@@ -8,14 +9,15 @@ use tokio::time::Instant;
 
 use super::{CheckContext, CheckError, CheckResult, SETTLE, ensure_running, fail};
 use crate::backup::{self, Form};
+use crate::gate::cleanup::temp_dir;
 use crate::gate::exit::Shutdown;
-use crate::gate::sweep::temp_dir;
 use crate::gate::{Error, wait};
 use crate::report::{FindingId, with_sources};
 use crate::restore;
 
 impl CheckContext<'_> {
-    /// Stops and starts all servers. They must shut down cleanly, elect a leader and resume sequencing.
+    /// Stops and starts all servers. They must shut down cleanly, elect a leader and resume
+    /// sequencing.
     pub(super) async fn check_restart(&self) -> CheckResult {
         let shutdown_note = self.stop_cluster().await?;
         // Elections are counted rather than timed, because the daemon's clock may differ from ours.
@@ -31,7 +33,8 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Waits for an election after the first `election_count`, for every server's RPC, and for a working leader.
+    /// Waits for an election after the first `election_count`, for every server's RPC, and for a
+    /// working leader.
     async fn wait_for_recovery(&self, election_count: usize) -> CheckResult {
         let election = self
             .poll(|| async { Ok(self.nodes.leaders().await?.into_iter().nth(election_count)) })
@@ -39,7 +42,8 @@ impl CheckContext<'_> {
         let Some(election) = election else {
             return Err(self.no_leader_error().await);
         };
-        // This also keeps a later SIGTERM from reaching a server that is still starting, which would exit with an error.
+        // This also keeps a later SIGTERM from reaching a server that is still starting, which
+        // would exit with an error.
         self.check_members().await?;
         if let Some(leader) = self.poll(|| self.working_leader()).await? {
             return Ok(leader);
@@ -58,7 +62,8 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an empty string.
+    /// Stops all servers with SIGTERM, and returns a note on those that had to be killed, or an
+    /// empty string.
     pub(super) async fn stop_cluster(&self) -> CheckResult {
         // Give the last block time to reach every log. If it does not, a later check reports that.
         wait(SETTLE, || async {
@@ -74,11 +79,13 @@ impl CheckContext<'_> {
         Ok(notes)
     }
 
-    /// Fails if a stopped server crashed. Returns a note if it had to be killed, or an empty string.
+    /// Fails if a stopped server crashed. Returns a note if it had to be killed, or an empty
+    /// string.
     pub(super) async fn check_shutdown(&self, id: &str) -> CheckResult {
         match self.nodes.shutdown(id).await? {
             Shutdown::Clean => Ok(String::new()),
-            // Raft waits for connection attempts to stopped peers, so a slow shutdown does not prove a fault.
+            // Raft waits for connection attempts to stopped peers, so a slow shutdown does not
+            // prove a fault.
             Shutdown::Killed => Ok(format!("; {id} did not exit on SIGTERM and was killed")),
             Shutdown::Crashed { code } => fail(format!(
                 "{id} crashed at shutdown with exit code {code}: {}",
@@ -97,7 +104,8 @@ impl CheckContext<'_> {
         self.expect_block_after(&transfer).await
     }
 
-    /// Kills the leader with its op-node and execution client, and starts them again after the failover.
+    /// Kills the leader with its op-node and execution client, and starts them again after the
+    /// failover.
     pub(super) async fn check_failover(&mut self) -> CheckResult {
         if self.started_voter_count() <= self.staged.members.quorum() {
             return Err(CheckError::Skipped(
@@ -130,7 +138,8 @@ impl CheckContext<'_> {
             .count()
     }
 
-    /// Checks that the current leader produces a block without a reorg. `step` describes what preceded it.
+    /// Checks that the current leader produces a block without a reorg. `step` describes what
+    /// preceded it.
     async fn expect_block_after(&mut self, step: &str) -> CheckResult {
         let leader = self
             .wait_for_leader()
@@ -145,9 +154,11 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Kills all servers, backs up their state, restores it elsewhere, and starts new servers on it.
+    /// Kills all servers, backs up their state, restores it elsewhere, and starts new servers on
+    /// it.
     ///
-    /// The servers are killed because a container's files cannot be backed up consistently while it runs.
+    /// The servers are killed because a container's files cannot be backed up consistently while it
+    /// runs.
     pub(super) async fn check_restored(&mut self) -> CheckResult {
         let state = temp_dir()?;
         let backups = temp_dir()?;
@@ -173,7 +184,8 @@ impl CheckContext<'_> {
     }
 }
 
-/// Backs up `state` into `backups` and restores it to `destination`. The error is the reason for the failure.
+/// Backs up `state` into `backups` and restores it to `destination`. The error is the reason for
+/// the failure.
 fn back_up_and_restore(state: &Path, backups: &Path, destination: &Path) -> Result<(), String> {
     let backup = backup::backup(state, backups, Form::Directory, Duration::ZERO, &())
         .map_err(|error| format!("the backup failed: {}", with_sources(&error)))?;

@@ -6,11 +6,12 @@ use tokio::time::{Instant, sleep_until};
 
 use super::state::membership_warning;
 use super::{CheckContext, CheckError, CheckResult, SETTLE, fail};
-use crate::gate::event::Member;
+use crate::gate::node_event::Member;
 use crate::raft::Configuration;
 
 impl CheckContext<'_> {
-    /// Waits for the first leader, because a server that cannot use its state exits before there is one.
+    /// Waits for the first leader, because a server that cannot use its state exits before there is
+    /// one.
     pub(super) async fn check_boot(&mut self) -> CheckResult {
         self.first_leader = self
             .poll(|| async { Ok(self.nodes.leaders().await?.into_iter().next()) })
@@ -63,7 +64,8 @@ impl CheckContext<'_> {
         Ok(format!("{leader}, as expected"))
     }
 
-    /// Returns the failure for an election that timed out, with the cause if a server has no members.
+    /// Returns the failure for an election that timed out, with the cause if a server has no
+    /// members.
     pub(super) async fn no_leader_error(&self) -> CheckError {
         let timeout = format!("no leader was elected within {} s", self.timeout_secs());
         for id in &self.staged.nodes {
@@ -194,7 +196,8 @@ fn member_set(configuration: &Configuration) -> BTreeSet<Member> {
 
 const NO_MEMBERS: &str = "has no members, so it did not load its state";
 
-/// Describes how a server's membership differs from the expected one. The text continues after the server's id.
+/// Describes how a server's membership differs from the expected one. The text continues after the
+/// server's id.
 pub(super) fn describe_difference(
     reported: &BTreeSet<Member>,
     expected: &BTreeSet<Member>,

@@ -1,11 +1,12 @@
 //! The `state` check, which needs no container.
 
 use super::{CheckError, CheckResult, fail};
-use crate::gate::staged::describe_finding;
+use crate::gate::state_copy::describe_finding;
 use crate::gate::{Error, Job, StateCopy};
 use crate::report::FindingId;
 
-/// Checks that `verify` finds no error, and that this program and the job's releases can decode the unsafe head.
+/// Checks that `verify` finds no error, and that this program and the job's releases can decode the
+/// unsafe head.
 pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult {
     if let [first, others @ ..] = staged.errors.as_slice() {
         let more = if others.is_empty() {

@@ -1,11 +1,12 @@
-//! The `snapshot`, `upgrade-N` and `rollback-N` checks. Servers are replaced one at a time, with the leader last.
+//! The `snapshot`, `upgrade-N` and `rollback-N` checks. Servers are replaced one at a time, with
+//! the leader last.
 
 use std::path::Path;
 
 use super::{CheckContext, CheckResult, Direction, ensure_running, fail};
+use crate::gate::cleanup::temp_dir;
+use crate::gate::conductor_image::ConductorImage;
 use crate::gate::container::Storage;
-use crate::gate::program::ConductorImage;
-use crate::gate::sweep::temp_dir;
 use crate::gate::timeline::Happened;
 use crate::gate::{Error, Job};
 use crate::state::dir::SNAPSHOTS_DIR;
@@ -54,7 +55,8 @@ impl CheckContext<'_> {
             .collect())
     }
 
-    /// Replaces the next server with the other release, and checks that the cluster still commits blocks.
+    /// Replaces the next server with the other release, and checks that the cluster still commits
+    /// blocks.
     pub(super) async fn replace_next_server(&mut self, direction: Direction) -> CheckResult {
         let leader = self.wait_for_leader().await?;
         if self.to_replace.is_empty() {
@@ -128,7 +130,8 @@ impl CheckContext<'_> {
         let next = self
             .wait_for_next_leader(leader, "transferred leadership")
             .await?;
-        // Real op-nodes may have produced further blocks. For them, the next block's check detects a reorg.
+        // Real op-nodes may have produced further blocks. For them, the next block's check detects
+        // a reorg.
         if !self.nodes.make_blocks()
             && let Some(start) = self.nodes.sequencing().await?.pop()
             && self
@@ -146,11 +149,13 @@ impl CheckContext<'_> {
         ))
     }
 
-    /// Commits a block, waits until every server has it and serves RPC calls, and returns the block's number.
+    /// Commits a block, waits until every server has it and serves RPC calls, and returns the
+    /// block's number.
     async fn commit_to_all_servers(&mut self) -> CheckResult<u64> {
         let leader = self.wait_for_leader().await?;
         let number = self.commit_next_block(&leader).await?;
-        // A restarted server needs time to catch up, and a copy of a running server's files may be torn.
+        // A restarted server needs time to catch up, and a copy of a running server's files may be
+        // torn.
         if self
             .poll(|| async { Ok(self.verify_cluster_state().await.ok()) })
             .await?

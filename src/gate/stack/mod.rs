@@ -1,22 +1,23 @@
-//! The real stack in place of the stubs: a small L1, and for each server an execution client and an op-node.
+//! The real stack in place of the stubs: a small L1, and for each server an execution client and an
+//! op-node.
 //!
-//! All of them are op-geth and op-node of one release, on a chain of its own that begins now. Its first block is the head
-//! that the state is put on, so nobody has to sequence before the named leader does.
+//! All of them are op-geth and op-node of one release, on a chain of its own that begins now. Its
+//! first block is the head that the state is put on, so nobody has to sequence before the named
+//! leader does.
 
-mod flags;
+mod arguments;
 mod genesis;
 
 use futures_util::future::{try_join, try_join_all};
 use serde_json::{Value, json};
 
-pub use self::flags::MAX_SERVERS;
-pub use self::flags::Place;
+pub use self::arguments::{MAX_SERVERS, Place};
 pub use self::genesis::Genesis;
-use super::companion::Companion;
+use super::cleanup::temp_dir;
 use super::container::{Container, Launch, Storage};
 use super::image::Image;
-use super::site::Site;
-use super::sweep::temp_dir;
+use super::network::Site;
+use super::sequencer::Companion;
 use super::{Error, OnProgress, RPC_PORT, START_TIMEOUT, wait_for};
 use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead};
 use crate::payload::Head;
@@ -159,7 +160,8 @@ impl Companion {
     }
 }
 
-/// op-geth makes the blocks of the L1 by itself, but only on a genesis that is in its directory already.
+/// op-geth makes the blocks of the L1 by itself, but only on a genesis that is in its directory
+/// already.
 async fn start_l1(site: &Site, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
     let directory = temp_dir()?;
     let command = ["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"]

@@ -10,12 +10,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::cluster::{Campaign, Cluster, Place, RAFT_PORT, no_node};
-use super::companion::{Call, ChainHead, Companion};
+use super::conductor_image::{ConductorImage, ROLLUP_PATH};
 use super::container::{Storage, shown};
-use super::event::Member;
 use super::image::Image;
-use super::program::{ConductorImage, ROLLUP_PATH};
-use super::site::Site;
+use super::network::Site;
+use super::node_event::Member;
+use super::sequencer::{Call, ChainHead, Companion};
 use super::timeline::{Happened, Moment};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
@@ -31,7 +31,8 @@ pub struct Started {
     pub hash: String,
 }
 
-/// op-conductors that can reach each other, and what they talk to. Without companions, the nodes are of raft alone.
+/// op-conductors that can reach each other, and what they talk to. Without companions, the nodes
+/// are of raft alone.
 #[derive(Debug)]
 pub struct Conductors {
     /// By id of the node.
@@ -103,8 +104,8 @@ impl Conductors {
         Cluster::address(id)
     }
 
-    /// Starts op-conductor as node `id` at [`Conductors::address`] on a copy of the state in `directory`. Its stub must
-    /// run.
+    /// Starts op-conductor as node `id` at [`Conductors::address`] on a copy of the state in
+    /// `directory`. Its stub must run.
     pub async fn start(
         &mut self,
         image: &ConductorImage,
@@ -120,8 +121,8 @@ impl Conductors {
         .await
     }
 
-    /// Starts op-conductor like [`Conductors::start`], but on `directory` itself, which others can look at while it runs.
-    /// The daemon must be on this machine.
+    /// Starts op-conductor like [`Conductors::start`], but on `directory` itself, which others can
+    /// look at while it runs. The daemon must be on this machine.
     pub async fn start_on(
         &mut self,
         image: &ConductorImage,
@@ -231,7 +232,8 @@ impl Conductors {
 
     /// Returns the elections that were won, oldest first.
     ///
-    /// Raft's log lines are exact, so they are preferred. An op-conductor that does not print them is queried instead.
+    /// Raft's log lines are exact, so they are preferred. An op-conductor that does not print them
+    /// is queried instead.
     pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
         for id in self.current_ids() {
             if self.companions.is_empty() || self.logs_raft_states(id).await? {

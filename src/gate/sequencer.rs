@@ -1,11 +1,12 @@
-//! What an op-conductor talks to: a stub that plays both op-node and execution client, or the real ones.
+//! What an op-conductor talks to: a stub that plays both op-node and execution client, or the real
+//! ones.
 
 use serde::Deserialize;
 use serde_json::json;
 
 use super::container::{Container, Line};
 use super::image::Image;
-use super::site::Site;
+use super::network::Site;
 use super::timeline::Happened;
 use super::{Error, RPC_PORT, START_TIMEOUT, wait_for};
 
@@ -50,12 +51,14 @@ pub(super) struct Companion {
     /// A stub, when there is no client.
     pub node: Container,
     pub client: Option<Container>,
-    /// URLs of the other execution clients: blocks that were made while this one was down are fetched from them.
+    /// URLs of the other execution clients: blocks that were made while this one was down are
+    /// fetched from them.
     pub peers: Vec<String>,
 }
 
 impl Companion {
-    /// Starts a stub with this name, unique on the site; `payload` is the envelope that its chain is built around.
+    /// Starts a stub with this name, unique on the site; `payload` is the envelope that its chain
+    /// is built around.
     pub(super) async fn stub(
         site: &Site,
         host: &str,
@@ -64,7 +67,8 @@ impl Companion {
         head: ChainHead,
     ) -> Result<Companion, Error> {
         let head = format!("{head:?}").to_lowercase();
-        // Some releases count the blocks, and a chain's own rollup configuration says how many they expect.
+        // Some releases count the blocks, and a chain's own rollup configuration says how many they
+        // expect.
         let listen = format!("--addr=0.0.0.0:{RPC_PORT}");
         let command = [
             &listen,
@@ -99,7 +103,8 @@ impl Companion {
         ]
     }
 
-    /// Calls of its op-conductor, in the order of time: a stub prints them, and op-node's log tells of some.
+    /// Calls of its op-conductor, in the order of time: a stub prints them, and op-node's log tells
+    /// of some.
     pub(super) async fn calls(&self) -> Result<Vec<Call>, Error> {
         Ok(self.node.lines().await?.iter().filter_map(call).collect())
     }
@@ -111,8 +116,8 @@ impl Companion {
     }
 }
 
-/// The call that a line of a stub has, or the start or stop of the sequencer that a line of op-node's log reports.
-/// (op-node/rollup/sequencing/sequencer.go forceStart, Stop)
+/// The call that a line of a stub has, or the start or stop of the sequencer that a line of
+/// op-node's log reports. (op-node/rollup/sequencing/sequencer.go forceStart, Stop)
 fn call(
     Line {
         time, text: line, ..

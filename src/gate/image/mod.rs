@@ -1,5 +1,7 @@
 //! The images that are booted: built from the oracle's sources on first use, or the user's own.
 
+mod recipe;
+
 use std::fs::{File, TryLockError};
 use std::path::Path;
 use std::process::Stdio;
@@ -15,10 +17,10 @@ use testcontainers::bollard::{Docker, body_try_stream};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
+use self::recipe::Recipe;
 use super::archive::pack;
-use super::site::client;
-use super::sources::Recipe;
-use super::sweep::temp_dir;
+use super::cleanup::temp_dir;
+use super::network::client;
 use super::target::Target;
 use super::{Cause, Error, OnProgress};
 use crate::durable::IoError;
@@ -174,8 +176,9 @@ async fn built(recipe: &Recipe, progress: OnProgress<'_>) -> Result<Image, Error
     inspect(&docker, &name).await
 }
 
-/// Waits until no other build of this program runs, in any process: each uses all processors, and may make the image that is
-/// wanted. The lock is on the program's own file, so nothing is left behind; where there are no locks, nobody waits.
+/// Waits until no other build of this program runs, in any process: each uses all processors, and
+/// may make the image that is wanted. The lock is on the program's own file, so nothing is left
+/// behind; where there are no locks, nobody waits.
 async fn turn(progress: OnProgress<'_>) -> Option<File> {
     let program = std::env::current_exe().and_then(File::open).ok()?;
     while let Err(TryLockError::WouldBlock) = program.try_lock() {
@@ -336,7 +339,8 @@ impl Build<'_> {
     }
 }
 
-/// Whether Go is here, and fetches by itself the newer one that the sources want. (go.dev/doc/toolchain: from 1.21 on)
+/// Whether Go is here, and fetches by itself the newer one that the sources want.
+/// (go.dev/doc/toolchain: from 1.21 on)
 async fn has_go() -> bool {
     let Ok(output) = Command::new("go").arg("version").output().await else {
         return false;

@@ -11,7 +11,7 @@ use testcontainers::bollard::query_parameters::{
     ListImagesOptionsBuilder, ListNetworksOptionsBuilder, RemoveImageOptionsBuilder,
 };
 
-use super::site::{HOME, KEPT, SINCE, client, home, labelled, sweep};
+use super::network::{HOME, KEPT, SINCE, client, home, labelled, sweep};
 use super::{Error, LABEL};
 use crate::durable::{self, IoError, Sha256};
 
@@ -40,7 +40,8 @@ pub(super) fn temp_dir() -> Result<TempDir, IoError> {
     durable::temp_dir(&format!("{}oci{}", place(), std::process::id()))
 }
 
-/// The names of temporary directories that are made here begin so: on another machine, the numbers mean other processes.
+/// The names of temporary directories that are made here begin so: on another machine, the numbers
+/// mean other processes.
 fn place() -> String {
     let mut hash = Sha256::default();
     hash.update(home());
@@ -60,7 +61,8 @@ fn sweep_temporary(directory: &Path) {
     }
 }
 
-/// Removes the temporary files, containers and networks that killed runs left; the number of those with networks.
+/// Removes the temporary files, containers and networks that killed runs left; the number of those
+/// with networks.
 ///
 /// # Errors
 /// Docker failed.
@@ -90,7 +92,8 @@ pub(crate) async fn remove_all() -> Result<Removed, Error> {
         ))
         .await?
     {
-        // By the names that were given here: whoever gave it another one wants to keep it. Not forced: another run may use it.
+        // By the names that were given here: whoever gave it another one wants to keep it. Not
+        // forced: another run may use it.
         let ours = image
             .repo_tags
             .iter()
@@ -173,7 +176,7 @@ fn is_alive(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gate::site::labels;
+    use crate::gate::network::labels;
 
     #[test]
     fn a_run_is_dead_when_its_process_is() {

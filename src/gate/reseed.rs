@@ -1,11 +1,11 @@
-//! State that is made to be booted: of `generate`'s flags, or on a chain of its own, since no real execution client has the block
-//! that a state comes with.
+//! State that is made to be booted: of `generate`'s flags, or on a chain of its own, since no real
+//! execution client has the block that a state comes with.
 
 use std::time::Duration;
 
 use super::Error;
-use super::staged::StateCopy;
-use super::sweep::temp_dir;
+use super::cleanup::temp_dir;
+use super::state_copy::StateCopy;
 use crate::cluster::ClusterSpec;
 use crate::durable::Root;
 use crate::generate::{self, WriteOptions};
@@ -47,8 +47,8 @@ impl StateCopy {
         })
     }
 
-    /// A cluster that has never run is generated again with that head. One that has run is recovered on it, whatever speaks against
-    /// the plan: nothing of it is used elsewhere.
+    /// A cluster that has never run is generated again with that head. One that has run is
+    /// recovered on it, whatever speaks against the plan: nothing of it is used elsewhere.
     fn fitted(&self, leader: &str, head: &UnsafeHead) -> anyhow::Result<StateCopy> {
         if !self.has_run {
             let spec = ClusterSpec::from_members(&self.members, leader, Term(1))?;

@@ -2,8 +2,8 @@
 
 use crate::gate::RPC_PORT;
 
-/// libp2p's ids of the private keys 1, 2, 3 and so on, by which op-nodes find each other. (go-libp2p core/peer/peer.go
-/// IDFromPublicKey)
+/// libp2p's ids of the private keys 1, 2, 3 and so on, by which op-nodes find each other.
+/// (go-libp2p core/peer/peer.go IDFromPublicKey)
 const PEERS: [&str; 9] = [
     "16Uiu2HAm3cuhhRL2msUuLF62KRSfneFDx94RsuouyW25Ho42cFMq",
     "16Uiu2HAm8kegYGp6XeybmZAuNcnLosyjsRwZ44yLgfEuqLqYL9zt",
@@ -17,10 +17,11 @@ const PEERS: [&str; 9] = [
 ];
 /// The most servers that a chain can have.
 pub const MAX_SERVERS: usize = PEERS.len();
-/// Signs blocks on their way between op-nodes. Its address is in the genesis of the L1, where op-node looks for it.
-/// (op-node/node/runcfg/runtime_config.go)
+/// Signs blocks on their way between op-nodes. Its address is in the genesis of the L1, where
+/// op-node looks for it. (op-node/node/runcfg/runtime_config.go)
 const SIGNER: &str = "ac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80";
-/// Nobody is there. Without one, op-node looks up the public ones, which a closed network doesn't let it.
+/// Nobody is there. Without one, op-node looks up the public ones, which a closed network doesn't
+/// let it.
 const NO_BOOTNODE: &str = "enode://25c99a6354c683cfcadd25d33495571c2f392afaf8313bae5bdc17cb22bbc06dc30b0b824ba84054b775c010f2388b2f2b2a59ff5e160282de82ecf5491999bf@127.0.0.1:9";
 
 const ENGINE_PORT: u16 = 8551;
@@ -40,7 +41,8 @@ pub struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// Arguments of the op-geth that makes the blocks of the L1 by itself, in a directory that `geth init` has made.
+    /// Arguments of the op-geth that makes the blocks of the L1 by itself, in a directory that
+    /// `geth init` has made.
     pub fn l1(&self) -> Vec<String> {
         let mut arguments = self.geth(900);
         arguments
@@ -89,8 +91,8 @@ impl Place<'_> {
         common.map(str::to_owned).into_iter().chain(own).collect()
     }
 
-    /// Arguments of the op-node with this number, counted from 0, among those at `peers` (such as `/dns4/op-node-1`). `l1` is a
-    /// URL, and `client` the host of its execution client.
+    /// Arguments of the op-node with this number, counted from 0, among those at `peers` (such as
+    /// `/dns4/op-node-1`). `l1` is a URL, and `client` the host of its execution client.
     pub fn node(&self, number: usize, peers: &[String], l1: &str, client: &str) -> Vec<String> {
         let Place { listen, files, .. } = self;
         let others = peers

@@ -1,11 +1,12 @@
-//! What a node is started from: raft alone, or an image of op-conductor with the flags that it knows.
+//! What a node is started from: raft alone, or an image of op-conductor with the flags that it
+//! knows.
 
 use std::collections::BTreeSet;
 
 use super::cluster::{DATA, raft_arguments};
 use super::container::{Container, Launch};
 use super::image::Image;
-use super::site::Site;
+use super::network::Site;
 use super::target::Target;
 use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait};
 
@@ -73,8 +74,9 @@ impl ConductorImage {
         self.flags.is_empty()
     }
 
-    /// Arguments of node `id` whose others reach it at `host` and `port`, those that this image knows. It finds its op-node
-    /// and its execution client at these URLs. `more` are arguments as `--name=value`, and count before the user's.
+    /// Arguments of node `id` whose others reach it at `host` and `port`, those that this image
+    /// knows. It finds its op-node and its execution client at these URLs. `more` are arguments
+    /// as `--name=value`, and count before the user's.
     pub(super) fn arguments(
         &self,
         id: &str,
@@ -85,10 +87,12 @@ impl ConductorImage {
         if self.is_raft() {
             return raft_arguments(id, (host, port));
         }
-        // Without --consensus.advertised, it listens on all addresses and advertises --consensus.addr.
+        // Without --consensus.advertised, it listens on all addresses and advertises
+        // --consensus.addr.
         let advertises = self.flags.contains("consensus.advertised");
-        // Seconds that the head may be old: a stub's is always new, but the real stack's chain begins before all programs
-        // run, and a leader that finds itself unhealthy gives leadership away.
+        // Seconds that the head may be old: a stub's is always new, but the real stack's chain
+        // begins before all programs run, and a leader that finds itself unhealthy gives
+        // leadership away.
         let unsafe_interval = if node == client { "10" } else { "120" };
         let wanted = [
             format!(

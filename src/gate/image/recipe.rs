@@ -9,7 +9,7 @@ use crate::durable::Sha256;
 type SourceFile = (&'static str, &'static [u8]);
 
 macro_rules! sources {
-    ($($path:literal),* $(,)?) => { &[$(($path, include_bytes!(concat!("../../oracle/", $path)))),*] };
+    ($($path:literal),* $(,)?) => { &[$(($path, include_bytes!(concat!("../../../oracle/", $path)))),*] };
 }
 
 /// All that is needed to build any image.

@@ -24,7 +24,8 @@ pub struct MovedServer {
     pub reason: &'static str,
 }
 
-/// A server gets the address of the copy wherever its id is; a vote, which has no id, by the address that it names.
+/// A server gets the address of the copy wherever its id is; a vote, which has no id, by the
+/// address that it names.
 impl NewNames for [MovedServer] {
     fn server(&self, old: &Server) -> Server {
         let moved = self.iter().find(|moved| moved.id == old.id);
@@ -42,8 +43,9 @@ impl NewNames for [MovedServer] {
     }
 }
 
-/// Addresses that can't be host names on a network of containers, and those that replace them. Who isn't started has a name of
-/// this network too: its own is that of a real server, which the others must not find.
+/// Addresses that can't be host names on a network of containers, and those that replace them. Who
+/// isn't started has a name of this network too: its own is that of a real server, which the others
+/// must not find.
 pub(super) fn moves(
     members: &Configuration,
     is_started: impl Fn(&Server) -> bool,

@@ -19,9 +19,11 @@ use tokio::time::{Instant, sleep};
 
 use super::{Error, LABEL, POLL, locked};
 
-/// A daemon finishes what it was asked for within this time, also when nobody waits for the answer any more.
+/// A daemon finishes what it was asked for within this time, also when nobody waits for the answer
+/// any more.
 const LONGEST_REQUEST: Duration = Duration::from_secs(5);
-/// Label of a network: the machine, and there the processes, among which the run's number means its process.
+/// Label of a network: the machine, and there the processes, among which the run's number means its
+/// process.
 pub(super) const HOME: &str = "op-conductor-init.home";
 /// Label of a network that was to be kept.
 pub(super) const KEPT: &str = "op-conductor-init.kept";
@@ -37,7 +39,8 @@ pub struct Site {
     pub(super) docker: Docker,
     /// Number of names that were handed out: none is used twice.
     named: AtomicUsize,
-    /// Names of the network and of containers that the daemon was asked to create, and didn't answer yet.
+    /// Names of the network and of containers that the daemon was asked to create, and didn't
+    /// answer yet.
     asked_for: Mutex<BTreeSet<String>>,
     ended: bool,
 }
@@ -113,7 +116,8 @@ impl Site {
         format!("{kind}-{}", self.named.fetch_add(1, Ordering::Relaxed) + 1)
     }
 
-    /// Asks the daemon for a container. When this is given up half way, the container is removed with the others.
+    /// Asks the daemon for a container. When this is given up half way, the container is removed
+    /// with the others.
     pub(super) async fn create_container(
         &self,
         name: &str,
@@ -145,8 +149,9 @@ impl Drop for Site {
             return;
         }
         let (name, asked_for) = (self.name.clone(), locked(&self.asked_for).clone());
-        // A thread and a client of its own: the runtime that we are dropped in may be ending. When it fails, nobody is left
-        // to report it to; `docker ps` with the label shows what remains.
+        // A thread and a client of its own: the runtime that we are dropped in may be ending. When
+        // it fails, nobody is left to report it to; `docker ps` with the label shows what
+        // remains.
         let swept = std::thread::Builder::new().spawn(move || {
             let Ok(runtime) = tokio::runtime::Builder::new_current_thread()
                 .enable_all()
@@ -164,7 +169,8 @@ impl Drop for Site {
     }
 }
 
-/// Waits until the daemon has created the network or the containers of these names, or can't any more.
+/// Waits until the daemon has created the network or the containers of these names, or can't any
+/// more.
 async fn wait_for(docker: &Docker, names: &BTreeSet<String>) {
     let end = Instant::now() + LONGEST_REQUEST;
     for name in names {
@@ -211,7 +217,8 @@ pub(super) async fn sweep(docker: &Docker, name: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Removes a container, running or not. Somebody else may be removing it: 404, or 409 until that is done.
+/// Removes a container, running or not. Somebody else may be removing it: 404, or 409 until that is
+/// done.
 pub(super) async fn remove_container(docker: &Docker, name: &str) -> Result<(), Error> {
     match docker
         .remove_container(
@@ -252,8 +259,8 @@ pub(super) fn labels(name: &str, is_kept: bool) -> HashMap<String, String> {
         .into()
 }
 
-/// Identity of this machine, to tell its processes from those of others that use the daemon too: another container
-/// counts its own.
+/// Identity of this machine, to tell its processes from those of others that use the daemon too:
+/// another container counts its own.
 pub(super) fn home() -> String {
     let boot = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     let processes = std::fs::read_link("/proc/self/ns/pid").unwrap_or_default();

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::moved::{MovedServer, moves, split};
-use super::sweep::temp_dir;
+use super::address_map::{MovedServer, moves, split};
+use super::cleanup::temp_dir;
 use super::target::Job;
 use super::{Error, POLL, SAMPLE_HEAD};
 use crate::payload::{Head, StoredHead};
@@ -43,18 +43,19 @@ pub struct StateCopy {
     pub outlook: verify::Outlook,
     /// Errors that `verify` finds before anything is started.
     pub errors: Vec<String>,
-    /// The latest configuration of each server that has been used, with the addresses of the copy. One that differs from
-    /// `members` is outdated or may be uncommitted.
+    /// The latest configuration of each server that has been used, with the addresses of the copy.
+    /// One that differs from `members` is outdated or may be uncommitted.
     pub(super) stored_configurations: Vec<Configuration>,
     /// Warnings that `verify` finds before anything is started.
     pub(crate) warnings: Vec<Finding>,
-    /// The reason why the unsafe head cannot be decoded. If it is set, `head` is `None` although the state may have one.
+    /// The reason why the unsafe head cannot be decoded. If it is set, `head` is `None` although
+    /// the state may have one.
     pub(crate) head_error: Option<String>,
 }
 
 impl StateCopy {
-    /// Copies the state in `path`, a directory with a directory for each server, or one server's. The original is locked
-    /// meanwhile and not changed.
+    /// Copies the state in `path`, a directory with a directory for each server, or one server's.
+    /// The original is locked meanwhile and not changed.
     pub fn copy(path: &Path) -> Result<StateCopy, Error> {
         let servers = Servers::find(path)?;
         let copy = temp_dir().map_err(Error::Copy)?;
@@ -182,7 +183,8 @@ impl StateCopy {
         }
     }
 
-    /// The envelope of the head. Without one there is nothing to sequence on, but a stub needs a chain.
+    /// The envelope of the head. Without one there is nothing to sequence on, but a stub needs a
+    /// chain.
     pub(super) fn payload(&self) -> &[u8] {
         self.head.as_ref().map_or(SAMPLE_HEAD, |(_, bytes)| bytes)
     }
@@ -204,7 +206,8 @@ impl StateCopy {
     }
 }
 
-/// A lock that other readers have too; who writes keeps it for a moment, and a server while it runs.
+/// A lock that other readers have too; who writes keeps it for a moment, and a server while it
+/// runs.
 fn lock(dir: &StateDir) -> Result<StateLock, Error> {
     let end = Instant::now() + PATIENCE;
     loop {
@@ -246,7 +249,8 @@ fn findings_with(report: &verify::Report, severity: Severity) -> impl Iterator<I
         .filter(move |finding| finding.severity == severity)
 }
 
-/// Returns the highest unsafe head of the servers that can win the election, or the reason why it cannot be decoded.
+/// Returns the highest unsafe head of the servers that can win the election, or the reason why it
+/// cannot be decoded.
 ///
 /// The election discards entries that only other servers have.
 fn read_unsafe_head(
