@@ -1,7 +1,9 @@
-//! Files on their way into and out of containers: a tar archive, spooled to a nameless temporary file, so that memory
-//! doesn't grow with the state.
+//! Tar archives that carry files into and out of containers.
+//!
+//! Each archive is spooled to an anonymous temporary file, so that memory use does not grow with
+//! the size of the state.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Read, Seek, Write};
 use std::path::{Component, Path, PathBuf};
 
@@ -13,124 +15,177 @@ use super::Error;
 use crate::durable::IoError;
 use crate::state::dir::{DIR_MODE, FILE_MODE};
 
-const CHUNK: u64 = 1 << 16;
+/// The maximum length of one chunk of an upload.
+const CHUNK_LEN: u64 = 1 << 16;
+/// The mode of in-memory files, which every user may read and execute.
+const EXECUTABLE_MODE: u32 = 0o755;
 
-/// Paths in an archive, and the bytes of these files.
-pub(super) type Files<'a> = &'a [(&'a str, &'a [u8])];
+/// In-memory files, each as its path in the archive and its content.
+pub(super) type InMemoryFiles<'a> = &'a [(&'a str, &'a [u8])];
 
-/// An archive, as the body of a request: a directory with its regular files and directories, then files that all may read and run.
-/// All belong to `owner`, the numbers of a user and a group.
-pub(super) fn pack(
-    owner: (u64, u64),
-    directory: Option<(&str, &Path)>,
-    files: Files<'_>,
-) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, Error> {
-    let mut packer = Packer {
-        tar: tar::Builder::new(tempfile::tempfile().map_err(spool)?),
-        owner,
-    };
-    directory.map_or(Ok(()), |(path, from)| packer.add_directory(path, from))?;
-    for (path, bytes) in files {
-        packer.add(
-            path,
-            (EntryType::Regular, 0o755),
-            bytes.len() as u64,
-            *bytes,
-        )?;
-    }
-    let mut file = packer.tar.into_inner().map_err(spool)?;
-    file.rewind().map_err(spool)?;
-    Ok(stream::iter(std::iter::from_fn(move || {
-        let mut chunk = Vec::new();
-        (&file)
-            .take(CHUNK)
-            .read_to_end(&mut chunk)
-            .map(|len| (len > 0).then(|| chunk.into()))
-            .transpose()
-    })))
+/// The numeric user and group that own the entries of an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FileOwner {
+    pub uid: u64,
+    pub gid: u64,
 }
 
-struct Packer {
+impl FileOwner {
+    pub(super) const ROOT: FileOwner = FileOwner { uid: 0, gid: 0 };
+}
+
+/// Writes a tar archive whose entries all have the same owner.
+pub(super) struct ArchiveBuilder {
     tar: tar::Builder<File>,
-    owner: (u64, u64),
+    owner: FileOwner,
 }
 
-impl Packer {
-    fn add(
-        &mut self,
-        path: &str,
-        (kind, mode): (EntryType, u32),
-        len: u64,
-        data: impl Read,
-    ) -> Result<(), Error> {
-        let mut header = tar::Header::new_gnu();
-        header.set_entry_type(kind);
-        header.set_mode(mode);
-        header.set_uid(self.owner.0);
-        header.set_gid(self.owner.1);
-        header.set_size(len);
-        self.tar
-            .append_data(&mut header, path, data.take(len))
-            .map_err(spool)
+impl ArchiveBuilder {
+    /// Creates an empty archive.
+    pub(super) fn new(owner: FileOwner) -> Result<ArchiveBuilder, Error> {
+        let spool = tempfile::tempfile().map_err(spool_error)?;
+        Ok(ArchiveBuilder {
+            tar: tar::Builder::new(spool),
+            owner,
+        })
     }
 
-    fn add_directory(&mut self, path: &str, from: &Path) -> Result<(), Error> {
-        self.add(
-            &format!("{path}/"),
-            (EntryType::Directory, DIR_MODE),
+    /// Adds the directory `source` recursively as `archive_path`. Only regular files and
+    /// directories are included.
+    pub(super) fn add_directory(&mut self, archive_path: &str, source: &Path) -> Result<(), Error> {
+        self.add_entry(
+            &format!("{archive_path}/"),
+            EntryType::Directory,
+            DIR_MODE,
             0,
             io::empty(),
         )?;
-        let fail = IoError::when("reading", from);
-        for entry in std::fs::read_dir(from).map_err(&fail)? {
-            let entry = entry.map_err(&fail)?;
-            let name = format!("{path}/{}", entry.file_name().to_string_lossy());
-            let metadata = entry.metadata().map_err(&fail)?;
+
+        let read_error = IoError::when("reading", source);
+        for entry in fs::read_dir(source).map_err(&read_error)? {
+            let entry = entry.map_err(&read_error)?;
+            let entry_path = format!("{archive_path}/{}", entry.file_name().to_string_lossy());
+            let metadata = entry.metadata().map_err(&read_error)?;
             if metadata.is_dir() {
-                self.add_directory(&name, &entry.path())?;
+                self.add_directory(&entry_path, &entry.path())?;
             } else if metadata.is_file() {
                 let file =
                     File::open(entry.path()).map_err(IoError::when("reading", &entry.path()))?;
-                self.add(&name, (EntryType::Regular, FILE_MODE), metadata.len(), file)?;
+                self.add_entry(
+                    &entry_path,
+                    EntryType::Regular,
+                    FILE_MODE,
+                    metadata.len(),
+                    file,
+                )?;
             }
         }
         Ok(())
     }
+
+    /// Adds files that every user may read and execute.
+    pub(super) fn add_files(&mut self, files: InMemoryFiles<'_>) -> Result<(), Error> {
+        for &(path, content) in files {
+            self.add_entry(
+                path,
+                EntryType::Regular,
+                EXECUTABLE_MODE,
+                content.len() as u64,
+                content,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Adds one entry with the first `len` bytes of `content`.
+    fn add_entry(
+        &mut self,
+        path: &str,
+        entry_type: EntryType,
+        mode: u32,
+        len: u64,
+        content: impl Read,
+    ) -> Result<(), Error> {
+        let mut header = tar::Header::new_gnu();
+        header.set_entry_type(entry_type);
+        header.set_mode(mode);
+        header.set_uid(self.owner.uid);
+        header.set_gid(self.owner.gid);
+        header.set_size(len);
+        self.tar
+            .append_data(&mut header, path, content.take(len))
+            .map_err(spool_error)
+    }
+
+    /// Finishes the archive, and returns it as a stream of chunks for the body of a request.
+    pub(super) fn into_stream(
+        self,
+    ) -> Result<impl Stream<Item = io::Result<Bytes>> + use<>, Error> {
+        let mut spool = self.tar.into_inner().map_err(spool_error)?;
+        spool.rewind().map_err(spool_error)?;
+        Ok(stream::iter(std::iter::from_fn(move || {
+            read_chunk(&spool).transpose()
+        })))
+    }
 }
 
-/// Unpacks an archive that a daemon sends into `to`, without its outermost directory.
+/// Reads the next chunk of a file. Returns `None` at the end of the file.
+fn read_chunk(file: &File) -> io::Result<Option<Bytes>> {
+    let mut chunk = Vec::new();
+    if file.take(CHUNK_LEN).read_to_end(&mut chunk)? == 0 {
+        return Ok(None);
+    }
+    Ok(Some(chunk.into()))
+}
+
+/// Unpacks an archive from the daemon into `destination`, without the archive's top-level
+/// directory.
+///
+/// Only regular files and directories are unpacked. An entry whose path could lead outside of
+/// `destination` is skipped.
 pub(super) async fn unpack(
     chunks: impl Stream<Item = Result<Bytes, Error>>,
-    to: &Path,
+    destination: &Path,
 ) -> Result<(), Error> {
-    let mut file = tempfile::tempfile().map_err(spool)?;
+    let mut spool = tempfile::tempfile().map_err(spool_error)?;
     let mut chunks = std::pin::pin!(chunks);
     while let Some(chunk) = chunks.try_next().await? {
-        file.write_all(&chunk).map_err(spool)?;
+        spool.write_all(&chunk).map_err(spool_error)?;
     }
-    file.rewind().map_err(spool)?;
-    for entry in tar::Archive::new(file).entries().map_err(spool)? {
-        let mut entry = entry.map_err(spool)?;
-        let inner: PathBuf = entry.path().map_err(spool)?.components().skip(1).collect();
-        let written = match entry.header().entry_type() {
-            _ if !inner
-                .components()
-                .all(|part| matches!(part, Component::Normal(_))) =>
-            {
-                continue;
-            }
-            EntryType::Directory => std::fs::create_dir_all(to.join(inner)),
-            EntryType::Regular => File::create(to.join(inner))
-                .and_then(|mut to| io::copy(&mut entry, &mut to).map(drop)),
-            _ => continue,
-        };
-        written.map_err(IoError::when("unpacking to", to))?;
+    spool.rewind().map_err(spool_error)?;
+
+    for entry in tar::Archive::new(spool).entries().map_err(spool_error)? {
+        let mut entry = entry.map_err(spool_error)?;
+        let relative_path: PathBuf = entry
+            .path()
+            .map_err(spool_error)?
+            .components()
+            .skip(1)
+            .collect();
+        let stays_inside = relative_path
+            .components()
+            .all(|component| matches!(component, Component::Normal(_)));
+        if stays_inside {
+            unpack_entry(&mut entry, &destination.join(relative_path))
+                .map_err(IoError::when("unpacking to", destination))?;
+        }
     }
     Ok(())
 }
 
-/// The spool is in the temporary directory.
-fn spool(source: io::Error) -> Error {
+/// Creates the directory or regular file that `entry` describes at `path`. Other entry types are
+/// ignored.
+fn unpack_entry(entry: &mut tar::Entry<'_, File>, path: &Path) -> io::Result<()> {
+    match entry.header().entry_type() {
+        EntryType::Directory => fs::create_dir_all(path),
+        EntryType::Regular => io::copy(entry, &mut File::create(path)?).map(drop),
+        _ => Ok(()),
+    }
+}
+
+/// Wraps an error of the spool file. The file has no name, so the error names the temporary
+/// directory.
+fn spool_error(source: io::Error) -> Error {
     IoError::when("writing a file in", &std::env::temp_dir())(source).into()
 }
 
@@ -139,24 +194,26 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_directory_comes_back_as_it_went() {
-        let from = tempfile::tempdir().unwrap();
-        let snapshot = from.path().join("snapshots/2-5-1");
-        std::fs::create_dir_all(&snapshot).unwrap();
-        std::fs::write(from.path().join("raft-log.db"), vec![7; 200_000]).unwrap();
-        std::fs::write(snapshot.join("state.bin"), "state").unwrap();
-        let long = "s".repeat(200);
-        let chunks = pack((1, 2), Some((&long, from.path())), &[])
-            .unwrap()
-            .map_err(spool);
-        let to = tempfile::tempdir().unwrap();
-        unpack(chunks, to.path()).await.unwrap();
+    async fn directory_survives_packing_and_unpacking() {
+        let source = tempfile::tempdir().unwrap();
+        let snapshot = source.path().join("snapshots/2-5-1");
+        fs::create_dir_all(&snapshot).unwrap();
+        fs::write(source.path().join("raft-log.db"), vec![7; 200_000]).unwrap();
+        fs::write(snapshot.join("state.bin"), "state").unwrap();
+
+        let long_name = "s".repeat(200);
+        let mut archive = ArchiveBuilder::new(FileOwner { uid: 1, gid: 2 }).unwrap();
+        archive.add_directory(&long_name, source.path()).unwrap();
+        let chunks = archive.into_stream().unwrap().map_err(spool_error);
+        let destination = tempfile::tempdir().unwrap();
+        unpack(chunks, destination.path()).await.unwrap();
+
         assert_eq!(
-            std::fs::read(to.path().join("raft-log.db")).unwrap(),
+            fs::read(destination.path().join("raft-log.db")).unwrap(),
             vec![7; 200_000]
         );
         assert_eq!(
-            std::fs::read(to.path().join("snapshots/2-5-1/state.bin")).unwrap(),
+            fs::read(destination.path().join("snapshots/2-5-1/state.bin")).unwrap(),
             b"state"
         );
     }

@@ -1,4 +1,5 @@
-//! Nodes that can reach each other by name, each on a copy of its state.
+//! A cluster of Raft nodes in containers: starts and stops the nodes, and collects their logs and
+//! events.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -8,74 +9,97 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use serde_json::Value;
 
-use super::archive::Files;
-use super::container::{Container, Launch, Line, Storage, shown};
+use super::archive::InMemoryFiles;
+use super::container::{
+    Container, ContainerSpec, DataDir, LogLine, OutputStream, Storage, format_log_section,
+};
 use super::exit::{self, Shutdown};
 use super::image::Image;
-use super::network::Site;
-use super::node_event::Event;
-use super::timeline::{self, Happened, Moment};
-use super::{Error, RPC_PORT, START_TIMEOUT, locked, wait_for};
+use super::network::Network;
+use super::node_event::NodeEvent;
+use super::node_spec::{DEFAULT_RAFT_PORT, NodeCommand, NodeSpec, STORAGE_DIR};
+use super::timeline::{TimelineEvent, TimelineEventKind, parse_raft_state_change};
+use super::{Error, START_TIMEOUT, lock, owned_arguments, wait_for};
 
-/// Port of raft's transport, where a test doesn't care.
-pub(super) const RAFT_PORT: u16 = 50050;
-/// Path of a node's storage dir in its container.
-pub(super) const DATA: &str = "/data";
-/// A node that is asked to end gets this long, in seconds.
-const PATIENCE: i32 = 10;
+/// The time that a node gets to shut down before it is killed.
+const STOP_GRACE_PERIOD_SECS: i32 = 10;
 
-/// A node that became candidate or leader, by raft's own log: the truth, which polling would miss.
+/// A node's transition to candidate or leader. It is read from Raft's log lines, because polling
+/// could miss it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Campaign {
-    /// When, by the clock that all containers share.
+    /// The time of the transition, by the clock that all containers share.
     pub time: jiff::Timestamp,
-    /// Id of the node.
+    /// The id of the node.
     pub node: String,
-    /// Whether it leads now; otherwise it asked for votes.
+    /// True if the node became the leader, and false if it became a candidate.
     pub leads: bool,
 }
 
-/// Id of a node, host name and port by which the others reach it, and where its state is.
-pub(super) type Place<'a> = (&'a str, (&'a str, u16), Storage<'a>);
-
-/// Nodes that can reach each other by name.
-#[derive(Debug)]
-pub struct Cluster {
-    nodes: BTreeMap<String, Container>,
-    /// Lines of containers that were removed, by id of the node.
-    past: BTreeMap<String, Vec<Line>>,
-    /// Our actions, with their times.
-    moments: Mutex<Vec<Moment>>,
-    /// Ids of the nodes that were stopped together, by their addresses.
-    by_address: Mutex<Vec<String>>,
-    /// Removes the nodes, when it is dropped or ends.
-    pub(super) site: Site,
+impl Campaign {
+    /// Converts an event into a campaign, if the node became a candidate or the leader.
+    fn from_event(event: TimelineEvent) -> Option<Campaign> {
+        let leads = match event.what {
+            TimelineEventKind::Leader => true,
+            TimelineEventKind::Candidate => false,
+            _ => return None,
+        };
+        Some(Campaign {
+            time: event.time,
+            node: event.server,
+            leads,
+        })
+    }
 }
 
+/// A node that exited although it was not stopped.
+#[derive(Debug)]
+pub(super) struct UnexpectedExit {
+    pub id: String,
+    pub code: i64,
+}
+
+/// Raft nodes that run in containers and reach each other by host name.
+#[derive(Debug)]
+pub struct Cluster {
+    /// The current container of each node, by node id.
+    containers: BTreeMap<String, Container>,
+    /// The output of removed containers, by node id.
+    archived_logs: BTreeMap<String, Vec<LogLine>>,
+    /// The events that this process caused or observed itself, as opposed to those in the nodes'
+    /// logs.
+    recorded_events: Mutex<Vec<TimelineEvent>>,
+    /// The ids of the nodes that [`Cluster::stop_all`] stopped, sorted by the IP addresses that
+    /// they had.
+    restart_order: Mutex<Vec<String>>,
+    /// The network, which removes all containers when it is dropped or torn down.
+    pub(super) network: Network,
+}
+
+/// Starting, stopping and removing nodes.
 impl Cluster {
-    /// A cluster without nodes.
-    pub fn new(site: Site) -> Cluster {
-        let (moments, by_address) = (Mutex::default(), Mutex::default());
+    /// Creates a cluster without nodes.
+    pub fn new(network: Network) -> Cluster {
         Cluster {
-            nodes: BTreeMap::new(),
-            past: BTreeMap::new(),
-            moments,
-            by_address,
-            site,
+            containers: BTreeMap::new(),
+            archived_logs: BTreeMap::new(),
+            recorded_events: Mutex::default(),
+            restart_order: Mutex::default(),
+            network,
         }
     }
 
-    /// The network.
-    pub fn site(&self) -> &Site {
-        &self.site
+    /// Returns the network on which the nodes run.
+    pub fn network(&self) -> &Network {
+        &self.network
     }
 
-    /// Address of a node's raft transport, when its host name is its id.
+    /// Returns the Raft address of a node whose host name is its id.
     pub fn address(id: &str) -> String {
-        format!("{id}:{RAFT_PORT}")
+        format!("{id}:{DEFAULT_RAFT_PORT}")
     }
 
-    /// Starts node `id` of raft alone at [`Cluster::address`] on a copy of the state in
+    /// Starts the Raft-only node `id` at [`Cluster::address`], on a copy of the state in
     /// `directory`.
     pub async fn start(
         &mut self,
@@ -84,82 +108,133 @@ impl Cluster {
         directory: &Path,
         flags: &[&str],
     ) -> Result<(), Error> {
-        let place = (id, (id, RAFT_PORT), Storage::Copy(directory));
-        let command = raft_arguments(id, place.1)
-            .into_iter()
-            .chain(flags.iter().map(ToString::to_string));
-        self.launch_each(image, vec![(place, command.collect())], &[])
+        let node = NodeSpec::with_default_address(id, Storage::Copy(directory));
+        let mut arguments = node.raft_only_arguments();
+        arguments.extend(owned_arguments(flags));
+        self.start_containers(image, vec![NodeCommand { node, arguments }], &[])
             .await
     }
 
-    /// Makes nodes with these arguments and files, and starts them, all at the same time.
-    pub(super) async fn launch_each(
+    /// Starts one container per command, all concurrently. Every container receives `files`.
+    pub(super) async fn start_containers(
         &mut self,
         image: &Image,
-        nodes: Vec<(Place<'_>, Vec<String>)>,
-        files: Files<'_>,
+        commands: Vec<NodeCommand<'_>>,
+        files: InMemoryFiles<'_>,
     ) -> Result<(), Error> {
-        let mut started = Vec::new();
-        for ((id, (host, _), storage), command) in nodes {
-            let cluster = &*self;
-            started.push(async move {
-                // Without the leading slash: names in archives have none.
-                let path = format!("{}/{id}", &DATA[1..]);
-                let launch = Launch {
-                    image,
-                    command,
-                    host: Some(host),
-                    files,
-                    directory: Some((&path, storage)),
-                };
-                let container =
-                    Container::start(&cluster.site, &cluster.site.next_name("node"), launch)
-                        .await?;
-                cluster.note(
-                    id,
-                    Happened::Started {
-                        image: image.name.clone(),
-                    },
-                );
-                Ok::<_, Error>((id.to_owned(), container))
-            });
+        let mut ids = Vec::new();
+        let mut starts = Vec::new();
+        for command in commands {
+            ids.push(command.node.id.to_owned());
+            starts.push(self.start_container(image, command, files));
         }
-        let started = try_join_all(started).await?;
-        self.nodes.extend(started);
+        let containers = try_join_all(starts).await?;
+        self.containers.extend(ids.into_iter().zip(containers));
         Ok(())
     }
 
-    /// Remembers what was just done.
-    pub(super) fn note(&self, id: &str, what: Happened) {
-        let moment = Moment {
-            time: jiff::Timestamp::now(),
-            server: id.to_owned(),
-            what,
+    /// Starts the container of one node, and records the start.
+    async fn start_container(
+        &self,
+        image: &Image,
+        command: NodeCommand<'_>,
+        files: InMemoryFiles<'_>,
+    ) -> Result<Container, Error> {
+        let NodeCommand { node, arguments } = command;
+        // Paths in an archive have no leading slash.
+        let state_path = format!("{}/{}", STORAGE_DIR.trim_start_matches('/'), node.id);
+        let spec = ContainerSpec {
+            image,
+            arguments,
+            host: Some(node.address.host),
+            files,
+            data_dir: Some(DataDir {
+                path: &state_path,
+                storage: node.storage,
+            }),
         };
-        locked(&self.moments).push(moment);
+        let container =
+            Container::start(&self.network, &self.network.next_name("node"), spec).await?;
+        self.record_event(
+            node.id,
+            TimelineEventKind::Started {
+                image: image.name.clone(),
+            },
+        );
+        Ok(container)
     }
 
-    /// Events of the nodes, in the order of time.
-    pub(super) async fn timeline(&self) -> Result<Vec<Moment>, Error> {
-        let mut moments = locked(&self.moments).clone();
-        for (id, line) in self.all_lines().await? {
-            moments.extend(timeline::entered(&line.text).map(|what| Moment {
-                time: line.time,
-                server: id.to_owned(),
-                what,
-            }));
+    /// Returns the current container of a node.
+    pub(super) fn container(&self, id: &str) -> Result<&Container, Error> {
+        self.containers
+            .get(id)
+            .ok_or_else(|| Error::not_started(id))
+    }
+
+    /// Returns the ids of the nodes that have a container.
+    pub(super) fn current_ids(&self) -> impl Iterator<Item = &str> {
+        self.containers.keys().map(String::as_str)
+    }
+
+    /// Stops a node gracefully. Its state stays in its container.
+    pub async fn stop(&self, id: &str) -> Result<(), Error> {
+        self.container(id)?.stop(STOP_GRACE_PERIOD_SECS).await?;
+        self.record_event(id, TimelineEventKind::Stopped);
+        Ok(())
+    }
+
+    /// Kills a node immediately. Its state stays in its container.
+    pub async fn kill(&self, id: &str) -> Result<(), Error> {
+        self.container(id)?.kill().await?;
+        self.record_event(id, TimelineEventKind::Stopped);
+        Ok(())
+    }
+
+    /// Starts a stopped node on the state that it left.
+    pub async fn restart(&self, id: &str) -> Result<(), Error> {
+        let container = self.container(id)?;
+        container.restart().await?;
+        self.record_event(
+            id,
+            TimelineEventKind::Started {
+                image: container.image_name.clone(),
+            },
+        );
+        Ok(())
+    }
+
+    /// Stops all nodes gracefully. Their state stays in their containers.
+    pub async fn stop_all(&self) -> Result<(), Error> {
+        let mut ids_by_address = Vec::new();
+        for (id, container) in &self.containers {
+            ids_by_address.push((container.ip_address().await?, id.clone()));
         }
-        moments.sort();
-        Ok(moments)
+        ids_by_address.sort();
+        *lock(&self.restart_order) = ids_by_address.into_iter().map(|(_, id)| id).collect();
+
+        try_join_all(self.containers.keys().map(|id| self.stop(id))).await?;
+        Ok(())
     }
 
-    pub(super) fn node(&self, id: &str) -> Result<&Container, Error> {
-        self.nodes.get(id).ok_or_else(|| no_node(id))
+    /// Starts all nodes on the state that they left.
+    ///
+    /// Docker assigns the lowest free IP address, so the nodes start in the order of their previous
+    /// addresses, and each gets its own back. Otherwise, an op-node that keeps reconnecting
+    /// could reach another node's op-conductor and stay connected to it.
+    pub async fn start_all(&self) -> Result<(), Error> {
+        let restart_order = lock(&self.restart_order).clone();
+        let other_ids = self
+            .containers
+            .keys()
+            .filter(|id| !restart_order.contains(id));
+        for id in restart_order.iter().chain(other_ids) {
+            self.restart(id).await?;
+        }
+        Ok(())
     }
 
-    /// Stops a node and removes it; its files are copied to `directory`, and what it printed is
-    /// kept.
-    pub async fn take_away(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
+    /// Stops and removes a node. Its files are copied to `directory`, and its log is kept.
+    pub async fn stop_and_remove(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
         self.stop(id).await?;
         self.remove_stopped(id, directory).await
     }
@@ -167,272 +242,24 @@ impl Cluster {
     /// Removes a stopped node. Its files are copied to `directory`, and its log is kept.
     pub(super) async fn remove_stopped(&mut self, id: &str, directory: &Path) -> Result<(), Error> {
         self.copy_out(id, directory).await?;
-        let printed = self.lines(id).await?;
-        self.past.insert(id.to_owned(), printed);
-        self.nodes
+        let lines = self.log_lines(id).await?;
+        self.archived_logs.insert(id.to_owned(), lines);
+
+        let container = self
+            .containers
             .remove(id)
-            .ok_or_else(|| no_node(id))?
-            .remove()
+            .ok_or_else(|| Error::not_started(id))?;
+        container.remove().await
+    }
+
+    /// Copies a node's state directory to `destination`.
+    pub async fn copy_out(&self, id: &str, destination: &Path) -> Result<(), Error> {
+        self.container(id)?
+            .download(&format!("{STORAGE_DIR}/{id}"), destination)
             .await
     }
 
-    /// Lines that node `id` printed, in all containers that it had.
-    async fn lines(&self, id: &str) -> Result<Vec<Line>, Error> {
-        let mut printed = self.past.get(id).cloned().unwrap_or_default();
-        if let Some(node) = self.nodes.get(id) {
-            printed.extend(node.lines().await?);
-        }
-        Ok(printed)
-    }
-
-    /// Lines of all nodes, with the node's id.
-    async fn all_lines(&self) -> Result<Vec<(&str, Line)>, Error> {
-        let printed = try_join_all(self.ids().into_iter().map(|id| self.lines(id))).await?;
-        let of_node = |(id, lines): (_, Vec<Line>)| lines.into_iter().map(move |line| (id, line));
-        Ok(self
-            .ids()
-            .into_iter()
-            .zip(printed)
-            .flat_map(of_node)
-            .collect())
-    }
-
-    /// Ids of the nodes that are there or were.
-    fn ids(&self) -> BTreeSet<&str> {
-        self.nodes
-            .keys()
-            .chain(self.past.keys())
-            .map(String::as_str)
-            .collect()
-    }
-
-    /// Standard output of a node, where op-conductor's own log goes.
-    pub async fn stdout(&self, id: &str) -> Result<String, Error> {
-        Ok(self
-            .lines(id)
-            .await?
-            .into_iter()
-            .filter(|line| !line.is_stderr)
-            .map(|line| line.text + "\n")
-            .collect())
-    }
-
-    /// Asks all nodes to end; their state stays in their containers.
-    pub async fn stop_all(&self) -> Result<(), Error> {
-        let mut ids = Vec::new();
-        for (id, node) in &self.nodes {
-            ids.push((node.own_address().await?, id.clone()));
-        }
-        ids.sort();
-        *locked(&self.by_address) = ids.into_iter().map(|(_, id)| id).collect();
-        try_join_all(self.nodes.keys().map(|id| self.stop(id)))
-            .await
-            .map(drop)
-    }
-
-    /// Starts all nodes again on what they left, in the order of their addresses: Docker gives each
-    /// the lowest free one, so each gets its own. An op-node that went on asking for its
-    /// op-conductor would else come to another one, and stay there.
-    pub async fn start_all(&self) -> Result<(), Error> {
-        let by_address = locked(&self.by_address).clone();
-        let others = self.nodes.keys().filter(|id| !by_address.contains(id));
-        for id in by_address.iter().chain(others) {
-            self.restart(id).await?;
-        }
-        Ok(())
-    }
-
-    /// Asks a node to end; its state stays in its container.
-    pub async fn stop(&self, id: &str) -> Result<(), Error> {
-        self.end_node(id, PATIENCE).await
-    }
-
-    /// Kills a node at once; its state stays in its container.
-    pub async fn kill(&self, id: &str) -> Result<(), Error> {
-        self.end_node(id, 0).await
-    }
-
-    async fn end_node(&self, id: &str, patience: i32) -> Result<(), Error> {
-        self.node(id)?.stop(patience).await?;
-        self.note(id, Happened::Stopped);
-        Ok(())
-    }
-
-    /// Starts a node again on what it left.
-    pub async fn restart(&self, id: &str) -> Result<(), Error> {
-        let node = self.node(id)?;
-        node.start_again().await?;
-        self.note(
-            id,
-            Happened::Started {
-                image: node.image.clone(),
-            },
-        );
-        Ok(())
-    }
-
-    /// Exit code of a node that has ended.
-    pub async fn exit_code(&self, id: &str) -> Result<Option<i64>, Error> {
-        self.node(id)?.exit_code().await
-    }
-
-    /// Returns the id and exit code of the first node that exited without being stopped.
-    ///
-    /// A node whose port was taken is restarted once. If the host lacks memory, disk space or the
-    /// port, the error is [`Error::NoRoom`], because the exit says nothing about the release.
-    pub(super) async fn find_exited(&self) -> Result<Option<(String, i64)>, Error> {
-        for (id, node) in &self.nodes {
-            let start_count = self.start_count_since_stop(id);
-            if start_count == 0 {
-                continue;
-            }
-            let Some(code) = node.exit_code().await? else {
-                continue;
-            };
-            let reason = self.exit_reason(id).await?;
-            // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name
-            // server or to a client.
-            let is_port_taken = reason.contains("address already in use");
-            if is_port_taken && start_count == 1 {
-                self.restart(id).await?;
-                continue;
-            }
-            let is_out_of_memory = node.state().await?.oom_killed == Some(true);
-            if is_port_taken || is_out_of_memory || reason.contains("no space left on device") {
-                return Err(Error::NoRoom {
-                    node: id.clone(),
-                    said: reason,
-                });
-            }
-            return Ok(Some((id.clone(), code)));
-        }
-        Ok(None)
-    }
-
-    /// Returns how often a node was started since it was last stopped.
-    fn start_count_since_stop(&self, id: &str) -> usize {
-        locked(&self.moments)
-            .iter()
-            .rev()
-            .filter(|event| event.server == id)
-            .take_while(|event| event.what != Happened::Stopped)
-            .filter(|event| matches!(event.what, Happened::Started { .. }))
-            .count()
-    }
-
-    /// Returns how a stopped node reacted to SIGTERM.
-    pub(super) async fn shutdown(&self, id: &str) -> Result<Shutdown, Error> {
-        let node = self.node(id)?;
-        let code = wait_for(&format!("{id} to exit"), START_TIMEOUT, || node.exit_code()).await?;
-        Ok(Shutdown::classify(code, &node.lines_since_start().await?))
-    }
-
-    /// Returns whether a node logs Raft's state changes.
-    pub(super) async fn logs_raft_states(&self, id: &str) -> Result<bool, Error> {
-        self.node(id)?.logs_raft_states().await
-    }
-
-    /// Returns the ids of the nodes that have a container.
-    pub(super) fn current_ids(&self) -> impl Iterator<Item = &str> {
-        self.nodes.keys().map(String::as_str)
-    }
-
-    /// Records a change of leadership that was observed over RPC.
-    pub(super) fn note_leadership(&self, id: &str, is_leader: bool) {
-        let was_leader = locked(&self.moments)
-            .iter()
-            .rfind(|event| event.server == id && !matches!(event.what, Happened::Committed { .. }))
-            .is_some_and(|event| event.what == Happened::Leader);
-        if is_leader != was_leader {
-            self.note(
-                id,
-                if is_leader {
-                    Happened::Leader
-                } else {
-                    Happened::Follower
-                },
-            );
-        }
-    }
-
-    /// Copies a node's directory to `to`.
-    pub async fn copy_out(&self, id: &str, to: &Path) -> Result<(), Error> {
-        self.node(id)?.download(&format!("{DATA}/{id}"), to).await
-    }
-
-    /// The nodes that became leader or candidate, in the order of time.
-    pub async fn campaigns(&self) -> Result<Vec<Campaign>, Error> {
-        Ok(self
-            .timeline()
-            .await?
-            .into_iter()
-            .filter_map(campaign)
-            .collect())
-    }
-
-    /// The nodes that became leader, in the order of time.
-    pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
-        Ok(self
-            .campaigns()
-            .await?
-            .into_iter()
-            .filter(|campaign| campaign.leads)
-            .collect())
-    }
-
-    /// Waits until some node leads.
-    pub async fn wait_for_leader(&self, timeout: Duration) -> Result<String, Error> {
-        Ok(wait_for("a leader", timeout, || async {
-            Ok(self.leaders().await?.into_iter().next())
-        })
-        .await?
-        .node)
-    }
-
-    /// All that nodes of raft alone said so far, in the order of time.
-    pub async fn events(&self) -> Result<Vec<Event>, Error> {
-        let lines = self.all_lines().await?;
-        let mut events: Vec<Event> = lines
-            .iter()
-            .filter_map(|(_, line)| Event::parse(&line.text))
-            .collect();
-        events.sort_by_key(|event| event.time);
-        Ok(events)
-    }
-
-    /// Looks at the events until `found` finds what it looks for.
-    pub async fn wait_for<T>(
-        &self,
-        what: &str,
-        timeout: Duration,
-        found: impl FnMut(&[Event]) -> Option<T>,
-    ) -> Result<T, Error> {
-        let found = Mutex::new(found);
-        wait_for(what, timeout, || async {
-            self.events().await.map(|events| locked(&found)(&events))
-        })
-        .await
-    }
-
-    /// Returns the log line that best explains why a node exited or misbehaved since its last
-    /// start.
-    pub(super) async fn exit_reason(&self, id: &str) -> Result<String, Error> {
-        let lines = self.node(id)?.lines_since_start().await?;
-        Ok(exit::find_reason(&lines).unwrap_or_else(|| "(no output)".to_owned()))
-    }
-
-    /// Output of all nodes, for a person who wants to know why.
-    pub async fn logs(&self) -> String {
-        join_all(
-            self.ids()
-                .into_iter()
-                .map(|id| async move { shown(id, self.lines(id).await) }),
-        )
-        .await
-        .concat()
-    }
-
-    /// Calls a node's control, or its RPC.
+    /// Sends an HTTP request to a node's REST API or RPC server, and returns the JSON response.
     pub async fn call(
         &self,
         id: &str,
@@ -440,52 +267,236 @@ impl Cluster {
         path: &str,
         body: &str,
     ) -> Result<Value, Error> {
-        self.node(id)?.http(id, method, path, body).await
+        self.container(id)?.http(id, method, path, body).await
     }
 
     /// Removes all nodes and the network.
-    pub async fn end(self) -> Result<(), Error> {
-        self.site.end().await
+    pub async fn tear_down(self) -> Result<(), Error> {
+        self.network.tear_down().await
     }
 }
 
-/// Arguments of node `id` of raft alone, whose others reach it at this address.
-pub(super) fn raft_arguments(id: &str, (host, port): (&str, u16)) -> Vec<String> {
-    let (bind, control) = (format!("0.0.0.0:{port}"), format!("0.0.0.0:{RPC_PORT}"));
-    let address = format!("{host}:{port}");
-    [
-        "node",
-        "--id",
-        id,
-        "--dir",
-        DATA,
-        "--bind",
-        &bind,
-        "--advertise",
-        &address,
-        "--http",
-        &control,
-    ]
-    .map(str::to_owned)
-    .into()
+/// Detecting and explaining exits.
+impl Cluster {
+    /// Returns a node's exit code, or `None` while it is running.
+    pub async fn exit_code(&self, id: &str) -> Result<Option<i64>, Error> {
+        self.container(id)?.exit_code().await
+    }
+
+    /// Returns the first node that exited without being stopped.
+    ///
+    /// A node whose port was taken is restarted once. If the host lacks memory, disk space or the
+    /// port, the error is [`Error::NoRoom`], because the exit says nothing about the release.
+    pub(super) async fn find_unexpected_exit(&self) -> Result<Option<UnexpectedExit>, Error> {
+        for (id, container) in &self.containers {
+            let start_count = self.start_count_since_stop(id);
+            if start_count == 0 {
+                continue;
+            }
+            let Some(code) = container.exit_code().await? else {
+                continue;
+            };
+            let reason = self.exit_reason(id).await?;
+
+            // 50050 is an ephemeral port, so the kernel may have assigned it to Docker's name
+            // server or to a client.
+            let is_port_taken = reason.contains("address already in use");
+            if is_port_taken && start_count == 1 {
+                self.restart(id).await?;
+                continue;
+            }
+
+            let is_out_of_memory = container.was_oom_killed().await?;
+            if is_port_taken || is_out_of_memory || reason.contains("no space left on device") {
+                return Err(Error::NoRoom {
+                    node: id.clone(),
+                    said: reason,
+                });
+            }
+            return Ok(Some(UnexpectedExit {
+                id: id.clone(),
+                code,
+            }));
+        }
+        Ok(None)
+    }
+
+    /// Returns how often a node was started since it was last stopped.
+    fn start_count_since_stop(&self, id: &str) -> usize {
+        lock(&self.recorded_events)
+            .iter()
+            .rev()
+            .filter(|event| event.server == id)
+            .take_while(|event| event.what != TimelineEventKind::Stopped)
+            .filter(|event| matches!(event.what, TimelineEventKind::Started { .. }))
+            .count()
+    }
+
+    /// Waits until a stopped node has exited, and returns how it reacted to SIGTERM.
+    pub(super) async fn classify_shutdown(&self, id: &str) -> Result<Shutdown, Error> {
+        let container = self.container(id)?;
+        let code = wait_for(&format!("{id} to exit"), START_TIMEOUT, || {
+            container.exit_code()
+        })
+        .await?;
+        Ok(Shutdown::classify(
+            code,
+            &container.lines_since_start().await?,
+        ))
+    }
+
+    /// Returns the log line that best explains why a node exited or misbehaved since its last
+    /// start.
+    pub(super) async fn exit_reason(&self, id: &str) -> Result<String, Error> {
+        let lines = self.container(id)?.lines_since_start().await?;
+        Ok(exit::find_reason(&lines).unwrap_or_else(|| "(no output)".to_owned()))
+    }
 }
 
-/// Converts an event into a campaign, if the node became a candidate or the leader.
-fn campaign(event: Moment) -> Option<Campaign> {
-    let leads = match event.what {
-        Happened::Leader => true,
-        Happened::Candidate => false,
-        _ => return None,
-    };
-    Some(Campaign {
-        time: event.time,
-        node: event.server,
-        leads,
-    })
-}
+/// Logs and events.
+impl Cluster {
+    /// Returns the ids of all nodes that have or had a container.
+    fn all_ids(&self) -> BTreeSet<&str> {
+        self.containers
+            .keys()
+            .chain(self.archived_logs.keys())
+            .map(String::as_str)
+            .collect()
+    }
 
-pub(super) fn no_node(id: &str) -> Error {
-    Error::NotStarted {
-        node: id.to_owned(),
+    /// Returns the lines that a node printed, in its current container and in all earlier ones.
+    async fn log_lines(&self, id: &str) -> Result<Vec<LogLine>, Error> {
+        let mut lines = self.archived_logs.get(id).cloned().unwrap_or_default();
+        if let Some(container) = self.containers.get(id) {
+            lines.extend(container.log_lines().await?);
+        }
+        Ok(lines)
+    }
+
+    /// Returns the lines that each node printed, by node id.
+    async fn log_lines_by_node(&self) -> Result<BTreeMap<&str, Vec<LogLine>>, Error> {
+        let logs = try_join_all(self.all_ids().into_iter().map(|id| self.log_lines(id))).await?;
+        Ok(self.all_ids().into_iter().zip(logs).collect())
+    }
+
+    /// Returns a node's standard output, to which op-conductor writes its own log.
+    pub async fn stdout(&self, id: &str) -> Result<String, Error> {
+        let lines = self.log_lines(id).await?;
+        Ok(lines
+            .into_iter()
+            .filter(|line| line.stream == OutputStream::Stdout)
+            .map(|line| line.text + "\n")
+            .collect())
+    }
+
+    /// Returns the output of all nodes, formatted for troubleshooting.
+    pub async fn logs(&self) -> String {
+        let sections = self
+            .all_ids()
+            .into_iter()
+            .map(|id| async move { format_log_section(id, self.log_lines(id).await) });
+        join_all(sections).await.concat()
+    }
+
+    /// Returns whether a node logs Raft's state changes.
+    pub(super) async fn logs_raft_states(&self, id: &str) -> Result<bool, Error> {
+        self.container(id)?.logs_raft_states().await
+    }
+
+    /// Adds an event to the timeline, with the current time.
+    pub(super) fn record_event(&self, id: &str, kind: TimelineEventKind) {
+        let event = TimelineEvent {
+            time: jiff::Timestamp::now(),
+            server: id.to_owned(),
+            what: kind,
+        };
+        lock(&self.recorded_events).push(event);
+    }
+
+    /// Records a node's role as observed over RPC, if it has gained or lost leadership.
+    pub(super) fn record_leadership(&self, id: &str, is_leader: bool) {
+        let was_leader = lock(&self.recorded_events)
+            .iter()
+            .rfind(|event| {
+                event.server == id && !matches!(event.what, TimelineEventKind::Committed { .. })
+            })
+            .is_some_and(|event| event.what == TimelineEventKind::Leader);
+        if is_leader && !was_leader {
+            self.record_event(id, TimelineEventKind::Leader);
+        } else if was_leader && !is_leader {
+            self.record_event(id, TimelineEventKind::Follower);
+        }
+    }
+
+    /// Returns the recorded events and the Raft state changes in the nodes' logs, oldest first.
+    pub(super) async fn timeline(&self) -> Result<Vec<TimelineEvent>, Error> {
+        let mut events = lock(&self.recorded_events).clone();
+        for (id, lines) in self.log_lines_by_node().await? {
+            for line in lines {
+                if let Some(kind) = parse_raft_state_change(&line.text) {
+                    events.push(TimelineEvent {
+                        time: line.time,
+                        server: id.to_owned(),
+                        what: kind,
+                    });
+                }
+            }
+        }
+        events.sort();
+        Ok(events)
+    }
+
+    /// Returns every transition of a node to candidate or leader, oldest first.
+    pub async fn campaigns(&self) -> Result<Vec<Campaign>, Error> {
+        let timeline = self.timeline().await?;
+        Ok(timeline
+            .into_iter()
+            .filter_map(Campaign::from_event)
+            .collect())
+    }
+
+    /// Returns every transition of a node to leader, oldest first.
+    pub(super) async fn won_elections(&self) -> Result<Vec<Campaign>, Error> {
+        let mut campaigns = self.campaigns().await?;
+        campaigns.retain(|campaign| campaign.leads);
+        Ok(campaigns)
+    }
+
+    /// Waits until an election has been won, and returns the id of the first leader.
+    pub async fn wait_for_leader(&self, timeout: Duration) -> Result<String, Error> {
+        let first_election = wait_for("a leader", timeout, || async {
+            Ok(self.won_elections().await?.into_iter().next())
+        })
+        .await?;
+        Ok(first_election.node)
+    }
+
+    /// Returns all events that Raft-only nodes have reported, oldest first.
+    pub async fn events(&self) -> Result<Vec<NodeEvent>, Error> {
+        let logs = self.log_lines_by_node().await?;
+        let mut events: Vec<NodeEvent> = logs
+            .values()
+            .flatten()
+            .filter_map(|line| NodeEvent::parse(&line.text))
+            .collect();
+        events.sort_by_key(|event| event.time);
+        Ok(events)
+    }
+
+    /// Polls the [events](Cluster::events) until `find` returns a value. `description` names the
+    /// awaited event in the timeout error.
+    pub async fn wait_for<T>(
+        &self,
+        description: &str,
+        timeout: Duration,
+        find: impl FnMut(&[NodeEvent]) -> Option<T>,
+    ) -> Result<T, Error> {
+        // The mutex lets the future of each attempt call the same `FnMut`.
+        let find = Mutex::new(find);
+        wait_for(description, timeout, || async {
+            let events = self.events().await?;
+            Ok(lock(&find)(&events))
+        })
+        .await
     }
 }

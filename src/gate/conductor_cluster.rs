@@ -1,4 +1,4 @@
-//! Unmodified op-conductors, each with its op-node and execution client, or a stub that plays both.
+//! A cluster of unmodified op-conductors, each with its own sequencer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Deref, DerefMut};
@@ -9,39 +9,39 @@ use futures_util::future::try_join_all;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::cluster::{Campaign, Cluster, Place, RAFT_PORT, no_node};
-use super::conductor_image::{ConductorImage, ROLLUP_PATH};
-use super::container::{Storage, shown};
+use super::cluster::{Campaign, Cluster};
+use super::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
+use super::container::{Storage, format_log_section};
 use super::image::Image;
-use super::network::Site;
-use super::node_event::Member;
-use super::sequencer::{Call, ChainHead, Companion};
-use super::timeline::{Happened, Moment};
+use super::member::Member;
+use super::network::Network;
+use super::node_spec::{NodeCommand, NodeSpec};
+use super::sequencer::{ChainHead, OpNodeCall, Sequencer, SequencerUrls};
+use super::timeline::{TimelineEvent, TimelineEventKind};
 use super::{Error, wait_for};
 use crate::payload::Envelope;
 
-/// A sequencer that was started.
+/// A successful start of a sequencer.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Started {
-    /// Id of the node.
+pub struct SequencerStart {
+    /// The id of the node whose sequencer was started.
     pub node: String,
-    /// When.
+    /// The time of the start.
     pub time: jiff::Timestamp,
-    /// On which block.
+    /// The hash of the block on which the sequencer started.
     pub hash: String,
 }
 
-/// op-conductors that can reach each other, and what they talk to. Without companions, the nodes
-/// are of raft alone.
+/// A [`Cluster`] of op-conductors, together with their sequencers. If there are no sequencers, the
+/// nodes are Raft-only nodes.
 #[derive(Debug)]
-pub struct Conductors {
-    /// By id of the node.
-    pub(super) companions: BTreeMap<String, Companion>,
+pub struct ConductorCluster {
+    /// The sequencer of each op-conductor, by node id.
+    pub(super) sequencers: BTreeMap<String, Sequencer>,
     pub(super) cluster: Cluster,
 }
 
-/// The nodes.
-impl Deref for Conductors {
+impl Deref for ConductorCluster {
     type Target = Cluster;
 
     fn deref(&self) -> &Cluster {
@@ -49,22 +49,24 @@ impl Deref for Conductors {
     }
 }
 
-impl DerefMut for Conductors {
+impl DerefMut for ConductorCluster {
     fn deref_mut(&mut self) -> &mut Cluster {
         &mut self.cluster
     }
 }
 
-impl Conductors {
-    /// A cluster without nodes.
-    pub fn new(site: Site) -> Conductors {
-        Conductors {
-            companions: BTreeMap::new(),
-            cluster: Cluster::new(site),
+/// Starting and removing containers.
+impl ConductorCluster {
+    /// Creates a cluster without nodes.
+    pub fn new(network: Network) -> ConductorCluster {
+        ConductorCluster {
+            sequencers: BTreeMap::new(),
+            cluster: Cluster::new(network),
         }
     }
 
-    /// Starts the stub of node `id`; `payload` is the envelope that its chain is built around.
+    /// Starts the stub for node `id`. The stub's chain is built around the encoded envelope in
+    /// `payload`.
     pub async fn start_stub(
         &mut self,
         image: &Image,
@@ -72,19 +74,13 @@ impl Conductors {
         payload: &[u8],
         head: ChainHead,
     ) -> Result<(), Error> {
-        let stub = Companion::stub(
-            self.site(),
-            &self.site().next_name("stub"),
-            image,
-            payload,
-            head,
-        )
-        .await?;
-        self.companions.insert(id.to_owned(), stub);
+        let host = self.network().next_name("stub");
+        let stub = Sequencer::start_stub(self.network(), &host, image, payload, head).await?;
+        self.sequencers.insert(id.to_owned(), stub);
         Ok(())
     }
 
-    /// Replaces the stub of node `id` by one whose chain is at another block, at the same address.
+    /// Replaces the stub of node `id` with one that has another chain but the same host name.
     pub async fn replace_stub(
         &mut self,
         image: &Image,
@@ -92,20 +88,25 @@ impl Conductors {
         payload: &[u8],
         head: ChainHead,
     ) -> Result<(), Error> {
-        let old = self.companions.remove(id).ok_or_else(|| no_node(id))?.node;
-        old.remove().await?;
-        let stub = Companion::stub(self.site(), &old.host, image, payload, head).await?;
-        self.companions.insert(id.to_owned(), stub);
+        let old_stub = self
+            .sequencers
+            .remove(id)
+            .ok_or_else(|| Error::not_started(id))?
+            .op_node;
+        old_stub.remove().await?;
+        let new_stub =
+            Sequencer::start_stub(self.network(), &old_stub.host, image, payload, head).await?;
+        self.sequencers.insert(id.to_owned(), new_stub);
         Ok(())
     }
 
-    /// Address of a node's raft transport, when its host name is its id.
+    /// Returns the Raft address of a node whose host name is its id.
     pub fn address(id: &str) -> String {
         Cluster::address(id)
     }
 
-    /// Starts op-conductor as node `id` at [`Conductors::address`] on a copy of the state in
-    /// `directory`. Its stub must run.
+    /// Starts op-conductor as node `id` at [`ConductorCluster::address`], on a copy of the state in
+    /// `directory`. The node's stub must be running.
     pub async fn start(
         &mut self,
         image: &ConductorImage,
@@ -113,274 +114,272 @@ impl Conductors {
         directory: &Path,
         flags: &[&str],
     ) -> Result<(), Error> {
-        self.start_each(
-            image,
-            &[(id, (id, RAFT_PORT), Storage::Copy(directory))],
-            flags,
-        )
-        .await
+        let node = NodeSpec::with_default_address(id, Storage::Copy(directory));
+        self.start_nodes(image, &[node], flags).await
     }
 
-    /// Starts op-conductor like [`Conductors::start`], but on `directory` itself, which others can
-    /// look at while it runs. The daemon must be on this machine.
-    pub async fn start_on(
+    /// Starts op-conductor like [`ConductorCluster::start`], but mounts `directory`, so that the
+    /// state can be inspected while the node runs. The Docker daemon must run on this host.
+    pub async fn start_in_place(
         &mut self,
         image: &ConductorImage,
         id: &str,
         directory: &Path,
         flags: &[&str],
     ) -> Result<(), Error> {
-        self.start_each(
-            image,
-            &[(id, (id, RAFT_PORT), Storage::Mount(directory))],
-            flags,
-        )
-        .await
+        let node = NodeSpec::with_default_address(id, Storage::Mount(directory));
+        self.start_nodes(image, &[node], flags).await
     }
 
-    /// Starts nodes at the same time. Flags that the program doesn't know are left out.
-    pub(super) async fn start_each(
+    /// Starts nodes concurrently. Flags that the program does not support are omitted.
+    pub(super) async fn start_nodes(
         &mut self,
         program: &ConductorImage,
-        places: &[Place<'_>],
+        nodes: &[NodeSpec<'_>],
         flags: &[&str],
     ) -> Result<(), Error> {
-        let mut nodes = Vec::new();
-        for place in places {
-            let urls = if program.is_raft() {
-                Default::default()
+        let mut commands = Vec::new();
+        for &node in nodes {
+            let urls = if program.is_raft_only() {
+                SequencerUrls::default()
             } else {
-                self.companion(place.0)?.urls()
+                self.sequencer(node.id)?.urls()
             };
-            nodes.push((*place, program.arguments(place.0, place.1, &urls, flags)));
+            commands.push(NodeCommand {
+                node,
+                arguments: program.arguments(&node, &urls, flags),
+            });
         }
         self.cluster
-            .launch_each(&program.image, nodes, &[(ROLLUP_PATH, &program.rollup)])
+            .start_containers(
+                &program.image,
+                commands,
+                &[(ROLLUP_CONFIG_PATH, &program.rollup_config)],
+            )
             .await
     }
 
-    /// Calls from the op-conductor of node `id` to its stub.
-    pub async fn calls(&self, id: &str) -> Result<Vec<Call>, Error> {
-        self.companion(id)?.calls().await
+    /// Removes all containers and the network.
+    pub async fn tear_down(self) -> Result<(), Error> {
+        self.cluster.tear_down().await
+    }
+}
+
+/// Observing sequencers and leaders.
+impl ConductorCluster {
+    pub(super) fn sequencer(&self, id: &str) -> Result<&Sequencer, Error> {
+        self.sequencers
+            .get(id)
+            .ok_or_else(|| Error::not_started(id))
     }
 
-    pub(super) fn companion(&self, id: &str) -> Result<&Companion, Error> {
-        self.companions.get(id).ok_or_else(|| no_node(id))
+    fn is_raft_only(&self) -> bool {
+        self.sequencers.is_empty()
     }
 
-    /// Whether real op-nodes make the blocks.
-    pub(super) fn make_blocks(&self) -> bool {
-        self.companions
+    /// Returns whether real op-nodes produce the blocks.
+    pub(super) fn has_real_stack(&self) -> bool {
+        self.sequencers
             .values()
-            .any(|companion| companion.client.is_some())
+            .any(|sequencer| !sequencer.is_stub())
     }
 
-    /// Calls of all nodes, with the node's id.
-    async fn all_calls(&self) -> Result<Vec<(&String, Call)>, Error> {
-        let calls = try_join_all(self.companions.values().map(Companion::calls)).await?;
-        let of_node =
-            |(node, calls): (_, Vec<Call>)| calls.into_iter().map(move |call| (node, call));
-        Ok(self
-            .companions
-            .keys()
-            .zip(calls)
-            .flat_map(of_node)
-            .collect())
+    /// Returns the calls that the op-conductor of node `id` made to its op-node, oldest first.
+    pub async fn calls(&self, id: &str) -> Result<Vec<OpNodeCall>, Error> {
+        self.sequencer(id)?.calls().await
     }
 
-    /// The sequencers that were started, in the order of time.
-    pub async fn sequencing(&self) -> Result<Vec<Started>, Error> {
-        let starts = self
-            .all_calls()
-            .await?
-            .into_iter()
-            .filter(|(_, call)| call.effect() == Some(Happened::Sequencing));
-        let started = |(node, call): (&String, Call)| Started {
-            node: node.clone(),
-            time: call.time,
-            hash: call.hash.unwrap_or_default(),
-        };
-        let mut found: Vec<Started> = starts.map(started).collect();
-        found.sort_by_key(|started| started.time);
-        Ok(found)
+    /// Returns the calls that each op-conductor made to its op-node, by node id.
+    async fn calls_by_node(&self) -> Result<BTreeMap<&String, Vec<OpNodeCall>>, Error> {
+        let calls = try_join_all(self.sequencers.values().map(Sequencer::calls)).await?;
+        Ok(self.sequencers.keys().zip(calls).collect())
     }
 
-    /// The nodes whose sequencer was started and not stopped since.
-    pub(super) async fn active(&self) -> Result<Vec<&str>, Error> {
-        let active = try_join_all(self.companions.values().map(Companion::is_sequencing)).await?;
-        let active = self
-            .companions
-            .keys()
-            .zip(active)
-            .filter(|(_, is_active)| *is_active);
-        Ok(active.map(|(node, _)| node.as_str()).collect())
-    }
-
-    /// Events of the nodes and their sequencers, in the order of time.
-    pub(super) async fn timeline(&self) -> Result<Vec<Moment>, Error> {
-        let mut moments = self.cluster.timeline().await?;
-        for (id, call) in self.all_calls().await? {
-            moments.extend(call.effect().map(|what| Moment {
-                time: call.time,
-                server: id.clone(),
-                what,
-            }));
+    /// Returns every successful start of a sequencer, oldest first.
+    pub async fn sequencer_starts(&self) -> Result<Vec<SequencerStart>, Error> {
+        let mut starts = Vec::new();
+        for (id, calls) in self.calls_by_node().await? {
+            for call in calls {
+                if call.timeline_event_kind() == Some(TimelineEventKind::Sequencing) {
+                    starts.push(SequencerStart {
+                        node: id.clone(),
+                        time: call.time,
+                        hash: call.hash.unwrap_or_default(),
+                    });
+                }
+            }
         }
-        moments.sort();
-        Ok(moments)
+        starts.sort_by_key(|start| start.time);
+        Ok(starts)
+    }
+
+    /// Waits until at least one sequencer has been started, and returns all starts.
+    pub async fn wait_for_sequencing(
+        &self,
+        timeout: Duration,
+    ) -> Result<Vec<SequencerStart>, Error> {
+        wait_for("a sequencer that is started", timeout, || async {
+            let starts = self.sequencer_starts().await?;
+            Ok(if starts.is_empty() {
+                None
+            } else {
+                Some(starts)
+            })
+        })
+        .await
+    }
+
+    /// Returns the ids of the nodes whose sequencer is active.
+    pub(super) async fn active_sequencers(&self) -> Result<Vec<&str>, Error> {
+        let statuses = try_join_all(self.sequencers.values().map(Sequencer::is_active)).await?;
+        let mut active_ids = Vec::new();
+        for (id, is_active) in self.sequencers.keys().zip(statuses) {
+            if is_active {
+                active_ids.push(id.as_str());
+            }
+        }
+        Ok(active_ids)
+    }
+
+    /// Returns the events of the nodes and of their sequencers, oldest first.
+    pub(super) async fn timeline(&self) -> Result<Vec<TimelineEvent>, Error> {
+        let mut events = self.cluster.timeline().await?;
+        for (id, calls) in self.calls_by_node().await? {
+            for call in calls {
+                if let Some(kind) = call.timeline_event_kind() {
+                    events.push(TimelineEvent {
+                        time: call.time,
+                        server: id.clone(),
+                        what: kind,
+                    });
+                }
+            }
+        }
+        events.sort();
+        Ok(events)
     }
 
     /// Returns the elections that were won, oldest first.
     ///
     /// Raft's log lines are exact, so they are preferred. An op-conductor that does not print them
     /// is queried instead.
-    pub(super) async fn leaders(&self) -> Result<Vec<Campaign>, Error> {
+    pub(super) async fn won_elections(&self) -> Result<Vec<Campaign>, Error> {
         for id in self.current_ids() {
-            if self.companions.is_empty() || self.logs_raft_states(id).await? {
+            if self.is_raft_only() || self.logs_raft_states(id).await? {
                 continue;
             }
             // A server that is stopped or still starting does not respond.
             if let Ok(response) = self.call(id, "conductor_leader", &json!([])).await {
-                self.note_leadership(id, response == true);
+                self.record_leadership(id, response.as_bool() == Some(true));
             }
         }
-        self.cluster.leaders().await
+        self.cluster.won_elections().await
     }
 
-    /// Returns the node that won the last election.
+    /// Returns the id of the node that won the last election.
     pub(super) async fn leader(&self) -> Result<Option<String>, Error> {
-        Ok(self.leaders().await?.pop().map(|election| election.node))
+        Ok(self
+            .won_elections()
+            .await?
+            .pop()
+            .map(|election| election.node))
+    }
+
+    /// Returns the id of the leader, if its sequencer is the only active one.
+    pub async fn sequencing_leader(&self) -> Result<Option<String>, Error> {
+        let active_ids = self.active_sequencers().await?;
+        let leader = self.leader().await?;
+        Ok(leader.filter(|leader| active_ids == [leader.as_str()]))
+    }
+
+    /// Returns the output of all nodes and sequencers, formatted for troubleshooting.
+    pub async fn logs(&self) -> String {
+        let mut text = self.cluster.logs().await;
+        for (id, sequencer) in &self.sequencers {
+            for container in std::iter::once(&sequencer.op_node).chain(&sequencer.execution_client)
+            {
+                let title = format!("{} of {id}", container.host);
+                text += &format_log_section(&title, container.log_lines().await);
+            }
+        }
+        text
+    }
+}
+
+/// Requests to the nodes.
+impl ConductorCluster {
+    /// Calls a JSON-RPC method of the op-conductor of node `id`, and returns the result.
+    pub async fn call(&self, id: &str, method: &str, params: &Value) -> Result<Value, Error> {
+        self.container(id)?.rpc(id, method, params).await
     }
 
     /// Returns whether the op-conductor of node `id` reports that its sequencer is healthy.
     pub(super) async fn is_healthy(&self, id: &str) -> Result<bool, Error> {
-        Ok(self
+        let response = self
             .call(id, "conductor_sequencerHealthy", &json!([]))
-            .await?
-            == true)
+            .await?;
+        Ok(response.as_bool() == Some(true))
     }
 
-    /// The node that leads, when its sequencer is the only one that is active.
-    pub async fn sequencing_leader(&self) -> Result<Option<String>, Error> {
-        let active = self.active().await?;
-        Ok(self
-            .leader()
-            .await?
-            .filter(|leader| active == [leader.as_str()]))
-    }
-
-    /// Gives a block to the execution clients of all nodes, as gossip does.
-    pub async fn post_to_stubs(&self, block: &Value) -> Result<(), Error> {
-        for companion in self
-            .companions
-            .values()
-            .filter(|companion| companion.client.is_none())
-        {
-            companion
-                .node
-                .call("admin_postUnsafePayload", &json!([block]))
+    /// Makes the leader transfer leadership to any other node.
+    pub(super) async fn transfer_leadership(&self, leader: &str) -> Result<(), Error> {
+        if self.is_raft_only() {
+            self.cluster.call(leader, "POST", "/transfer", "").await?;
+        } else {
+            self.call(leader, "conductor_transferLeader", &json!([]))
                 .await?;
         }
         Ok(())
     }
 
-    /// Waits until some sequencer was started.
-    pub async fn wait_for_sequencing(&self, timeout: Duration) -> Result<Vec<Started>, Error> {
-        let some =
-            || async { Ok(Some(self.sequencing().await?).filter(|found| !found.is_empty())) };
-        wait_for("a sequencer that is started", timeout, some).await
-    }
-
-    /// Calls a method of op-conductor's own RPC; its result.
-    pub async fn call(&self, id: &str, method: &str, params: &Value) -> Result<Value, Error> {
-        self.node(id)?.rpc(id, method, params).await
-    }
-
-    /// Calls this method of op-conductor, or of raft alone this path of its control.
-    async fn ask(
-        &self,
-        id: &str,
-        method: &str,
-        (verb, path): (&str, &str),
-    ) -> Result<Value, Error> {
-        if self.companions.is_empty() {
-            return self.cluster.call(id, verb, path, "").await;
-        }
-        self.call(id, method, &json!([])).await
-    }
-
-    /// Makes node `id`, which leads, transfer leadership to another one.
-    pub(super) async fn transfer_leadership(&self, id: &str) -> Result<(), Error> {
-        self.ask(id, "conductor_transferLeader", ("POST", "/transfer"))
-            .await
-            .map(drop)
-    }
-
-    /// The members as node `id` sees them.
+    /// Returns the members that node `id` reports.
     pub(super) async fn members(&self, id: &str) -> Result<BTreeSet<Member>, Error> {
-        let members = self
-            .ask(id, "conductor_clusterMembership", ("GET", "/configuration"))
-            .await?;
+        let response = if self.is_raft_only() {
+            self.cluster.call(id, "GET", "/configuration", "").await?
+        } else {
+            self.call(id, "conductor_clusterMembership", &json!([]))
+                .await?
+        };
+
         // An older release returns the list itself. Go encodes an empty list as null.
-        match Option::<BTreeSet<Member>>::deserialize(members.get("servers").unwrap_or(&members)) {
-            Ok(list) => Ok(list.unwrap_or_default()),
-            Err(_) => Err(Error::unexpected(
+        let list = response.get("servers").unwrap_or(&response);
+        match Option::<BTreeSet<Member>>::deserialize(list) {
+            Ok(members) => Ok(members.unwrap_or_default()),
+            Err(_) => Err(Error::unexpected_response(
                 id,
                 "membership",
                 "a list of members",
-                &members,
+                &response,
             )),
         }
     }
 
-    /// Commits a block through node `id`, which must lead, and sends it to all execution clients.
-    pub(super) async fn commit(&self, id: &str, block: &Envelope) -> Result<(), Error> {
-        if self.companions.is_empty() {
+    /// Commits a block through the leader, and posts it to all stubs.
+    pub(super) async fn commit(&self, leader: &str, block: &Envelope) -> Result<(), Error> {
+        if self.is_raft_only() {
             let body = json!({"data": const_hex::encode(block.encode())}).to_string();
-            return self
-                .cluster
-                .call(id, "POST", "/apply", &body)
-                .await
-                .map(drop);
+            self.cluster.call(leader, "POST", "/apply", &body).await?;
+            return Ok(());
         }
+
         let method = "conductor_commitUnsafePayload";
-        let block = block
+        let block_json = block
             .to_json()
-            .map_err(|error| Error::unexpected(id, method, "a block", &error))?;
-        self.call(id, method, &json!([block])).await?;
-        self.post_to_stubs(&block).await
+            .map_err(|error| Error::unexpected_response(leader, method, "a block", &error))?;
+        self.call(leader, method, &json!([block_json])).await?;
+        self.post_to_stubs(&block_json).await
     }
 
-    /// Output of all nodes and stubs, for a person who wants to know why.
-    pub async fn logs(&self) -> String {
-        let mut text = self.cluster.logs().await;
-        for (id, companion) in &self.companions {
-            for program in [Some(&companion.node), companion.client.as_ref()]
-                .into_iter()
-                .flatten()
-            {
-                text += &shown(&format!("{} of {id}", program.host), program.lines().await);
+    /// Posts a block to every stub, which simulates P2P gossip.
+    pub async fn post_to_stubs(&self, block: &Value) -> Result<(), Error> {
+        for sequencer in self.sequencers.values() {
+            if sequencer.is_stub() {
+                sequencer
+                    .op_node
+                    .call("admin_postUnsafePayload", &json!([block]))
+                    .await?;
             }
         }
-        text
-    }
-
-    /// Removes all containers and the network.
-    pub async fn end(self) -> Result<(), Error> {
-        self.cluster.end().await
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn members_are_read_in_either_form() {
-        let raft: Member =
-            serde_json::from_value(json!({"suffrage": 0, "id": "a", "address": "a:1"})).unwrap();
-        let conductor: Member =
-            serde_json::from_value(json!({"suffrage": 0, "id": "a", "addr": "a:1"})).unwrap();
-        assert_eq!(raft, conductor);
+        Ok(())
     }
 }

@@ -1,203 +1,250 @@
-//! What a node is started from: raft alone, or an image of op-conductor with the flags that it
-//! knows.
+//! An op-conductor image with the version and flags that its `--help` lists, and the arguments with
+//! which it is started.
 
 use std::collections::BTreeSet;
 
-use super::cluster::{DATA, raft_arguments};
-use super::container::{Container, Launch};
+use super::container::{Container, ContainerSpec};
 use super::image::Image;
-use super::network::Site;
+use super::network::Network;
+use super::node_spec::{NodeSpec, STORAGE_DIR};
+use super::sequencer::SequencerUrls;
 use super::target::Target;
-use super::{Cause, Error, RPC_PORT, START_TIMEOUT, wait};
+use super::{Cause, Error, RPC_PORT, START_TIMEOUT, owned_arguments, poll_until};
 
-/// Path of the rollup configuration in the container.
-pub(super) const ROLLUP_PATH: &str = "rollup.json";
-/// The least that op-conductor accepts as a rollup configuration.
-const ROLLUP: &[u8] = include_bytes!("../../oracle/op-conductor/rollup.json");
+/// The path of the rollup configuration in the container, without the leading slash.
+pub(super) const ROLLUP_CONFIG_PATH: &str = "rollup.json";
+/// The smallest rollup configuration that op-conductor accepts.
+const MINIMAL_ROLLUP_CONFIG: &[u8] = include_bytes!("../../oracle/op-conductor/rollup.json");
 
-/// An image of op-conductor that was asked for its version and its flags.
+/// The maximum age of a healthy unsafe head with a stub, whose head is always fresh.
+const STUB_UNSAFE_INTERVAL_SECS: u32 = 10;
+/// The maximum age of a healthy unsafe head with the real stack. Its chain starts before all
+/// programs are running, and a leader that considers itself unhealthy would transfer leadership.
+const REAL_STACK_UNSAFE_INTERVAL_SECS: u32 = 120;
+
+/// An op-conductor image whose version and supported flags are known.
 #[derive(Debug, Clone)]
 pub struct ConductorImage {
     pub(super) image: Image,
-    /// Version that it reports, such as `v0.9.4`; releases before somebody set it say v0.0.1.
+    /// The version that op-conductor reports, such as `v0.9.4`. Early releases all report
+    /// `v0.0.1`.
     pub version: Option<String>,
-    /// Names of its flags; none of raft alone.
+    /// The names of the supported flags, without dashes. The set is empty if the image contains a
+    /// Raft-only node.
     pub(super) flags: BTreeSet<String>,
     /// The arguments that come from the user's settings.
     pub(super) user_arguments: Vec<String>,
-    pub(super) rollup: Vec<u8>,
+    /// The content of the file that is passed as `--rollup.config`.
+    pub(super) rollup_config: Vec<u8>,
 }
 
 impl ConductorImage {
-    /// Asks the image for its `--help`: an unknown flag is fatal, and releases differ in them.
+    /// Runs the image with `--help` to learn its flags, because releases differ in them and exit on
+    /// an unknown one.
     ///
     /// # Errors
-    /// It isn't an op-conductor, or Docker failed.
-    pub async fn of(image: Image, site: &Site) -> Result<ConductorImage, Error> {
-        let help = help(&image, site).await?;
-        let flags: BTreeSet<String> = help.iter().flat_map(|line| flags_in(line)).collect();
+    /// Fails if the image does not contain op-conductor, or if Docker fails.
+    pub async fn from_image(image: Image, network: &Network) -> Result<ConductorImage, Error> {
+        let help = read_help(&image, network).await?;
+        let flags: BTreeSet<String> = help
+            .iter()
+            .flat_map(|line| parse_flag_names(line))
+            .map(str::to_owned)
+            .collect();
         if !flags.contains("raft.server.id") {
             return Err(Error::NoImage {
                 image: image.name,
                 reason: Cause::NotOpConductor,
             });
         }
-        let version = version_in(&help);
         Ok(ConductorImage {
             image,
-            version,
+            version: parse_version(&help),
             flags,
             user_arguments: Vec::new(),
-            rollup: ROLLUP.to_vec(),
+            rollup_config: MINIMAL_ROLLUP_CONFIG.to_vec(),
         })
     }
 
-    /// Returns the program that a target's image contains.
+    /// Describes the program in a target's image, which is op-conductor or a Raft-only node.
     pub(super) async fn for_target(
         target: &Target,
         image: Image,
-        site: &Site,
+        network: &Network,
     ) -> Result<ConductorImage, Error> {
         if target.has_conductor() {
-            return ConductorImage::of(image, site).await;
+            return ConductorImage::from_image(image, network).await;
         }
         Ok(ConductorImage {
             image,
             version: None,
             flags: BTreeSet::new(),
             user_arguments: Vec::new(),
-            rollup: Vec::new(),
+            rollup_config: Vec::new(),
         })
     }
 
-    pub(super) fn is_raft(&self) -> bool {
+    /// Returns whether the image contains a Raft-only node instead of op-conductor.
+    pub(super) fn is_raft_only(&self) -> bool {
         self.flags.is_empty()
     }
 
-    /// Arguments of node `id` whose others reach it at `host` and `port`, those that this image
-    /// knows. It finds its op-node and its execution client at these URLs. `more` are arguments
-    /// as `--name=value`, and count before the user's.
+    /// Returns the arguments that start `node`.
+    ///
+    /// The gate's own arguments and `extra_flags` (each as `--name=value`) are omitted if the image
+    /// does not support them. They come last and override the user's arguments, because the
+    /// last value of a repeated flag wins.
     pub(super) fn arguments(
         &self,
-        id: &str,
-        (host, port): (&str, u16),
-        [node, client]: &[String; 2],
-        more: &[&str],
+        node: &NodeSpec<'_>,
+        urls: &SequencerUrls,
+        extra_flags: &[&str],
     ) -> Vec<String> {
-        if self.is_raft() {
-            return raft_arguments(id, (host, port));
+        if self.is_raft_only() {
+            return node.raft_only_arguments();
         }
-        // Without --consensus.advertised, it listens on all addresses and advertises
+        let mut gate_arguments = self.base_arguments(node, urls);
+        gate_arguments.extend(owned_arguments(extra_flags));
+        gate_arguments.retain(|argument| self.supports(argument));
+
+        let mut arguments = self.user_arguments.clone();
+        arguments.extend(gate_arguments);
+        arguments
+    }
+
+    /// Returns the arguments that the gate passes to every op-conductor, including those that this
+    /// image does not support.
+    fn base_arguments(&self, node: &NodeSpec<'_>, urls: &SequencerUrls) -> Vec<String> {
+        // A release without --consensus.advertised listens on all addresses and advertises
         // --consensus.addr.
-        let advertises = self.flags.contains("consensus.advertised");
-        // Seconds that the head may be old: a stub's is always new, but the real stack's chain
-        // begins before all programs run, and a leader that finds itself unhealthy gives
-        // leadership away.
-        let unsafe_interval = if node == client { "10" } else { "120" };
-        let wanted = [
-            format!(
-                "--consensus.addr={}",
-                if advertises { "0.0.0.0" } else { host }
-            ),
-            format!("--consensus.advertised={host}:{port}"),
-            format!("--consensus.port={port}"),
-            format!("--raft.server.id={id}"),
-            format!("--raft.storage.dir={DATA}"),
+        let consensus_host = if self.flags.contains("consensus.advertised") {
+            "0.0.0.0"
+        } else {
+            node.address.host
+        };
+        let has_stub = urls.op_node == urls.execution_client;
+        let unsafe_interval = if has_stub {
+            STUB_UNSAFE_INTERVAL_SECS
+        } else {
+            REAL_STACK_UNSAFE_INTERVAL_SECS
+        };
+        vec![
+            format!("--consensus.addr={consensus_host}"),
+            format!("--consensus.advertised={}", node.address),
+            format!("--consensus.port={}", node.address.port),
+            format!("--raft.server.id={}", node.id),
+            format!("--raft.storage.dir={STORAGE_DIR}"),
             "--raft.bootstrap=false".to_owned(),
-            format!("--node.rpc={node}"),
-            format!("--execution.rpc={client}"),
+            format!("--node.rpc={}", urls.op_node),
+            format!("--execution.rpc={}", urls.execution_client),
             "--rpc.addr=0.0.0.0".to_owned(),
             format!("--rpc.port={RPC_PORT}"),
-            format!("--rollup.config=/{ROLLUP_PATH}"),
+            format!("--rollup.config=/{ROLLUP_CONFIG_PATH}"),
             "--healthcheck.interval=1".to_owned(),
             format!("--healthcheck.unsafe-interval={unsafe_interval}"),
             "--healthcheck.min-peer-count=1".to_owned(),
             "--log.level=DEBUG".to_owned(),
             "--log.format=logfmt".to_owned(),
-        ];
-        let supported = wanted
-            .into_iter()
-            .chain(more.iter().map(ToString::to_string))
-            .filter(|argument| flags_in(argument).any(|flag| self.flags.contains(&flag)));
-        // If a flag is repeated, the last value wins.
-        self.user_arguments
-            .iter()
-            .cloned()
-            .chain(supported)
-            .collect()
+        ]
+    }
+
+    /// Returns whether the image has the flag that `argument` sets.
+    fn supports(&self, argument: &str) -> bool {
+        parse_flag_names(argument).any(|name| self.flags.contains(name))
     }
 }
 
-/// Lines that the image prints when it is asked for help.
-async fn help(image: &Image, site: &Site) -> Result<Vec<String>, Error> {
-    let launch = Launch {
+/// Runs the image with `--help`, and returns the lines that it prints.
+async fn read_help(image: &Image, network: &Network) -> Result<Vec<String>, Error> {
+    let spec = ContainerSpec {
         image,
-        command: vec!["--help".to_owned()],
+        arguments: vec!["--help".to_owned()],
         host: None,
         files: &[],
-        directory: None,
+        data_dir: None,
     };
-    let container = Container::start(site, &site.next_name("help"), launch).await?;
-    wait(START_TIMEOUT, || async { container.exit_code().await }).await?;
-    let lines = container.lines().await?;
+    let container = Container::start(network, &network.next_name("help"), spec).await?;
+    poll_until(START_TIMEOUT, || container.exit_code()).await?;
+    let lines = container.log_lines().await?;
     container.remove().await?;
     Ok(lines.into_iter().map(|line| line.text).collect())
 }
 
-/// The flags that a line of help names, without their dashes.
-fn flags_in(line: &str) -> impl Iterator<Item = String> + '_ {
-    let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
-    line.split([' ', '\t', ',', '[', '('])
-        .filter_map(move |word| {
-            let name = word.strip_prefix("--")?;
-            let name = &name[..name.find(|c| !is_part(c)).unwrap_or(name.len())];
-            (!name.is_empty()).then(|| name.to_owned())
-        })
+/// Returns the names of the long flags that appear in `text`, without their dashes.
+fn parse_flag_names(text: &str) -> impl Iterator<Item = &str> {
+    text.split([' ', '\t', ',', '[', '('])
+        .filter_map(parse_flag_name)
 }
 
-/// The line after `VERSION:`, without commit and date. (urfave/cli v2 template.go AppHelpTemplate,
-/// op-service/version.go FormatVersion)
-fn version_in(help: &[String]) -> Option<String> {
-    let mut lines = help
-        .iter()
-        .map(|line| line.trim())
-        .skip_while(|line| *line != "VERSION:");
-    let is_stamp = |part: &&str| part.len() >= 8 && part.chars().all(|c| c.is_ascii_hexdigit());
-    let parts: Vec<&str> = lines
-        .nth(1)?
+/// Returns the name in a token such as `--name=value`, or `None` if the token is not a long flag.
+fn parse_flag_name(token: &str) -> Option<&str> {
+    let rest = token.strip_prefix("--")?;
+    let name_len = rest.find(|c| !is_flag_name_char(c)).unwrap_or(rest.len());
+    if name_len == 0 {
+        return None;
+    }
+    Some(&rest[..name_len])
+}
+
+fn is_flag_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_')
+}
+
+/// Returns the version on the line after `VERSION:`, without the commit hash and the date.
+/// (urfave/cli v2 template.go AppHelpTemplate, op-service/version.go FormatVersion)
+fn parse_version(help: &[String]) -> Option<String> {
+    let heading_index = help.iter().position(|line| line.trim() == "VERSION:")?;
+    let full_version = help.get(heading_index + 1)?.trim();
+    let parts: Vec<&str> = full_version
         .split('-')
-        .filter(|part| !is_stamp(part))
+        .filter(|part| !is_commit_or_date(part))
         .collect();
-    Some(parts.join("-")).filter(|version| !version.is_empty())
+    let version = parts.join("-");
+    if version.is_empty() {
+        None
+    } else {
+        Some(version)
+    }
+}
+
+/// Returns whether a part of a version is an abbreviated commit hash or a Unix timestamp.
+fn is_commit_or_date(part: &str) -> bool {
+    part.len() >= 8 && part.chars().all(|c| c.is_ascii_hexdigit())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn flags_are_found_in_help() {
-        let line = "   --consensus.addr value, --old.name=x    Address (--rpc.port) to listen ($OP_CONDUCTOR_CONSENSUS_ADDR)";
-        assert_eq!(
-            flags_in(line).collect::<Vec<_>>(),
-            ["consensus.addr", "old.name", "rpc.port"]
-        );
-        assert_eq!(flags_in("-- no flag -x").count(), 0);
+    fn version_in(help: &str) -> Option<String> {
+        let lines: Vec<String> = help.lines().map(str::to_owned).collect();
+        parse_version(&lines)
     }
 
     #[test]
-    fn help_tells_the_version() {
-        let help = |text: &str| text.lines().map(str::to_owned).collect::<Vec<_>>();
-        let version = |text: &str| version_in(&help(text));
+    fn flag_names_are_parsed_from_help() {
+        let line = "   --consensus.addr value, --old.name=x    Address (--rpc.port) to listen ($OP_CONDUCTOR_CONSENSUS_ADDR)";
         assert_eq!(
-            version("NAME:\n   x\nVERSION:\n   v0.9.4-1234abcd-1747561234\n\nFLAGS:").as_deref(),
+            parse_flag_names(line).collect::<Vec<_>>(),
+            ["consensus.addr", "old.name", "rpc.port"]
+        );
+        assert_eq!(parse_flag_names("-- no flag -x").count(), 0);
+    }
+
+    #[test]
+    fn version_is_parsed_from_help_without_commit_and_date() {
+        assert_eq!(
+            version_in("NAME:\n   x\nVERSION:\n   v0.9.4-1234abcd-1747561234\n\nFLAGS:").as_deref(),
             Some("v0.9.4")
         );
         assert_eq!(
-            version("VERSION:\n   v0.1.0-rc.1-1234abcd-1724000000\n").as_deref(),
+            version_in("VERSION:\n   v0.1.0-rc.1-1234abcd-1724000000\n").as_deref(),
             Some("v0.1.0-rc.1")
         );
-        assert_eq!(version("VERSION:\n   v0.0.1\n").as_deref(), Some("v0.0.1"));
-        assert_eq!(version("NAME:\n"), None);
+        assert_eq!(
+            version_in("VERSION:\n   v0.0.1\n").as_deref(),
+            Some("v0.0.1")
+        );
+        assert_eq!(version_in("NAME:\n"), None);
     }
 }

@@ -9,7 +9,7 @@ use crate::state::{self, dir};
 /// Errors that prevent the gate from copying a state, or from starting or querying a cluster.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the texts say what the fields are")]
+#[expect(missing_docs, reason = "the error messages describe the fields")]
 pub enum Error {
     /// The state cannot be read.
     #[error(transparent)]
@@ -43,7 +43,7 @@ pub enum Error {
     /// No server can win an election.
     #[error("no server can win an election with this state")]
     NoWinner,
-    /// The directory and the members don't match.
+    /// No server directory is named after a member.
     #[error("{}: no directory is named after a member ({members})", path.display())]
     NoNode { path: PathBuf, members: String },
     /// The Docker daemon is unreachable.
@@ -110,18 +110,27 @@ impl Error {
 
     /// Returns the user's next step, if one is known.
     pub fn hint(&self) -> Option<&'static str> {
-        Some(match self {
-            Error::InUse { .. } => "stop the servers first, or pass a backup of the state",
-            Error::TooFew { .. } => {
-                "pass the directories of all servers, or recover the cluster first with `recover plan`"
+        match self {
+            Error::InUse { .. } => Some("stop the servers first, or pass a backup of the state"),
+            Error::TooFew { .. } => Some(
+                "pass the directories of all servers, or recover the cluster first with `recover plan`",
+            ),
+            Error::NoMembers { .. } | Error::NoWinner => {
+                Some("run `verify` on the state for details")
             }
-            Error::NoMembers { .. } | Error::NoWinner => "run `verify` on the state for details",
-            _ => return None,
-        })
+            _ => None,
+        }
+    }
+
+    /// Creates the error for a node that has no container.
+    pub(super) fn not_started(node: &str) -> Error {
+        Error::NotStarted {
+            node: node.to_owned(),
+        }
     }
 
     /// Creates the error for a call that returned an unexpected response.
-    pub(super) fn unexpected(
+    pub(super) fn unexpected_response(
         node: &str,
         call: &str,
         expected: &'static str,
@@ -142,7 +151,7 @@ impl Error {
 /// The cause of a missing image or a failed call.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
-#[expect(missing_docs, reason = "the texts say what the fields are")]
+#[expect(missing_docs, reason = "the error messages describe the fields")]
 pub enum Cause {
     /// The registry does not have the image, or is unreachable.
     #[error(
@@ -161,10 +170,10 @@ pub enum Cause {
     /// Go, or the shell that calls it, could not be started.
     #[error("go build could not be started")]
     NoGo(#[from] io::Error),
-    /// Go failed.
+    /// The local Go build failed.
     #[error("go build failed: {output}")]
     Go { output: String },
-    /// Docker failed to build it.
+    /// The build inside Docker failed.
     #[error("{output}; install Go to build without pulling an image")]
     Docker { output: String },
     /// The image does not contain op-conductor.

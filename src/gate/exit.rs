@@ -1,39 +1,42 @@
 //! Interprets the exit code and the last log lines of a server.
 
 /// The exit code of a process that SIGKILL ended.
-const KILLED: i64 = 128 + 9;
-/// The exit code of a process that SIGTERM ended, such as a wrapper script without a signal handler.
-const TERMINATED: i64 = 128 + 15;
+const SIGKILL_EXIT_CODE: i64 = 128 + 9;
+/// The exit code of a process that SIGTERM ended, such as a wrapper script without a signal
+/// handler.
+const SIGTERM_EXIT_CODE: i64 = 128 + 15;
 
 /// How a server reacted to SIGTERM.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Shutdown {
+    /// The server exited normally.
     Clean,
     /// The server was still running after the grace period.
     Killed,
-    Crashed {
-        code: i64,
-    },
+    /// The server panicked or exited with an error.
+    Crashed { code: i64 },
 }
 
 impl Shutdown {
     /// Classifies a shutdown from the exit code and the lines logged since the server started.
     ///
-    /// Every known release exits with 0 after SIGTERM. (op-service/cliapp/lifecycle.go LifecycleCmd)
+    /// Every known release exits with 0 after SIGTERM. (op-service/cliapp/lifecycle.go
+    /// LifecycleCmd)
     pub(super) fn classify(code: i64, lines: &[String]) -> Shutdown {
         // A wrapper script can hide the exit code of a panic.
         let has_panicked = lines
             .iter()
             .any(|line| line.starts_with("panic:") || line.starts_with("fatal error:"));
         match code {
-            0 | TERMINATED if !has_panicked => Shutdown::Clean,
-            KILLED if !has_panicked => Shutdown::Killed,
+            0 | SIGTERM_EXIT_CODE if !has_panicked => Shutdown::Clean,
+            SIGKILL_EXIT_CODE if !has_panicked => Shutdown::Killed,
             _ => Shutdown::Crashed { code },
         }
     }
 }
 
-/// Returns the log line that best explains a failure: the first line of a crash, the last error, or the last line.
+/// Returns the log line that best explains a failure: the first line of a crash, the last error, or
+/// the last line.
 pub(super) fn find_reason(lines: &[String]) -> Option<String> {
     const CRASH_MARKERS: [&str; 4] = ["panic:", "fatal error:", "lvl=crit", "level=crit"];
     const ERROR_MARKERS: [&str; 3] = ["lvl=error", "level=error", "[ERROR]"];
@@ -49,20 +52,15 @@ pub(super) fn find_reason(lines: &[String]) -> Option<String> {
     // op-conductor's errors include their stack trace, with escaped line breaks.
     let line = line.split("\\n").next().unwrap_or_default().trim();
 
-    // A fatal error is logged as `msg="Application failed" message="..."`. (op-conductor/cmd/main.go)
+    // A fatal error is logged as `msg="Application failed" message="..."`.
+    // (op-conductor/cmd/main.go)
     if let Some((_, message)) = line.split_once(" message=\"") {
-        return Some(
-            message
-                .strip_suffix('"')
-                .unwrap_or(message)
-                .replace("\\\"", "\""),
-        );
+        let message = message.strip_suffix('"').unwrap_or(message);
+        return Some(message.replace("\\\"", "\""));
     }
-    Some(
-        line.find("msg=")
-            .map_or(line, |start| &line[start..])
-            .to_owned(),
-    )
+    // The timestamp and the level precede `msg=`.
+    let message_start = line.find("msg=").unwrap_or(0);
+    Some(line[message_start..].to_owned())
 }
 
 fn contains_any(line: &str, markers: &[&str]) -> bool {

@@ -1,23 +1,29 @@
-//! Boots real raft nodes, or unmodified op-conductors, in containers on a state, and reports who
-//! led and who sequenced.
+//! Boots real Raft nodes or unmodified op-conductors in containers on a copy of a state, and
+//! reports which server became the leader and which one started its sequencer.
 //!
-//! [`run()`] is what the command does; [`testing`] is for tests that need something else of real
-//! nodes. Every container and network carries the label [`LABEL`], and is removed when its
-//! [`testing::Site`] ends or is dropped, also by a panic.
+//! [`run()`] implements the `gate` subcommand, and [`testing`] provides the building blocks for
+//! custom tests. Every container and network carries the label [`LABEL`], and is removed when its
+//! [`testing::Network`] is torn down or dropped, including by a panic.
 
 mod address_map;
 mod archive;
 mod checks;
 mod cleanup;
 mod cluster;
+mod compat;
 mod conductor_cluster;
 mod conductor_image;
 mod container;
+mod docker;
 mod error;
 mod exit;
 mod image;
+mod job;
+mod labels;
+mod member;
 mod network;
 mod node_event;
+mod node_spec;
 mod options;
 mod report;
 mod reseed;
@@ -28,6 +34,7 @@ mod settings;
 mod stack;
 mod state_copy;
 mod target;
+mod temp_dirs;
 mod timeline;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -35,10 +42,15 @@ use std::time::Duration;
 
 pub use address_map::MovedServer;
 pub(crate) use checks::CheckKind;
-pub(crate) use cleanup::{remove_all, sweep_dead};
-pub use error::{Cause, Cause as CallError, Cause as NoImage, Error, Error as StateCopyError};
+#[allow(deprecated)] // TEMP
+pub(crate) use cleanup::sweep_dead; // TEMP
+pub(crate) use cleanup::{remove_abandoned_runs, remove_all};
+#[allow(deprecated)]
+pub use compat::{CallError, Happened, Moment, NoImage, StateCopyError, docker_answers};
+pub use docker::check_docker;
+pub use error::{Cause, Error};
 pub use image::Image;
-pub use network::docker_answers;
+pub use job::{Job, ParseUpgradeError, Upgrade};
 pub use options::{GateOptions, Stack};
 pub(crate) use report::Fault;
 pub use report::{BootedImage, Check, Status, TargetReport};
@@ -48,68 +60,90 @@ pub(crate) use settings::{Settings, VerbatimFlag};
 #[doc(hidden)]
 pub use stack::MAX_SERVERS;
 pub use state_copy::StateCopy;
-pub use target::{Job, ParseTargetError, ParseUpgradeError, Target, Upgrade};
-pub use timeline::{Happened, Moment};
+pub use target::{ParseTargetError, Target};
+pub use timeline::{TimelineEvent, TimelineEventKind};
 use tokio::time::{Instant, sleep};
 
-/// Real nodes for tests of your own: make a [`Site`](testing::Site), and start raft nodes or
-/// op-conductors in it.
+/// Building blocks for custom tests: create a [`Network`](testing::Network), and start Raft-only
+/// nodes or op-conductors in it.
 pub mod testing {
     pub use super::cluster::{Campaign, Cluster};
-    pub use super::conductor_cluster::{Conductors, Started};
+    #[allow(deprecated)]
+    pub use super::compat::{Call, Conductors, Event, Place, Site, Started, State, What};
+    pub use super::conductor_cluster::{ConductorCluster, SequencerStart};
     pub use super::conductor_image::ConductorImage;
-    pub use super::network::Site;
-    pub use super::node_event::{Event, State, What};
-    pub use super::sequencer::{Call, ChainHead};
-    pub use super::stack::{Genesis, Place};
+    pub use super::network::Network;
+    pub use super::node_event::{NodeEvent, NodeEventKind, RaftState};
+    pub use super::sequencer::{ChainHead, OpNodeCall};
+    pub use super::stack::{Genesis, StackConfig};
 }
 
-/// Label of every container and network that is made here; its value is the site's name.
+/// The label of every container and network that the gate creates. Its value is the network's name.
 #[doc(hidden)]
 pub const LABEL: &str = "op-conductor-init.cluster";
 
-/// An Ecotone block that every known release reads, for those who have none at hand: made by
-/// op-service/eth, see tests/vectors/payload/README.md.
+/// An Ecotone block that every known release can decode, for use when no unsafe head is available.
+///
+/// It was encoded by op-service/eth; see tests/vectors/payload/README.md.
 #[doc(hidden)]
 pub const SAMPLE_HEAD: &[u8] = include_bytes!("../../tests/vectors/payload/v3.ssz");
 
-/// Port in each container of a program's JSON-RPC, or of the control of raft alone.
+/// The port, inside each container, of the program's JSON-RPC server or of the Raft-only node's
+/// REST API.
 const RPC_PORT: u16 = 8545;
-/// A program that starts answers, or ends, within this time.
+/// The time within which a starting program must respond or exit.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Between two looks at a container.
-const POLL: Duration = Duration::from_millis(100);
+/// The interval between two attempts while polling.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Looks until there is something; none when the time is over.
-async fn wait<T, E, F>(timeout: Duration, mut look: impl FnMut() -> F) -> Result<Option<T>, E>
+/// Receives progress messages, one line at a time.
+pub(crate) type OnProgress<'a> = &'a (dyn Fn(&str) + Sync);
+
+/// Calls `probe` until it returns a value or an error. Returns `None` if the timeout expires first.
+async fn poll_until<T, E, F>(
+    timeout: Duration,
+    mut probe: impl FnMut() -> F,
+) -> Result<Option<T>, E>
 where
     F: Future<Output = Result<Option<T>, E>>,
 {
-    let end = Instant::now() + timeout;
+    let deadline = Instant::now() + timeout;
     loop {
-        match look().await? {
-            None if Instant::now() <= end => sleep(POLL).await,
-            seen => return Ok(seen),
+        if let Some(value) = probe().await? {
+            return Ok(Some(value));
         }
+        if Instant::now() > deadline {
+            return Ok(None);
+        }
+        sleep(POLL_INTERVAL).await;
     }
 }
 
-/// The same; when the time is over, it is an error.
-async fn wait_for<T, F>(what: &str, timeout: Duration, look: impl FnMut() -> F) -> Result<T, Error>
+/// Calls `probe` until it returns a value or an error. If the timeout expires first, returns an
+/// [`Error::Timeout`] that names the awaited `event`.
+async fn wait_for<T, F>(
+    event: &str,
+    timeout: Duration,
+    probe: impl FnMut() -> F,
+) -> Result<T, Error>
 where
     F: Future<Output = Result<Option<T>, Error>>,
 {
-    let fail = || Error::Timeout {
-        what: what.to_owned(),
-        seconds: timeout.as_secs(),
-    };
-    wait(timeout, look).await?.ok_or_else(fail)
+    poll_until(timeout, probe)
+        .await?
+        .ok_or_else(|| Error::Timeout {
+            what: event.to_owned(),
+            seconds: timeout.as_secs(),
+        })
 }
 
-/// What a mutex has: a panic leaves none of them half changed.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// Locks a mutex and ignores poisoning, because no panic can leave one of this module's values
+/// partly updated.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Receives messages about the progress, one line at a time.
-pub(crate) type OnProgress<'a> = &'a (dyn Fn(&str) + Sync);
+/// Copies borrowed command-line arguments into owned strings.
+fn owned_arguments(arguments: &[&str]) -> Vec<String> {
+    arguments.iter().map(ToString::to_string).collect()
+}

@@ -1,121 +1,95 @@
-//! Events that a node reports: one JSON object a line on its standard output.
+//! The events that a Raft-only node prints on its standard output, as one JSON object per line.
 
 use serde::Deserialize;
 
-use crate::raft::{Server, Suffrage};
+use super::member::Member;
+use crate::raft::Server;
 
-/// A state of raft.
+/// The role of a Raft node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
-pub enum State {
-    /// Waits for a leader.
+pub enum RaftState {
+    /// The node follows a leader, or waits for one.
     Follower,
-    /// Asks for votes.
+    /// The node is requesting votes.
     Candidate,
-    /// Leads.
+    /// The node is the leader.
     Leader,
-    /// Ends.
+    /// The node is shutting down.
     Shutdown,
 }
 
-/// One event of one node.
+/// An event that a Raft-only node reported.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Event {
-    /// When, by the clock that all containers share.
+pub struct NodeEvent {
+    /// The time of the event, by the clock that all containers share.
     pub time: jiff::Timestamp,
-    /// Id of the node.
+    /// The id of the node.
     pub node: String,
-    /// The event.
-    pub what: What,
+    /// The kind of event, with its details.
+    pub what: NodeEventKind,
 }
 
-/// An event of a node.
+/// The kinds of [`NodeEvent`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum What {
-    /// Raft is up.
+pub enum NodeEventKind {
+    /// Raft has started.
     Started,
-    /// Raft's own log says that it entered this state: the truth about who campaigned and led.
-    Entered(State),
-    /// The latest configuration is now this.
+    /// The node entered this state according to Raft's own log lines, which miss no transition.
+    Entered(RaftState),
+    /// The latest configuration changed to these servers.
     Configuration(Vec<Server>),
-    /// A command was applied: its sha256.
+    /// The command with this SHA-256 hash was applied.
     Applied(String),
-    /// Something that isn't asked for here.
+    /// An event that the gate does not interpret.
     Other,
 }
 
-/// A member as a node describes it.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-pub(super) struct Member {
-    pub id: String,
-    #[serde(alias = "addr")]
-    pub address: String,
-    pub suffrage: u8,
-}
-
-impl Member {
-    pub(super) fn of(server: &Server) -> Member {
-        let suffrage = u8::from(server.suffrage != Suffrage::Voter);
-        Member {
-            id: server.id.clone(),
-            address: server.address.clone(),
-            suffrage,
-        }
-    }
-
-    pub(super) fn suffrage_name(&self) -> &'static str {
-        if self.suffrage == 0 {
-            "voter"
-        } else {
-            "nonvoter"
-        }
-    }
-}
-
+/// The JSON form of an event. Which of the optional fields are present depends on `event`.
 #[derive(Deserialize)]
-struct Line {
+struct RawEvent {
     time: jiff::Timestamp,
     node: String,
     event: String,
+    /// How the node learned of a state change: from Raft's `log` lines, or from an `observer`.
     source: Option<String>,
-    state: Option<State>,
+    state: Option<RaftState>,
     servers: Option<Vec<Member>>,
     sha256: Option<String>,
 }
 
-impl Event {
-    /// Parses a line; none when it isn't one.
-    pub fn parse(line: &str) -> Option<Event> {
-        let line: Line = serde_json::from_str(line).ok()?;
-        let server = |it: Member| Server {
-            suffrage: Suffrage::from_byte(it.suffrage),
-            id: it.id,
-            address: it.address,
-        };
-        let what = match (line.event.as_str(), line.source.as_deref()) {
-            ("started", _) => What::Started,
-            ("state", Some("log")) => What::Entered(line.state?),
-            ("configuration", _) => {
-                What::Configuration(line.servers?.into_iter().map(server).collect())
+impl NodeEvent {
+    /// Parses a line of a node's output. Returns `None` if the line is not an event.
+    pub fn parse(line: &str) -> Option<NodeEvent> {
+        let raw: RawEvent = serde_json::from_str(line).ok()?;
+        let kind = match raw.event.as_str() {
+            "started" => NodeEventKind::Started,
+            "state" if raw.source.as_deref() == Some("log") => NodeEventKind::Entered(raw.state?),
+            "configuration" => {
+                let servers = raw.servers?.into_iter().map(Member::into_server).collect();
+                NodeEventKind::Configuration(servers)
             }
-            ("applied", _) => What::Applied(line.sha256?),
-            _ => What::Other,
+            "applied" => NodeEventKind::Applied(raw.sha256?),
+            _ => NodeEventKind::Other,
         };
-        Some(Event {
-            time: line.time,
-            node: line.node,
-            what,
+        Some(NodeEvent {
+            time: raw.time,
+            node: raw.node,
+            what: kind,
         })
     }
 
-    /// Whether the node led or asked to.
+    /// Returns whether the node became a candidate or the leader.
     pub fn is_campaign(&self) -> bool {
-        matches!(self.what, What::Entered(State::Candidate | State::Leader))
+        matches!(
+            self.what,
+            NodeEventKind::Entered(RaftState::Candidate | RaftState::Leader)
+        )
     }
 
-    /// Whether the node became leader.
+    /// Returns whether the node became the leader.
     pub fn is_leader(&self) -> bool {
-        self.what == What::Entered(State::Leader)
+        self.what == NodeEventKind::Entered(RaftState::Leader)
     }
 }
 
@@ -123,15 +97,17 @@ impl Event {
 mod tests {
     use super::*;
 
+    fn parse_leader_event(source: &str) -> NodeEvent {
+        let line = format!(
+            r#"{{"event":"state","ms":1945,"node":"a","source":"{source}","state":"leader","term":2,"time":"2026-11-23T05:28:41.039297379Z"}}"#
+        );
+        NodeEvent::parse(&line).unwrap()
+    }
+
     #[test]
-    fn only_raft_s_own_log_tells_states() {
-        let line = |source: &str| {
-            format!(
-                r#"{{"event":"state","ms":1945,"node":"a","source":"{source}","state":"leader","term":2,"time":"2026-11-23T05:28:41.039297379Z"}}"#
-            )
-        };
-        assert!(Event::parse(&line("log")).unwrap().is_leader());
-        assert_eq!(Event::parse(&line("observer")).unwrap().what, What::Other);
-        assert_eq!(Event::parse("raft: [INFO]"), None);
+    fn state_changes_count_only_if_they_come_from_raft_log_lines() {
+        assert!(parse_leader_event("log").is_leader());
+        assert_eq!(parse_leader_event("observer").what, NodeEventKind::Other);
+        assert_eq!(NodeEvent::parse("raft: [INFO]"), None);
     }
 }

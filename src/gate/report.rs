@@ -1,4 +1,4 @@
-//! Report of the gate: a list of checks for each target.
+//! The gate's report, which lists the checks and their outcomes for each target.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -9,10 +9,11 @@ use quick_junit::{NonSuccessKind, TestCaseStatus, TestSuite};
 use serde::Serialize;
 
 use super::checks::{CheckKind, Direction};
+use super::job::{Job, Upgrade};
 use super::settings::IgnoredSetting;
 use super::state_copy::{StateCopy, describe_finding};
-use super::target::{Job, Target, Upgrade};
-use super::timeline::Moment;
+use super::target::Target;
+use super::timeline::TimelineEvent;
 use crate::payload::Head;
 use crate::report::junit;
 
@@ -32,7 +33,7 @@ pub enum Status {
 
 impl Status {
     /// Returns the status as it appears in reports.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Status::Passed => "passed",
             Status::Failed => "failed",
@@ -46,13 +47,13 @@ impl Status {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct Check {
-    /// Stable name, such as `first-leader`.
+    /// The stable name of the check, such as `first-leader`.
     pub name: Cow<'static, str>,
-    /// Its outcome.
+    /// The outcome of the check.
     pub outcome: Status,
     /// The observation, in one sentence.
     pub detail: String,
-    /// Duration of the check.
+    /// The duration of the check.
     pub seconds: f64,
     #[serde(skip)]
     pub(crate) kind: CheckKind,
@@ -67,6 +68,11 @@ impl Check {
             seconds,
             kind,
         }
+    }
+
+    /// Returns whether the check failed or was inconclusive, which ends the job.
+    fn is_decisive(&self) -> bool {
+        matches!(self.outcome, Status::Failed | Status::Unknown)
     }
 }
 
@@ -84,20 +90,20 @@ pub(crate) enum Fault {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct BootedImage {
-    /// Its name on the daemon.
+    /// The image's name on the daemon.
     pub name: String,
-    /// Version that it reports, such as `v0.9.4`; raft alone reports none.
+    /// The version that op-conductor reports, such as `v0.9.4`. Other programs have none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
 }
 
 impl fmt::Display for BootedImage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let version = self
-            .version
-            .as_ref()
-            .map(|version| format!(" (reports version {version})"));
-        write!(f, "{}{}", self.name, version.unwrap_or_default())
+        f.write_str(&self.name)?;
+        if let Some(version) = &self.version {
+            write!(f, " (reports version {version})")?;
+        }
+        Ok(())
     }
 }
 
@@ -105,40 +111,40 @@ impl fmt::Display for BootedImage {
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct TargetReport {
-    /// The target, by its usual name.
+    /// The canonical name of the target or upgrade.
     pub target: String,
-    /// The upgrade, if it is one.
+    /// The upgrade, if the job is one.
     #[serde(skip)]
     pub upgrade: Option<Upgrade>,
-    /// The images that were booted: one, or two of an upgrade.
+    /// The images that were booted: one per target, followed by those of the real stack.
     pub images: Vec<BootedImage>,
-    /// Differences between what was built and the release that was asked for.
+    /// The differences between the built binaries and the requested releases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub built_with: Option<String>,
-    /// With the real stack, the first block of its chain: the state was put on it.
+    /// The block of the real stack's test chain with which the state was reseeded.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chain: Option<Head>,
-    /// Settings of the user's op-conductors that were not used.
+    /// The names of the user's op-conductor settings that were ignored.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unused_settings: Vec<String>,
-    /// Known limit of raft itself while both sides of an upgrade run.
+    /// A known limitation of Raft that applies while both sides of an upgrade are running.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub known_limit: Option<&'static str>,
-    /// Its outcome.
+    /// The overall outcome.
     pub outcome: Status,
-    /// Reason why it is inconclusive.
+    /// The reason why the result is inconclusive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Duration in all.
+    /// The total duration of the job.
     pub seconds: f64,
-    /// The checks, in their order.
+    /// The checks, in the order in which they run.
     pub checks: Vec<Check>,
-    /// Events of each server, in the order of time.
-    pub timeline: Vec<Moment>,
-    /// Output of the containers, when something failed.
+    /// The events of all servers, oldest first.
+    pub timeline: Vec<TimelineEvent>,
+    /// The output of the containers, if a check failed or was inconclusive.
     #[serde(skip)]
     pub logs: Option<String>,
-    /// Name of the network and the label's value, when they were kept.
+    /// The name of the network, which is also the value of its label, if the containers were kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
     /// The cause of the failure, if a check failed.
@@ -165,23 +171,29 @@ pub struct TargetReport {
 }
 
 impl TargetReport {
-    /// A report of this job in which nothing was checked.
-    pub(super) fn new(job: &Job, staged: &StateCopy) -> TargetReport {
+    /// Creates the report of a job that has not run any check yet.
+    pub(super) fn new(job: &Job, state: &StateCopy) -> TargetReport {
         let upgrade = if let Job::Upgrade(upgrade) = job {
             Some(upgrade.clone())
         } else {
             None
         };
-        let built_with: Vec<String> = job
+        let build_differences: Vec<String> = job
             .targets()
             .into_iter()
-            .filter_map(Target::built_with)
+            .filter_map(Target::describe_build_difference)
             .collect();
+        let built_with = if build_differences.is_empty() {
+            None
+        } else {
+            Some(build_differences.join("; "))
+        };
+
         TargetReport {
             target: job.to_string(),
             upgrade,
             images: Vec::new(),
-            built_with: (!built_with.is_empty()).then(|| built_with.join("; ")),
+            built_with,
             chain: None,
             unused_settings: Vec::new(),
             known_limit: job.known_limit(),
@@ -198,43 +210,37 @@ impl TargetReport {
             ignored_lines: Vec::new(),
             observed_seconds: None,
             timeline_end: None,
-            state_warnings: staged.warnings.iter().map(describe_finding).collect(),
+            state_warnings: state.warnings.iter().map(describe_finding).collect(),
         }
     }
 
     /// Returns whether the upgrade to the new release passed, whatever the result of the rollback.
-    pub fn went_forward(&self) -> bool {
+    pub fn upgrade_passed(&self) -> bool {
         let rollback_start = self
             .checks
             .iter()
             .position(|check| matches!(check.kind, CheckKind::Replace(Direction::Rollback, _)));
         let forward = &self.checks[..rollback_start.unwrap_or(self.checks.len())];
-        let has_problem = forward.iter().any(|check| {
-            check.kind != CheckKind::CleanUp
-                && matches!(check.outcome, Status::Failed | Status::Unknown)
-        });
+        let has_problem = forward
+            .iter()
+            .any(|check| check.kind != CheckKind::CleanUp && check.is_decisive());
         self.upgrade.is_some() && !has_problem
     }
 
     /// Returns the reason why the target did not pass.
-    pub fn why(&self) -> Option<&str> {
+    pub fn failure_reason(&self) -> Option<&str> {
         self.decisive_check().map(|check| check.detail.as_str())
     }
 
     /// Returns the check that failed or was inconclusive.
     pub(crate) fn decisive_check(&self) -> Option<&Check> {
-        self.checks
-            .iter()
-            .find(|check| matches!(check.outcome, Status::Failed | Status::Unknown))
+        self.checks.iter().find(|check| check.is_decisive())
     }
 
     /// Returns the checks up to and including the decisive one. Any later check was skipped because
     /// of it.
     pub(crate) fn reached_checks(&self) -> &[Check] {
-        let decisive = self
-            .checks
-            .iter()
-            .position(|check| matches!(check.outcome, Status::Failed | Status::Unknown));
+        let decisive = self.checks.iter().position(Check::is_decisive);
         &self.checks[..decisive.map_or(self.checks.len(), |index| index + 1)]
     }
 
@@ -254,6 +260,20 @@ impl TargetReport {
         }
         notes.extend(self.built_with.clone());
         notes.extend(self.known_limit.map(str::to_owned));
+        notes.extend(self.settings_notes());
+        if self.outcome == Status::Passed
+            && let Some(seconds) = self.observed_seconds
+        {
+            notes.push(format!(
+                "observed for up to {seconds} s per start; use --soak for longer"
+            ));
+        }
+        notes
+    }
+
+    /// Returns notes on which of the user's settings were applied and which were ignored.
+    fn settings_notes(&self) -> Vec<String> {
+        let mut notes = Vec::new();
         if !self.applied_settings.is_empty() {
             notes.push(format!(
                 "settings applied: {}",
@@ -274,11 +294,6 @@ impl TargetReport {
             notes.push(format!(
                 "lines ignored (no op-conductor setting): {}",
                 format_ranges(&self.ignored_lines)
-            ));
-        }
-        if let (Status::Passed, Some(seconds)) = (self.outcome, self.observed_seconds) {
-            notes.push(format!(
-                "observed for up to {seconds} s per start; use --soak for longer"
             ));
         }
         notes

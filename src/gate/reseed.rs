@@ -1,11 +1,14 @@
-//! State that is made to be booted: of `generate`'s flags, or on a chain of its own, since no real
-//! execution client has the block that a state comes with.
+//! Creates bootable state from a generation plan, and reseeds a state with the head of the real
+//! stack's test chain.
+//!
+//! Reseeding is necessary because no execution client of the test chain has the state's original
+//! unsafe head.
 
 use std::time::Duration;
 
 use super::Error;
-use super::cleanup::temp_dir;
 use super::state_copy::StateCopy;
+use super::temp_dirs::create_temp_dir;
 use crate::cluster::ClusterSpec;
 use crate::durable::Root;
 use crate::generate::{self, WriteOptions};
@@ -17,44 +20,57 @@ use crate::recover::{
 };
 
 impl StateCopy {
-    /// The state that `generate` writes for this plan.
-    pub(crate) fn generated(plan: &Plan<'_>) -> anyhow::Result<StateCopy> {
-        let made = temp_dir()?;
-        generate::write(
-            plan,
-            Root::open(made.path(), None, Duration::ZERO)?,
-            &WriteOptions::default(),
-        )?;
-        Ok(StateCopy::copy(made.path())?)
+    /// Returns the state that `generate` writes for `plan`.
+    pub(crate) fn from_plan(plan: &Plan<'_>) -> anyhow::Result<StateCopy> {
+        let output_dir = create_temp_dir()?;
+        let root = Root::open(output_dir.path(), None, Duration::ZERO)?;
+        generate::write(plan, root, &WriteOptions::default())?;
+        Ok(StateCopy::copy(output_dir.path())?)
     }
 
-    /// The same cluster with another unsafe head: members, addresses and the first leader stay.
-    pub(super) fn with_head(&self, head: &UnsafeHead) -> Result<StateCopy, Error> {
+    /// The former name of [`StateCopy::from_plan`].
+    #[deprecated(since = "TEMP", note = "renamed to `from_plan`")]
+    pub(crate) fn generated(plan: &Plan<'_>) -> anyhow::Result<StateCopy> {
+        StateCopy::from_plan(plan)
+    }
+
+    /// Returns a state with the same members, addresses and initial leader, but with another unsafe
+    /// head.
+    pub(super) fn reseed(&self, head: &UnsafeHead) -> Result<StateCopy, Error> {
         let leader = self
             .candidates
             .first()
-            .or_else(|| self.nodes.first())
-            .map(String::as_str)
-            .unwrap_or_default();
-        let fitted = self.fitted(leader, head).map_err(|cause| Error::NotFit {
+            .or(self.nodes.first())
+            .map_or("", String::as_str);
+        let result = if self.has_been_used {
+            self.recover_with_head(leader, head)
+        } else {
+            self.regenerate_with_head(leader, head)
+        };
+        let reseeded = result.map_err(|cause| Error::NotFit {
             cause: cause.into(),
         })?;
-        // It has all members, and only these are there.
+
+        // The new state has a directory for every member, but only the servers of the original are
+        // started.
         Ok(StateCopy {
             nodes: self.nodes.clone(),
             candidates: vec![leader.to_owned()],
-            ..fitted
+            ..reseeded
         })
     }
 
-    /// A cluster that has never run is generated again with that head. One that has run is
-    /// recovered on it, whatever speaks against the plan: nothing of it is used elsewhere.
-    fn fitted(&self, leader: &str, head: &UnsafeHead) -> anyhow::Result<StateCopy> {
-        if !self.has_run {
-            let spec = ClusterSpec::from_members(&self.members, leader, Term(1))?;
-            return StateCopy::generated(&Plan::new(&spec).with_payload(&head.bytes));
-        }
-        let (members, made) = (Members::Changed(MemberChanges::default()), temp_dir()?);
+    /// Generates the state of the same members again, with `head` as the unsafe head.
+    fn regenerate_with_head(&self, leader: &str, head: &UnsafeHead) -> anyhow::Result<StateCopy> {
+        let spec = ClusterSpec::from_members(&self.members, leader, Term(1))?;
+        StateCopy::from_plan(&Plan::new(&spec).with_payload(&head.bytes))
+    }
+
+    /// Recovers the state with `head` as the unsafe head. The plan's safety checks are ignored,
+    /// because the result never leaves the gate.
+    fn recover_with_head(&self, leader: &str, head: &UnsafeHead) -> anyhow::Result<StateCopy> {
+        let output_dir = create_temp_dir()?;
+        let members = Members::Changed(MemberChanges::default());
         let head = HeadChoice::Given {
             bytes: head.bytes.clone(),
             source: "the real stack".to_owned(),
@@ -63,12 +79,13 @@ impl StateCopy {
             leader: Some(leader),
             ..PlanOptions::new(&members, &head)
         };
-        let planned = recover::plan(recover::read_inputs(&[self.copy.path()])?.list, &options)?;
+
+        let planned = recover::plan(recover::read_inputs(&[self.root.path()])?.list, &options)?;
         recover::apply(
             &planned.file,
-            Destination::New(made.path()),
+            Destination::New(output_dir.path()),
             &ApplyOptions::default(),
         )?;
-        Ok(StateCopy::copy(made.path())?)
+        Ok(StateCopy::copy(output_dir.path())?)
     }
 }

@@ -8,18 +8,21 @@ use tokio::time::Instant;
 use super::checks::{
     CheckContext, CheckError, CheckKind, CheckResult, SNAPSHOT_FLAGS, check_state, plan,
 };
-use super::conductor_cluster::Conductors;
+use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
 use super::container::Storage;
-use super::image::{Image, check_known};
-use super::network::{Site, docker_answers};
+use super::docker::check_docker;
+use super::image::{Image, ensure_buildable};
+use super::job::Job;
+use super::labels::Retention;
+use super::network::Network;
+use super::node_spec::NodeSpec;
 use super::options::{GateOptions, Stack};
 use super::report::{BootedImage, Check, Fault, Status, TargetReport};
-use super::sequencer::{ChainHead, Companion};
+use super::sequencer::{ChainHead, Sequencer};
 use super::settings::{Selection, Settings};
-use super::stack::Chain;
+use super::stack::TestChain;
 use super::state_copy::StateCopy;
-use super::target::Job;
 use super::timeline::longest_uptime;
 use super::{Error, OnProgress};
 use crate::report::with_sources;
@@ -27,32 +30,36 @@ use crate::report::with_sources;
 /// Runs a job on a copy of the state. Containers and networks are removed unless
 /// [`GateOptions::keep`] is set.
 pub async fn run(
-    staged: &StateCopy,
+    state: &StateCopy,
     job: &Job,
     options: GateOptions,
     progress: OnProgress<'_>,
 ) -> TargetReport {
+    let on_check: OnCheck<'_> = &|check| progress(&describe_check(job, check));
     run_with_settings(
-        staged,
+        state,
         job,
         options,
         &Settings::default(),
         progress,
-        &|check| {
-            progress(&format!(
-                "{job}: {}: {}: {}",
-                check.name,
-                check.outcome.word(),
-                check.detail
-            ));
-        },
+        on_check,
     )
     .await
 }
 
+/// Formats a finished check as a progress message.
+fn describe_check(job: &Job, check: &Check) -> String {
+    format!(
+        "{job}: {}: {}: {}",
+        check.name,
+        check.outcome.as_str(),
+        check.detail
+    )
+}
+
 /// Runs a job with the user's op-conductor settings, and calls `on_check` after each check.
 pub(crate) async fn run_with_settings(
-    staged: &StateCopy,
+    state: &StateCopy,
     job: &Job,
     options: GateOptions,
     settings: &Settings,
@@ -61,14 +68,14 @@ pub(crate) async fn run_with_settings(
 ) -> TargetReport {
     let start = Instant::now();
     let mut runner = Runner {
-        staged,
+        state,
         job,
         options,
         settings,
         progress,
         on_check,
-        report: TargetReport::new(job, staged),
-        pending: plan(job, options, staged.nodes.len()).into(),
+        report: TargetReport::new(job, state),
+        pending: plan(job, options, state.nodes.len()).into(),
         check_start: start,
     };
     runner.record_settings(&settings.select(&[], gate_flags(job)));
@@ -86,7 +93,7 @@ type OnCheck<'a> = &'a (dyn Fn(&Check) + Sync);
 
 /// The state of a job while it runs.
 struct Runner<'a> {
-    staged: &'a StateCopy,
+    state: &'a StateCopy,
     job: &'a Job,
     options: GateOptions,
     settings: &'a Settings,
@@ -99,72 +106,90 @@ struct Runner<'a> {
 }
 
 impl Runner<'_> {
+    /// Runs the pending checks until one fails. An error means that the job is inconclusive.
     async fn run(&mut self) -> Result<(), Error> {
         // The state is checked first, because building an image can take minutes.
-        self.record(check_state(self.staged, self.job))?;
+        self.record(check_state(self.state, self.job))?;
         if self.has_failed() {
             return Ok(());
         }
-        self.job.targets().into_iter().try_for_each(check_known)?;
-        docker_answers().await?;
-        let site = Site::create_for(self.options.keep).await?;
-        let mut programs = self.prepare_programs(&site).await?;
+
+        for target in self.job.targets() {
+            ensure_buildable(target)?;
+        }
+        check_docker().await?;
+        let network = self.create_network().await?;
+        let mut programs = self.prepare_programs(&network).await?;
         self.report.images = programs
             .iter()
-            .map(|program| booted(&program.image, program.version.clone()))
+            .map(|program| booted_image(&program.image, program.version.clone()))
             .collect();
         if let Some(reason) = self.find_unsupported_flag(&programs) {
             return self.record(Err(CheckError::Failed(reason)));
         }
         self.apply_settings(&mut programs);
 
-        let stubs = self.start_stubs(&site).await?;
-        self.run_cluster(self.staged, &programs, site, stubs)
+        let stubs = self.start_stubs(&network).await?;
+        self.run_cluster(self.state, &programs, network, stubs)
             .await?;
         if self.is_finished() {
             return Ok(());
         }
 
-        // The remaining checks need the real stack.
-        let site = Site::create_for(self.options.keep).await?;
-        let hosts = self
-            .staged
-            .nodes
-            .iter()
-            .map(|id| Ok(self.staged.address(id)?.0));
-        let hosts = hosts.collect::<Result<Vec<_>, Error>>()?;
-        let Chain {
-            companions,
+        self.run_on_real_stack(&programs).await
+    }
+
+    /// Starts a test chain, reseeds the state with its head, and runs the remaining checks on a new
+    /// cluster.
+    async fn run_on_real_stack(&mut self, programs: &[ConductorImage]) -> Result<(), Error> {
+        let network = self.create_network().await?;
+        let mut hosts = Vec::new();
+        for id in &self.state.nodes {
+            hosts.push(self.state.address(id)?.host);
+        }
+        let TestChain {
+            sequencers,
             head,
             images,
-        } = Chain::start(&site, &hosts, self.progress).await?;
-        self.report
-            .images
-            .extend(images.iter().map(|image| booted(image, None)));
+        } = TestChain::start(&network, &hosts, self.progress).await?;
+        self.report.images.push(booted_image(&images.op_geth, None));
+        self.report.images.push(booted_image(&images.op_node, None));
         self.report.chain = Some(head.head);
-        self.run_cluster(&self.staged.with_head(&head)?, &programs, site, companions)
+
+        let reseeded = self.state.reseed(&head)?;
+        self.run_cluster(&reseeded, programs, network, sequencers)
             .await
+    }
+
+    /// Creates a network. If the user asked to keep the containers, later runs do not remove it.
+    async fn create_network(&self) -> Result<Network, Error> {
+        let retention = if self.options.keep {
+            Retention::Keep
+        } else {
+            Retention::Temporary
+        };
+        Network::create_with_retention(retention).await
     }
 
     /// Builds every image that the job needs, and returns one program per target.
     ///
     /// All builds come first, because a build uses every processor and would make a container time
     /// out.
-    async fn prepare_programs(&self, site: &Site) -> Result<Vec<ConductorImage>, Error> {
+    async fn prepare_programs(&self, network: &Network) -> Result<Vec<ConductorImage>, Error> {
         let mut images = Vec::new();
         for target in self.job.targets() {
-            images.push((target, Image::of(target, self.progress).await?));
+            images.push((target, Image::for_target(target, self.progress).await?));
         }
-        if self.job.from().has_conductor() {
+        if self.job.initial_target().has_conductor() {
             Image::stub(self.progress).await?;
         }
         if self.options.stack == Stack::Real {
-            Image::stack(self.progress).await?;
+            Image::real_stack(self.progress).await?;
         }
         try_join_all(
             images
                 .into_iter()
-                .map(|(target, image)| ConductorImage::for_target(target, image, site)),
+                .map(|(target, image)| ConductorImage::for_target(target, image, network)),
         )
         .await
     }
@@ -174,13 +199,15 @@ impl Runner<'_> {
         programs
             .iter()
             .zip(self.job.targets())
-            .filter(|(program, _)| !program.is_raft())
+            .filter(|(program, _)| !program.is_raft_only())
             .find_map(|(program, target)| {
                 let flag = self.settings.find_unsupported_flag(&program.flags)?;
                 Some(format!("{target} has no flag {flag} and would exit on it"))
             })
     }
 
+    /// Gives each program the user's settings that it supports, and records the selection in the
+    /// report.
     fn apply_settings(&mut self, programs: &mut [ConductorImage]) {
         let supported_flags: Vec<_> = programs.iter().map(|program| &program.flags).collect();
         let selection = self.settings.select(&supported_flags, gate_flags(self.job));
@@ -188,11 +215,12 @@ impl Runner<'_> {
         for (program, arguments) in programs.iter_mut().zip(selection.arguments) {
             program.user_arguments = arguments;
             if let Some(rollup) = &self.settings.rollup {
-                program.rollup.clone_from(rollup);
+                program.rollup_config.clone_from(rollup);
             }
         }
     }
 
+    /// Copies the lists of applied and ignored settings into the report.
     fn record_settings(&mut self, selection: &Selection) {
         self.report.applied_settings.clone_from(&selection.applied);
         self.report.ignored_settings.clone_from(&selection.ignored);
@@ -205,99 +233,94 @@ impl Runner<'_> {
     }
 
     /// Starts one stub for each op-conductor.
-    async fn start_stubs(&self, site: &Site) -> Result<Vec<Companion>, Error> {
-        if !self.job.from().has_conductor() {
+    async fn start_stubs(&self, network: &Network) -> Result<Vec<Sequencer>, Error> {
+        if !self.job.initial_target().has_conductor() {
             return Ok(Vec::new());
         }
         let image = &Image::stub(self.progress).await?;
         let hosts: Vec<String> = self
-            .staged
+            .state
             .nodes
             .iter()
-            .map(|_| site.next_name("stub"))
+            .map(|_| network.next_name("stub"))
             .collect();
-        let head = self.staged.payload();
+        let head = self.state.head_payload();
         try_join_all(
             hosts
                 .iter()
-                .map(|host| Companion::stub(site, host, image, head, ChainHead::Seeded)),
+                .map(|host| Sequencer::start_stub(network, host, image, head, ChainHead::Seeded)),
         )
         .await
     }
 
-    /// Starts the servers and runs checks until one fails, or the next one needs a new cluster on
-    /// the real stack.
+    /// Starts a cluster on `state`, runs checks on it, and then removes or keeps it.
     async fn run_cluster(
         &mut self,
-        staged: &StateCopy,
+        state: &StateCopy,
         programs: &[ConductorImage],
-        site: Site,
-        companions: Vec<Companion>,
+        network: Network,
+        sequencers: Vec<Sequencer>,
     ) -> Result<(), Error> {
         // A job has one target, or two for an upgrade.
         let old_program = &programs[0];
         let new_program = programs.last().unwrap_or(old_program);
         (self.progress)(&format!("{}: starting the servers", self.job));
-        let mut nodes = Conductors::new(site);
-        nodes
-            .companions
-            .extend(staged.nodes.iter().cloned().zip(companions));
-        let directories: Vec<_> = staged
-            .nodes
-            .iter()
-            .map(|id| (id, staged.directory(id)))
-            .collect();
-        let mut places = Vec::new();
-        for (id, directory) in &directories {
-            places.push((id.as_str(), staged.address(id)?, Storage::Copy(directory)));
-        }
-        nodes
-            .start_each(
-                old_program,
-                &places,
-                &[gate_flags(self.job), staged.flags()].concat(),
-            )
-            .await?;
+        let mut cluster = ConductorCluster::new(network);
+        cluster
+            .sequencers
+            .extend(state.nodes.iter().cloned().zip(sequencers));
+        start_servers(&mut cluster, state, old_program, gate_flags(self.job)).await?;
 
         self.check_start = Instant::now();
         let mut context = CheckContext::new(
-            staged,
+            state,
             self.job,
-            (old_program, new_program),
+            old_program,
+            new_program,
             self.options,
-            nodes,
+            cluster,
         );
-        let mut result = Ok(());
-        while let Some(&check) = self.pending.front() {
-            result = self.record(context.run(check).await);
-            if result.is_err()
-                || self.has_failed()
-                || self.pending.front() == Some(&CheckKind::Chain)
-            {
-                break;
-            }
-        }
+        let result = self.run_checks(&mut context).await;
 
         let CheckContext {
-            nodes,
+            cluster,
             isolated_logs,
             ..
         } = context;
-        self.record_timeline(&nodes, new_program).await;
+        self.record_timeline(&cluster, new_program).await;
         if result.is_err() || self.has_failed() {
-            self.report.logs = Some(nodes.logs().await + &isolated_logs);
+            self.report.logs = Some(cluster.logs().await + &isolated_logs);
         }
+
         if self.options.keep && (result.is_err() || self.is_finished()) {
-            self.report.kept = Some(nodes.site().name().to_owned());
-            nodes.cluster.site.keep();
+            self.report.kept = Some(cluster.network().name().to_owned());
+            cluster.cluster.network.keep();
             return result;
         }
-        result.and(nodes.end().await)
+        let removal = cluster.tear_down().await;
+        result.and(removal)
     }
 
-    async fn record_timeline(&mut self, nodes: &Conductors, tested_program: &ConductorImage) {
+    /// Runs pending checks until one fails or is inconclusive, or until the next one needs a new
+    /// cluster on the real stack.
+    async fn run_checks(&mut self, context: &mut CheckContext<'_>) -> Result<(), Error> {
+        while let Some(&check) = self.pending.front() {
+            self.record(context.run(check).await)?;
+            if self.has_failed() || self.pending.front() == Some(&CheckKind::Chain) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the cluster's events, and the longest uptime of the tested release, to the report.
+    async fn record_timeline(
+        &mut self,
+        cluster: &ConductorCluster,
+        tested_program: &ConductorImage,
+    ) {
         // The timeline does not affect the verdict, so an error only leaves it empty.
-        let timeline = nodes.timeline().await.unwrap_or_default();
+        let timeline = cluster.timeline().await.unwrap_or_default();
         let now = jiff::Timestamp::now();
         let uptime = longest_uptime(&timeline, &tested_program.image.name, now);
         self.report.observed_seconds = self.report.observed_seconds.max(uptime);
@@ -364,6 +387,27 @@ impl Runner<'_> {
     }
 }
 
+/// Starts `program` for every server that has a directory in `state`.
+async fn start_servers(
+    cluster: &mut ConductorCluster,
+    state: &StateCopy,
+    program: &ConductorImage,
+    flags: &[&str],
+) -> Result<(), Error> {
+    let directories: Vec<_> = state.nodes.iter().map(|id| state.directory(id)).collect();
+    let mut nodes = Vec::new();
+    for (id, directory) in state.nodes.iter().zip(&directories) {
+        nodes.push(NodeSpec {
+            id,
+            address: state.address(id)?,
+            storage: Storage::Copy(directory),
+        });
+    }
+    cluster
+        .start_nodes(program, &nodes, &[flags, state.required_flags()].concat())
+        .await
+}
+
 /// Returns the flags that the gate adds for this kind of job.
 fn gate_flags(job: &Job) -> &'static [&'static str] {
     match job {
@@ -372,7 +416,7 @@ fn gate_flags(job: &Job) -> &'static [&'static str] {
     }
 }
 
-fn booted(image: &Image, version: Option<String>) -> BootedImage {
+fn booted_image(image: &Image, version: Option<String>) -> BootedImage {
     BootedImage {
         name: image.name.clone(),
         version,

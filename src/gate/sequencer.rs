@@ -1,176 +1,214 @@
-//! What an op-conductor talks to: a stub that plays both op-node and execution client, or the real
-//! ones.
+//! The sequencer that an op-conductor controls: an op-node and an execution client, or a stub that
+//! acts as both.
 
 use serde::Deserialize;
 use serde_json::json;
 
-use super::container::{Container, Line};
+use super::container::{Container, LogLine};
 use super::image::Image;
-use super::network::Site;
-use super::timeline::Happened;
-use super::{Error, RPC_PORT, START_TIMEOUT, wait_for};
+use super::network::Network;
+use super::timeline::TimelineEventKind;
+use super::{Error, RPC_PORT, START_TIMEOUT, owned_arguments, wait_for};
 
-/// Head of the stub's chain, seen from the seeded block.
+const START_SEQUENCER: &str = "admin_startSequencer";
+const STOP_SEQUENCER: &str = "admin_stopSequencer";
+/// The length of a block hash in hexadecimal, with its `0x` prefix.
+const HEX_HASH_LEN: usize = 66;
+
+/// The head of a stub's chain, relative to the block with which the stub is seeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ChainHead {
-    /// At it.
+    /// The head is the seeded block.
     Seeded,
-    /// At its parent: op-conductor has to post the payload.
+    /// The head is the parent of the seeded block, so op-conductor must post the payload first.
     Parent,
-    /// At a child of it: op-conductor never starts.
+    /// The head is a child of the seeded block, so op-conductor never starts the sequencer.
     Child,
 }
 
-/// A call that op-conductor made to its op-node.
+impl ChainHead {
+    /// Returns the value for the stub's `--head` flag.
+    fn flag_value(self) -> &'static str {
+        match self {
+            ChainHead::Seeded => "seeded",
+            ChainHead::Parent => "parent",
+            ChainHead::Child => "child",
+        }
+    }
+}
+
+/// An RPC call that op-conductor made to its op-node.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-pub struct Call {
-    /// When.
+pub struct OpNodeCall {
+    /// The time of the call.
     pub time: jiff::Timestamp,
     /// The method, such as `admin_startSequencer`.
     pub event: String,
-    /// The hash that it was given.
+    /// The block hash that was passed to the method.
     pub hash: Option<String>,
-    /// `ok`, or the error that the stub answered.
+    /// `ok`, or the error that the stub returned.
     pub result: Option<String>,
 }
 
-impl Call {
-    /// What it did to the sequencer.
-    pub(super) fn effect(&self) -> Option<Happened> {
-        match (self.event.as_str(), self.result.as_deref()) {
-            ("admin_startSequencer", Some("ok")) => Some(Happened::Sequencing),
-            ("admin_stopSequencer", _) => Some(Happened::SequencingStopped),
+impl OpNodeCall {
+    /// Parses a JSON line of the stub, or a line in which op-node logs that its sequencer started
+    /// or stopped. (op-node/rollup/sequencing/sequencer.go forceStart, Stop)
+    fn from_log_line(line: &LogLine) -> Option<OpNodeCall> {
+        let text = &line.text;
+        if text.starts_with('{') {
+            return serde_json::from_str(text).ok();
+        }
+        let method = if text.contains("Starting sequencing") {
+            START_SEQUENCER
+        } else if text.contains("Sequencer has been stopped") {
+            STOP_SEQUENCER
+        } else {
+            return None;
+        };
+        Some(OpNodeCall {
+            time: line.time,
+            event: method.to_owned(),
+            hash: parse_head_hash(text).map(str::to_owned),
+            result: Some("ok".to_owned()),
+        })
+    }
+
+    /// Returns the timeline event for a call that started or stopped the sequencer.
+    pub(super) fn timeline_event_kind(&self) -> Option<TimelineEventKind> {
+        match self.event.as_str() {
+            START_SEQUENCER if self.result.as_deref() == Some("ok") => {
+                Some(TimelineEventKind::Sequencing)
+            }
+            STOP_SEQUENCER => Some(TimelineEventKind::SequencingStopped),
             _ => None,
         }
     }
 }
 
-/// The op-node of one op-conductor, and its execution client.
-#[derive(Debug)]
-pub(super) struct Companion {
-    /// A stub, when there is no client.
-    pub node: Container,
-    pub client: Option<Container>,
-    /// URLs of the other execution clients: blocks that were made while this one was down are
-    /// fetched from them.
-    pub peers: Vec<String>,
+/// Returns the hash in the `head=<hash>:<number>` field of an op-node log line.
+fn parse_head_hash(line: &str) -> Option<&str> {
+    let (_, value) = line.split_once("head=")?;
+    value.trim_start_matches('"').get(..HEX_HASH_LEN)
 }
 
-impl Companion {
-    /// Starts a stub with this name, unique on the site; `payload` is the envelope that its chain
-    /// is built around.
-    pub(super) async fn stub(
-        site: &Site,
+/// The URLs at which an op-conductor reaches its sequencer. For a stub, both are the same.
+#[derive(Debug, Default)]
+pub(super) struct SequencerUrls {
+    pub op_node: String,
+    pub execution_client: String,
+}
+
+/// The op-node and the execution client of one op-conductor.
+#[derive(Debug)]
+pub(super) struct Sequencer {
+    /// The real op-node, or the stub.
+    pub op_node: Container,
+    /// The real execution client, or `None` for a stub.
+    pub execution_client: Option<Container>,
+    /// The enode URLs of the other execution clients, from which this one fetches the blocks that
+    /// it missed while it was down.
+    pub peer_urls: Vec<String>,
+}
+
+impl Sequencer {
+    /// Starts a stub whose chain is built around the block in `payload`. `host` must be unique on
+    /// the network.
+    pub(super) async fn start_stub(
+        network: &Network,
         host: &str,
         image: &Image,
         payload: &[u8],
         head: ChainHead,
-    ) -> Result<Companion, Error> {
-        let head = format!("{head:?}").to_lowercase();
-        // Some releases count the blocks, and a chain's own rollup configuration says how many they
-        // expect.
-        let listen = format!("--addr=0.0.0.0:{RPC_PORT}");
-        let command = [
-            &listen,
+    ) -> Result<Sequencer, Error> {
+        let arguments = owned_arguments(&[
+            &format!("--addr=0.0.0.0:{RPC_PORT}"),
+            // Some releases count the blocks, and expect as many as the chain's rollup
+            // configuration implies.
             "--block-time=1s",
             "--head-file=/head.ssz",
             "--head",
-            &head,
-        ]
-        .map(str::to_owned)
-        .into();
-        let node = Container::serve(site, host, image, command, &[("head.ssz", payload)]).await?;
-        let started = || async {
-            Ok(node
-                .lines()
-                .await?
+            head.flag_value(),
+        ]);
+        let stub =
+            Container::start_service(network, host, image, arguments, &[("head.ssz", payload)])
+                .await?;
+
+        wait_for(&format!("{host} to start"), START_TIMEOUT, || async {
+            let lines = stub.log_lines().await?;
+            Ok(lines
                 .into_iter()
                 .find(|line| line.text.contains("\"started\"")))
-        };
-        wait_for(&format!("{host} to start"), START_TIMEOUT, started).await?;
-        Ok(Companion {
-            node,
-            client: None,
-            peers: Vec::new(),
+        })
+        .await?;
+        Ok(Sequencer {
+            op_node: stub,
+            execution_client: None,
+            peer_urls: Vec::new(),
         })
     }
 
-    /// URLs of op-node and of the execution client.
-    pub(super) fn urls(&self) -> [String; 2] {
-        [
-            self.node.url(),
-            self.client.as_ref().unwrap_or(&self.node).url(),
-        ]
+    pub(super) fn is_stub(&self) -> bool {
+        self.execution_client.is_none()
     }
 
-    /// Calls of its op-conductor, in the order of time: a stub prints them, and op-node's log tells
-    /// of some.
-    pub(super) async fn calls(&self) -> Result<Vec<Call>, Error> {
-        Ok(self.node.lines().await?.iter().filter_map(call).collect())
+    pub(super) fn urls(&self) -> SequencerUrls {
+        let execution_client = self.execution_client.as_ref().unwrap_or(&self.op_node);
+        SequencerUrls {
+            op_node: self.op_node.url(),
+            execution_client: execution_client.url(),
+        }
     }
 
-    /// Whether it sequences: one that was killed while it did doesn't.
-    pub(super) async fn is_sequencing(&self) -> Result<bool, Error> {
-        Ok(self.node.is_running().await?
-            && self.node.call("admin_sequencerActive", &json!([])).await? == true)
+    /// Returns the calls that op-conductor made, oldest first. A stub prints its calls, but a real
+    /// op-node only logs starts and stops.
+    pub(super) async fn calls(&self) -> Result<Vec<OpNodeCall>, Error> {
+        let lines = self.op_node.log_lines().await?;
+        Ok(lines.iter().filter_map(OpNodeCall::from_log_line).collect())
     }
-}
 
-/// The call that a line of a stub has, or the start or stop of the sequencer that a line of
-/// op-node's log reports. (op-node/rollup/sequencing/sequencer.go forceStart, Stop)
-fn call(
-    Line {
-        time, text: line, ..
-    }: &Line,
-) -> Option<Call> {
-    let event = match line {
-        line if line.starts_with('{') => return serde_json::from_str(line).ok(),
-        line if line.contains("Starting sequencing") => "admin_startSequencer",
-        line if line.contains("Sequencer has been stopped") => "admin_stopSequencer",
-        _ => return None,
-    };
-    let head = line
-        .split_once("head=")
-        .map(|(_, rest)| rest.trim_start_matches('"'));
-    let hash = head.and_then(|head| head.get(..66)).map(str::to_owned);
-    Some(Call {
-        time: *time,
-        event: event.to_owned(),
-        hash,
-        result: Some("ok".to_owned()),
-    })
+    /// Returns whether the sequencer is active. A sequencer whose op-node was killed is not.
+    pub(super) async fn is_active(&self) -> Result<bool, Error> {
+        if !self.op_node.is_running().await? {
+            return Ok(false);
+        }
+        let response = self
+            .op_node
+            .call("admin_sequencerActive", &json!([]))
+            .await?;
+        Ok(response.as_bool() == Some(true))
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Lines of op-node v1.19.0.
+    fn parse_call(text: &str) -> Option<OpNodeCall> {
+        OpNodeCall::from_log_line(&LogLine {
+            text: text.into(),
+            ..LogLine::default()
+        })
+    }
+
+    /// The lines come from op-node v1.19.0.
     #[test]
-    fn op_node_s_log_says_who_sequences() {
-        let seen = |text: &str| {
-            call(&Line {
-                text: text.into(),
-                ..Line::default()
-            })
-            .map(|call| (call.event, call.hash))
-        };
+    fn starts_and_stops_are_parsed_from_op_node_log_lines() {
         let hash = format!("0x{}", "ab".repeat(32));
-        let line = format!(
+        let start_line = format!(
             "t=2026-11-23T05:28:41+0000 lvl=info msg=\"Starting sequencing on top of known pre-state\" head={hash}:17"
         );
+        let start = parse_call(&start_line).unwrap();
+        assert_eq!(start.event, "admin_startSequencer");
+        assert_eq!(start.hash, Some(hash));
+
+        let stop = parse_call("lvl=info msg=\"Sequencer has been stopped\"").unwrap();
+        assert_eq!(stop.event, "admin_stopSequencer");
+        assert_eq!(stop.hash, None);
+
         assert_eq!(
-            seen(&line),
-            Some(("admin_startSequencer".to_owned(), Some(hash)))
-        );
-        assert_eq!(
-            seen("lvl=info msg=\"Sequencer has been stopped\""),
-            Some(("admin_stopSequencer".to_owned(), None))
-        );
-        assert_eq!(
-            seen("lvl=info msg=\"Sequencer has been started\""),
+            parse_call("lvl=info msg=\"Sequencer has been started\""),
             None,
-            "the line before it says more"
+            "the preceding line already reports the start, with its hash"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! A private copy of the state that is booted, with addresses that work on a network of containers.
+//! The private copy of the state that the gate boots, with addresses that work on a container
+//! network.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-use super::address_map::{MovedServer, moves, split};
-use super::cleanup::temp_dir;
-use super::target::Job;
-use super::{Error, POLL, SAMPLE_HEAD};
+use super::address_map::{MovedServer, plan_address_changes};
+use super::job::Job;
+use super::node_spec::RaftAddress;
+use super::temp_dirs::create_temp_dir;
+use super::{Error, POLL_INTERVAL, SAMPLE_HEAD};
 use crate::payload::{Head, StoredHead};
 use crate::raft::{Configuration, Index, STATE_FILE};
 use crate::report::{Finding, FindingId, Severity};
@@ -20,33 +22,35 @@ use crate::state::entries::Entries;
 use crate::state::{Node, Servers, StateDir, StateLock, lock_shared};
 use crate::verify::{self, verify};
 
-/// Who writes a server's state has done it within this time.
-const PATIENCE: Duration = Duration::from_secs(5);
+/// How long to wait for the lock on a server's state. A command that writes the state releases the
+/// lock within this time.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The copy, ready to be booted.
+/// A temporary copy of a cluster's state that is ready to be booted.
 #[derive(Debug)]
 pub struct StateCopy {
-    pub(super) copy: TempDir,
-    /// The members, with the addresses of the copy.
+    /// The directory that holds the copy, with one subdirectory per server.
+    pub(super) root: TempDir,
+    /// The members, with the addresses that they have in the copy.
     pub members: Configuration,
-    /// Members that have a directory: those that are started.
+    /// The ids of the members that have a directory. Only these are started.
     pub nodes: Vec<String>,
-    /// Servers with another address in the copy.
+    /// The servers whose address was changed in the copy.
     pub moved: Vec<MovedServer>,
-    /// Ids of the servers that may lead first.
+    /// The ids of the servers that can win the first election.
     pub candidates: Vec<String>,
-    /// The highest unsafe head, and its bytes.
+    /// The highest unsafe head, with its encoded envelope.
     pub head: Option<(Head, Vec<u8>)>,
-    /// Whether any server has written to it since it was generated.
-    pub(super) has_run: bool,
-    /// The outlook that `verify` has for a start.
+    /// Whether any server has written to the state since it was generated.
+    pub(super) has_been_used: bool,
+    /// The startup forecast from `verify`.
     pub outlook: verify::Outlook,
-    /// Errors that `verify` finds before anything is started.
+    /// The errors that `verify` finds before anything is started.
     pub errors: Vec<String>,
     /// The latest configuration of each server that has been used, with the addresses of the copy.
     /// One that differs from `members` is outdated or may be uncommitted.
     pub(super) stored_configurations: Vec<Configuration>,
-    /// Warnings that `verify` finds before anything is started.
+    /// The warnings that `verify` finds before anything is started.
     pub(crate) warnings: Vec<Finding>,
     /// The reason why the unsafe head cannot be decoded. If it is set, `head` is `None` although
     /// the state may have one.
@@ -54,85 +58,46 @@ pub struct StateCopy {
 }
 
 impl StateCopy {
-    /// Copies the state in `path`, a directory with a directory for each server, or one server's.
-    /// The original is locked meanwhile and not changed.
+    /// Copies the state in `path`, which is one server's directory or contains a directory for each
+    /// server.
+    ///
+    /// The original is locked while it is read, and is never changed.
     pub fn copy(path: &Path) -> Result<StateCopy, Error> {
         let servers = Servers::find(path)?;
-        let copy = temp_dir().map_err(Error::Copy)?;
+        let root = create_temp_dir().map_err(Error::Copy)?;
         let locks = servers
             .dirs()
             .iter()
-            .map(lock)
+            .map(wait_for_shared_lock)
             .collect::<Result<Vec<_>, _>>()?;
         for dir in servers.dirs() {
-            copy_state(dir, &copy.path().join(dir.id())).map_err(Error::Copy)?;
+            copy_state(dir, &root.path().join(dir.id())).map_err(Error::Copy)?;
         }
-        // Of the original, because the copy has only what raft reads.
+
+        // The original is verified, because the copy contains only the files that Raft reads.
         let report = verify(path, None, &())?;
         let members = report.members().ok_or_else(|| Error::NoMembers {
             path: path.to_owned(),
         })?;
-        let members = members.configuration.as_ref();
-        let moved = moves(members, |server| {
-            report.nodes.iter().any(|node| node.id == server.id)
-        });
-        let staged = StateCopy::new(copy, &report, members, moved);
+        let state = StateCopy::from_report(root, &report, members.configuration.as_ref());
         drop(locks);
-        if staged.nodes.is_empty() {
-            let members = staged
-                .members
-                .servers
-                .iter()
-                .map(|server| server.id.as_str())
-                .collect::<Vec<_>>()
-                .join(", ");
-            return Err(Error::NoNode {
-                path: path.to_owned(),
-                members,
-            });
-        }
-        let voters = || staged.members.voters();
-        let here = voters()
-            .filter(|voter| staged.nodes.contains(&voter.id))
-            .count();
-        let (count, quorum) = (voters().count(), staged.members.quorum());
-        if here < quorum {
-            return Err(Error::TooFew {
-                path: path.to_owned(),
-                here,
-                voters: count,
-                quorum,
-            });
-        }
-        for id in staged.nodes.iter().filter(|_| !staged.moved.is_empty()) {
-            rename(
-                &StateDir::new(staged.directory(id)),
-                staged.moved.as_slice(),
-            )?;
-        }
-        Ok(staged)
+
+        state.ensure_quorum_is_present(path)?;
+        state.rewrite_addresses()?;
+        Ok(state)
     }
 
-    fn new(
-        copy: TempDir,
-        report: &verify::Report,
-        members: &Configuration,
-        moved: Vec<MovedServer>,
-    ) -> StateCopy {
+    /// Describes the copy in `root`, given the report on the original. The addresses in the copied
+    /// files are not rewritten yet.
+    fn from_report(root: TempDir, report: &verify::Report, members: &Configuration) -> StateCopy {
+        let moved = plan_address_changes(members, |server| has_directory(report, &server.id));
         let nodes = members
             .servers
             .iter()
-            .filter(|server| report.nodes.iter().any(|node| node.id == server.id))
+            .filter(|server| has_directory(report, &server.id))
             .map(|server| server.id.clone())
             .collect();
-        let candidates = report.winners.clone().unwrap_or_else(|| {
-            report
-                .nodes
-                .iter()
-                .filter(|node| node.candidacy().will)
-                .map(|node| node.id.clone())
-                .collect()
-        });
+        let candidates = possible_winners(report);
         let (head, head_error) = match read_unsafe_head(report, &candidates) {
             Ok(head) => (head, None),
             Err(reason) => (None, Some(reason)),
@@ -144,38 +109,88 @@ impl StateCopy {
             .filter_map(Node::latest_configuration)
             .map(|latest| with_new_addresses(&latest.configuration, &moved))
             .collect();
+
         StateCopy {
-            copy,
+            root,
             stored_configurations,
             members: with_new_addresses(members, &moved),
             nodes,
             moved,
             candidates,
             head,
-            has_run: !report.nodes.iter().all(Node::is_untouched),
+            has_been_used: !report.nodes.iter().all(Node::is_untouched),
             outlook: report.outlook.clone(),
-            errors: findings_with(report, Severity::Error)
+            errors: findings_with_severity(report, Severity::Error)
                 .map(describe_finding)
                 .collect(),
-            warnings: findings_with(report, Severity::Warning).cloned().collect(),
+            warnings: findings_with_severity(report, Severity::Warning)
+                .cloned()
+                .collect(),
             head_error,
         }
     }
 
-    /// Whether any release could run this job's checks on it.
-    ///
-    /// # Errors
-    /// Fails if no release could do the job with it.
-    pub fn check_for(&self, _: &Job) -> Result<(), Error> {
-        if self.candidates.is_empty() {
-            Err(Error::NoWinner)
-        } else {
-            Ok(())
+    /// Fails unless a quorum of the voters has a directory. The errors name `original_path`.
+    fn ensure_quorum_is_present(&self, original_path: &Path) -> Result<(), Error> {
+        if self.nodes.is_empty() {
+            let member_ids: Vec<&str> = self
+                .members
+                .servers
+                .iter()
+                .map(|server| server.id.as_str())
+                .collect();
+            return Err(Error::NoNode {
+                path: original_path.to_owned(),
+                members: member_ids.join(", "),
+            });
         }
+
+        let present_voter_count = self.present_voter_count();
+        let quorum = self.members.quorum();
+        if present_voter_count < quorum {
+            return Err(Error::TooFew {
+                path: original_path.to_owned(),
+                here: present_voter_count,
+                voters: self.members.voters().count(),
+                quorum,
+            });
+        }
+        Ok(())
     }
 
-    /// Flags of op-conductor that the state is made for: without a head it waits for `handover`.
-    pub(super) fn flags(&self) -> &'static [&'static str] {
+    /// Writes the new addresses of the moved servers into the copied files.
+    fn rewrite_addresses(&self) -> Result<(), Error> {
+        if self.moved.is_empty() {
+            return Ok(());
+        }
+        for id in &self.nodes {
+            rename(&StateDir::new(self.directory(id)), self.moved.as_slice())?;
+        }
+        Ok(())
+    }
+
+    /// Returns the number of voters that have a directory and are therefore started.
+    pub(super) fn present_voter_count(&self) -> usize {
+        self.members
+            .voters()
+            .filter(|voter| self.nodes.contains(&voter.id))
+            .count()
+    }
+
+    /// Checks that a job can run on this state at all, whichever release it tests.
+    ///
+    /// # Errors
+    /// Returns [`Error::NoWinner`] if no server can win an election.
+    pub fn check_for(&self, _job: &Job) -> Result<(), Error> {
+        if self.candidates.is_empty() {
+            return Err(Error::NoWinner);
+        }
+        Ok(())
+    }
+
+    /// Returns the op-conductor flags that this state requires. Without an unsafe head,
+    /// op-conductor must stay paused until `handover`.
+    pub(super) fn required_flags(&self) -> &'static [&'static str] {
         if self.head.is_none() {
             &["--paused"]
         } else {
@@ -183,55 +198,75 @@ impl StateCopy {
         }
     }
 
-    /// The envelope of the head. Without one there is nothing to sequence on, but a stub needs a
-    /// chain.
-    pub(super) fn payload(&self) -> &[u8] {
-        self.head.as_ref().map_or(SAMPLE_HEAD, |(_, bytes)| bytes)
+    /// Returns the encoded envelope of the unsafe head. If the state has none, returns a sample
+    /// block, because a stub always needs a chain.
+    pub(super) fn head_payload(&self) -> &[u8] {
+        self.head
+            .as_ref()
+            .map_or(SAMPLE_HEAD, |(_, payload)| payload)
     }
 
-    /// The directory of a node in the copy.
+    /// Returns the directory of a server in the copy.
     pub fn directory(&self, id: &str) -> PathBuf {
-        self.copy.path().join(id)
+        self.root.path().join(id)
     }
 
-    /// Host and port of a member.
-    pub(super) fn address(&self, id: &str) -> Result<(&str, u16), Error> {
-        let address = self
-            .members
+    /// Returns the address that a member has in the copy.
+    pub(super) fn address(&self, id: &str) -> Result<RaftAddress<'_>, Error> {
+        self.members
             .server(id)
-            .and_then(|server| split(&server.address));
-        address.ok_or_else(|| Error::NoAddress {
-            node: id.to_owned(),
-        })
+            .and_then(|server| RaftAddress::parse(&server.address))
+            .ok_or_else(|| Error::NoAddress {
+                node: id.to_owned(),
+            })
     }
 }
 
-/// A lock that other readers have too; who writes keeps it for a moment, and a server while it
-/// runs.
-fn lock(dir: &StateDir) -> Result<StateLock, Error> {
-    let end = Instant::now() + PATIENCE;
+/// Takes a shared lock on a server's state.
+///
+/// A command that writes the state holds its lock only briefly, but a running server never releases
+/// it.
+fn wait_for_shared_lock(dir: &StateDir) -> Result<StateLock, Error> {
+    let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
-        match lock_shared(dir)? {
-            Some(lock) => return Ok(lock),
-            None if Instant::now() > end => {
-                return Err(Error::InUse {
-                    path: dir.path().to_owned(),
-                });
-            }
-            None => std::thread::sleep(POLL),
+        if let Some(lock) = lock_shared(dir)? {
+            return Ok(lock);
         }
+        if Instant::now() > deadline {
+            return Err(Error::InUse {
+                path: dir.path().to_owned(),
+            });
+        }
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-/// Returns a finding as one line.
+/// Formats a finding as one line: its id, its location if it has one, and its message.
 pub(super) fn describe_finding(finding: &Finding) -> String {
-    let place = finding.place.to_string();
-    let place = if place.is_empty() {
-        place
+    let location = finding.place.to_string();
+    if location.is_empty() {
+        format!("{}: {}", finding.id, finding.message)
     } else {
-        format!(" ({place})")
-    };
-    format!("{}{place}: {}", finding.id, finding.message)
+        format!("{} ({location}): {}", finding.id, finding.message)
+    }
+}
+
+fn has_directory(report: &verify::Report, id: &str) -> bool {
+    report.nodes.iter().any(|node| node.id == id)
+}
+
+/// Returns the ids of the servers that can win the first election. If `verify` cannot tell, every
+/// server that will campaign counts.
+fn possible_winners(report: &verify::Report) -> Vec<String> {
+    if let Some(winners) = &report.winners {
+        return winners.clone();
+    }
+    report
+        .nodes
+        .iter()
+        .filter(|node| node.candidacy().will)
+        .map(|node| node.id.clone())
+        .collect()
 }
 
 fn with_new_addresses(configuration: &Configuration, moved: &[MovedServer]) -> Configuration {
@@ -242,7 +277,10 @@ fn with_new_addresses(configuration: &Configuration, moved: &[MovedServer]) -> C
         .collect()
 }
 
-fn findings_with(report: &verify::Report, severity: Severity) -> impl Iterator<Item = &Finding> {
+fn findings_with_severity(
+    report: &verify::Report,
+    severity: Severity,
+) -> impl Iterator<Item = &Finding> {
     report
         .findings
         .iter()
@@ -265,23 +303,15 @@ fn read_unsafe_head(
     let highest = servers
         .iter()
         .filter_map(|node| Some((*node, node.head?)))
-        .max_by_key(|(_, head)| head.head.number);
+        .max_by_key(|(_, stored)| stored.head.number);
 
     // An undecodable command after the last known block may be a block of a newer fork.
-    let head_index = highest.map_or(0, |(_, head)| head.index);
-    let undecodable = report.findings.iter().find(|finding| {
-        let place = &finding.place;
-        finding.is(FindingId::CommandNotAPayload)
-            && place
-                .last_index
-                .or(place.first_index)
-                .is_none_or(|index| index >= head_index)
-            && place
-                .node
-                .as_ref()
-                .is_none_or(|id| servers.iter().any(|node| node.id == *id))
-    });
-    if let Some(finding) = undecodable {
+    let head_index = highest.map_or(0, |(_, stored)| stored.index);
+    if let Some(finding) = report
+        .findings
+        .iter()
+        .find(|finding| reports_undecodable_command(finding, &servers, head_index))
+    {
         return Err(describe_finding(finding));
     }
 
@@ -289,7 +319,7 @@ fn read_unsafe_head(
         return Ok(None);
     };
     match read_envelope(node, stored) {
-        Some(bytes) => Ok(Some((stored.head, bytes))),
+        Some(payload) => Ok(Some((stored.head, payload))),
         None => Err(format!(
             "entry {} of {} cannot be read",
             stored.index, node.id
@@ -297,26 +327,37 @@ fn read_unsafe_head(
     }
 }
 
+/// Returns whether `finding` reports a command that is not a block, on one of `servers`, at
+/// `min_index` or later.
+///
+/// A finding without an index or without a server matches any.
+fn reports_undecodable_command(finding: &Finding, servers: &[&Node], min_index: u64) -> bool {
+    let location = &finding.place;
+    let is_in_range = location
+        .last_index
+        .or(location.first_index)
+        .is_none_or(|index| index >= min_index);
+    let is_on_server = location
+        .node
+        .as_ref()
+        .is_none_or(|id| servers.iter().any(|node| node.id == *id));
+    finding.is(FindingId::CommandNotAPayload) && is_in_range && is_on_server
+}
+
+/// Reads the encoded envelope of a server's unsafe head from its latest snapshot or from its log.
 fn read_envelope(node: &Node, stored: StoredHead) -> Option<Vec<u8>> {
     if stored.in_snapshot {
-        fs::read(
-            node.path
-                .join(SNAPSHOTS_DIR)
-                .join(&node.snapshots.listed.first()?.id)
-                .join(STATE_FILE),
-        )
-        .ok()
-    } else {
-        Some(
-            Entries::open(&node.path, Index(stored.index))
-                .ok()?
-                .one()
-                .next_log()
-                .ok()??
-                .data?
-                .into_owned(),
-        )
+        let snapshot = node.snapshots.listed.first()?;
+        let path = node
+            .path
+            .join(SNAPSHOTS_DIR)
+            .join(&snapshot.id)
+            .join(STATE_FILE);
+        return fs::read(path).ok();
     }
+    let mut entries = Entries::open(&node.path, Index(stored.index)).ok()?.one();
+    let entry = entries.next_log().ok()??;
+    Some(entry.data?.into_owned())
 }
 
 #[cfg(test)]
@@ -328,35 +369,38 @@ mod tests {
     use crate::raft::META_FILE;
     use crate::state::dir::LOG_FILE;
 
-    fn generated(nodes: &str) -> TempDir {
-        let spec = ClusterSpec::parse(&SpecText::new(nodes, "a,b,c", "b")).unwrap();
+    /// Generates the state of the servers `a`, `b` and `c` at these addresses, with `b` as the
+    /// initial leader.
+    fn generate_cluster(addresses: &str) -> TempDir {
+        let spec = ClusterSpec::parse(&SpecText::new(addresses, "a,b,c", "b")).unwrap();
         let directory = tempfile::tempdir().unwrap();
         let root = crate::durable::Root::open(directory.path(), None, Duration::ZERO).unwrap();
-        generate::write(
-            &Plan::new(&spec).with_payload(crate::gate::SAMPLE_HEAD),
-            root,
-            &WriteOptions::default(),
-        )
-        .unwrap();
+        let plan = Plan::new(&spec).with_payload(SAMPLE_HEAD);
+        generate::write(&plan, root, &WriteOptions::default()).unwrap();
         directory
     }
 
     #[test]
-    fn a_moved_copy_is_the_same_cluster_and_the_original_is_as_it_was() {
-        let directory = generated("10.0.0.1:50050,10.0.0.2:50051,c.example:50052");
-        let before = fs::read(directory.path().join("b").join(LOG_FILE)).unwrap();
-        let staged = StateCopy::copy(directory.path()).unwrap();
+    fn addresses_change_in_the_copy_but_not_in_the_original() {
+        let original = generate_cluster("10.0.0.1:50050,10.0.0.2:50051,c.example:50052");
+        let log_path = original.path().join("b").join(LOG_FILE);
+        let log_before = fs::read(&log_path).unwrap();
+
+        let state = StateCopy::copy(original.path()).unwrap();
+
+        assert_eq!(fs::read(&log_path).unwrap(), log_before);
+        assert_eq!(state.candidates, ["b"]);
+        assert_eq!(state.errors, Vec::<String>::new());
+        assert_eq!(state.head.as_ref().unwrap().1, SAMPLE_HEAD);
         assert_eq!(
-            fs::read(directory.path().join("b").join(LOG_FILE)).unwrap(),
-            before
+            state.address("b").unwrap(),
+            RaftAddress {
+                host: "server-2.gate.test",
+                port: 50051
+            }
         );
-        assert_eq!(
-            (staged.candidates.clone(), staged.errors.clone()),
-            (vec!["b".to_owned()], vec![])
-        );
-        assert_eq!(staged.head.as_ref().unwrap().1, crate::gate::SAMPLE_HEAD);
-        assert_eq!(staged.address("b").unwrap(), ("server-2.gate.test", 50051));
-        let report = verify(staged.copy.path(), None, &()).unwrap();
+
+        let report = verify(state.root.path(), None, &()).unwrap();
         for node in &report.nodes {
             let latest = node.latest_configuration().unwrap().configuration;
             let addresses: Vec<&str> = latest
@@ -378,16 +422,18 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_are_moved_too() {
-        let directory = generated("10.0.0.1:50050,10.0.0.2:50050,10.0.0.3:50050");
-        let snapshot = directory.path().join("a").join(SNAPSHOTS_DIR).join("1-2-3");
+    fn addresses_change_in_copied_snapshots() {
+        let original = generate_cluster("10.0.0.1:50050,10.0.0.2:50050,10.0.0.3:50050");
+        let snapshot = original.path().join("a").join(SNAPSHOTS_DIR).join("1-2-3");
         fs::create_dir_all(&snapshot).unwrap();
         let meta = r#"{"Version":1,"ID":"1-2-3","Index":2,"Term":1,"Peers":"","Configuration":{"Servers":[{"Suffrage":0,"ID":"a","Address":"10.0.0.1:50050"}]},"ConfigurationIndex":1,"Size":1,"CRC":"AAAAAAAAAAA="}"#;
         fs::write(snapshot.join(META_FILE), meta).unwrap();
         fs::write(snapshot.join(STATE_FILE), "x").unwrap();
-        let staged = StateCopy::copy(directory.path()).unwrap();
+
+        let state = StateCopy::copy(original.path()).unwrap();
+
         let copied =
-            crate::state::snapshots::list(&staged.directory("a").join(SNAPSHOTS_DIR)).unwrap();
+            crate::state::snapshots::list(&state.directory("a").join(SNAPSHOTS_DIR)).unwrap();
         assert_eq!(
             copied.listed[0].configuration.servers[0].address,
             "server-1.gate.test:50050"
@@ -396,18 +442,18 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_is_read_is_copied_and_one_that_is_used_is_not() {
-        let directory = generated("a:1,b:1,c:1");
-        let dir = StateDir::new(directory.path().join("c"));
-        let read = lock_shared(&dir).unwrap();
-        assert!(StateCopy::copy(directory.path()).is_ok());
-        drop(read);
-        let held = crate::state::lock(&[dir], Duration::ZERO).unwrap();
-        let error = StateCopy::copy(directory.path()).unwrap_err();
-        assert!(
-            matches!(error, Error::InUse { .. }) && !error.is_refusal(),
-            "{error}"
-        );
-        drop(held);
+    fn copy_tolerates_a_shared_lock_but_not_an_exclusive_one() {
+        let original = generate_cluster("a:1,b:1,c:1");
+        let dir = StateDir::new(original.path().join("c"));
+
+        let shared_lock = lock_shared(&dir).unwrap();
+        assert!(StateCopy::copy(original.path()).is_ok());
+        drop(shared_lock);
+
+        let exclusive_lock = crate::state::lock(&[dir], Duration::ZERO).unwrap();
+        let error = StateCopy::copy(original.path()).unwrap_err();
+        assert!(matches!(error, Error::InUse { .. }), "{error}");
+        assert!(!error.is_refusal(), "{error}");
+        drop(exclusive_lock);
     }
 }

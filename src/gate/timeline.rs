@@ -1,58 +1,64 @@
-//! Events of each server, in the order of time: for those who want to see a run.
+//! The timeline of a run: when each server started, stopped, changed its Raft role, sequenced or
+//! committed a block.
 
 use serde::Serialize;
 
-/// One moment of one server.
+/// An event of one server.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[non_exhaustive]
-pub struct Moment {
-    /// When, by the clock of the one who saw it: the daemon's, or ours for what we did.
+pub struct TimelineEvent {
+    /// The time of the event, by the daemon's clock for a logged event, and by the local clock for
+    /// an action of the gate.
     pub time: jiff::Timestamp,
-    /// Id of the server.
+    /// The id of the server.
     pub server: String,
-    /// The event.
+    /// The kind of event, with its details.
     #[serde(flatten)]
-    pub what: Happened,
+    pub what: TimelineEventKind,
 }
 
-/// An event of a server.
+/// The kinds of [`TimelineEvent`].
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(tag = "event", rename_all = "kebab-case")]
 #[non_exhaustive]
-pub enum Happened {
-    /// Its container was started, of this image.
+pub enum TimelineEventKind {
+    /// The server's container was started.
     Started {
-        /// Name of the image.
+        /// The name of the container's image.
         image: String,
     },
-    /// Its container was stopped.
+    /// The server's container was stopped.
     Stopped,
-    /// Raft waits for a leader, or follows one.
+    /// The server became a follower.
     Follower,
-    /// Raft asks for votes.
+    /// The server became a candidate.
     Candidate,
-    /// Raft leads.
+    /// The server became the leader.
     Leader,
-    /// Its sequencer was started.
+    /// The server's sequencer was started.
     Sequencing,
-    /// Its sequencer was stopped.
+    /// The server's sequencer was stopped.
     SequencingStopped,
-    /// It committed this block.
+    /// The server committed a block.
     Committed {
-        /// Number of the block.
+        /// The number of the block.
         block: u64,
     },
 }
 
-/// The state that a line of raft's own log says that raft entered: the truth, which polling would miss.
-pub(super) fn entered(text: &str) -> Option<Happened> {
-    // The oracle's events say the same again.
-    let state = text.split_once("entering ")?.1.split_once(" state")?.0;
+/// Parses a log line of hashicorp/raft such as `entering leader state`. Unlike polling, these lines
+/// miss no transition.
+pub(super) fn parse_raft_state_change(line: &str) -> Option<TimelineEventKind> {
+    // The oracle repeats each transition as a JSON event, which must not count twice.
+    if line.starts_with('{') {
+        return None;
+    }
+    let (_, rest) = line.split_once("entering ")?;
+    let (state, _) = rest.split_once(" state")?;
     match state {
-        _ if text.starts_with('{') => None,
-        "follower" => Some(Happened::Follower),
-        "candidate" => Some(Happened::Candidate),
-        "leader" => Some(Happened::Leader),
+        "follower" => Some(TimelineEventKind::Follower),
+        "candidate" => Some(TimelineEventKind::Candidate),
+        "leader" => Some(TimelineEventKind::Leader),
         _ => None,
     }
 }
@@ -61,21 +67,21 @@ pub(super) fn entered(text: &str) -> Option<Happened> {
 ///
 /// A server that was not stopped counts until `end`.
 pub(super) fn longest_uptime(
-    timeline: &[Moment],
+    timeline: &[TimelineEvent],
     image: &str,
     end: jiff::Timestamp,
 ) -> Option<u64> {
     let mut longest = None;
     for (index, start) in timeline.iter().enumerate() {
-        if !matches!(&start.what, Happened::Started { image: started } if started == image) {
+        if !matches!(&start.what, TimelineEventKind::Started { image: started } if started == image)
+        {
             continue;
         }
         let stop = timeline[index..]
             .iter()
-            .find(|event| event.server == start.server && event.what == Happened::Stopped);
-        let uptime = stop
-            .map_or(end, |stop| stop.time)
-            .duration_since(start.time);
+            .find(|event| event.server == start.server && event.what == TimelineEventKind::Stopped);
+        let stop_time = stop.map_or(end, |stop| stop.time);
+        let uptime = stop_time.duration_since(start.time);
         longest = longest.max(u64::try_from(uptime.as_secs()).ok());
     }
     longest
@@ -85,63 +91,71 @@ pub(super) fn longest_uptime(
 mod tests {
     use super::*;
 
+    fn parse_with_timestamp(message: &str) -> Option<TimelineEventKind> {
+        parse_raft_state_change(&format!("2026-11-23T05:28:41.049Z {message}"))
+    }
+
+    fn event_at(second: i64, kind: TimelineEventKind) -> TimelineEvent {
+        TimelineEvent {
+            time: jiff::Timestamp::from_second(second).unwrap(),
+            server: "a".to_owned(),
+            what: kind,
+        }
+    }
+
+    fn started(image: &str) -> TimelineEventKind {
+        TimelineEventKind::Started {
+            image: image.to_owned(),
+        }
+    }
+
     #[test]
-    fn raft_s_log_says_who_entered_which_state() {
-        let state = |text: &str| entered(&format!("2026-11-23T05:28:41.049Z {text}"));
+    fn state_changes_are_parsed_from_raft_log_lines() {
         assert_eq!(
-            state("[INFO]  raft: entering leader state: leader=\"Node\""),
-            Some(Happened::Leader)
+            parse_with_timestamp("[INFO]  raft: entering leader state: leader=\"Node\""),
+            Some(TimelineEventKind::Leader)
         );
         assert_eq!(
-            state("[INFO]  raft: entering candidate state: node=\"Node\""),
-            Some(Happened::Candidate)
+            parse_with_timestamp("[INFO]  raft: entering candidate state: node=\"Node\""),
+            Some(TimelineEventKind::Candidate)
         );
         assert_eq!(
-            state("[INFO]  raft: entering follower state: follower=\"Node\""),
-            Some(Happened::Follower)
+            parse_with_timestamp("[INFO]  raft: entering follower state: follower=\"Node\""),
+            Some(TimelineEventKind::Follower)
         );
         assert_eq!(
-            state("[WARN]  raft: heartbeat timeout reached, starting election"),
+            parse_with_timestamp("[WARN]  raft: heartbeat timeout reached, starting election"),
             None
         );
-        assert_eq!(entered("{\"event\":\"entering leader state\"}"), None);
+        assert_eq!(
+            parse_raft_state_change("{\"event\":\"entering leader state\"}"),
+            None
+        );
     }
 
     #[test]
     fn uptime_counts_one_run_of_the_tested_image() {
-        let mut timeline = Vec::new();
-        for (second, image) in [
-            (0, Some("old")),
-            (50, None),
-            (51, Some("new")),
-            (58, None),
-            (60, Some("new")),
-        ] {
-            let what = image.map_or(Happened::Stopped, |image| Happened::Started {
-                image: image.to_owned(),
-            });
-            timeline.push(Moment {
-                time: jiff::Timestamp::from_second(second).unwrap(),
-                server: "a".to_owned(),
-                what,
-            });
-        }
+        let timeline = [
+            event_at(0, started("old")),
+            event_at(50, TimelineEventKind::Stopped),
+            event_at(51, started("new")),
+            event_at(58, TimelineEventKind::Stopped),
+            event_at(60, started("new")),
+        ];
         let end = jiff::Timestamp::from_second(63).unwrap();
         assert_eq!(longest_uptime(&timeline, "new", end), Some(7));
         assert_eq!(longest_uptime(&timeline, "other", end), None);
     }
 
     #[test]
-    fn a_moment_is_flat_in_json() {
-        let time = "2026-11-23T05:28:41Z".parse().unwrap();
-        let moment = Moment {
-            time,
+    fn event_serializes_as_a_flat_object() {
+        let event = TimelineEvent {
+            time: "2026-11-23T05:28:41Z".parse().unwrap(),
             server: "a".to_owned(),
-            what: Happened::Committed { block: 7 },
+            what: TimelineEventKind::Committed { block: 7 },
         };
-        let json = serde_json::to_string(&moment).unwrap();
         assert_eq!(
-            json,
+            serde_json::to_string(&event).unwrap(),
             r#"{"time":"2026-11-23T05:28:41Z","server":"a","event":"committed","block":7}"#
         );
     }

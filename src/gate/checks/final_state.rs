@@ -5,8 +5,8 @@ use tempfile::TempDir;
 
 use super::{CheckContext, CheckResult, fail};
 use crate::gate::Error;
-use crate::gate::cleanup::temp_dir;
 use crate::gate::state_copy::describe_finding;
+use crate::gate::temp_dirs::create_temp_dir;
 use crate::report::{Severity, with_sources};
 use crate::verify::{self, Report};
 
@@ -33,18 +33,19 @@ impl CheckContext<'_> {
 
     /// Copies the directories of all servers into a temporary directory.
     pub(super) async fn copy_cluster_state(&self) -> Result<TempDir, Error> {
-        let directory = temp_dir()?;
+        let directory = create_temp_dir()?;
         let root = directory.path();
         try_join_all(
-            self.staged
+            self.state
                 .nodes
                 .iter()
-                .map(|id| async move { self.nodes.copy_out(id, &root.join(id)).await }),
+                .map(|id| async move { self.cluster.copy_out(id, &root.join(id)).await }),
         )
         .await?;
         Ok(directory)
     }
 
+    /// Fails if `verify` reports an error, or if a server lacks the last committed block.
     fn evaluate_report(&self, report: &Report) -> CheckResult {
         if let Some(error) = report
             .findings
@@ -57,7 +58,7 @@ impl CheckContext<'_> {
             return fail("no block was committed");
         };
         // Real op-nodes keep producing blocks while the state is copied.
-        let allows_newer = self.nodes.make_blocks();
+        let allows_newer = self.cluster.has_real_stack();
         for node in &report.nodes {
             let has_block = node.head.is_some_and(|stored| {
                 stored.head == expected || (allows_newer && stored.head.number > expected.number)

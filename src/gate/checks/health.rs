@@ -4,27 +4,30 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-use super::{CheckContext, CheckError, CheckResult, SETTLE, ensure_running, fail};
+use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
 
 /// Time between two blocks of the soak test.
 const SOAK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl CheckContext<'_> {
-    /// Waits until every server reports that its sequencer is healthy. Every RPC server must already be up.
+    /// Waits until every server reports that its sequencer is healthy. Every RPC server must
+    /// already be up.
     pub(super) async fn check_health(&self) -> CheckResult {
         if !self.can_be_healthy() {
             return Err(CheckError::Skipped(
                 "a single op-node has no peers, so it cannot be healthy".to_owned(),
             ));
         }
-        // Every release reports `true` until its first health check has run, one interval after the RPC server
-        // starts. (op-conductor/conductor/service.go NewOpConductor, health/monitor.go loop)
-        sleep(SETTLE).await;
+        // Every release reports `true` until its first health check has run, one interval after the
+        // RPC server starts. (op-conductor/conductor/service.go NewOpConductor,
+        // health/monitor.go loop)
+        sleep(SETTLE_TIME).await;
         self.wait_until_healthy().await?;
         Ok("all servers report healthy".to_owned())
     }
 
-    /// Commits blocks for the time given by `--soak`, and checks that the servers keep running and end healthy.
+    /// Commits blocks for the time given by `--soak`, and checks that the servers keep running and
+    /// end healthy.
     pub(super) async fn check_soak(&mut self) -> CheckResult {
         let duration = self.options.soak.unwrap_or_default();
         let start = Instant::now();
@@ -40,7 +43,8 @@ impl CheckContext<'_> {
         }
     }
 
-    /// Returns the number of the last committed block.
+    /// Commits blocks for `duration`, checks the servers' health, and returns the number of the
+    /// last block.
     async fn soak(&mut self, duration: Duration) -> CheckResult<u64> {
         let start = Instant::now();
         let last_block = loop {
@@ -51,35 +55,37 @@ impl CheckContext<'_> {
             }
             sleep(SOAK_INTERVAL).await;
         };
-        if self.job.from().has_conductor() && self.can_be_healthy() {
+        if self.job.initial_target().has_conductor() && self.can_be_healthy() {
             self.wait_until_healthy().await?;
         }
-        ensure_running(&self.nodes).await?;
+        ensure_running(&self.cluster).await?;
         Ok(last_block)
     }
 
     /// Returns false for a single real op-node, which never reaches the minimum peer count of 1.
     fn can_be_healthy(&self) -> bool {
-        !self.nodes.make_blocks() || self.staged.nodes.len() > 1
+        !self.cluster.has_real_stack() || self.state.nodes.len() > 1
     }
 
+    /// Waits until every server reports a healthy sequencer. Each server gets the full timeout.
     async fn wait_until_healthy(&self) -> CheckResult<()> {
-        for id in &self.staged.nodes {
-            let healthy = self.poll(|| async {
-                Ok(self
-                    .nodes
-                    .is_healthy(id)
-                    .await
-                    .ok()
-                    .filter(|healthy| *healthy))
-            });
-            if healthy.await?.is_some() {
+        for id in &self.state.nodes {
+            let became_healthy = self
+                .poll(|| async {
+                    let is_healthy = self.cluster.is_healthy(id).await.unwrap_or(false);
+                    Ok(is_healthy.then_some(()))
+                })
+                .await?
+                .is_some();
+            if became_healthy {
                 continue;
             }
-            if let Err(error) = self.nodes.is_healthy(id).await {
+
+            // Polling ignores errors, so one more call shows whether the RPC server is at fault.
+            if let Err(error) = self.cluster.is_healthy(id).await {
                 return Err(self.call_error(error).await);
             }
-            let log_line = self.nodes.exit_reason(id).await?;
+            let log_line = self.cluster.exit_reason(id).await?;
             return fail(format!(
                 "{id} did not report healthy within {} s; it logged: {log_line}",
                 self.timeout_secs()

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use crate::gate::job::Job;
 use crate::gate::options::{GateOptions, Stack};
-use crate::gate::target::Job;
 
 /// The direction in which servers are replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -12,7 +12,8 @@ pub(crate) enum Direction {
     Rollback,
 }
 
-/// A check of the gate. Its `Display` form is the stable name that reports and docs/reference/gate-checks.md use.
+/// A check of the gate. Its `Display` form is the stable name that reports and
+/// docs/reference/gate-checks.md use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CheckKind {
     State,
@@ -76,7 +77,7 @@ impl CheckKind {
             | CheckKind::NewHealth
             | CheckKind::Sequencing
             | CheckKind::Snapshot
-            | CheckKind::NewSnapshot => job.from().has_conductor(),
+            | CheckKind::NewSnapshot => job.initial_target().has_conductor(),
             CheckKind::Chain | CheckKind::Transfer | CheckKind::Failover | CheckKind::Restored => {
                 options.stack == Stack::Real
             }

@@ -10,6 +10,7 @@ mod start;
 mod state;
 mod upgrade;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 pub(super) use kind::plan;
@@ -19,19 +20,19 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 pub(super) use upgrade::SNAPSHOT_FLAGS;
 
-use super::cluster::Campaign;
-use super::conductor_cluster::Conductors;
+use super::cluster::{Campaign, UnexpectedExit};
+use super::conductor_cluster::ConductorCluster;
 use super::conductor_image::ConductorImage;
+use super::job::Job;
 use super::options::GateOptions;
 use super::state_copy::StateCopy;
-use super::target::Job;
-use super::{Error, wait};
+use super::{Error, poll_until};
 use crate::payload::Head;
 use crate::report::with_sources;
 
 /// Time in which every server runs a health check (one per second) and receives the committed
 /// entries.
-const SETTLE: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// The ways in which a check does not pass.
 #[derive(Debug)]
@@ -67,55 +68,68 @@ impl CheckError {
 /// The result of a check. By default, success carries a description of what was observed.
 pub(super) type CheckResult<T = String> = Result<T, CheckError>;
 
+/// Returns a [`CheckError::Failed`], which blames the release.
 fn fail<T>(reason: impl Into<String>) -> CheckResult<T> {
     Err(CheckError::Failed(reason.into()))
 }
 
+/// A server that was replaced with another release.
+struct ReplacedServer {
+    id: String,
+    /// The directory whose subdirectory `id` holds the state that the previous release left.
+    state_root: TempDir,
+}
+
+impl ReplacedServer {
+    fn state_dir(&self) -> PathBuf {
+        self.state_root.path().join(&self.id)
+    }
+}
+
 /// A running cluster, and what the checks have observed so far.
 pub(super) struct CheckContext<'a> {
-    staged: &'a StateCopy,
+    state: &'a StateCopy,
     job: &'a Job,
     /// The release that starts on the state.
     old_program: &'a ConductorImage,
     /// The release that an upgrade installs. Without an upgrade, it is the same as `old_program`.
     new_program: &'a ConductorImage,
     options: GateOptions,
-    pub nodes: Conductors,
+    pub cluster: ConductorCluster,
     /// The first leader. `boot` sets it.
     first_leader: Option<Campaign>,
     /// The time at which the first leader was observed.
     elected_at: Instant,
     /// The envelope of the last committed block. `next-block` sets it.
-    tip: Option<Vec<u8>>,
+    last_payload: Option<Vec<u8>>,
     /// The servers that the current round has yet to replace, in order.
     to_replace: Vec<String>,
-    /// The servers that the current round has replaced, each with the state that the previous
-    /// release left.
-    replaced: Vec<(String, TempDir)>,
+    /// The servers that the current round has replaced.
+    replaced: Vec<ReplacedServer>,
     /// The logs of the isolated servers of a failed `own-log` check.
     pub isolated_logs: String,
 }
 
 impl<'a> CheckContext<'a> {
-    /// Creates the context for servers that have just been started. `programs` is the old and the
-    /// new release.
+    /// Creates the context for servers that have just been started.
     pub(super) fn new(
-        staged: &'a StateCopy,
+        state: &'a StateCopy,
         job: &'a Job,
-        programs: (&'a ConductorImage, &'a ConductorImage),
+        old_program: &'a ConductorImage,
+        new_program: &'a ConductorImage,
         options: GateOptions,
-        nodes: Conductors,
+        cluster: ConductorCluster,
     ) -> CheckContext<'a> {
         CheckContext {
-            staged,
+            state,
             job,
-            old_program: programs.0,
-            new_program: programs.1,
+            old_program,
+            new_program,
             options,
-            nodes,
+            cluster,
             first_leader: None,
             elected_at: Instant::now(),
-            tip: None,
+            last_payload: None,
             to_replace: Vec::new(),
             replaced: Vec::new(),
             isolated_logs: String::new(),
@@ -125,7 +139,7 @@ impl<'a> CheckContext<'a> {
     /// Runs one check of the [`plan`]. No earlier check may have failed.
     pub(super) async fn run(&mut self, check: CheckKind) -> CheckResult {
         match check {
-            CheckKind::State => check_state(self.staged, self.job),
+            CheckKind::State => check_state(self.state, self.job),
             CheckKind::Boot => self.check_boot().await,
             CheckKind::FirstLeader => self.check_first_leader().await,
             CheckKind::Members => self.check_members().await,
@@ -168,8 +182,9 @@ impl<'a> CheckContext<'a> {
         }
     }
 
+    /// Returns the last block that a check committed.
     fn last_block(&self) -> Option<Head> {
-        Head::peek(self.tip.as_deref()?).ok()
+        Head::peek(self.last_payload.as_deref()?).ok()
     }
 
     fn timeout_secs(&self) -> u64 {
@@ -179,7 +194,7 @@ impl<'a> CheckContext<'a> {
     /// Returns whether the leader should start its sequencer. Raft alone and a paused op-conductor
     /// do not.
     fn expects_sequencer(&self) -> bool {
-        self.job.from().has_conductor() && self.staged.head.is_some()
+        self.job.initial_target().has_conductor() && self.state.head.is_some()
     }
 
     /// Returns the name of the leader's role, for messages.
@@ -194,9 +209,9 @@ impl<'a> CheckContext<'a> {
     /// Returns the leader. If a sequencer is expected, the leader's must be the only active one.
     async fn working_leader(&self) -> CheckResult<Option<String>> {
         if self.expects_sequencer() {
-            Ok(self.nodes.sequencing_leader().await?)
+            Ok(self.cluster.sequencing_leader().await?)
         } else {
-            Ok(self.nodes.leader().await?)
+            Ok(self.cluster.leader().await?)
         }
     }
 
@@ -220,15 +235,11 @@ impl<'a> CheckContext<'a> {
     /// Waits until a server other than `previous` is the working leader. `event` is what happened
     /// to `previous`.
     async fn wait_for_next_leader(&self, previous: &str, event: &str) -> CheckResult {
-        self.require(
-            &format!("{previous} {event}, and no other server took over"),
-            || async {
-                Ok(self
-                    .working_leader()
-                    .await?
-                    .filter(|leader| leader != previous))
-            },
-        )
+        let failure = format!("{previous} {event}, and no other server took over");
+        self.require(&failure, || async {
+            let leader = self.working_leader().await?;
+            Ok(leader.filter(|leader| leader != previous))
+        })
         .await
     }
 
@@ -250,8 +261,8 @@ impl<'a> CheckContext<'a> {
     where
         F: Future<Output = CheckResult<Option<T>>>,
     {
-        wait(self.options.timeout, || async {
-            ensure_running(&self.nodes).await?;
+        poll_until(self.options.timeout, || async {
+            ensure_running(&self.cluster).await?;
             probe().await
         })
         .await
@@ -263,7 +274,7 @@ impl<'a> CheckContext<'a> {
             return CheckError::Inconclusive(error);
         }
         // A crash explains more than the connection error that it causes.
-        match ensure_running(&self.nodes).await {
+        match ensure_running(&self.cluster).await {
             Ok(()) => CheckError::Failed(with_sources(&error)),
             Err(crash) => crash,
         }
@@ -271,12 +282,10 @@ impl<'a> CheckContext<'a> {
 }
 
 /// Fails if a server has exited without being stopped.
-async fn ensure_running(nodes: &Conductors) -> CheckResult<()> {
-    match nodes.find_exited().await? {
-        Some((id, code)) => fail(format!(
-            "{id} exited with code {code}: {}",
-            nodes.exit_reason(&id).await?
-        )),
-        None => Ok(()),
-    }
+async fn ensure_running(cluster: &ConductorCluster) -> CheckResult<()> {
+    let Some(UnexpectedExit { id, code }) = cluster.find_unexpected_exit().await? else {
+        return Ok(());
+    };
+    let reason = cluster.exit_reason(&id).await?;
+    fail(format!("{id} exited with code {code}: {reason}"))
 }

@@ -7,17 +7,16 @@
 
 use std::path::Path;
 
-use tempfile::TempDir;
-
 use super::start::describe_difference;
-use super::{CheckContext, CheckResult, Direction, ensure_running, fail};
-use crate::gate::cleanup::temp_dir;
-use crate::gate::conductor_cluster::Conductors;
-use crate::gate::conductor_image::{ConductorImage, ROLLUP_PATH};
+use super::{CheckContext, CheckResult, Direction, ReplacedServer, ensure_running, fail};
+use crate::gate::conductor_cluster::ConductorCluster;
+use crate::gate::conductor_image::{ConductorImage, ROLLUP_CONFIG_PATH};
 use crate::gate::container::Storage;
-use crate::gate::network::Site;
-use crate::gate::sequencer::{ChainHead, Companion};
-use crate::gate::{Error, Image, wait};
+use crate::gate::network::Network;
+use crate::gate::node_spec::{NodeCommand, NodeSpec, RaftAddress};
+use crate::gate::sequencer::{ChainHead, Sequencer, SequencerUrls};
+use crate::gate::temp_dirs::create_temp_dir;
+use crate::gate::{Error, Image, poll_until};
 use crate::report::with_sources;
 use crate::state::{Depth, Node, StateDir};
 
@@ -32,6 +31,7 @@ struct Watermarks {
 }
 
 impl Watermarks {
+    /// Reads the watermarks from a server's directory. An unreadable state fails the check.
     fn read(directory: &Path) -> CheckResult<Watermarks> {
         let node = match Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}) {
             Ok(node) => node,
@@ -75,10 +75,10 @@ impl Watermarks {
 impl CheckContext<'_> {
     /// Checks every server that the last round replaced.
     pub(super) async fn check_own_log(&mut self, direction: Direction) -> CheckResult {
-        let states = std::mem::take(&mut self.replaced);
-        let mut isolated = Conductors::new(Site::create().await?);
+        let servers = std::mem::take(&mut self.replaced);
+        let mut isolated = ConductorCluster::new(Network::create().await?);
         let result = self
-            .load_in_isolation(&mut isolated, self.program(direction), &states)
+            .load_in_isolation(&mut isolated, self.program(direction), &servers)
             .await;
         if result.is_err() {
             self.isolated_logs = format!(
@@ -86,7 +86,7 @@ impl CheckContext<'_> {
                 isolated.logs().await
             );
         }
-        let removal = isolated.end().await;
+        let removal = isolated.tear_down().await;
         result.map_err(|error| {
             error.after(&format!(
                 "{} was started without peers",
@@ -97,19 +97,22 @@ impl CheckContext<'_> {
         Ok("every server loaded its own log without peers".to_owned())
     }
 
+    /// Starts the servers without peers, and fails if one reports other members or discards part of
+    /// its state.
     async fn load_in_isolation(
         &self,
-        isolated: &mut Conductors,
+        isolated: &mut ConductorCluster,
         program: &ConductorImage,
-        states: &[(String, TempDir)],
+        servers: &[ReplacedServer],
     ) -> CheckResult<()> {
-        self.start_isolated(isolated, program, states).await?;
+        self.start_isolated(isolated, program, servers).await?;
         let isolated = &*isolated;
-        let copies = temp_dir()?;
-        for (id, state) in states {
+        let copies = create_temp_dir()?;
+        for server in servers {
+            let id = &server.id;
             // The membership shows that the server opened its state, and the files show that it
             // kept all of it.
-            let members = wait(self.options.timeout, || async {
+            let members = poll_until(self.options.timeout, || async {
                 ensure_running(isolated).await?;
                 CheckResult::Ok(isolated.members(id).await.ok())
             });
@@ -126,7 +129,7 @@ impl CheckContext<'_> {
             let copy = copies.path().join(id);
             isolated.kill(id).await?;
             isolated.copy_out(id, &copy).await?;
-            let before = Watermarks::read(&state.path().join(id))?;
+            let before = Watermarks::read(&server.state_dir())?;
             if let Some(loss) = Watermarks::read(&copy)?.describe_loss(before) {
                 return fail(format!("{id} discarded state: {loss}"));
             }
@@ -138,46 +141,53 @@ impl CheckContext<'_> {
     /// finds another.
     async fn start_isolated(
         &self,
-        isolated: &mut Conductors,
+        isolated: &mut ConductorCluster,
         program: &ConductorImage,
-        states: &[(String, TempDir)],
+        servers: &[ReplacedServer],
     ) -> Result<(), Error> {
         // The servers are paused, so they can share one stub.
-        let mut urls = <[String; 2]>::default();
-        if !program.is_raft() {
+        let mut urls = SequencerUrls::default();
+        if !program.is_raft_only() {
             let image = Image::stub(&|_| ()).await?;
-            let host = isolated.site().next_name("stub");
-            let stub = Companion::stub(
-                isolated.site(),
+            let host = isolated.network().next_name("stub");
+            let stub = Sequencer::start_stub(
+                isolated.network(),
                 &host,
                 &image,
-                self.staged.payload(),
+                self.state.head_payload(),
                 ChainHead::Seeded,
             )
             .await?;
             urls = stub.urls();
-            isolated.companions.insert("all servers".to_owned(), stub);
+            isolated.sequencers.insert("all servers".to_owned(), stub);
         }
 
-        let hosts: Vec<String> = (1..=states.len())
+        let hosts: Vec<String> = (1..=servers.len())
             .map(|number| format!("isolated-{number}.gate.test"))
             .collect();
-        let directories: Vec<_> = states
-            .iter()
-            .map(|(id, state)| state.path().join(id))
-            .collect();
-        let mut launches = Vec::new();
-        for (index, (id, _)) in states.iter().enumerate() {
-            let (_, port) = self.staged.address(id)?;
-            let address = (hosts[index].as_str(), port);
-            let arguments = program.arguments(id, address, &urls, &["--paused"]);
-            launches.push((
-                (id.as_str(), address, Storage::Copy(&directories[index])),
-                arguments,
-            ));
+        let directories: Vec<_> = servers.iter().map(ReplacedServer::state_dir).collect();
+        let mut commands = Vec::new();
+        for (index, server) in servers.iter().enumerate() {
+            let port = self.state.address(&server.id)?.port;
+            let node = NodeSpec {
+                id: &server.id,
+                address: RaftAddress {
+                    host: &hosts[index],
+                    port,
+                },
+                storage: Storage::Copy(&directories[index]),
+            };
+            commands.push(NodeCommand {
+                node,
+                arguments: program.arguments(&node, &urls, &["--paused"]),
+            });
         }
         isolated
-            .launch_each(&program.image, launches, &[(ROLLUP_PATH, &program.rollup)])
+            .start_containers(
+                &program.image,
+                commands,
+                &[(ROLLUP_CONFIG_PATH, &program.rollup_config)],
+            )
             .await
     }
 }

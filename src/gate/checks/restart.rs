@@ -7,11 +7,11 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::{CheckContext, CheckError, CheckResult, SETTLE, ensure_running, fail};
+use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, ensure_running, fail};
 use crate::backup::{self, Form};
-use crate::gate::cleanup::temp_dir;
 use crate::gate::exit::Shutdown;
-use crate::gate::{Error, wait};
+use crate::gate::temp_dirs::create_temp_dir;
+use crate::gate::{Error, poll_until};
 use crate::report::{FindingId, with_sources};
 use crate::restore;
 
@@ -21,8 +21,8 @@ impl CheckContext<'_> {
     pub(super) async fn check_restart(&self) -> CheckResult {
         let shutdown_note = self.stop_cluster().await?;
         // Elections are counted rather than timed, because the daemon's clock may differ from ours.
-        let election_count = self.nodes.leaders().await?.len();
-        self.nodes.start_all().await?;
+        let election_count = self.cluster.won_elections().await?.len();
+        self.cluster.start_all().await?;
         let leader = self
             .wait_for_recovery(election_count)
             .await
@@ -37,7 +37,14 @@ impl CheckContext<'_> {
     /// working leader.
     async fn wait_for_recovery(&self, election_count: usize) -> CheckResult {
         let election = self
-            .poll(|| async { Ok(self.nodes.leaders().await?.into_iter().nth(election_count)) })
+            .poll(|| async {
+                Ok(self
+                    .cluster
+                    .won_elections()
+                    .await?
+                    .into_iter()
+                    .nth(election_count))
+            })
             .await?;
         let Some(election) = election else {
             return Err(self.no_leader_error().await);
@@ -49,7 +56,7 @@ impl CheckContext<'_> {
             return Ok(leader);
         }
         let leader = election.node;
-        let active = self.nodes.active().await?;
+        let active = self.cluster.active_sequencers().await?;
         let active = if active.is_empty() {
             "none".to_owned()
         } else {
@@ -58,7 +65,7 @@ impl CheckContext<'_> {
         fail(format!(
             "the leader {leader} was not the only active sequencer within {} s (active: {active}); it logged: {}",
             self.timeout_secs(),
-            self.nodes.exit_reason(&leader).await?
+            self.cluster.exit_reason(&leader).await?
         ))
     }
 
@@ -66,14 +73,14 @@ impl CheckContext<'_> {
     /// empty string.
     pub(super) async fn stop_cluster(&self) -> CheckResult {
         // Give the last block time to reach every log. If it does not, a later check reports that.
-        wait(SETTLE, || async {
+        poll_until(SETTLE_TIME, || async {
             Ok::<_, Error>(self.verify_cluster_state().await.ok())
         })
         .await?;
-        ensure_running(&self.nodes).await?;
-        self.nodes.stop_all().await?;
+        ensure_running(&self.cluster).await?;
+        self.cluster.stop_all().await?;
         let mut notes = String::new();
-        for id in &self.staged.nodes {
+        for id in &self.state.nodes {
             notes += &self.check_shutdown(id).await?;
         }
         Ok(notes)
@@ -82,21 +89,21 @@ impl CheckContext<'_> {
     /// Fails if a stopped server crashed. Returns a note if it had to be killed, or an empty
     /// string.
     pub(super) async fn check_shutdown(&self, id: &str) -> CheckResult {
-        match self.nodes.shutdown(id).await? {
+        match self.cluster.classify_shutdown(id).await? {
             Shutdown::Clean => Ok(String::new()),
             // Raft waits for connection attempts to stopped peers, so a slow shutdown does not
             // prove a fault.
             Shutdown::Killed => Ok(format!("; {id} did not exit on SIGTERM and was killed")),
             Shutdown::Crashed { code } => fail(format!(
                 "{id} crashed at shutdown with exit code {code}: {}",
-                self.nodes.exit_reason(id).await?
+                self.cluster.exit_reason(id).await?
             )),
         }
     }
 
     /// Transfers leadership, and checks that the next leader produces a block.
     pub(super) async fn check_transfer(&mut self) -> CheckResult {
-        if self.started_voter_count() < 2 {
+        if self.state.present_voter_count() < 2 {
             return Err(CheckError::Skipped("there is no other voter".to_owned()));
         }
         let leader = self.wait_for_leader().await?;
@@ -107,14 +114,14 @@ impl CheckContext<'_> {
     /// Kills the leader with its op-node and execution client, and starts them again after the
     /// failover.
     pub(super) async fn check_failover(&mut self) -> CheckResult {
-        if self.started_voter_count() <= self.staged.members.quorum() {
+        if self.state.present_voter_count() <= self.state.members.quorum() {
             return Err(CheckError::Skipped(
                 "the quorum requires every started voter".to_owned(),
             ));
         }
         let leader = self.wait_for_leader().await?;
-        self.nodes.kill(&leader).await?;
-        self.nodes.companion(&leader)?.kill().await?;
+        self.cluster.kill(&leader).await?;
+        self.cluster.sequencer(&leader)?.kill().await?;
         let killed_at = Instant::now();
         let next = self.wait_for_next_leader(&leader, "was killed").await?;
         let failover = format!(
@@ -123,19 +130,11 @@ impl CheckContext<'_> {
         );
         let detail = self.expect_block_after(&failover).await?;
 
-        self.nodes.companion(&leader)?.restart().await?;
-        self.nodes.restart(&leader).await?;
+        self.cluster.sequencer(&leader)?.restart().await?;
+        self.cluster.restart(&leader).await?;
         self.expect_block_after(&format!("{leader} was restarted after the failover"))
             .await?;
         Ok(format!("{detail}; {leader} rejoined"))
-    }
-
-    pub(super) fn started_voter_count(&self) -> usize {
-        self.staged
-            .members
-            .voters()
-            .filter(|voter| self.staged.nodes.contains(&voter.id))
-            .count()
     }
 
     /// Checks that the current leader produces a block without a reorg. `step` describes what
@@ -160,18 +159,18 @@ impl CheckContext<'_> {
     /// The servers are killed because a container's files cannot be backed up consistently while it
     /// runs.
     pub(super) async fn check_restored(&mut self) -> CheckResult {
-        let state = temp_dir()?;
-        let backups = temp_dir()?;
-        let restored = temp_dir()?;
-        try_join_all(self.staged.nodes.iter().map(|id| self.nodes.kill(id))).await?;
-        for id in &self.staged.nodes {
-            self.nodes
-                .remove_stopped(id, &state.path().join(id))
+        let stopped = create_temp_dir()?;
+        let backups = create_temp_dir()?;
+        let restored = create_temp_dir()?;
+        try_join_all(self.state.nodes.iter().map(|id| self.cluster.kill(id))).await?;
+        for id in &self.state.nodes {
+            self.cluster
+                .remove_stopped(id, &stopped.path().join(id))
                 .await?;
         }
-        back_up_and_restore(state.path(), backups.path(), restored.path())
+        back_up_and_restore(stopped.path(), backups.path(), restored.path())
             .map_err(CheckError::Failed)?;
-        for id in &self.staged.nodes {
+        for id in &self.state.nodes {
             self.start_server(id, &restored.path().join(id), self.old_program, &[])
                 .await?;
         }

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use tokio::time::{Instant, sleep_until};
 
 use super::state::membership_warning;
-use super::{CheckContext, CheckError, CheckResult, SETTLE, fail};
-use crate::gate::node_event::Member;
+use super::{CheckContext, CheckError, CheckResult, SETTLE_TIME, fail};
+use crate::gate::member::Member;
 use crate::raft::Configuration;
 
 impl CheckContext<'_> {
@@ -14,13 +14,13 @@ impl CheckContext<'_> {
     /// one.
     pub(super) async fn check_boot(&mut self) -> CheckResult {
         self.first_leader = self
-            .poll(|| async { Ok(self.nodes.leaders().await?.into_iter().next()) })
+            .poll(|| async { Ok(self.cluster.won_elections().await?.into_iter().next()) })
             .await?;
         self.elected_at = Instant::now();
         Ok(format!(
             "{} of {} servers started",
-            self.staged.nodes.len(),
-            self.staged.members.servers.len()
+            self.state.nodes.len(),
+            self.state.members.servers.len()
         ))
     }
 
@@ -30,7 +30,7 @@ impl CheckContext<'_> {
             return Err(self.no_leader_error().await);
         };
         let leader = &election.node;
-        let candidates = &self.staged.candidates;
+        let candidates = &self.state.candidates;
         if !candidates.contains(leader) {
             return fail(format!(
                 "{leader} won the first election, but only {} should win",
@@ -44,7 +44,7 @@ impl CheckContext<'_> {
             ));
         }
 
-        let campaigns = self.nodes.campaigns().await?;
+        let campaigns = self.cluster.campaigns().await?;
         let rivals: BTreeSet<&str> = campaigns
             .iter()
             .filter(|campaign| campaign.time <= election.time && campaign.node != *leader)
@@ -56,7 +56,7 @@ impl CheckContext<'_> {
                 "{leader} won the first election, but {rivals} requested votes earlier"
             ));
         }
-        if !self.nodes.logs_raft_states(leader).await? {
+        if !self.cluster.logs_raft_states(leader).await? {
             return Ok(format!(
                 "{leader}, as expected (read over RPC, because the release has no Raft log lines)"
             ));
@@ -68,9 +68,9 @@ impl CheckContext<'_> {
     /// members.
     pub(super) async fn no_leader_error(&self) -> CheckError {
         let timeout = format!("no leader was elected within {} s", self.timeout_secs());
-        for id in &self.staged.nodes {
+        for id in &self.state.nodes {
             if self
-                .nodes
+                .cluster
                 .members(id)
                 .await
                 .is_ok_and(|members| members.is_empty())
@@ -84,71 +84,64 @@ impl CheckContext<'_> {
     /// Waits until every server reports the members that the state contains.
     pub(super) async fn check_members(&self) -> CheckResult {
         let expected = self.expected_members();
-        for id in &self.staged.nodes {
+        for id in &self.state.nodes {
             // The RPC server starts shortly after Raft, so an error is retried.
             let agreement = self
                 .poll(|| async {
-                    Ok(self
-                        .nodes
-                        .members(id)
-                        .await
-                        .ok()
-                        .filter(|members| *members == expected))
+                    let reported = self.cluster.members(id).await.ok();
+                    Ok(reported.filter(|members| *members == expected))
                 })
                 .await?;
             if agreement.is_some() {
                 continue;
             }
-            let reported = match self.nodes.members(id).await {
+            let reported = match self.cluster.members(id).await {
                 Ok(members) => members,
                 Err(error) => return Err(self.call_error(error).await),
             };
             let Some(difference) = describe_difference(&reported, &expected) else {
                 continue;
             };
-            // A membership that the state itself contains is not the release's fault.
-            if !self
-                .staged
-                .stored_configurations
-                .iter()
-                .any(|stored| member_set(stored) == reported)
-            {
-                return fail(format!("{id} {difference}"));
-            }
-            let cause = membership_warning(self.staged).unwrap_or_else(|| {
-                "the servers' logs disagree about the last membership change".to_owned()
-            });
-            return Err(CheckError::InvalidState(format!(
-                "{id} {difference}; {cause}"
-            )));
+            return Err(self.membership_error(format!("{id} {difference}"), &reported));
         }
         Ok("same on all servers".to_owned())
     }
 
+    /// Returns the error for a server that reports unexpected members.
+    ///
+    /// If the state itself contains the reported membership, the state is at fault. Otherwise, the
+    /// release is.
+    fn membership_error(&self, description: String, reported: &BTreeSet<Member>) -> CheckError {
+        let is_stored = self
+            .state
+            .stored_configurations
+            .iter()
+            .any(|stored| member_set(stored) == *reported);
+        if !is_stored {
+            return CheckError::Failed(description);
+        }
+        let cause = membership_warning(self.state).unwrap_or_else(|| {
+            "the servers' logs disagree about the last membership change".to_owned()
+        });
+        CheckError::InvalidState(format!("{description}; {cause}"))
+    }
+
+    /// Returns the members that every server should report.
     pub(super) fn expected_members(&self) -> BTreeSet<Member> {
-        member_set(&self.staged.members)
+        member_set(&self.state.members)
     }
 
     /// Checks that only the leader starts its sequencer, and that it starts on the unsafe head.
     pub(super) async fn check_sequencing(&self) -> CheckResult {
         let leader = self.first_leader_id();
-        let Some((head, _)) = &self.staged.head else {
-            sleep_until(self.elected_at + SETTLE).await;
-            if let Some(start) = self.nodes.sequencing().await?.first() {
-                return fail(format!(
-                    "{} started its sequencer although op-conductor is paused",
-                    start.node
-                ));
-            }
-            return Err(CheckError::Skipped(
-                "the state has no unsafe head".to_owned(),
-            ));
+        let Some((head, _)) = &self.state.head else {
+            return self.check_no_sequencer_starts().await;
         };
         let first_start = self
-            .poll(|| async { Ok(self.nodes.sequencing().await?.into_iter().next()) })
+            .poll(|| async { Ok(self.cluster.sequencer_starts().await?.into_iter().next()) })
             .await?;
         let Some(first_start) = first_start else {
-            let log_line = self.nodes.exit_reason(leader).await?;
+            let log_line = self.cluster.exit_reason(leader).await?;
             return fail(format!(
                 "no sequencer started within {} s; {leader} logged: {log_line}",
                 self.timeout_secs()
@@ -156,14 +149,9 @@ impl CheckContext<'_> {
         };
 
         // A second sequencer would start at its next health check.
-        sleep_until(self.elected_at + SETTLE).await;
-        if let Some(other) = self
-            .nodes
-            .sequencing()
-            .await?
-            .iter()
-            .find(|start| start.node != leader)
-        {
+        sleep_until(self.elected_at + SETTLE_TIME).await;
+        let starts = self.cluster.sequencer_starts().await?;
+        if let Some(other) = starts.iter().find(|start| start.node != leader) {
             return fail(format!(
                 "{} started its sequencer, but {leader} is the leader",
                 other.node
@@ -179,6 +167,22 @@ impl CheckContext<'_> {
         Ok(format!("{leader}, from block {}", head.number))
     }
 
+    /// Fails if a paused op-conductor starts its sequencer. Otherwise, the `sequencing` check
+    /// counts as skipped.
+    async fn check_no_sequencer_starts(&self) -> CheckResult {
+        sleep_until(self.elected_at + SETTLE_TIME).await;
+        if let Some(start) = self.cluster.sequencer_starts().await?.first() {
+            return fail(format!(
+                "{} started its sequencer although op-conductor is paused",
+                start.node
+            ));
+        }
+        Err(CheckError::Skipped(
+            "the state has no unsafe head".to_owned(),
+        ))
+    }
+
+    /// Returns the id of the first leader, or an empty string if none has been elected.
     pub(super) fn first_leader_id(&self) -> &str {
         self.first_leader
             .as_ref()
@@ -190,10 +194,11 @@ fn member_set(configuration: &Configuration) -> BTreeSet<Member> {
     configuration
         .servers
         .iter()
-        .map(|server| Member::of(server))
+        .map(|server| Member::from_server(server))
         .collect()
 }
 
+/// The description of a server that reports an empty membership. It follows the server's id.
 const NO_MEMBERS: &str = "has no members, so it did not load its state";
 
 /// Describes how a server's membership differs from the expected one. The text continues after the

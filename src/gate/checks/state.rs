@@ -7,8 +7,8 @@ use crate::report::FindingId;
 
 /// Checks that `verify` finds no error, and that this program and the job's releases can decode the
 /// unsafe head.
-pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult {
-    if let [first, others @ ..] = staged.errors.as_slice() {
+pub(in crate::gate) fn check_state(state: &StateCopy, job: &Job) -> CheckResult {
+    if let [first, others @ ..] = state.errors.as_slice() {
         let more = if others.is_empty() {
             String::new()
         } else {
@@ -16,13 +16,13 @@ pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult
         };
         return Err(CheckError::InvalidState(format!("{first}{more}")));
     }
-    if let Some(reason) = &staged.head_error {
+    if let Some(reason) = &state.head_error {
         return Err(Error::UndecodableHead {
             reason: reason.clone(),
         }
         .into());
     }
-    if let Some((head, _)) = &staged.head {
+    if let Some((head, _)) = &state.head {
         for release in job.targets().iter().filter_map(|target| target.release()) {
             if !release.can_read(head.version) {
                 return fail(format!(
@@ -32,7 +32,7 @@ pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult
             }
         }
     }
-    Ok(match staged.warnings.as_slice() {
+    Ok(match state.warnings.as_slice() {
         [] => "no errors or warnings".to_owned(),
         [warning] => format!("no errors, 1 warning ({})", warning.id),
         warnings => format!("no errors, {} warnings", warnings.len()),
@@ -40,8 +40,8 @@ pub(in crate::gate) fn check_state(staged: &StateCopy, job: &Job) -> CheckResult
 }
 
 /// Returns `verify`'s warning about a server with outdated membership, if there is one.
-pub(super) fn membership_warning(staged: &StateCopy) -> Option<String> {
-    staged
+pub(super) fn membership_warning(state: &StateCopy) -> Option<String> {
+    state
         .warnings
         .iter()
         .find(|warning| warning.is_any(&[FindingId::MembershipOutdated, FindingId::AddressChanged]))

@@ -3,11 +3,12 @@
 
 use std::path::Path;
 
-use super::{CheckContext, CheckResult, Direction, ensure_running, fail};
-use crate::gate::cleanup::temp_dir;
+use super::{CheckContext, CheckResult, Direction, ReplacedServer, ensure_running, fail};
 use crate::gate::conductor_image::ConductorImage;
 use crate::gate::container::Storage;
-use crate::gate::timeline::Happened;
+use crate::gate::node_spec::NodeSpec;
+use crate::gate::temp_dirs::create_temp_dir;
+use crate::gate::timeline::TimelineEventKind;
 use crate::gate::{Error, Job};
 use crate::state::dir::SNAPSHOTS_DIR;
 use crate::state::snapshots;
@@ -29,17 +30,17 @@ impl CheckContext<'_> {
         for _ in 0..SNAPSHOT_BLOCK_COUNT {
             self.commit_next_block(&leader).await?;
         }
-        self.require(
-            &format!("after {SNAPSHOT_BLOCK_COUNT} blocks, not every server took a snapshot"),
-            || async {
-                let now = self.latest_snapshot_indexes().await?;
-                Ok(now
-                    .iter()
-                    .zip(&before)
-                    .all(|(now, before)| now > before)
-                    .then_some(()))
-            },
-        )
+
+        let failure =
+            format!("after {SNAPSHOT_BLOCK_COUNT} blocks, not every server took a snapshot");
+        self.require(&failure, || async {
+            let current = self.latest_snapshot_indexes().await?;
+            let all_advanced = current
+                .iter()
+                .zip(&before)
+                .all(|(current, before)| current > before);
+            Ok(all_advanced.then_some(()))
+        })
         .await?;
         Ok("all servers took a new snapshot".to_owned())
     }
@@ -48,7 +49,7 @@ impl CheckContext<'_> {
     async fn latest_snapshot_indexes(&self) -> CheckResult<Vec<Option<u64>>> {
         let directory = self.copy_cluster_state().await?;
         Ok(self
-            .staged
+            .state
             .nodes
             .iter()
             .map(|id| latest_snapshot_index(&directory.path().join(id)))
@@ -61,7 +62,7 @@ impl CheckContext<'_> {
         let leader = self.wait_for_leader().await?;
         if self.to_replace.is_empty() {
             self.to_replace = self
-                .staged
+                .state
                 .nodes
                 .iter()
                 .filter(|id| **id != leader)
@@ -71,20 +72,20 @@ impl CheckContext<'_> {
         }
         let id = self.to_replace.remove(0);
         let mut step = String::new();
-        if id == leader && self.started_voter_count() > 1 {
+        if id == leader && self.state.present_voter_count() > 1 {
             step = self.transfer_leadership(&id).await? + ", ";
         }
 
-        ensure_running(&self.nodes).await?;
-        self.nodes.stop(&id).await?;
+        ensure_running(&self.cluster).await?;
+        self.cluster.stop(&id).await?;
         let shutdown_note = self.check_shutdown(&id).await?;
-        let state = temp_dir()?;
-        let directory = state.path().join(&id);
-        self.nodes.remove_stopped(&id, &directory).await?;
+        let state_root = create_temp_dir()?;
+        let directory = state_root.path().join(&id);
+        self.cluster.remove_stopped(&id, &directory).await?;
         self.start_server(&id, &directory, self.program(direction), &SNAPSHOT_FLAGS)
             .await?;
         step += &format!("{id} now runs {}", self.target_name(direction));
-        self.replaced.push((id, state));
+        self.replaced.push(ReplacedServer { id, state_root });
 
         let block = self
             .commit_to_all_servers()
@@ -100,28 +101,36 @@ impl CheckContext<'_> {
         match (self.job, direction) {
             (Job::Upgrade(upgrade), Direction::Upgrade) => upgrade.to.to_string(),
             (Job::Upgrade(_), Direction::Rollback) | (Job::Boot(_), _) => {
-                self.job.from().to_string()
+                self.job.initial_target().to_string()
             }
         }
     }
 
-    /// Starts a server at its address on a copy of `state`.
+    /// Starts a server at its address on a copy of the state in `directory`.
     pub(super) async fn start_server(
         &mut self,
         id: &str,
-        state: &Path,
+        directory: &Path,
         program: &ConductorImage,
         flags: &[&str],
     ) -> Result<(), Error> {
-        let place = (id, self.staged.address(id)?, Storage::Copy(state));
-        self.nodes
-            .start_each(program, &[place], &[flags, self.staged.flags()].concat())
+        let node = NodeSpec {
+            id,
+            address: self.state.address(id)?,
+            storage: Storage::Copy(directory),
+        };
+        self.cluster
+            .start_nodes(
+                program,
+                &[node],
+                &[flags, self.state.required_flags()].concat(),
+            )
             .await
     }
 
     /// Transfers leadership to another voter, and describes the transfer.
     pub(super) async fn transfer_leadership(&self, leader: &str) -> CheckResult {
-        if let Err(error) = self.nodes.transfer_leadership(leader).await {
+        if let Err(error) = self.cluster.transfer_leadership(leader).await {
             return Err(self
                 .call_error(error)
                 .await
@@ -132,8 +141,8 @@ impl CheckContext<'_> {
             .await?;
         // Real op-nodes may have produced further blocks. For them, the next block's check detects
         // a reorg.
-        if !self.nodes.make_blocks()
-            && let Some(start) = self.nodes.sequencing().await?.pop()
+        if !self.cluster.has_real_stack()
+            && let Some(start) = self.cluster.sequencer_starts().await?.pop()
             && self
                 .last_block()
                 .is_none_or(|block| start.hash != block.hash.to_string())
@@ -156,11 +165,11 @@ impl CheckContext<'_> {
         let number = self.commit_next_block(&leader).await?;
         // A restarted server needs time to catch up, and a copy of a running server's files may be
         // torn.
-        if self
+        let verified = self
             .poll(|| async { Ok(self.verify_cluster_state().await.ok()) })
-            .await?
-            .is_none()
-        {
+            .await?;
+        if verified.is_none() {
+            // Polling ignores failures, so the verification is repeated to obtain the reason.
             self.verify_cluster_state().await?;
         }
         self.check_members().await?;
@@ -169,13 +178,13 @@ impl CheckContext<'_> {
 
     /// Describes how long no sequencer was active during the last leadership transfer.
     async fn describe_sequencer_gap(&self) -> CheckResult {
-        let timeline = self.nodes.timeline().await?;
+        let timeline = self.cluster.timeline().await?;
         let stopped = timeline
             .iter()
-            .rfind(|event| event.what == Happened::SequencingStopped);
+            .rfind(|event| event.what == TimelineEventKind::SequencingStopped);
         let started = timeline
             .iter()
-            .rfind(|event| event.what == Happened::Sequencing);
+            .rfind(|event| event.what == TimelineEventKind::Sequencing);
         let (Some(stopped), Some(started)) = (stopped, started) else {
             return Ok(String::new());
         };
@@ -188,6 +197,7 @@ impl CheckContext<'_> {
     }
 }
 
+/// Returns the index of the latest snapshot in a server's directory, if there is a readable one.
 fn latest_snapshot_index(directory: &Path) -> Option<u64> {
     let snapshots = snapshots::list(&directory.join(SNAPSHOTS_DIR)).ok()?;
     snapshots.listed.first().map(|snapshot| snapshot.index.0)

@@ -1,366 +1,168 @@
-//! The images that are booted: built from the oracle's sources on first use, or the user's own.
+//! The Docker images that the gate boots. They are built from the oracle's sources on first use, or
+//! pulled if the user names one.
 
+mod builder;
 mod recipe;
 
-use std::fs::{File, TryLockError};
-use std::path::Path;
-use std::process::Stdio;
-use std::time::{Duration, Instant};
+use futures_util::TryStreamExt;
+use testcontainers::bollard::Docker;
+use testcontainers::bollard::query_parameters::CreateImageOptionsBuilder;
 
-use futures_util::{StreamExt, TryStreamExt};
-use rustix::process::{Pid, Signal, kill_process_group};
-use testcontainers::bollard::models::BuildInfo;
-use testcontainers::bollard::query_parameters::{
-    BuildImageOptionsBuilder, CreateImageOptionsBuilder,
-};
-use testcontainers::bollard::{Docker, body_try_stream};
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
-
+use self::builder::{ImageBuilder, acquire_build_lock};
 use self::recipe::Recipe;
-use super::archive::pack;
-use super::cleanup::temp_dir;
-use super::network::client;
+use super::archive::FileOwner;
+use super::docker::connect;
 use super::target::Target;
 use super::{Cause, Error, OnProgress};
-use crate::durable::IoError;
 
-/// A build says this often how far it is.
-const BETWEEN_LINES: Duration = Duration::from_secs(10);
-
-/// Dockerfile by which the daemon builds it, when Go is not installed here.
-const MULTI_STAGE: &str = "\
-FROM golang:1.26 AS build
-LABEL op-conductor-init.managed=true
-WORKDIR /oracle
-COPY . .
-ARG WANTED BINARY
-ENV GOFLAGS=-v
-RUN sh build.sh $WANTED && cp bin/$BINARY /main
-FROM scratch
-LABEL op-conductor-init.managed=true
-COPY --from=build /main /main
-ENTRYPOINT [\"/main\"]
-";
-
-/// An image on the daemon, and how to call it.
+/// An image that is present on the daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image {
-    /// Its name and tag.
+    /// The image's name and tag.
     pub name: String,
-    /// Arguments before ours: the command, where an image has no entrypoint.
-    pub(super) prefix: Vec<String>,
-    /// Number of the user and the group that it runs as.
-    pub(super) owner: (u64, u64),
+    /// The arguments that precede the gate's own: the image's default command if it has no entry
+    /// point, and otherwise none.
+    pub(super) command_prefix: Vec<String>,
+    /// The user and group that the image runs as.
+    pub(super) owner: FileOwner,
+}
+
+/// The images of the real stack.
+pub(super) struct StackImages {
+    /// The image of the execution clients and of the L1.
+    pub op_geth: Image,
+    pub op_node: Image,
 }
 
 impl Image {
-    /// The image of a target; built, or pulled, when it isn't there.
-    pub async fn of(target: &Target, progress: OnProgress<'_>) -> Result<Image, Error> {
+    /// Returns the image of a target. If the daemon does not have it, it is built or pulled.
+    pub async fn for_target(target: &Target, progress: OnProgress<'_>) -> Result<Image, Error> {
         match target {
-            Target::Raft(version) => built(&Recipe::raft(version), progress).await,
+            Target::Raft(version) => build_if_missing(&Recipe::raft(version), progress).await,
             Target::Conductor(release) => {
-                check_known(target)?;
-                built(&Recipe::conductor(release.name), progress).await
+                ensure_buildable(target)?;
+                build_if_missing(&Recipe::conductor(release.name), progress).await
             }
-            Target::Image(name) => present(name, progress).await,
+            Target::Image(name) => pull_if_missing(name, progress).await,
         }
     }
 
-    /// The images of op-geth, which plays the L1 too, and of op-node.
-    pub(super) async fn stack(progress: OnProgress<'_>) -> Result<[Image; 2], Error> {
-        Ok([
-            built(&Recipe::stack("op-geth"), progress).await?,
-            built(&Recipe::stack("op-node"), progress).await?,
-        ])
+    /// Returns the images of the real stack, and builds them if necessary.
+    pub(super) async fn real_stack(progress: OnProgress<'_>) -> Result<StackImages, Error> {
+        let op_geth = build_if_missing(&Recipe::stack_program("op-geth"), progress).await?;
+        let op_node = build_if_missing(&Recipe::stack_program("op-node"), progress).await?;
+        Ok(StackImages { op_geth, op_node })
     }
 
-    /// The image of the stub.
+    /// Returns the image of the stub, and builds it if necessary.
     pub async fn stub(progress: OnProgress<'_>) -> Result<Image, Error> {
-        built(&Recipe::stub(), progress).await
+        build_if_missing(&Recipe::stub(), progress).await
     }
 }
 
-/// Sees that a target is not a release that nothing here builds: another one would answer for it.
-pub(super) fn check_known(target: &Target) -> Result<(), Error> {
-    let (Some(release), Some(image)) = (target.release(), target.image_instead()) else {
+/// Fails if the target is a release that cannot be built from source, because no other release may
+/// be tested in its place.
+pub(super) fn ensure_buildable(target: &Target) -> Result<(), Error> {
+    let Some(release) = target.release() else {
         return Ok(());
     };
-    let nearest = release.tried.stand_in().unwrap_or_default();
-    let reason = Cause::NotServed {
-        release: release.name,
-        nearest,
-        image,
+    let Some(upstream_image) = target.required_upstream_image() else {
+        return Ok(());
     };
     Err(Error::NoImage {
         image: target.to_string(),
-        reason,
+        reason: Cause::NotServed {
+            release: release.name,
+            nearest: release.tried.stand_in().unwrap_or_default(),
+            image: upstream_image,
+        },
     })
 }
 
-/// The user's image, from the daemon or its registry.
-async fn present(name: &str, progress: OnProgress<'_>) -> Result<Image, Error> {
-    let docker = client().await?;
+/// Returns an image that the user named, and pulls it if the daemon does not have it.
+async fn pull_if_missing(name: &str, progress: OnProgress<'_>) -> Result<Image, Error> {
+    let docker = connect().await?;
     if docker.inspect_image(name).await.is_err() {
         progress(&format!("pulling {name}"));
-        let options = CreateImageOptionsBuilder::new().from_image(name);
-        // Without a tag the daemon would pull all of them.
-        let has_tag = name.contains('@')
-            || name
-                .rsplit('/')
-                .next()
-                .is_some_and(|last| last.contains(':'));
-        let options = if has_tag {
-            options.build()
-        } else {
-            options.tag("latest").build()
-        };
-        let pulled = docker
-            .create_image(Some(options), None, None)
-            .try_for_each(|_| async { Ok(()) })
-            .await;
-        pulled.map_err(|error| Error::NoImage {
+        pull(&docker, name).await.map_err(|reason| Error::NoImage {
             image: name.to_owned(),
-            reason: Cause::Pull(error),
+            reason,
         })?;
     }
     inspect(&docker, name).await
 }
 
+/// Pulls an image from its registry, and waits until the pull has finished.
+async fn pull(docker: &Docker, name: &str) -> Result<(), Cause> {
+    let mut options = CreateImageOptionsBuilder::new().from_image(name);
+    if !has_tag_or_digest(name) {
+        // Without a tag, the daemon would pull all tags of the repository.
+        options = options.tag("latest");
+    }
+    let mut updates = docker.create_image(Some(options.build()), None, None);
+    while updates.try_next().await.map_err(Cause::Pull)?.is_some() {}
+    Ok(())
+}
+
+/// Returns whether an image name has a tag or a digest. A colon before the last slash belongs to
+/// the registry's port.
+fn has_tag_or_digest(name: &str) -> bool {
+    let last_segment = name.rsplit('/').next().unwrap_or(name);
+    name.contains('@') || last_segment.contains(':')
+}
+
+/// Returns the image of a recipe, and builds it if the daemon does not have it. The tag ends in the
+/// hash of the sources.
+async fn build_if_missing(recipe: &Recipe, progress: OnProgress<'_>) -> Result<Image, Error> {
+    let name = format!(
+        "op-conductor-init/{}-{}",
+        recipe.image_name,
+        recipe.source_hash()
+    );
+    let docker = connect().await?;
+    if let Ok(image) = inspect(&docker, &name).await {
+        return Ok(image);
+    }
+
+    let _build_lock = acquire_build_lock(progress).await;
+    // The previous holder of the lock may have built this image.
+    if docker.inspect_image(&name).await.is_err() {
+        progress(&format!(
+            "building {}; the first build can take several minutes",
+            recipe.build_target
+        ));
+        ImageBuilder::new(recipe, &name, progress)
+            .build(&docker)
+            .await?;
+    }
+    inspect(&docker, &name).await
+}
+
+/// Reads the command and the user of an image that the daemon has.
 async fn inspect(docker: &Docker, name: &str) -> Result<Image, Error> {
     let config = docker.inspect_image(name).await?.config.unwrap_or_default();
     let has_entrypoint = config
         .entrypoint
         .is_some_and(|entrypoint| !entrypoint.is_empty());
-    let prefix = if has_entrypoint {
+    let command_prefix = if has_entrypoint {
         Vec::new()
     } else {
         config.cmd.unwrap_or_default()
     };
     Ok(Image {
         name: name.to_owned(),
-        prefix,
-        owner: owner(&config.user.unwrap_or_default()),
+        command_prefix,
+        owner: parse_user(&config.user.unwrap_or_default()),
     })
 }
 
-/// `uid:gid` as numbers; names mean nothing outside the image, and are taken for root.
-fn owner(user: &str) -> (u64, u64) {
+/// Parses an image's `uid[:gid]`. A name cannot be resolved outside of the image, so it is treated
+/// as root.
+fn parse_user(user: &str) -> FileOwner {
     let (uid, gid) = user.split_once(':').unwrap_or((user, ""));
-    (uid.parse().unwrap_or(0), gid.parse().unwrap_or(0))
-}
-
-/// An image of ours, whose tag ends in the hash of its sources.
-async fn built(recipe: &Recipe, progress: OnProgress<'_>) -> Result<Image, Error> {
-    let name = format!("op-conductor-init/{}-{}", recipe.tag, recipe.hash());
-    let docker = client().await?;
-    if let Ok(image) = inspect(&docker, &name).await {
-        return Ok(image);
-    }
-    let _turn = turn(progress).await;
-    if docker.inspect_image(&name).await.is_err() {
-        progress(&format!(
-            "building {}; the first build can take several minutes",
-            recipe.wanted
-        ));
-        Build {
-            recipe,
-            progress,
-            packages: 0,
-            told: Instant::now(),
-            said: Vec::new(),
-        }
-        .run(&docker, &name)
-        .await?;
-    }
-    inspect(&docker, &name).await
-}
-
-/// Waits until no other build of this program runs, in any process: each uses all processors, and
-/// may make the image that is wanted. The lock is on the program's own file, so nothing is left
-/// behind; where there are no locks, nobody waits.
-async fn turn(progress: OnProgress<'_>) -> Option<File> {
-    let program = std::env::current_exe().and_then(File::open).ok()?;
-    while let Err(TryLockError::WouldBlock) = program.try_lock() {
-        progress("waiting for another build");
-        tokio::time::sleep(BETWEEN_LINES).await;
-    }
-    Some(program)
-}
-
-/// The build of one image.
-struct Build<'a> {
-    recipe: &'a Recipe,
-    progress: OnProgress<'a>,
-    packages: usize,
-    /// When it last said how far it is.
-    told: Instant,
-    said: Vec<String>,
-}
-
-impl Build<'_> {
-    async fn run(mut self, docker: &Docker, name: &str) -> Result<(), Error> {
-        let (directory, Recipe { wanted, binary, .. }) = (temp_dir()?, self.recipe);
-        let (path, fail) = (directory.path(), |reason| Error::NoImage {
-            image: name.to_owned(),
-            reason,
-        });
-        self.recipe
-            .write(path)
-            .map_err(IoError::when("building in", path))?;
-        let context = if has_go().await {
-            self.compile(path, docker.version().await?.arch)
-                .await
-                .map_err(fail)?;
-            let read = |file: &str| {
-                std::fs::read(path.join(file)).map_err(IoError::when("building in", path))
-            };
-            pack(
-                (0, 0),
-                None,
-                &[
-                    ("Dockerfile", &read("Dockerfile")?),
-                    (binary, &read(&format!("bin/{binary}"))?),
-                ],
-            )?
-        } else {
-            pack(
-                (0, 0),
-                Some((".", path)),
-                &[("Dockerfile", MULTI_STAGE.as_bytes())],
-            )?
-        };
-        let arguments = [("WANTED", wanted), ("BINARY", binary)].into();
-        let options = BuildImageOptionsBuilder::new()
-            .t(name)
-            .rm(true)
-            .forcerm(true)
-            .buildargs(&arguments)
-            .build();
-        let mut output = docker.build_image(options, None, Some(body_try_stream(context)));
-        while let Some(step) = output.next().await {
-            let error = match step {
-                Ok(BuildInfo {
-                    stream,
-                    error_detail: None,
-                    ..
-                }) => {
-                    stream
-                        .unwrap_or_default()
-                        .lines()
-                        .for_each(|line| self.says(line));
-                    continue;
-                }
-                Ok(BuildInfo {
-                    error_detail: Some(detail),
-                    ..
-                }) => detail.message.unwrap_or_default(),
-                Err(error) => error.to_string(),
-            };
-            return Err(fail(Cause::Docker {
-                output: format!("{error}: {}", self.last_lines()),
-            }));
-        }
-        Ok(())
-    }
-
-    /// Builds the binary here, for the daemon's processor.
-    async fn compile(&mut self, directory: &Path, arch: Option<String>) -> Result<(), Cause> {
-        // Go's own scratch goes with the directory, also when it is killed.
-        let scratch = directory.join("tmp");
-        std::fs::create_dir(&scratch)?;
-        let mut command = Command::new("sh");
-        command
-            .arg("build.sh")
-            .arg(&self.recipe.wanted)
-            .current_dir(directory)
-            .process_group(0);
-        command
-            .env("GOOS", "linux")
-            .env("GOTMPDIR", scratch)
-            .envs(arch.map(|arch| ("GOARCH", arch)));
-        // Each package as it is compiled.
-        command.env(
-            "GOFLAGS",
-            format!("{} -v", std::env::var("GOFLAGS").unwrap_or_default()).trim_start(),
-        );
-        let mut child = command
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()?;
-        let mut group = Group(
-            child
-                .id()
-                .and_then(|id| Pid::from_raw(i32::try_from(id).ok()?)),
-        );
-        if let Some(mut lines) = child
-            .stderr
-            .take()
-            .map(|stderr| BufReader::new(stderr).lines())
-        {
-            while let Some(line) = lines.next_line().await? {
-                self.says(&line);
-            }
-        }
-        let status = child.wait().await?;
-        group.0 = None;
-        if status.success() {
-            Ok(())
-        } else {
-            Err(Cause::Go {
-                output: self.last_lines(),
-            })
-        }
-    }
-
-    /// A line of the build: with -v, Go prints the path of each package that it compiles.
-    fn says(&mut self, line: &str) {
-        // Docker colours what went to standard error.
-        let line = line
-            .replace("\u{1b}[91m", "")
-            .replace("\u{1b}[0m", "")
-            .trim()
-            .to_owned();
-        self.packages += usize::from(!line.is_empty() && !line.contains([' ', ':']));
-        self.said.extend(Some(line).filter(|line| !line.is_empty()));
-        if self.told.elapsed() >= BETWEEN_LINES {
-            self.told = Instant::now();
-            (self.progress)(&format!(
-                "building {}: {} packages compiled",
-                self.recipe.wanted, self.packages
-            ));
-        }
-    }
-
-    /// The end of what it said, in one line.
-    fn last_lines(&self) -> String {
-        self.said[self.said.len().saturating_sub(3)..].join("; ")
-    }
-}
-
-/// Whether Go is here, and fetches by itself the newer one that the sources want.
-/// (go.dev/doc/toolchain: from 1.21 on)
-async fn has_go() -> bool {
-    let Ok(output) = Command::new("go").arg("version").output().await else {
-        return false;
-    };
-    let said = String::from_utf8_lossy(&output.stdout);
-    let minor = said
-        .split_once("go1.")
-        .and_then(|(_, rest)| rest.split(['.', ' ']).next()?.parse::<u32>().ok());
-    output.status.success() && minor.is_none_or(|minor| minor >= 21)
-}
-
-/// Ends a build and what it started, when it is given up.
-struct Group(Option<Pid>);
-
-impl Drop for Group {
-    fn drop(&mut self) {
-        if let Some(leader) = self.0 {
-            // It may have ended by itself.
-            let _ = kill_process_group(leader, Signal::KILL);
-        }
+    FileOwner {
+        uid: uid.parse().unwrap_or(0),
+        gid: gid.parse().unwrap_or(0),
     }
 }
 
@@ -368,24 +170,17 @@ impl Drop for Group {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn a_second_build_waits_for_the_first() {
-        let waited = std::sync::atomic::AtomicBool::new(false);
-        let progress = |_: &str| waited.store(true, std::sync::atomic::Ordering::Relaxed);
-        let first = turn(&progress).await;
-        assert!(first.is_some() && !waited.load(std::sync::atomic::Ordering::Relaxed));
-        assert!(
-            futures_util::FutureExt::now_or_never(turn(&progress)).is_none() && waited.into_inner()
-        );
-        drop(first);
-        assert!(turn(&|_| ()).await.is_some());
-    }
-
     #[test]
-    fn files_belong_to_the_user_of_the_image() {
-        assert_eq!(owner(""), (0, 0));
-        assert_eq!(owner("65532:100"), (65532, 100));
-        assert_eq!(owner("1000"), (1000, 0));
-        assert_eq!(owner("nobody"), (0, 0));
+    fn image_user_is_numeric_or_root() {
+        assert_eq!(parse_user(""), FileOwner { uid: 0, gid: 0 });
+        assert_eq!(
+            parse_user("65532:100"),
+            FileOwner {
+                uid: 65532,
+                gid: 100
+            }
+        );
+        assert_eq!(parse_user("1000"), FileOwner { uid: 1000, gid: 0 });
+        assert_eq!(parse_user("nobody"), FileOwner { uid: 0, gid: 0 });
     }
 }

@@ -1,18 +1,25 @@
-//! The oracle's sources, so that the command can build what it boots wherever it runs.
+//! The oracle's sources, which are embedded so that images can be built on any host, and the
+//! recipes that select from them.
 
 use std::io;
 use std::path::Path;
 
 use crate::durable::Sha256;
 
-/// Path below oracle/ and content.
-type SourceFile = (&'static str, &'static [u8]);
-
-macro_rules! sources {
-    ($($path:literal),* $(,)?) => { &[$(($path, include_bytes!(concat!("../../../oracle/", $path)))),*] };
+/// An embedded source file.
+#[derive(Debug, Clone, Copy)]
+struct SourceFile {
+    /// The path relative to `oracle/`.
+    path: &'static str,
+    content: &'static [u8],
 }
 
-/// All that is needed to build any image.
+/// Embeds files, given by their paths relative to `oracle/`.
+macro_rules! sources {
+    ($($path:literal),* $(,)?) => { &[$(SourceFile { path: $path, content: include_bytes!(concat!("../../../oracle/", $path)) }),*] };
+}
+
+/// Every file that is needed to build one of the images.
 const SOURCES: &[SourceFile] = sources![
     "build.sh",
     "Dockerfile",
@@ -70,89 +77,97 @@ const SOURCES: &[SourceFile] = sources![
     "write.go",
 ];
 
-/// How the binary of one image is built.
+/// The sources and names with which one image is built.
 #[derive(Debug)]
 pub(super) struct Recipe {
-    /// Name and tag of the image, the argument of build.sh, and the file that this makes.
-    pub tag: String,
-    pub wanted: String,
-    pub binary: String,
+    /// The image's name and tag, without the repository prefix and the source hash.
+    pub image_name: String,
+    /// The argument to `build.sh`.
+    pub build_target: String,
+    /// The name of the file that `build.sh` writes to `bin/`.
+    pub binary_name: String,
     files: Vec<SourceFile>,
 }
 
 impl Recipe {
-    /// For the oracle with a version of raft.
+    /// Returns the recipe for the oracle, built against a version of hashicorp/raft.
     pub(super) fn raft(version: &str) -> Recipe {
-        let is_go =
-            |path: &str| !path.contains('/') && (path.ends_with(".go") || path.starts_with("go."));
-        let is_source =
-            |path: &str| is_go(path) || path.starts_with(&format!("versions/raft-{version}."));
-        Recipe::of(
-            [
-                &format!("oracle:raft-{version}"),
-                version,
-                &format!("oracle-raft-{version}"),
-            ],
-            is_source,
-        )
-    }
-
-    /// For a release of op-conductor.
-    pub(super) fn conductor(release: &str) -> Recipe {
-        let is_source = |path: &str| {
-            path.starts_with(&format!("op-conductor/{release}/")) && !path.contains("/stub/")
-        };
-        let tag = format!("op-conductor:{release}");
-        Recipe::of([&tag, &tag, &format!("op-conductor-{release}")], is_source)
-    }
-
-    /// For op-node or op-geth.
-    pub(super) fn stack(program: &str) -> Recipe {
-        Recipe::of([&format!("{program}:v0.9.4"), program, program], |path| {
-            path.starts_with("stack/")
-        })
-    }
-
-    /// For the stub.
-    pub(super) fn stub() -> Recipe {
-        Recipe::of(["stub:v0.9.4", "stub", "stub"], |path| {
-            path.starts_with("op-conductor/v0.9.4/")
-        })
-    }
-
-    fn of(names: [&str; 3], is_source: impl Fn(&str) -> bool) -> Recipe {
-        let [tag, wanted, binary] = names.map(str::to_owned);
-        let files = SOURCES
-            .iter()
-            .filter(|(path, _)| matches!(*path, "build.sh" | "Dockerfile") || is_source(path));
+        let module_prefix = format!("versions/raft-{version}.");
         Recipe {
-            tag,
-            wanted,
-            binary,
-            files: files.copied().collect(),
+            image_name: format!("oracle:raft-{version}"),
+            build_target: version.to_owned(),
+            binary_name: format!("oracle-raft-{version}"),
+            files: select_sources(|path| {
+                is_top_level_go_file(path) || path.starts_with(&module_prefix)
+            }),
         }
     }
 
-    /// Twelve hexadecimal digits that change when a source does.
-    pub(super) fn hash(&self) -> String {
+    /// Returns the recipe for a release of op-conductor.
+    pub(super) fn conductor(release: &str) -> Recipe {
+        let directory = format!("op-conductor/{release}/");
+        Recipe {
+            image_name: format!("op-conductor:{release}"),
+            build_target: format!("op-conductor:{release}"),
+            binary_name: format!("op-conductor-{release}"),
+            files: select_sources(|path| path.starts_with(&directory) && !path.contains("/stub/")),
+        }
+    }
+
+    /// Returns the recipe for `op-node` or `op-geth`.
+    pub(super) fn stack_program(program: &str) -> Recipe {
+        Recipe {
+            image_name: format!("{program}:v0.9.4"),
+            build_target: program.to_owned(),
+            binary_name: program.to_owned(),
+            files: select_sources(|path| path.starts_with("stack/")),
+        }
+    }
+
+    /// Returns the recipe for the stub.
+    pub(super) fn stub() -> Recipe {
+        Recipe {
+            image_name: "stub:v0.9.4".to_owned(),
+            build_target: "stub".to_owned(),
+            binary_name: "stub".to_owned(),
+            files: select_sources(|path| path.starts_with("op-conductor/v0.9.4/")),
+        }
+    }
+
+    /// Returns twelve hexadecimal digits that change whenever one of the recipe's sources does.
+    pub(super) fn source_hash(&self) -> String {
         let mut hash = Sha256::default();
-        for (path, content) in &self.files {
-            hash.update(path);
-            hash.update((content.len() as u64).to_le_bytes());
-            hash.update(content);
+        for file in &self.files {
+            hash.update(file.path);
+            hash.update((file.content.len() as u64).to_le_bytes());
+            hash.update(file.content);
         }
         hash.finish()[..12].to_owned()
     }
 
-    /// Writes the sources into `directory`.
-    pub(super) fn write(&self, directory: &Path) -> io::Result<()> {
-        for (path, content) in &self.files {
-            let path = directory.join(path);
+    /// Writes the recipe's sources into `directory`.
+    pub(super) fn write_sources(&self, directory: &Path) -> io::Result<()> {
+        for file in &self.files {
+            let path = directory.join(file.path);
             std::fs::create_dir_all(path.parent().unwrap_or(directory))?;
-            std::fs::write(path, content)?;
+            std::fs::write(path, file.content)?;
         }
         Ok(())
     }
+}
+
+/// Returns the build script, the Dockerfile, and the sources whose path `is_needed` accepts.
+fn select_sources(is_needed: impl Fn(&str) -> bool) -> Vec<SourceFile> {
+    SOURCES
+        .iter()
+        .filter(|file| matches!(file.path, "build.sh" | "Dockerfile") || is_needed(file.path))
+        .copied()
+        .collect()
+}
+
+/// Returns whether `path` is a Go source or module file directly in `oracle/`.
+fn is_top_level_go_file(path: &str) -> bool {
+    !path.contains('/') && (path.ends_with(".go") || path.starts_with("go."))
 }
 
 #[cfg(test)]
@@ -160,107 +175,103 @@ mod tests {
     use super::*;
     use crate::payload::{RELEASES, Tried};
 
-    fn walk(directory: &Path, root: &Path, found: &mut Vec<String>) {
+    /// The directories of the oracle that contain only build output or material for tests.
+    const NOT_EMBEDDED_DIRS: [&str; 8] = [
+        "bin",
+        "broken",
+        "manifests",
+        "nfs",
+        "testdata",
+        "op-conductor/v0.9.4/payload",
+        "op-conductor/v0.9.4/blocks",
+        "stack/payments",
+    ];
+
+    /// Returns the paths of all files below `directory`, relative to `root`.
+    fn list_files(directory: &Path, root: &Path) -> Vec<String> {
+        let mut files = Vec::new();
         for entry in std::fs::read_dir(directory).unwrap() {
             let path = entry.unwrap().path();
-            let name = path
-                .strip_prefix(root)
-                .unwrap()
-                .to_str()
-                .unwrap()
-                .to_owned();
-            let is_built_or_test = [
-                "bin",
-                "broken",
-                "manifests",
-                "nfs",
-                "testdata",
-                "op-conductor/v0.9.4/payload",
-                "op-conductor/v0.9.4/blocks",
-                "stack/payments",
-            ]
-            .contains(&name.as_str());
-            if path.is_dir() && !is_built_or_test {
-                walk(&path, root, found);
+            let relative_path = path.strip_prefix(root).unwrap().to_str().unwrap();
+            if path.is_dir() && !NOT_EMBEDDED_DIRS.contains(&relative_path) {
+                files.extend(list_files(&path, root));
             } else if path.is_file() {
-                found.push(name);
+                files.push(relative_path.to_owned());
             }
         }
+        files
+    }
+
+    fn is_build_input(path: &str) -> bool {
+        let is_go_source = path.ends_with(".go") && !path.ends_with("_test.go");
+        let is_module_file = path.ends_with(".mod") || path.ends_with(".sum");
+        is_go_source || is_module_file || matches!(path, "build.sh" | "Dockerfile")
+    }
+
+    fn paths(files: &[SourceFile]) -> Vec<&'static str> {
+        files.iter().map(|file| file.path).collect()
     }
 
     #[test]
-    fn every_source_of_the_oracle_is_there() {
+    fn every_oracle_source_is_embedded() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("oracle");
-        let mut found = Vec::new();
-        walk(&root, &root, &mut found);
-        let is_source = |path: &String| {
-            let go = path.ends_with(".go") && !path.ends_with("_test.go");
-            go || path.ends_with(".mod")
-                || path.ends_with(".sum")
-                || path == "build.sh"
-                || path == "Dockerfile"
-        };
-        found.retain(is_source);
-        found.sort();
-        let mut known: Vec<&str> = SOURCES.iter().map(|(path, _)| *path).collect();
-        known.sort_unstable();
-        assert_eq!(found, known);
+        let mut on_disk = list_files(&root, &root);
+        on_disk.retain(|path| is_build_input(path));
+        on_disk.sort();
+
+        let mut embedded = paths(SOURCES);
+        embedded.sort_unstable();
+        assert_eq!(on_disk, embedded);
     }
 
     #[test]
-    fn a_recipe_has_what_its_binary_is_built_from_and_no_more() {
-        let paths = |recipe: Recipe| {
-            recipe
-                .files
-                .iter()
-                .map(|(path, _)| *path)
-                .collect::<Vec<_>>()
-        };
-        let conductor = [
-            "build.sh",
-            "Dockerfile",
-            "op-conductor/v0.1.0-rc.1/go.mod",
-            "op-conductor/v0.1.0-rc.1/go.sum",
-        ];
-        assert_eq!(paths(Recipe::conductor("v0.1.0-rc.1")), conductor);
-        let raft = paths(Recipe::raft("1.8.0"));
-        assert!(
-            raft.contains(&"go.sum")
-                && raft.contains(&"versions/raft-1.8.0.mod")
-                && raft.contains(&"node.go")
+    fn recipe_contains_exactly_the_sources_of_its_binary() {
+        assert_eq!(
+            paths(&Recipe::conductor("v0.1.0-rc.1").files),
+            [
+                "build.sh",
+                "Dockerfile",
+                "op-conductor/v0.1.0-rc.1/go.mod",
+                "op-conductor/v0.1.0-rc.1/go.sum"
+            ]
         );
-        assert!(
-            !raft.contains(&"versions/raft-1.7.1.mod")
-                && !raft.contains(&"op-conductor/v0.1.0-rc.1/go.mod")
-        );
-        assert!(
-            paths(Recipe::conductor("v1.19.6"))
-                .contains(&"op-conductor/v1.19.6/superchain/main.go")
-        );
-        assert_ne!(Recipe::raft("1.8.0").hash(), Recipe::raft("1.7.1").hash());
-        assert_eq!(Recipe::stub().hash().len(), 12);
+
+        let raft = paths(&Recipe::raft("1.8.0").files);
+        assert!(raft.contains(&"go.sum"));
+        assert!(raft.contains(&"versions/raft-1.8.0.mod"));
+        assert!(raft.contains(&"node.go"));
+        assert!(!raft.contains(&"versions/raft-1.7.1.mod"));
+        assert!(!raft.contains(&"op-conductor/v0.1.0-rc.1/go.mod"));
+
+        let conductor = paths(&Recipe::conductor("v1.19.6").files);
+        assert!(conductor.contains(&"op-conductor/v1.19.6/superchain/main.go"));
     }
 
     #[test]
-    fn a_module_file_requires_what_the_table_of_releases_says() {
+    fn source_hash_has_twelve_digits_and_depends_on_the_sources() {
+        assert_ne!(
+            Recipe::raft("1.8.0").source_hash(),
+            Recipe::raft("1.7.1").source_hash()
+        );
+        assert_eq!(Recipe::stub().source_hash().len(), 12);
+    }
+
+    #[test]
+    fn module_files_match_the_release_table() {
         for release in RELEASES {
             let Tried::Built { module, .. } = release.tried else {
                 continue;
             };
             let path = format!("op-conductor/{}/go.mod", release.name);
-            let text = SOURCES
-                .iter()
-                .find(|(source, _)| *source == path)
-                .unwrap()
-                .1;
-            let text = std::str::from_utf8(text).unwrap();
-            let bbolt = release.store.strip_prefix("bbolt ").unwrap();
-            for required in [
+            let file = SOURCES.iter().find(|file| file.path == path).unwrap();
+            let go_mod = std::str::from_utf8(file.content).unwrap();
+            let bbolt_version = release.store.strip_prefix("bbolt ").unwrap();
+            for requirement in [
                 format!("github.com/ethereum-optimism/optimism {module}"),
                 format!("github.com/hashicorp/raft v{} ", release.raft),
-                format!("go.etcd.io/bbolt v{bbolt} "),
+                format!("go.etcd.io/bbolt v{bbolt_version} "),
             ] {
-                assert!(text.contains(&required), "{path}: {required}");
+                assert!(go_mod.contains(&requirement), "{path}: {requirement}");
             }
         }
     }

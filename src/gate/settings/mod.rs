@@ -11,7 +11,8 @@ use serde::Serialize;
 pub(crate) use self::parse::SettingsError;
 use self::parse::{Setting, VARIABLE_PREFIX, Value};
 
-/// Flags that the gate sets itself, because they describe the test network or would create a new cluster.
+/// Flags that the gate sets itself, because they describe the test network or would create a new
+/// cluster.
 const RESERVED_FLAGS: [&str; 17] = [
     "consensus.addr",
     "consensus.advertised",
@@ -121,8 +122,8 @@ pub(crate) struct IgnoredSetting {
 pub(super) struct Selection {
     /// The arguments for each release of the job.
     pub arguments: Vec<Vec<String>>,
-    /// The flags that at least one release receives. Verbatim flags are listed without their values, which may be
-    /// secrets.
+    /// The flags that at least one release receives. Verbatim flags are listed without their
+    /// values, which may be secrets.
     pub applied: Vec<String>,
     pub ignored: Vec<IgnoredSetting>,
 }
@@ -160,8 +161,9 @@ impl Settings {
 
     /// Decides which settings each release receives.
     ///
-    /// `releases` holds the flags that each release supports, in the order of the upgrade; the set is empty for Raft
-    /// alone. `gate_flags` are further arguments that the gate passes for this job.
+    /// `releases` holds the flags that each release supports, in the order of the upgrade; the set
+    /// is empty for Raft alone. `gate_flags` are further arguments that the gate passes for
+    /// this job.
     pub(super) fn select(&self, releases: &[&BTreeSet<String>], gate_flags: &[&str]) -> Selection {
         let mut selection = Selection {
             arguments: vec![Vec::new(); releases.len()],
@@ -188,7 +190,8 @@ impl Settings {
 
         for flag in &self.verbatim {
             let label = format!("--{}", flag.name);
-            // A flag that no release lists in its help may be hidden, so the newest release receives it.
+            // A flag that no release lists in its help may be hidden, so the newest release
+            // receives it.
             let is_unlisted = releases.iter().all(|flags| !flags.contains(&flag.name));
             for (release, flags) in releases.iter().enumerate() {
                 let is_newest_conductor = release + 1 == releases.len() && !flags.is_empty();
@@ -215,7 +218,8 @@ impl Settings {
             })
     }
 
-    /// Returns the value of the file's setting at `index`, or the reason why no release receives the setting.
+    /// Returns the value of the file's setting at `index`, or the reason why no release receives
+    /// the setting.
     fn value_to_apply(&self, index: usize, gate_flags: &[&str]) -> Result<&str, IgnoreReason> {
         let setting = &self.from_file[index];
         let name = canonical_name(&setting.name);
@@ -240,8 +244,8 @@ impl Settings {
         }
     }
 
-    /// Returns whether another setting of the file wins: a flag over a variable, and otherwise the later one.
-    /// (urfave/cli v2)
+    /// Returns whether another setting of the file wins: a flag over a variable, and otherwise the
+    /// later one. (urfave/cli v2)
     fn is_overridden(&self, index: usize) -> bool {
         let setting = &self.from_file[index];
         let name = canonical_name(&setting.name);
@@ -254,6 +258,7 @@ impl Settings {
             })
     }
 
+    /// Returns whether a verbatim flag sets the same option as `name`.
     fn is_verbatim(&self, name: &str) -> bool {
         self.verbatim
             .iter()
@@ -262,6 +267,7 @@ impl Settings {
 }
 
 impl Selection {
+    /// Adds an argument for the release at this index, and lists `label` as applied.
     fn apply(&mut self, release: usize, argument: &str, label: &str) {
         self.arguments[release].push(argument.to_owned());
         if !self.applied.iter().any(|applied| applied == label) {
@@ -269,6 +275,7 @@ impl Selection {
         }
     }
 
+    /// Lists a setting as ignored, with the reason.
     fn ignore(&mut self, name: &str, reason: IgnoreReason) {
         let setting = IgnoredSetting {
             name: name.to_owned(),
@@ -291,7 +298,8 @@ fn find_flag<'a>(flags: &'a BTreeSet<String>, name: &str) -> Option<&'a String> 
         .find(|flag| canonical_name(flag) == canonical_name(name))
 }
 
-/// Returns the name that a flag and its environment variable have in common, such as `RAFT_TRAILING_LOGS`.
+/// Returns the name that a flag and its environment variable have in common, such as
+/// `RAFT_TRAILING_LOGS`.
 fn canonical_name(setting: &str) -> String {
     let name = setting.split_once('=').map_or(setting, |(name, _)| name);
     let name = name.strip_prefix(VARIABLE_PREFIX).unwrap_or(name);
@@ -313,7 +321,8 @@ fn has_invalid_value(setting: &Setting) -> bool {
     }
 }
 
-/// Returns whether `value` is a number, a duration or a boolean in Go's syntax, and so cannot be an address or a path.
+/// Returns whether `value` is a number, a duration or a boolean in Go's syntax, and so cannot be an
+/// address or a path.
 fn is_plain_value(value: &str) -> bool {
     let is_boolean = matches!(
         value,
@@ -326,8 +335,8 @@ fn is_plain_value(value: &str) -> bool {
     is_boolean || is_number || is_go_duration(value)
 }
 
-/// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`. (Go
-/// time.ParseDuration)
+/// Returns whether `text` is a sequence of decimal numbers with units, such as `1.5s` or `1m30s`.
+/// (Go time.ParseDuration)
 fn is_go_duration(text: &str) -> bool {
     const UNITS: [&str; 8] = ["ns", "us", "\u{b5}s", "\u{3bc}s", "ms", "s", "m", "h"];
     let mut rest = text.strip_prefix(['+', '-']).unwrap_or(text);

@@ -1,7 +1,8 @@
 //! Finds op-conductor's flags and environment variables in a settings file.
 //!
-//! The file can be a command line, an environment file, a systemd unit, or YAML for Compose or Kubernetes. One
-//! tokenizer serves all of them, because the values that the gate applies never contain spaces or quotes.
+//! The file can be a command line, an environment file, a systemd unit, or YAML for Compose or
+//! Kubernetes. One tokenizer serves all of them, because the values that the gate applies never
+//! contain spaces or quotes.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -120,6 +121,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
+    /// Reads all tokens, and collects the settings that they contain.
     fn run(&mut self) -> Result<(), SettingsError> {
         while let Some((token, rest)) = self.tokens.split_first() {
             self.tokens = rest;
@@ -144,6 +146,8 @@ impl<'a> Parser<'a> {
         Ok(())
     }
 
+    /// Adds the pending item of a Kubernetes `env` list as a setting, if it names a variable of
+    /// op-conductor.
     fn finish_env_item(&mut self) {
         let EnvItem {
             name: Some(name),
@@ -159,7 +163,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads `NAME=value`, `NAME: value`, `NAME = value`, or a bare `NAME` that passes a variable through.
+    /// Reads `NAME=value`, `NAME: value`, `NAME = value`, or a bare `NAME` that passes a variable
+    /// through.
     fn read_variable(&mut self, word: &str, line: usize) -> Result<(), SettingsError> {
         let name_len = word
             .find(|c: char| !c.is_ascii_alphanumeric() && c != '_')
@@ -183,7 +188,8 @@ impl<'a> Parser<'a> {
 
     /// Returns whether `word` is a flag of op-conductor.
     ///
-    /// Go accepts one dash as well as two, but in `set -eu` or `sh -c` one dash marks another program's option.
+    /// Go accepts one dash as well as two, but in `set -eu` or `sh -c` one dash marks another
+    /// program's option.
     fn is_flag(&self, word: &str, line: usize) -> bool {
         let name = word.trim_start_matches('-');
         if name == word || !name.starts_with(|c: char| c.is_ascii_alphabetic()) {
@@ -227,6 +233,7 @@ impl<'a> Parser<'a> {
         Some(&token.text)
     }
 
+    /// Takes the next token, unless it is on another line or starts a new list item.
     fn next_on_line(&mut self, line: usize) -> Option<&'a Token> {
         let (token, rest) = self.tokens.split_first()?;
         if token.line != line || token.text == ITEM_START {
@@ -236,6 +243,7 @@ impl<'a> Parser<'a> {
         Some(token)
     }
 
+    /// Takes the next token on the line as a value. If there is none, the value is empty.
     fn value_on_line(&mut self, line: usize) -> Value {
         parse_value(self.next_on_line(line).map_or("", |token| &token.text))
     }
@@ -246,6 +254,8 @@ impl<'a> Parser<'a> {
     }
 }
 
+/// Classifies a value. One that contains `$` refers to a variable or a template outside of the
+/// file.
 fn parse_value(text: &str) -> Value {
     if text.contains('$') {
         Value::External
@@ -254,6 +264,7 @@ fn parse_value(text: &str) -> Value {
     }
 }
 
+/// Returns whether `word` starts with the name of an environment variable of op-conductor.
 fn is_variable(word: &str) -> bool {
     word.starts_with(VARIABLE_PREFIX) && !word.starts_with(OWN_VARIABLE_PREFIX)
 }
@@ -288,6 +299,7 @@ fn strip_wrapper(word: &str) -> &str {
     }
 }
 
+/// Removes a comment that fills the line, or a `#` comment that follows white space.
 fn strip_comment(line: &str) -> &str {
     if line.trim_start().starts_with(['#', ';']) {
         return "";
@@ -319,8 +331,8 @@ fn split_words(line: &str) -> Vec<String> {
     spaced.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Returns the indexes of the lines that configure other programs: systemd's auxiliary commands, and containers
-/// that have no variable and no Raft flag of op-conductor.
+/// Returns the indexes of the lines that configure other programs: systemd's auxiliary commands,
+/// and containers that have no variable and no Raft flag of op-conductor.
 fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
     let mut skipped = BTreeSet::new();
     let mut container_end = 0;
@@ -347,6 +359,8 @@ fn lines_of_other_programs(lines: &[&str]) -> BTreeSet<usize> {
     skipped
 }
 
+/// Returns whether a line names op-conductor's image, or sets one of its environment variables or
+/// Raft flags.
 fn configures_conductor(line: &str) -> bool {
     let is_conductor_image =
         line.contains("image:") && line.contains("conductor") && !line.contains("conductor-init");

@@ -1,43 +1,49 @@
-//! The first blocks of both chains, and the rollup configuration that joins them.
+//! The genesis files of the test L1 and L2, and the rollup configuration that connects them.
 
-/// All forks up to Prague; at the system config's address it holds who signs blocks.
-const L1: &str = include_str!("../../../oracle/stack/l1.json");
-/// All forks up to Jovian. No contract of the L2 is needed but the two that blocks are made with.
-const L2: &str = include_str!("../../../oracle/stack/l2.json");
-const ROLLUP: &str = include_str!("../../../oracle/stack/rollup.json");
+/// The L1 genesis, with all forks up to Prague. The storage at the system config's address names
+/// the block signer.
+const L1_GENESIS_TEMPLATE: &str = include_str!("../../../oracle/stack/l1.json");
+/// The L2 genesis, with all forks up to Jovian. It contains only the two contracts that block
+/// production requires.
+const L2_GENESIS_TEMPLATE: &str = include_str!("../../../oracle/stack/l2.json");
+const ROLLUP_CONFIG_TEMPLATE: &str = include_str!("../../../oracle/stack/rollup.json");
+/// The JSON value in the templates that is replaced with the genesis time.
+const TIME_PLACEHOLDER: &str = "\"TIME\"";
 
-/// Two chains that begin at the same second.
+/// The genesis files of an L1 and an L2 that start at the same second.
 pub struct Genesis {
-    time: i64,
-    /// Genesis of the L1, as op-geth reads it.
+    unix_time: i64,
+    /// The L1 genesis, in the JSON format that op-geth reads.
     pub l1: Vec<u8>,
-    /// Genesis of the L2.
+    /// The L2 genesis, in the same format.
     pub l2: Vec<u8>,
 }
 
 impl Genesis {
-    /// Chains that begin now.
+    /// Returns the genesis files of chains that start now.
     pub fn now() -> Genesis {
-        Genesis::at(jiff::Timestamp::now().as_second())
+        Genesis::starting_at(jiff::Timestamp::now().as_second())
     }
 
-    fn at(time: i64) -> Genesis {
-        let with_time = |text: &str| {
-            text.replace("\"TIME\"", &format!("\"{time:#x}\""))
-                .into_bytes()
-        };
+    fn starting_at(unix_time: i64) -> Genesis {
+        let hex_time = format!("\"{unix_time:#x}\"");
         Genesis {
-            time,
-            l1: with_time(L1),
-            l2: with_time(L2),
+            unix_time,
+            l1: L1_GENESIS_TEMPLATE
+                .replace(TIME_PLACEHOLDER, &hex_time)
+                .into_bytes(),
+            l2: L2_GENESIS_TEMPLATE
+                .replace(TIME_PLACEHOLDER, &hex_time)
+                .into_bytes(),
         }
     }
 
-    /// The rollup configuration, once the hashes of both first blocks are known.
-    pub fn rollup(&self, l1: &str, l2: &str) -> Vec<u8> {
-        let text = ROLLUP.replace("\"TIME\"", &self.time.to_string());
-        text.replace("L1_HASH", l1)
-            .replace("L2_HASH", l2)
+    /// Returns the rollup configuration, given the hashes of both genesis blocks.
+    pub fn rollup(&self, l1_hash: &str, l2_hash: &str) -> Vec<u8> {
+        ROLLUP_CONFIG_TEMPLATE
+            .replace(TIME_PLACEHOLDER, &self.unix_time.to_string())
+            .replace("L1_HASH", l1_hash)
+            .replace("L2_HASH", l2_hash)
             .into_bytes()
     }
 }
@@ -48,25 +54,19 @@ mod tests {
 
     use super::*;
 
+    fn parse_json(bytes: &[u8]) -> Value {
+        serde_json::from_slice(bytes).unwrap()
+    }
+
     #[test]
-    fn both_chains_and_the_configuration_begin_at_one_time() {
-        let genesis = Genesis::at(0x6abc);
-        let json = |bytes: &[u8]| serde_json::from_slice::<Value>(bytes).unwrap();
-        assert_eq!(
-            (
-                &json(&genesis.l1)["timestamp"],
-                &json(&genesis.l2)["timestamp"]
-            ),
-            (&"0x6abc".into(), &"0x6abc".into())
-        );
-        let rollup = json(&genesis.rollup("0x1", "0x2"));
+    fn both_chains_and_the_rollup_config_share_the_genesis_time() {
+        let genesis = Genesis::starting_at(0x6abc);
+        assert_eq!(parse_json(&genesis.l1)["timestamp"], "0x6abc");
+        assert_eq!(parse_json(&genesis.l2)["timestamp"], "0x6abc");
+
+        let rollup = parse_json(&genesis.rollup("0x1", "0x2"));
         assert_eq!(rollup["genesis"]["l2_time"], 0x6abc);
-        assert_eq!(
-            (
-                &rollup["genesis"]["l1"]["hash"],
-                &rollup["genesis"]["l2"]["hash"]
-            ),
-            (&"0x1".into(), &"0x2".into())
-        );
+        assert_eq!(rollup["genesis"]["l1"]["hash"], "0x1");
+        assert_eq!(rollup["genesis"]["l2"]["hash"], "0x2");
     }
 }

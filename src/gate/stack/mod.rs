@@ -1,246 +1,283 @@
-//! The real stack in place of the stubs: a small L1, and for each server an execution client and an
-//! op-node.
+//! The real stack that can replace the stubs: a small L1, and an execution client and an op-node
+//! for each server.
 //!
-//! All of them are op-geth and op-node of one release, on a chain of its own that begins now. Its
-//! first block is the head that the state is put on, so nobody has to sequence before the named
-//! leader does.
+//! All of them are op-geth and op-node of one release, on a new test chain. The state is reseeded
+//! with that chain's genesis block, so no block has to be produced before the initial leader starts
+//! sequencing.
 
 mod arguments;
 mod genesis;
+mod geth_rpc;
 
 use futures_util::future::{try_join, try_join_all};
-use serde_json::{Value, json};
+use serde_json::json;
 
-pub use self::arguments::{MAX_SERVERS, Place};
+pub use self::arguments::{MAX_SERVERS, StackConfig};
 pub use self::genesis::Genesis;
-use super::cleanup::temp_dir;
-use super::container::{Container, Launch, Storage};
-use super::image::Image;
-use super::network::Site;
-use super::sequencer::Companion;
-use super::{Error, OnProgress, RPC_PORT, START_TIMEOUT, wait_for};
-use crate::head::{self, BlockId, Endpoint, Source, UnsafeHead};
+use self::geth_rpc::{fetch_block, fetch_enode_url, fetch_genesis_hash, fetch_latest_block};
+use super::container::{Container, ContainerSpec, DataDir, Storage};
+use super::image::{Image, StackImages};
+use super::network::Network;
+use super::sequencer::Sequencer;
+use super::temp_dirs::create_temp_dir;
+use super::{Error, OnProgress, RPC_PORT, START_TIMEOUT, owned_arguments, wait_for};
+use crate::head::UnsafeHead;
 use crate::payload::Head;
 
-/// Between op-node and its execution client, on a network of their own.
-const SECRET: &[u8] = b"1111111111111111111111111111111111111111111111111111111111111111";
-
-/// Method that an op-node answers once it runs.
-const SYNC_STATUS: &str = "optimism_syncStatus";
-const BLOCK: &str = "eth_getBlockByNumber";
-const PEER_PORT: u16 = 30303;
-/// In a container, files are at its root.
-const IN_CONTAINER: Place<'_> = Place {
+/// The secret of the Engine API. It can be fixed, because op-node and its execution client are on a
+/// private network.
+const JWT_SECRET: &[u8] = b"1111111111111111111111111111111111111111111111111111111111111111";
+/// The method that is polled to learn whether an op-node has started.
+const OP_NODE_READY_METHOD: &str = "optimism_syncStatus";
+/// The method that is polled to learn whether an op-geth has started.
+const GETH_READY_METHOD: &str = "eth_blockNumber";
+/// The port on which execution clients connect to each other.
+const GETH_P2P_PORT: u16 = 30303;
+/// The configuration of a program in a container, where the files are in the root directory.
+const CONTAINER_CONFIG: StackConfig<'_> = StackConfig {
     listen: "0.0.0.0",
     files: "",
     data: "/data",
-    peer_port: PEER_PORT,
+    peer_port: GETH_P2P_PORT,
 };
 
-/// The companions of all servers, in their order, and the block that they begin on.
-pub(super) struct Chain {
-    pub companions: Vec<Companion>,
+/// A running test chain.
+pub(super) struct TestChain {
+    /// One sequencer per op-conductor, in the order of the op-conductors.
+    pub sequencers: Vec<Sequencer>,
+    /// The block on which the sequencers start.
     pub head: UnsafeHead,
-    /// Images that were started.
-    pub images: [Image; 2],
+    pub images: StackImages,
 }
 
-impl Chain {
-    /// Starts a companion for each op-conductor, which will be at this host name and port.
+impl TestChain {
+    /// Starts an L1, and a sequencer for each op-conductor that will run at one of
+    /// `conductor_hosts`.
     pub(super) async fn start(
-        site: &Site,
-        conductors: &[&str],
+        network: &Network,
+        conductor_hosts: &[&str],
         progress: OnProgress<'_>,
-    ) -> Result<Chain, Error> {
-        let images = Image::stack(progress).await?;
-        let [op_geth, op_node] = &images;
+    ) -> Result<TestChain, Error> {
+        let images = Image::real_stack(progress).await?;
         progress(&format!(
             "starting an L1, and {} op-geth and op-node",
-            conductors.len()
+            conductor_hosts.len()
         ));
+
         let genesis = Genesis::now();
-        let clients = try_join_all(
-            conductors
+        let client_starts = try_join_all(
+            conductor_hosts
                 .iter()
-                .map(|_| start_client(site, op_geth, &genesis)),
+                .map(|_| start_execution_client(network, &images.op_geth, &genesis)),
         );
-        let (l1, clients) = try_join(start_l1(site, op_geth, &genesis), clients).await?;
-        let first = clients.first().ok_or_else(|| Error::NotStarted {
-            node: "an execution client".to_owned(),
-        })?;
-        let rollup = genesis.rollup(&first_hash(&l1).await?, &first_hash(first).await?);
-        let head = newest(first).await?;
-        let nodes: Vec<String> = conductors
-            .iter()
-            .map(|_| site.next_name("op-node"))
-            .collect();
-        let peers: Vec<String> = nodes.iter().map(|host| format!("/dns4/{host}")).collect();
-        let files: [(&str, &[u8]); 3] = [
-            ("rollup.json", &rollup),
-            ("l1.json", &genesis.l1),
-            ("jwt", SECRET),
-        ];
-        let start = |(number, (client, conductor)): (usize, (&Container, &&str))| {
-            let mut command = IN_CONTAINER.node(number, &peers, &l1.url(), &client.host);
-            let conductor = format!("--conductor.rpc=http://{conductor}:{RPC_PORT}");
-            command.extend([format!("--rpc.port={RPC_PORT}"), conductor]);
-            command.extend(["--sequencer.stopped", "--conductor.enabled"].map(str::to_owned));
-            Container::serve(site, &nodes[number], op_node, command, &files)
+        let (l1, clients) =
+            try_join(start_l1(network, &images.op_geth, &genesis), client_starts).await?;
+
+        let first_client = clients.first().ok_or_else(missing_execution_client)?;
+        let l1_hash = fetch_genesis_hash(&l1).await?;
+        let l2_hash = fetch_genesis_hash(first_client).await?;
+        let rollup_config = genesis.rollup(&l1_hash, &l2_hash);
+        let head = fetch_latest_block(first_client).await?;
+
+        let op_node_setup = OpNodeSetup {
+            image: &images.op_node,
+            l1_url: l1.url(),
+            l1_genesis: &genesis.l1,
+            rollup_config: &rollup_config,
         };
-        let started = try_join_all(clients.iter().zip(conductors).enumerate().map(start)).await?;
-        let urls = try_join_all(clients.iter().map(peer_url)).await?;
-        let companion = |(client, node): (Container, Container)| {
-            let peers = urls
-                .iter()
-                .filter(|url| !url.contains(&format!("@{}:", client.host)))
-                .cloned()
-                .collect();
-            Companion {
-                node,
-                client: Some(client),
-                peers,
-            }
-        };
-        let companions: Vec<Companion> = clients.into_iter().zip(started).map(companion).collect();
-        try_join_all(companions.iter().map(Companion::join_peers)).await?;
-        // op-conductor ends when its op-node doesn't answer yet.
+        let op_nodes = start_op_nodes(network, &op_node_setup, &clients, conductor_hosts).await?;
+        let sequencers = connect_sequencers(op_nodes, clients).await?;
+
+        // op-conductor exits if its op-node does not respond yet.
         try_join_all(
-            companions
+            sequencers
                 .iter()
-                .map(|companion| companion.node.answers(SYNC_STATUS)),
+                .map(|sequencer| sequencer.op_node.answers(OP_NODE_READY_METHOD)),
         )
         .await?;
-        Ok(Chain {
-            companions,
+        Ok(TestChain {
+            sequencers,
             head,
             images,
         })
     }
 }
 
-/// Of the real stack alone.
-impl Companion {
-    fn client(&self) -> Result<&Container, Error> {
-        self.client.as_ref().ok_or_else(|| Error::NotStarted {
-            node: "an execution client".to_owned(),
-        })
-    }
-
-    /// Connects its execution client to the others.
-    async fn join_peers(&self) -> Result<(), Error> {
-        for peer in &self.peers {
-            self.client()?.call("admin_addPeer", &json!([peer])).await?;
-        }
-        Ok(())
-    }
-
-    /// Kills both at once; what they have on disk stays.
-    pub(super) async fn kill(&self) -> Result<(), Error> {
-        self.node.stop(0).await?;
-        self.client()?.stop(0).await
-    }
-
-    /// Starts both again on what they left.
-    pub(super) async fn restart(&self) -> Result<(), Error> {
-        self.client()?.start_again().await?;
-        self.client()?.answers("eth_blockNumber").await?;
-        self.join_peers().await?;
-        self.node.start_again().await?;
-        self.node.answers(SYNC_STATUS).await
-    }
-
-    /// The newest block of its execution client.
-    pub(super) async fn newest_block(&self) -> Result<UnsafeHead, Error> {
-        newest(self.client()?).await
-    }
-
-    /// Whether its execution client has this block in its chain.
-    pub(super) async fn has_block(&self, block: &Head) -> Result<bool, Error> {
-        Ok(block_at(self.client()?, block.number).await?["hash"] == block.hash.to_string())
-    }
-}
-
-/// op-geth makes the blocks of the L1 by itself, but only on a genesis that is in its directory
-/// already.
-async fn start_l1(site: &Site, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
-    let directory = temp_dir()?;
-    let command = ["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"]
-        .map(str::to_owned)
-        .into();
-    let init = Container::serve(
-        site,
-        &site.next_name("l1-genesis"),
+/// Starts an op-geth that produces the L1's blocks in development mode, and waits until it
+/// responds.
+///
+/// That mode only uses a genesis that is already in the data directory, so a separate container
+/// runs `geth init` first.
+async fn start_l1(network: &Network, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
+    let data_dir = create_temp_dir()?;
+    let init_arguments =
+        owned_arguments(&["init", "--state.scheme=hash", "--datadir=/data", "/l1.json"]);
+    let init_host = network.next_name("l1-genesis");
+    let init = Container::start_service(
+        network,
+        &init_host,
         image,
-        command,
+        init_arguments,
         &[("l1.json", &genesis.l1)],
     )
     .await?;
     wait_for("the genesis of the L1", START_TIMEOUT, || init.exit_code()).await?;
-    init.download("/data", directory.path()).await?;
-    let (host, directory) = (
-        site.next_name("l1"),
-        Some(("data", Storage::Copy(directory.path()))),
-    );
-    let launch = Launch {
+    init.download("/data", data_dir.path()).await?;
+
+    let host = network.next_name("l1");
+    let spec = ContainerSpec {
         image,
-        command: IN_CONTAINER.l1(),
+        arguments: CONTAINER_CONFIG.l1_arguments(),
         host: Some(&host),
         files: &[],
-        directory,
+        data_dir: Some(DataDir {
+            path: "data",
+            storage: Storage::Copy(data_dir.path()),
+        }),
     };
-    let l1 = Container::start(site, &host, launch).await?;
-    l1.answers("eth_blockNumber").await?;
+    let l1 = Container::start(network, &host, spec).await?;
+    l1.answers(GETH_READY_METHOD).await?;
     Ok(l1)
 }
 
-async fn start_client(site: &Site, image: &Image, genesis: &Genesis) -> Result<Container, Error> {
-    let mut command = IN_CONTAINER.client();
-    // No transaction is sent, and gossip would only cost time.
-    command.push("--rollup.disabletxpoolgossip=true".to_owned());
-    let files: [(&str, &[u8]); 2] = [("l2.json", &genesis.l2), ("jwt", SECRET)];
-    let client = Container::serve(site, &site.next_name("op-geth"), image, command, &files).await?;
-    client.answers("eth_blockNumber").await?;
+/// Starts an execution client of the L2, and waits until it responds.
+async fn start_execution_client(
+    network: &Network,
+    image: &Image,
+    genesis: &Genesis,
+) -> Result<Container, Error> {
+    let mut arguments = CONTAINER_CONFIG.execution_client_arguments();
+    // No transactions are sent, so gossiping them would only cost time.
+    arguments.push("--rollup.disabletxpoolgossip=true".to_owned());
+    let files = [("l2.json", genesis.l2.as_slice()), ("jwt", JWT_SECRET)];
+
+    let host = network.next_name("op-geth");
+    let client = Container::start_service(network, &host, image, arguments, &files).await?;
+    client.answers(GETH_READY_METHOD).await?;
     Ok(client)
 }
 
-/// The header with this number; null when there is none.
-async fn block_at(client: &Container, number: u64) -> Result<Value, Error> {
-    client
-        .call(BLOCK, &json!([format!("{number:#x}"), false]))
-        .await
+/// The inputs that all op-nodes of a chain share.
+struct OpNodeSetup<'a> {
+    image: &'a Image,
+    l1_url: String,
+    l1_genesis: &'a [u8],
+    rollup_config: &'a [u8],
 }
 
-async fn first_hash(client: &Container) -> Result<String, Error> {
-    let block = block_at(client, 0).await?;
-    block["hash"]
-        .as_str()
-        .map(str::to_owned)
-        .ok_or_else(|| Error::unexpected(&client.host, BLOCK, "a block", &block))
+/// Starts an op-node for each pair of an execution client and an op-conductor, all concurrently.
+/// Their sequencers are stopped.
+async fn start_op_nodes(
+    network: &Network,
+    setup: &OpNodeSetup<'_>,
+    clients: &[Container],
+    conductor_hosts: &[&str],
+) -> Result<Vec<Container>, Error> {
+    let hosts: Vec<String> = conductor_hosts
+        .iter()
+        .map(|_| network.next_name("op-node"))
+        .collect();
+    let peers: Vec<String> = hosts.iter().map(|host| format!("/dns4/{host}")).collect();
+    let files = [
+        ("rollup.json", setup.rollup_config),
+        ("l1.json", setup.l1_genesis),
+        ("jwt", JWT_SECRET),
+    ];
+
+    let mut starts = Vec::new();
+    for (index, (client, conductor_host)) in clients.iter().zip(conductor_hosts).enumerate() {
+        let mut arguments =
+            CONTAINER_CONFIG.op_node_arguments(index, &peers, &setup.l1_url, &client.host);
+        arguments.extend([
+            format!("--rpc.port={RPC_PORT}"),
+            format!("--conductor.rpc=http://{conductor_host}:{RPC_PORT}"),
+            "--sequencer.stopped".to_owned(),
+            "--conductor.enabled".to_owned(),
+        ]);
+        starts.push(Container::start_service(
+            network,
+            &hosts[index],
+            setup.image,
+            arguments,
+            &files,
+        ));
+    }
+    try_join_all(starts).await
 }
 
-/// The URL by which other execution clients connect to this one.
-async fn peer_url(client: &Container) -> Result<String, Error> {
-    let info = client.call("admin_nodeInfo", &json!([])).await?;
-    let key = info["enode"]
-        .as_str()
-        .and_then(|url| url.split_once('@'))
-        .map(|(key, _)| key);
-    let key =
-        key.ok_or_else(|| Error::unexpected(&client.host, "admin_nodeInfo", "its own URL", &info))?;
-    Ok(format!("{key}@{}:{PEER_PORT}", client.host))
+/// Pairs each op-node with its execution client, and connects every execution client to all others.
+async fn connect_sequencers(
+    op_nodes: Vec<Container>,
+    clients: Vec<Container>,
+) -> Result<Vec<Sequencer>, Error> {
+    let enode_urls = try_join_all(clients.iter().map(fetch_enode_url)).await?;
+
+    let mut sequencers = Vec::new();
+    for (op_node, client) in op_nodes.into_iter().zip(clients) {
+        let own_host = format!("@{}:", client.host);
+        let peer_urls = enode_urls
+            .iter()
+            .filter(|url| !url.contains(&own_host))
+            .cloned()
+            .collect();
+        sequencers.push(Sequencer {
+            op_node,
+            execution_client: Some(client),
+            peer_urls,
+        });
+    }
+    try_join_all(sequencers.iter().map(Sequencer::connect_to_peers)).await?;
+    Ok(sequencers)
 }
 
-/// As `generate --execution-rpc` asks for it.
-async fn newest(client: &Container) -> Result<UnsafeHead, Error> {
-    let fail =
-        |error: &dyn ToString| Error::unexpected(&client.host, BLOCK, "the newest block", error);
-    let endpoint = Endpoint::new(&format!("http://{}", client.address().await?), [])
-        .map_err(|error| fail(&error))?;
-    let asked = tokio::task::spawn_blocking(move || {
-        head::load(&Source::Rpc(endpoint, BlockId::Latest), true)
-    })
-    .await;
-    asked
-        .map_err(|error| fail(&error))?
-        .map_err(|error| fail(&error))
+fn missing_execution_client() -> Error {
+    Error::not_started("an execution client")
+}
+
+/// Operations that require the real stack.
+impl Sequencer {
+    /// Returns the execution client, or an error for a stub.
+    fn require_execution_client(&self) -> Result<&Container, Error> {
+        self.execution_client
+            .as_ref()
+            .ok_or_else(missing_execution_client)
+    }
+
+    /// Connects the execution client to those of the other sequencers.
+    async fn connect_to_peers(&self) -> Result<(), Error> {
+        for url in &self.peer_urls {
+            self.require_execution_client()?
+                .call("admin_addPeer", &json!([url]))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Kills the op-node and the execution client. Their files are kept.
+    pub(super) async fn kill(&self) -> Result<(), Error> {
+        self.op_node.kill().await?;
+        self.require_execution_client()?.kill().await
+    }
+
+    /// Restarts the execution client and then the op-node, and waits until each responds.
+    pub(super) async fn restart(&self) -> Result<(), Error> {
+        let client = self.require_execution_client()?;
+        client.restart().await?;
+        client.answers(GETH_READY_METHOD).await?;
+        self.connect_to_peers().await?;
+
+        self.op_node.restart().await?;
+        self.op_node.answers(OP_NODE_READY_METHOD).await
+    }
+
+    /// Returns the execution client's latest block.
+    pub(super) async fn latest_block(&self) -> Result<UnsafeHead, Error> {
+        fetch_latest_block(self.require_execution_client()?).await
+    }
+
+    /// Returns whether `block` is in the execution client's canonical chain.
+    pub(super) async fn has_block(&self, block: &Head) -> Result<bool, Error> {
+        let canonical = fetch_block(self.require_execution_client()?, block.number).await?;
+        Ok(canonical["hash"] == block.hash.to_string())
+    }
 }

@@ -1,0 +1,261 @@
+//! Starts, stops and inspects a single container.
+//!
+//! This module uses the Docker client that testcontainers configures, but not its runner. The
+//! runner creates and starts a container in one call, so nothing can be unpacked in between. It
+//! also supports neither network aliases (which make the state's addresses resolve) nor file
+//! owners, holds copied files in memory, and cannot copy a directory out.
+
+mod logs;
+mod spec;
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use futures_util::TryStreamExt;
+use testcontainers::bollard::container::LogOutput;
+use testcontainers::bollard::models::{ContainerState, NetworkSettings};
+use testcontainers::bollard::query_parameters::{
+    DownloadFromContainerOptionsBuilder, LogsOptionsBuilder, StopContainerOptionsBuilder,
+    UploadToContainerOptionsBuilder,
+};
+use testcontainers::bollard::{Docker, body_try_stream};
+
+use self::logs::parse_log_lines;
+pub(super) use self::logs::{LogLine, OutputStream, format_log_section};
+pub(super) use self::spec::{ContainerSpec, DataDir, Storage};
+use self::spec::{daemon_host, rpc_port_key};
+use super::Error;
+use super::archive::{ArchiveBuilder, InMemoryFiles, unpack};
+use super::docker::remove_container;
+use super::image::Image;
+use super::network::Network;
+use super::timeline::parse_raft_state_change;
+
+/// A handle to a container. The container is removed together with its [`Network`], not when the
+/// handle is dropped.
+#[derive(Debug)]
+pub(super) struct Container {
+    docker: Docker,
+    /// The container's name on the daemon.
+    name: String,
+    /// The host name at which other containers reach this one.
+    pub host: String,
+    pub image_name: String,
+    /// The number of lines that the container printed before its last start.
+    earlier_line_count: AtomicUsize,
+    /// Whether the container's log is known to contain Raft's state changes.
+    logs_raft_states: AtomicBool,
+}
+
+impl Container {
+    /// Creates a container, uploads its files and starts it. `name` must be unique on the network.
+    pub(super) async fn start(
+        network: &Network,
+        name: &str,
+        spec: ContainerSpec<'_>,
+    ) -> Result<Container, Error> {
+        let name = format!("{}-{name}", network.name());
+        let docker = network.docker.clone();
+        network
+            .create_container(&name, spec.to_create_request(network.name())?)
+            .await?;
+
+        let mut archive = ArchiveBuilder::new(spec.image.owner)?;
+        if let Some(DataDir {
+            path,
+            storage: Storage::Copy(source),
+        }) = spec.data_dir
+        {
+            archive.add_directory(path, source)?;
+        }
+        archive.add_files(spec.files)?;
+        let body = body_try_stream(archive.into_stream()?);
+        let options = UploadToContainerOptionsBuilder::new().path("/").build();
+        docker
+            .upload_to_container(&name, Some(options), body)
+            .await?;
+
+        docker.start_container(&name, None).await?;
+        Ok(Container {
+            docker,
+            name,
+            host: spec.host.unwrap_or_default().to_owned(),
+            image_name: spec.image.name.clone(),
+            earlier_line_count: AtomicUsize::new(0),
+            logs_raft_states: AtomicBool::new(false),
+        })
+    }
+
+    /// Starts a container that has no data directory, and that other containers reach as `host`.
+    pub(super) async fn start_service(
+        network: &Network,
+        host: &str,
+        image: &Image,
+        arguments: Vec<String>,
+        files: InMemoryFiles<'_>,
+    ) -> Result<Container, Error> {
+        let spec = ContainerSpec {
+            image,
+            arguments,
+            host: Some(host),
+            files,
+            data_dir: None,
+        };
+        Container::start(network, host, spec).await
+    }
+
+    /// Copies the content of the container's directory `path` into the local directory
+    /// `destination`.
+    pub(super) async fn download(&self, path: &str, destination: &Path) -> Result<(), Error> {
+        let options = DownloadFromContainerOptionsBuilder::new()
+            .path(path)
+            .build();
+        let chunks = self
+            .docker
+            .download_from_container(&self.name, Some(options));
+        unpack(chunks.map_err(Error::from), destination).await
+    }
+
+    /// Starts the container again after it has exited.
+    pub(super) async fn restart(&self) -> Result<(), Error> {
+        let line_count = self.log_lines().await?.len();
+        self.earlier_line_count.store(line_count, Ordering::Relaxed);
+        Ok(self.docker.start_container(&self.name, None).await?)
+    }
+
+    /// Sends the stop signal, and kills the container if it is still running after the grace
+    /// period.
+    pub(super) async fn stop(&self, grace_period_secs: i32) -> Result<(), Error> {
+        let options = StopContainerOptionsBuilder::new()
+            .t(grace_period_secs)
+            .build();
+        Ok(self
+            .docker
+            .stop_container(&self.name, Some(options))
+            .await?)
+    }
+
+    /// Stops the container without a grace period.
+    pub(super) async fn kill(&self) -> Result<(), Error> {
+        self.stop(0).await
+    }
+
+    /// Removes the container, even if it is running.
+    pub(super) async fn remove(&self) -> Result<(), Error> {
+        remove_container(&self.docker, &self.name).await
+    }
+
+    async fn state(&self) -> Result<ContainerState, Error> {
+        let details = self.docker.inspect_container(&self.name, None).await?;
+        Ok(details.state.unwrap_or_default())
+    }
+
+    /// Returns the exit code, or `None` while the container is running.
+    pub(super) async fn exit_code(&self) -> Result<Option<i64>, Error> {
+        let state = self.state().await?;
+        if state.running == Some(true) {
+            return Ok(None);
+        }
+        Ok(state.exit_code)
+    }
+
+    pub(super) async fn is_running(&self) -> Result<bool, Error> {
+        Ok(self.exit_code().await?.is_none())
+    }
+
+    /// Returns whether the kernel killed the container because memory ran out.
+    pub(super) async fn was_oom_killed(&self) -> Result<bool, Error> {
+        Ok(self.state().await?.oom_killed == Some(true))
+    }
+
+    async fn network_settings(&self) -> Result<NetworkSettings, Error> {
+        let details = self.docker.inspect_container(&self.name, None).await?;
+        Ok(details.network_settings.unwrap_or_default())
+    }
+
+    /// Returns the container's IP address on its network, or `None` if it has exited.
+    pub(super) async fn ip_address(&self) -> Result<Option<IpAddr>, Error> {
+        let endpoints = self.network_settings().await?.networks.unwrap_or_default();
+        Ok(endpoints
+            .into_values()
+            .find_map(|endpoint| endpoint.ip_address?.parse().ok()))
+    }
+
+    /// Returns the `host:port` at which this process reaches the container's RPC port.
+    pub(super) async fn published_address(&self) -> Result<String, Error> {
+        let mut ports = self.network_settings().await?.ports.unwrap_or_default();
+        let bindings = ports.remove(&rpc_port_key()).flatten().unwrap_or_default();
+        let Some(port) = bindings.into_iter().find_map(|binding| binding.host_port) else {
+            return Err(Error::Ended {
+                node: self.name.clone(),
+            });
+        };
+        Ok(format!("{}:{port}", daemon_host()))
+    }
+
+    /// The former name of [`Container::published_address`].
+    #[deprecated(since = "TEMP", note = "renamed to `published_address`")]
+    pub(super) async fn address(&self) -> Result<String, Error> {
+        self.published_address().await
+    }
+
+    /// Returns all lines that the container has printed, oldest first.
+    pub(super) async fn log_lines(&self) -> Result<Vec<LogLine>, Error> {
+        let options = LogsOptionsBuilder::new()
+            .stdout(true)
+            .stderr(true)
+            .timestamps(true)
+            .build();
+        let mut stdout = Vec::new();
+        let mut stderr = Vec::new();
+        let mut chunks = self.docker.logs(&self.name, Some(options));
+        while let Some(chunk) = chunks.try_next().await? {
+            if matches!(chunk, LogOutput::StdErr { .. }) {
+                stderr.extend_from_slice(chunk.as_ref());
+            } else {
+                stdout.extend_from_slice(chunk.as_ref());
+            }
+        }
+
+        let mut lines = parse_log_lines(&stdout, OutputStream::Stdout);
+        lines.extend(parse_log_lines(&stderr, OutputStream::Stderr));
+        lines.sort_by_key(|line| line.time);
+        Ok(lines)
+    }
+
+    /// The former name of [`Container::log_lines`].
+    #[deprecated(since = "TEMP", note = "renamed to `log_lines`")]
+    pub(super) async fn lines(&self) -> Result<Vec<LogLine>, Error> {
+        self.log_lines().await
+    }
+
+    /// Returns the non-empty lines that the container printed since its last start.
+    ///
+    /// Lines are counted, because a program that exits at once can print before the start time that
+    /// Docker records.
+    pub(super) async fn lines_since_start(&self) -> Result<Vec<String>, Error> {
+        let lines = self.log_lines().await?;
+        let earlier_line_count = self.earlier_line_count.load(Ordering::Relaxed);
+        Ok(lines
+            .into_iter()
+            .skip(earlier_line_count)
+            .map(|line| line.text)
+            .filter(|text| !text.trim().is_empty())
+            .collect())
+    }
+
+    /// Returns whether the container logs Raft's state changes. Raft logs the first one when it
+    /// starts.
+    pub(super) async fn logs_raft_states(&self) -> Result<bool, Error> {
+        if !self.logs_raft_states.load(Ordering::Relaxed) {
+            let lines = self.log_lines().await?;
+            let has_state_line = lines
+                .iter()
+                .any(|line| parse_raft_state_change(&line.text).is_some());
+            self.logs_raft_states
+                .store(has_state_line, Ordering::Relaxed);
+        }
+        Ok(self.logs_raft_states.load(Ordering::Relaxed))
+    }
+}

@@ -1,0 +1,156 @@
+//! The description of a container to start, and its translation into Docker's creation request.
+
+use std::collections::HashMap;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use testcontainers::bollard::models::{
+    ContainerCreateBody, EndpointSettings, HostConfig, NetworkingConfig, PortBinding,
+};
+
+use crate::durable::IoError;
+use crate::gate::archive::{FileOwner, InMemoryFiles};
+use crate::gate::image::Image;
+use crate::gate::{Error, LABEL, RPC_PORT};
+
+const LOOPBACK: &str = "127.0.0.1";
+
+/// The description of a container to start.
+#[derive(Debug)]
+pub(in crate::gate) struct ContainerSpec<'a> {
+    pub image: &'a Image,
+    /// The arguments that follow the image's entry point.
+    pub arguments: Vec<String>,
+    /// The host name at which other containers reach this one. Without one, the container has no
+    /// network.
+    pub host: Option<&'a str>,
+    /// The files to place at the root of the container's file system.
+    pub files: InMemoryFiles<'a>,
+    pub data_dir: Option<DataDir<'a>>,
+}
+
+/// A directory in a container whose content comes from this host.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::gate) struct DataDir<'a> {
+    /// The path in the container, without the leading slash.
+    pub path: &'a str,
+    pub storage: Storage<'a>,
+}
+
+/// How a local directory is made available to a container.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::gate) enum Storage<'a> {
+    /// The directory is copied into the container.
+    Copy(&'a Path),
+    /// The directory is bind-mounted, and the container runs as its owner.
+    Mount(&'a Path),
+}
+
+impl ContainerSpec<'_> {
+    /// Returns the request that creates this container for the network `network_name`.
+    pub(super) fn to_create_request(
+        &self,
+        network_name: &str,
+    ) -> Result<ContainerCreateBody, Error> {
+        let mut host_config = HostConfig {
+            network_mode: Some("none".to_owned()),
+            ..HostConfig::default()
+        };
+
+        // The container must run as the owner of its files, whichever user the image names.
+        let mut user = self.image.owner;
+        if let Some(DataDir {
+            path,
+            storage: Storage::Mount(source),
+        }) = self.data_dir
+        {
+            let mount_error = IoError::when("mounting", source);
+            let source = source.canonicalize().map_err(&mount_error)?;
+            let metadata = source.metadata().map_err(mount_error)?;
+            host_config.binds = Some(vec![format!("{}:/{path}", source.display())]);
+            user = FileOwner {
+                uid: metadata.uid().into(),
+                gid: metadata.gid().into(),
+            };
+        }
+
+        let mut request = ContainerCreateBody {
+            user: Some(format!("{}:{}", user.uid, user.gid)),
+            image: Some(self.image.name.clone()),
+            cmd: Some(
+                self.image
+                    .command_prefix
+                    .iter()
+                    .chain(&self.arguments)
+                    .cloned()
+                    .collect(),
+            ),
+            labels: Some(HashMap::from([(LABEL.to_owned(), network_name.to_owned())])),
+            ..ContainerCreateBody::default()
+        };
+        if let Some(host) = self.host {
+            host_config.network_mode = Some(network_name.to_owned());
+            publish_rpc_port(&mut host_config);
+            disable_external_dns(&mut host_config);
+            request.exposed_ports = Some(vec![rpc_port_key()]);
+            request.networking_config = Some(network_alias_config(network_name, host));
+        }
+        request.host_config = Some(host_config);
+        Ok(request)
+    }
+}
+
+/// Publishes the RPC port on a free port of the daemon's host. Only a remote daemon publishes it
+/// beyond the loopback interface.
+fn publish_rpc_port(host_config: &mut HostConfig) {
+    let host_ip = if daemon_host() == LOOPBACK {
+        LOOPBACK
+    } else {
+        "0.0.0.0"
+    };
+    let binding = PortBinding {
+        host_ip: Some(host_ip.to_owned()),
+        host_port: None,
+    };
+    host_config.port_bindings = Some(HashMap::from([(rpc_port_key(), Some(vec![binding]))]));
+}
+
+/// Makes the lookup of any name outside of the container network fail quickly.
+///
+/// While a container is stopped, its name does not resolve on the network. An external name server
+/// would resolve that name to the real server, which must never be contacted. So lookups go to the
+/// container's loopback address, where no name server listens.
+fn disable_external_dns(host_config: &mut HostConfig) {
+    host_config.dns = Some(vec![LOOPBACK.to_owned()]);
+    host_config.dns_search = Some(vec![".".to_owned()]);
+    host_config.dns_options = Some(vec!["timeout:1".to_owned(), "attempts:1".to_owned()]);
+}
+
+/// Returns the configuration that makes a container reachable as `host` on a network.
+fn network_alias_config(network_name: &str, host: &str) -> NetworkingConfig {
+    // The daemon's name server stores names without a trailing dot.
+    let alias = host.trim_end_matches('.').to_owned();
+    let endpoint = EndpointSettings {
+        aliases: Some(vec![alias]),
+        ..EndpointSettings::default()
+    };
+    NetworkingConfig {
+        endpoints_config: Some(HashMap::from([(network_name.to_owned(), endpoint)])),
+    }
+}
+
+/// Returns the RPC port in the form that Docker uses as a key in port maps.
+pub(super) fn rpc_port_key() -> String {
+    format!("{RPC_PORT}/tcp")
+}
+
+/// Returns the host at which this process reaches the daemon's published ports.
+pub(super) fn daemon_host() -> String {
+    let docker_host = std::env::var("DOCKER_HOST").unwrap_or_default();
+    if let Some(address) = docker_host.strip_prefix("tcp://")
+        && let Some((host, _port)) = address.rsplit_once(':')
+    {
+        return host.to_owned();
+    }
+    LOOPBACK.to_owned()
+}

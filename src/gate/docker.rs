@@ -1,0 +1,112 @@
+//! The connection to the Docker daemon, and the removal of containers and networks.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use testcontainers::bollard::Docker;
+use testcontainers::bollard::errors::Error::DockerResponseServerError;
+use testcontainers::bollard::query_parameters::{
+    ListContainersOptionsBuilder, ListNetworksOptionsBuilder, RemoveContainerOptionsBuilder,
+};
+use testcontainers::core::client::docker_client_instance;
+use tokio::time::{Instant, sleep};
+
+use super::{Error, LABEL, POLL_INTERVAL};
+
+/// The time within which the daemon completes a request, even if the client has cancelled it.
+pub(super) const MAX_REQUEST_DURATION: Duration = Duration::from_secs(5);
+
+const HTTP_NOT_FOUND: u16 = 404;
+const HTTP_CONFLICT: u16 = 409;
+
+/// Checks that a Docker daemon responds.
+///
+/// # Errors
+/// Returns [`Error::NoDocker`] if the daemon is unreachable.
+pub async fn check_docker() -> Result<(), Error> {
+    let docker = connect().await?;
+    docker.version().await.map_err(|error| Error::NoDocker {
+        cause: error.into(),
+    })?;
+    Ok(())
+}
+
+/// Returns a client for the daemon that `DOCKER_HOST` names, or for the local daemon.
+pub(super) async fn connect() -> Result<Docker, Error> {
+    if std::env::var_os("DOCKER_HOST").is_some_and(|host| host.is_empty()) {
+        return Err(Error::NoDocker {
+            cause: "DOCKER_HOST is empty; unset it for the local daemon".into(),
+        });
+    }
+    docker_client_instance()
+        .await
+        .map_err(|error| Error::NoDocker {
+            cause: error.into(),
+        })
+}
+
+/// Returns the filter that selects objects with a label, given as `key` or `key=value`.
+pub(super) fn label_filter(label: &str) -> HashMap<String, Vec<String>> {
+    HashMap::from([("label".to_owned(), vec![label.to_owned()])])
+}
+
+/// Removes all containers and networks whose [`LABEL`] has the value `network_name`.
+pub(super) async fn remove_network_and_containers(
+    docker: &Docker,
+    network_name: &str,
+) -> Result<(), Error> {
+    let filter = label_filter(&format!("{LABEL}={network_name}"));
+
+    let options = ListContainersOptionsBuilder::new()
+        .all(true)
+        .filters(&filter)
+        .build();
+    let containers = docker.list_containers(Some(options)).await?;
+    let removals = containers
+        .iter()
+        .map(|container| remove_container(docker, container.id.as_deref().unwrap_or_default()));
+    try_join_all(removals).await?;
+
+    let options = ListNetworksOptionsBuilder::new().filters(&filter).build();
+    let deadline = Instant::now() + MAX_REQUEST_DURATION;
+    for network in docker.list_networks(Some(options)).await? {
+        remove_network(docker, &network.id.unwrap_or_default(), deadline).await?;
+    }
+    Ok(())
+}
+
+/// Removes a network, retrying until `deadline`.
+///
+/// The retries are needed because a container that another process is removing stays attached until
+/// it is gone.
+async fn remove_network(docker: &Docker, id: &str, deadline: Instant) -> Result<(), Error> {
+    loop {
+        match docker.remove_network(id).await {
+            Ok(())
+            | Err(DockerResponseServerError {
+                status_code: HTTP_NOT_FOUND,
+                ..
+            }) => return Ok(()),
+            Err(error) if Instant::now() >= deadline => return Err(error.into()),
+            Err(_) => sleep(POLL_INTERVAL).await,
+        }
+    }
+}
+
+/// Removes a container, even if it is running. It is not an error if another process has removed it
+/// or is removing it.
+pub(super) async fn remove_container(docker: &Docker, name: &str) -> Result<(), Error> {
+    let options = RemoveContainerOptionsBuilder::new()
+        .force(true)
+        .v(true)
+        .build();
+    match docker.remove_container(name, Some(options)).await {
+        Ok(())
+        | Err(DockerResponseServerError {
+            status_code: HTTP_NOT_FOUND | HTTP_CONFLICT,
+            ..
+        }) => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}

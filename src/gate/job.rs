@@ -1,0 +1,275 @@
+//! The jobs that the gate runs on a state: booting one target, or upgrading from one target to
+//! another.
+
+use std::fmt;
+use std::str::FromStr;
+
+use super::target::{ParseTargetError, Target};
+use crate::payload::RELEASES;
+
+/// The limitation of a cluster in which only some servers support pre-votes.
+/// (hashicorp/raft 1.7.0 raft.go preElectSelf; 1.6.1 net_transport.go handleCommand closes the
+/// connection on an unknown RPC)
+const MIXED_PRE_VOTE_LIMIT: &str = "raft 1.7 asks for a pre-vote before an election, and raft 1.6 closes the connection when it gets one: while both \
+    run, a server with 1.7 is not elected if it needs the vote of one with 1.6, except by a transfer of \
+    leadership, which asks for no pre-vote";
+
+/// A test that the gate runs on the state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Job {
+    /// Tests whether a target accepts the state.
+    Boot(Target),
+    /// Tests whether the cluster keeps working while its servers are replaced one at a time.
+    Upgrade(Upgrade),
+}
+
+/// A rolling upgrade from one target to another.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Upgrade {
+    /// The target that is booted on the state.
+    pub from: Target,
+    /// The target that replaces it.
+    pub to: Target,
+    /// Whether the upgrade is rolled back at the end.
+    pub rollback: bool,
+}
+
+/// The error for text that does not describe an upgrade.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "the error messages describe the fields")]
+pub enum ParseUpgradeError {
+    /// The text does not consist of two targets.
+    #[error("expected FROM..TO, found {found:?}")]
+    NotTwo { found: String },
+    /// One side is not a target.
+    #[error(transparent)]
+    Target(#[from] ParseTargetError),
+    /// One side is op-conductor, and the other is a Raft-only node.
+    #[error("cannot upgrade between op-conductor and Raft alone: {from} and {to}")]
+    TwoKinds { from: String, to: String },
+}
+
+impl FromStr for Upgrade {
+    type Err = ParseUpgradeError;
+
+    /// Parses `FROM..TO`, where each side is a target or an image. The upgrade includes a rollback.
+    fn from_str(text: &str) -> Result<Upgrade, ParseUpgradeError> {
+        let Some((from, to)) = text.split_once("..") else {
+            return Err(ParseUpgradeError::NotTwo {
+                found: text.to_owned(),
+            });
+        };
+        let from = parse_target_or_image(from)?;
+        let to = parse_target_or_image(to)?;
+        if from.has_conductor() != to.has_conductor() {
+            return Err(ParseUpgradeError::TwoKinds {
+                from: from.to_string(),
+                to: to.to_string(),
+            });
+        }
+        Ok(Upgrade {
+            from,
+            to,
+            rollback: true,
+        })
+    }
+}
+
+/// Parses one side of an upgrade. Text that is not a known release is an image name if it has a
+/// registry, a path or a tag.
+fn parse_target_or_image(text: &str) -> Result<Target, ParseTargetError> {
+    let could_be_image = !text.starts_with("raft:") && text.contains([':', '/']);
+    match text.parse() {
+        Err(ParseTargetError::Release(_)) if could_be_image => Ok(Target::Image(text.to_owned())),
+        // For a name such as op-conductor:v0.10.0, testing that image says more than testing a
+        // similar known release.
+        Ok(Target::Conductor(release)) if text.contains(':') && !RELEASES.contains(&release) => {
+            Ok(Target::Image(text.to_owned()))
+        }
+        result => result,
+    }
+}
+
+impl Job {
+    /// Returns the target that is booted on the state first.
+    pub fn initial_target(&self) -> &Target {
+        match self {
+            Job::Boot(target) => target,
+            Job::Upgrade(upgrade) => &upgrade.from,
+        }
+    }
+
+    /// Returns the job's targets in the order in which they are booted.
+    pub(super) fn targets(&self) -> Vec<&Target> {
+        match self {
+            Job::Boot(target) => vec![target],
+            Job::Upgrade(upgrade) => vec![&upgrade.from, &upgrade.to],
+        }
+    }
+
+    /// Returns the known limitation of Raft that applies while both sides of an upgrade are
+    /// running, if there is one.
+    pub(crate) fn known_limit(&self) -> Option<&'static str> {
+        let Job::Upgrade(upgrade) = self else {
+            return None;
+        };
+        if uses_pre_vote(&upgrade.from)? == uses_pre_vote(&upgrade.to)? {
+            return None;
+        }
+        Some(MIXED_PRE_VOTE_LIMIT)
+    }
+
+    /// Returns the flag and value that run this job with upstream's images for the releases that
+    /// cannot be built from source. Returns `None` if the job has no such release.
+    pub(crate) fn upstream_image_flag(&self) -> Option<String> {
+        let targets = self.targets();
+        if targets
+            .iter()
+            .all(|target| target.required_upstream_image().is_none())
+        {
+            return None;
+        }
+
+        let flag = match self {
+            Job::Boot(_) => "--target",
+            Job::Upgrade(_) => "--upgrade",
+        };
+        let names: Vec<String> = targets
+            .iter()
+            .map(|target| {
+                target
+                    .required_upstream_image()
+                    .unwrap_or_else(|| target.to_string())
+            })
+            .collect();
+        Some(format!("{flag} {}", names.join("..")))
+    }
+
+    /// The former name of [`Job::upstream_image_flag`].
+    #[deprecated(since = "TEMP", note = "renamed to `upstream_image_flag`")]
+    pub(crate) fn instead(&self) -> Option<String> {
+        self.upstream_image_flag()
+    }
+}
+
+/// Returns whether a target requests pre-votes before an election, or `None` for an image, whose
+/// Raft version is unknown.
+fn uses_pre_vote(target: &Target) -> Option<bool> {
+    match target {
+        Target::Raft(version) => Some(*version != "1.6.1"),
+        Target::Conductor(_) => Some(true),
+        Target::Image(_) => None,
+    }
+}
+
+impl fmt::Display for Job {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Job::Boot(target) => target.fmt(f),
+            Job::Upgrade(Upgrade { from, to, .. }) => write!(f, "{from}..{to}"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn boot_job(text: &str) -> Job {
+        Job::Boot(text.parse().unwrap())
+    }
+
+    fn upgrade_job(text: &str) -> Job {
+        Job::Upgrade(text.parse().unwrap())
+    }
+
+    fn parse_error(text: &str) -> String {
+        text.parse::<Upgrade>().unwrap_err().to_string()
+    }
+
+    #[test]
+    fn name_with_a_registry_or_digest_is_an_image_whatever_its_tag() {
+        for text in [
+            "registry.example:5000/fork/op-conductor:v0.9.4",
+            "op-conductor:v0.9.4@sha256:00",
+            "x@sha256:00",
+        ] {
+            assert_eq!(text.parse(), Ok(Target::Image(text.to_owned())));
+            let upgrade: Upgrade = format!("{text}..{text}").parse().unwrap();
+            assert_eq!(upgrade.from.to_string(), text);
+            assert_eq!(upgrade.to.release(), None);
+        }
+    }
+
+    #[test]
+    fn upgrade_consists_of_two_targets_or_images() {
+        assert_eq!(
+            upgrade_job("v0.7.3..v1.19.0").to_string(),
+            "op-conductor:v0.7.3..op-conductor:v0.9.4"
+        );
+        assert_eq!(
+            upgrade_job("example.org/op-conductor:v2..v0.9.4").to_string(),
+            "example.org/op-conductor:v2..op-conductor:v0.9.4"
+        );
+        // A Git tag of the upstream repository is a release, not an image.
+        assert_eq!(
+            upgrade_job("op-conductor/v0.9.6..op-conductor/v0.9.4").to_string(),
+            "op-conductor:v0.9.6..op-conductor:v0.9.4"
+        );
+    }
+
+    #[test]
+    fn invalid_upgrade_is_rejected() {
+        assert_eq!(parse_error("v0.9.4"), "expected FROM..TO, found \"v0.9.4\"");
+        assert_eq!(
+            parse_error("raft:1.7.3..v0.9.4"),
+            "cannot upgrade between op-conductor and Raft alone: raft:1.7.3 and op-conductor:v0.9.4"
+        );
+        assert!(parse_error("v0.7.3..v2").starts_with("expected a release of op-conductor"));
+    }
+
+    #[test]
+    fn unbuildable_release_is_replaced_by_its_upstream_image() {
+        let repository = "us-docker.pkg.dev/oplabs-tools-artifacts/images/op-conductor";
+        assert_eq!(
+            boot_job("v0.9.6").upstream_image_flag(),
+            Some(format!("--target {repository}:v0.9.6"))
+        );
+        assert!(boot_job("v0.9.5").upstream_image_flag().is_some());
+        assert!(boot_job("v0.7.1").upstream_image_flag().is_some());
+        assert_eq!(boot_job("v0.9.4").upstream_image_flag(), None);
+
+        let flag = upgrade_job("v0.9.3..v0.9.6").upstream_image_flag().unwrap();
+        assert_eq!(
+            flag,
+            format!("--upgrade op-conductor:v0.9.3..{repository}:v0.9.6")
+        );
+        let suggested_job = upgrade_job(flag.rsplit(' ').next().unwrap());
+        assert_eq!(
+            suggested_job.upstream_image_flag(),
+            None,
+            "the suggested job can be booted"
+        );
+    }
+
+    #[test]
+    fn only_an_upgrade_involving_raft_1_6_has_a_known_limit() {
+        assert!(
+            upgrade_job("raft:1.6.1..raft:1.7.3")
+                .known_limit()
+                .is_some()
+        );
+        assert!(
+            upgrade_job("raft:1.8.0..raft:1.6.1")
+                .known_limit()
+                .is_some()
+        );
+        assert!(
+            upgrade_job("raft:1.7.1..raft:1.8.0")
+                .known_limit()
+                .is_none()
+        );
+        assert!(upgrade_job("v0.1.0..v0.9.4").known_limit().is_none());
+    }
+}
