@@ -18,7 +18,7 @@ const IMAGE_NAME_PREFIX: &str = "op-conductor-init/";
 /// The label of every image that the gate builds.
 const MANAGED_IMAGE_LABEL: &str = "op-conductor-init.managed=true";
 
-/// What [`remove_all`] removed.
+/// The result of [`remove_all`].
 #[derive(Debug, Default)]
 pub(crate) struct CleanupSummary {
     /// The number of runs whose containers and networks were removed.
