@@ -1,8 +1,9 @@
 //! Some of the files that `tests/oracle/puts.rs` compares with those of Go, without Go.
 
+use ring::digest::{SHA256, digest};
+
 use crate::common::hex;
 use crate::common::puts::Sequence;
-use ring::digest::{SHA256, digest};
 
 /// Seeds of sequences, and the SHA-256 of the files that bbolt 1.3.6 wrote for them.
 const WRITTEN: [(u64, &str); 12] = [

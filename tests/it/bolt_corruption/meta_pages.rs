@@ -1,7 +1,8 @@
 //! Which meta counts, and what becomes of numbers in it that no page stands for.
 
-use crate::common::damage::{File, PAGE, new_store, store};
 use op_conductor_init::bolt::{Db, Error, Meta, MetaError, PageError, PageId, Reader, TxId};
+
+use crate::common::damage::{File, PAGE, new_store, store};
 
 /// The live slot, or none, for each way in which two metas can be.
 #[test]

@@ -1,7 +1,8 @@
 //! Freelists that are absent, and ones that are long.
 
-use crate::common::damage::{File, new_store, problems, store};
 use op_conductor_init::bolt::{Db, PageHeader, PageId, check};
+
+use crate::common::damage::{File, new_store, problems, store};
 
 #[test]
 fn an_unsynced_freelist_is_no_finding_and_the_next_commit_writes_one() {
@@ -16,7 +17,8 @@ fn an_unsynced_freelist_is_no_finding_and_the_next_commit_writes_one() {
     assert_eq!(problems(&File(db.into_storage())), []);
 }
 
-/// 65,535 free pages and more need the count's escape: their list is read, checked, and read back when it is rewritten.
+/// 65,535 free pages and more need the count's escape: their list is read, checked, and read back
+/// when it is rewritten.
 #[test]
 fn a_freelist_of_more_than_65534_ids_is_read_whole() {
     for count in [65_534_u64, 65_535, 70_000] {

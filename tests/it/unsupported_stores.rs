@@ -1,4 +1,5 @@
-//! Servers of forks of op-conductor, whose log is elsewhere than in raft-log.db: no command touches them.
+//! Servers of forks of op-conductor, whose log is elsewhere than in raft-log.db: no command touches
+//! them.
 
 use std::fs::{self, File};
 use std::path::Path;

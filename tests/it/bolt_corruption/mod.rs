@@ -1,15 +1,17 @@
-//! Each way to damage a bolt file gives exactly its findings, and bbolt's own check is never the only one to notice.
+//! Each way to damage a bolt file gives exactly its findings, and bbolt's own check is never the
+//! only one to notice.
 
 mod freelist;
-mod metas;
+mod meta_pages;
 mod trees;
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use crate::common::damage::{CASES, File, PAGE, damaged, problems, store};
 use op_conductor_init::bolt::{PageError, PageId, Problem, ProblemKind, check};
 use op_conductor_init::state::describe_damage;
+
+use crate::common::damage::{CASES, File, PAGE, damaged, problems, store};
 
 /// What is found after the damage of that name.
 fn found(name: &str) -> Vec<Problem> {

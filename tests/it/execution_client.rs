@@ -1,4 +1,5 @@
-//! `recover` and `restore` with an execution client: its latest block must be the head or the head's parent, by hash.
+//! `recover` and `restore` with an execution client: its latest block must be the head or the
+//! head's parent, by hash.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -14,7 +15,8 @@ use tempfile::TempDir;
 use crate::common::state::{append, cluster, put, run, tree};
 use crate::common::temp_dir;
 
-/// Blocks as eth_getBlockByNumber answers them. The first is the parent of the others, which have one number.
+/// Blocks as eth_getBlockByNumber answers them. The first is the parent of the others, which have
+/// one number.
 const BLOCK_100: &str = include_str!("../vectors/payload/v3.block.json");
 const BLOCK_101: &str = include_str!("../vectors/payload/v4.block.json");
 const OTHER_101: &str = include_str!("../vectors/payload/v4-3-txs.block.json");
@@ -24,7 +26,8 @@ fn client_at(block: &'static str) -> String {
     client_with(vec![serde_json::from_str(block).unwrap()])
 }
 
-/// Answers as an execution client that has these blocks, of which the first is the latest; returns the URL.
+/// Answers as an execution client that has these blocks, of which the first is the latest; returns
+/// the URL.
 pub(crate) fn client_with(blocks: Vec<Value>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
@@ -333,7 +336,8 @@ fn a_client_ahead_of_one_server_alone_is_a_note() {
     }
 }
 
-/// The way back with a backup of a cluster that went on: the client's head is taken, unless the backup has the next one.
+/// The way back with a backup of a cluster that went on: the client's head is taken, unless the
+/// backup has the next one.
 #[test]
 fn a_backup_is_planned_from_where_the_client_is() {
     let left = left();

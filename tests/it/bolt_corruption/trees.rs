@@ -1,7 +1,8 @@
 //! Buckets in buckets, branches above branches, and ways through them that have no end.
 
-use crate::common::damage::{CASES, File, damaged, new_store, problems, store};
 use op_conductor_init::bolt::{Error, PageError, PageId, ProblemKind, Reader, check};
+
+use crate::common::damage::{CASES, File, damaged, new_store, problems, store};
 
 /// Made by bbolt 1.4.3: tests/vectors/bolt.
 const NESTED: &[u8] = include_bytes!("../../vectors/bolt/nested.db");

@@ -1,13 +1,15 @@
-//! What docs/ci gives to others, as their jobs run it: without Docker, and with stubs for what would use the network.
+//! What docs/ci gives to others, as their jobs run it: without Docker, and with stubs for what
+//! would use the network.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+use tempfile::TempDir;
+
 use crate::common::command::{THREE, command, run, shown};
 use crate::common::temp_dir;
-use tempfile::TempDir;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
@@ -52,8 +54,8 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Runs the first step of action.yml as GitHub's runner does, for this version. (actions/runner ActionRunner.cs,
-/// CompositeActionHandler.cs)
+/// Runs the first step of action.yml as GitHub's runner does, for this version. (actions/runner
+/// ActionRunner.cs, CompositeActionHandler.cs)
 fn install(dir: &Path, version: &str) -> Output {
     let action = fs::read_to_string(format!("{ROOT}/action.yml")).unwrap();
     let step = action
