@@ -1,12 +1,13 @@
-//! Some of the files that `tests/oracle/puts.rs` compares with those of Go, without Go.
+//! The bolt writer produces the same bytes as bbolt. These tests use recorded hashes, so they need
+//! no Go; tests/oracle compares many more files.
 
 use ring::digest::{SHA256, digest};
 
 use crate::common::hex;
 use crate::common::puts::Sequence;
 
-/// Seeds of sequences, and the SHA-256 of the files that bbolt 1.3.6 wrote for them.
-const WRITTEN: [(u64, &str); 12] = [
+/// The seed of each put sequence, and the SHA-256 of the file that bbolt 1.3.6 wrote for it.
+const BBOLT_HASHES: [(u64, &str); 12] = [
     (
         105,
         "bfd59ee32aeb8c72dd1fa59a1dc31943a3e34ad5dc31e6c7654080d1aa5316ae",
@@ -58,25 +59,25 @@ const WRITTEN: [(u64, &str); 12] = [
 ];
 
 #[test]
-fn the_same_puts_give_the_bytes_that_bbolt_wrote() {
-    for (seed, written) in WRITTEN {
+fn random_puts_produce_the_same_bytes_as_bbolt() {
+    for (seed, expected_hash) in BBOLT_HASHES {
         assert_eq!(
             hex(digest(&SHA256, &Sequence::random(seed).write()).as_ref()),
-            written,
+            expected_hash,
             "seed {seed}"
         );
     }
 }
 
-/// The SHA-256 of these files, one after the other.
+/// The expected value is the SHA-256 of the concatenated hashes of the files.
 #[test]
-fn full_pages_and_growing_files_are_those_of_bbolt() {
-    let files: Vec<u8> = Sequence::edges()
+fn full_pages_and_growing_files_match_bbolt() {
+    let hashes: Vec<u8> = Sequence::edges()
         .iter()
         .flat_map(|sequence| digest(&SHA256, &sequence.write()).as_ref().to_vec())
         .collect();
     assert_eq!(
-        hex(digest(&SHA256, &files).as_ref()),
+        hex(digest(&SHA256, &hashes).as_ref()),
         "857e3acb18cf4bbb7a48626b4f04b94199dd156be2278e2d2da8dc6b4e8c87d8"
     );
 }

@@ -1,7 +1,8 @@
-//! What docs/ci gives to others, as their jobs run it: without Docker, and with stubs for what
-//! would use the network.
+//! Runs the GitHub action and the scripts in docs/ci as a user's CI job does, with stubs in place
+//! of Docker and the network.
 
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -10,11 +11,12 @@ use tempfile::TempDir;
 
 use crate::common::command::{THREE, command, run, shown};
 use crate::common::temp_dir;
+use crate::fixtures::files::first_path_in;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 
-/// A job's directory, with the state of three servers in raft-state.
-fn job() -> TempDir {
+/// Returns the working directory of a job, with the state of three servers in raft-state.
+fn job_dir() -> TempDir {
     let job = temp_dir();
     let head = format!("{ROOT}/tests/vectors/payload/v3.ssz");
     assert!(
@@ -28,8 +30,9 @@ fn job() -> TempDir {
     job
 }
 
-/// A shell with the program and these stubs on its PATH.
-fn shell(dir: &Path, stubs: &[(&str, &str)]) -> Command {
+/// Returns a bash command whose PATH has `stubs`, as pairs of name and script, and the built
+/// program.
+fn shell_with_stubs(dir: &Path, stubs: &[(&str, &str)]) -> Command {
     let bin = dir.join("bin");
     fs::create_dir_all(&bin).unwrap();
     for (name, script) in stubs {
@@ -50,13 +53,13 @@ fn shell(dir: &Path, stubs: &[(&str, &str)]) -> Command {
     command
 }
 
-fn text(bytes: &[u8]) -> String {
+fn utf8(bytes: &[u8]) -> String {
     String::from_utf8(bytes.to_vec()).unwrap()
 }
 
-/// Runs the first step of action.yml as GitHub's runner does, for this version. (actions/runner
-/// ActionRunner.cs, CompositeActionHandler.cs)
-fn install(dir: &Path, version: &str) -> Output {
+/// Runs the first step of action.yml for `version`, as GitHub's runner does (actions/runner:
+/// ActionRunner.cs, CompositeActionHandler.cs).
+fn run_install_step(dir: &Path, version: &str) -> Output {
     let action = fs::read_to_string(format!("{ROOT}/action.yml")).unwrap();
     let step = action
         .split_once("id: install\n")
@@ -66,7 +69,7 @@ fn install(dir: &Path, version: &str) -> Output {
         .unwrap()
         .0;
     let (variables, script) = step.split_once("      run: |\n").unwrap();
-    let mut bash = shell(
+    let mut bash = shell_with_stubs(
         dir,
         &[("curl", "echo \"$@\"; exit 22"), ("cargo", "pwd; exit 1")],
     );
@@ -93,115 +96,115 @@ fn install(dir: &Path, version: &str) -> Output {
 }
 
 #[test]
-fn the_action_downloads_its_own_release_or_is_built_where_it_is() {
+fn action_downloads_its_own_release_or_builds_from_source() {
     let dir = temp_dir();
     let releases = "https://github.com/OWNER/op-conductor-init/releases/download";
-    let own = text(&install(dir.path(), "").stdout);
+    let default_output = utf8(&run_install_step(dir.path(), "").stdout);
     assert!(
-        own.contains(&format!(
+        default_output.contains(&format!(
             "{releases}/v{}/op-conductor-init-",
             env!("CARGO_PKG_VERSION")
         )),
-        "{own}"
+        "{default_output}"
     );
     assert_eq!(
-        own.lines().last(),
+        default_output.lines().last(),
         Some(ROOT),
         "built, with the toolchain of that directory"
     );
-    let wanted = install(dir.path(), "v0.1.9");
-    let (shown, said) = (text(&wanted.stdout), text(&wanted.stderr));
+    let pinned = run_install_step(dir.path(), "v0.1.9");
+    let stdout = utf8(&pinned.stdout);
+    let stderr = utf8(&pinned.stderr);
     assert_eq!(
-        wanted.status.code(),
+        pinned.status.code(),
         Some(3),
-        "what was asked for is not built: {shown}"
+        "what was asked for is not built: {stdout}"
     );
     assert!(
-        shown.contains("::error::op-conductor-init v0.1.9")
-            && said.contains("no release v0.1.9 at https://"),
-        "{said}"
+        stdout.contains("::error::op-conductor-init v0.1.9")
+            && stderr.contains("no release v0.1.9 at https://"),
+        "{stderr}"
     );
 }
 
 #[test]
-fn the_newest_release_is_booted_from_the_place_that_has_it() {
-    let job = job();
+fn newest_release_is_booted_from_the_registry_that_has_it() {
+    let job = job_dir();
     let tags = "echo 0 refs/tags/op-conductor/v0.9.10; echo 0 refs/tags/op-conductor/v0.9.9; echo 0 refs/tags/op-conductor/v0.9.11-rc.1";
     let stubs = [
         ("git", tags),
         ("docker", "echo \"$3\" | grep -q nexus"),
         ("op-conductor-init", "echo $OP_CONDUCTOR_INIT_GATE_IMAGE"),
     ];
-    let mut bash = shell(job.path(), &stubs);
+    let mut bash = shell_with_stubs(job.path(), &stubs);
     let output = bash
         .env("NEWEST", "true")
         .args([&format!("{ROOT}/docs/ci/check.sh"), "gate"])
         .output()
         .unwrap();
     let image = "us-docker.pkg.dev/oplabs-tools-artifacts/images/nexus/op-conductor:v0.9.10";
-    assert_eq!(text(&output.stdout).trim(), image, "{output:?}");
+    assert_eq!(utf8(&output.stdout).trim(), image, "{output:?}");
 }
 
 #[test]
-fn of_each_release_only_the_last_build_is_kept() {
+fn image_cache_keeps_only_the_last_build_of_each_release() {
     let dir = temp_dir();
     let list = "3 x/op-conductor:v0.9.4-aa\n3 x/op-conductor:v0.9.4-ab\n2 x/stub:v0.9.4-cc\n1 x/op-conductor:v0.9.4-dd\n1 <none>:<none>";
     let docker = format!("[ \"$1\" = images ] && echo '{list}' || echo \"$@\"");
-    let mut bash = shell(dir.path(), &[("docker", &docker)]);
+    let mut bash = shell_with_stubs(dir.path(), &[("docker", &docker)]);
     let saved = bash
         .args([&format!("{ROOT}/docs/ci/images.sh"), "save", "images.tar"])
         .output()
         .unwrap();
     let names = "x/op-conductor:v0.9.4-aa x/op-conductor:v0.9.4-ab x/stub:v0.9.4-cc";
     assert_eq!(
-        text(&saved.stdout).trim(),
+        utf8(&saved.stdout).trim(),
         format!("save --output images.tar {names}"),
         "{saved:?}"
     );
     let again = bash.output().unwrap();
     assert_eq!(
-        (again.status.code(), text(&again.stdout)),
+        (again.status.code(), utf8(&again.stdout)),
         (Some(0), String::new()),
         "unchanged ones are saved once"
     );
 }
 
+/// Runs `check.sh verify` with these environment variables, and returns the path that it checked.
+fn checked_path(dir: &Path, variables: &[(&str, &str)]) -> String {
+    let mut bash = shell_with_stubs(dir, &[]);
+    bash.envs(variables.iter().copied())
+        .args([&format!("{ROOT}/docs/ci/check.sh"), "verify"]);
+    let stdout = utf8(&bash.output().unwrap().stdout);
+
+    // The second line ends with the path.
+    let line = stdout.lines().nth(1).unwrap();
+    line.rsplit(' ').next().unwrap().to_owned()
+}
+
 #[test]
-fn a_job_takes_the_state_of_its_file_unless_it_is_given_another() {
-    let job = job();
-    let check = |variables: &[(&str, &str)]| {
-        let mut bash = shell(job.path(), &[]);
-        bash.envs(variables.iter().copied())
-            .args([&format!("{ROOT}/docs/ci/check.sh"), "verify"]);
-        // The second line ends with the path that was checked.
-        text(&bash.output().unwrap().stdout)
-            .lines()
-            .nth(1)
-            .unwrap()
-            .rsplit(' ')
-            .next()
-            .unwrap()
-            .to_owned()
-    };
-    assert_eq!(check(&[]), "raft-state");
+fn job_uses_the_configured_state_unless_a_variable_overrides_it() {
+    let job = job_dir();
+
+    assert_eq!(checked_path(job.path(), &[]), "raft-state");
     fs::rename(job.path().join("raft-state"), job.path().join("other")).unwrap();
     fs::write(
         job.path().join("gate.toml"),
         "verify = { state-dir = 'other' }",
     )
     .unwrap();
-    assert_eq!(check(&[]), "other");
+    assert_eq!(checked_path(job.path(), &[]), "other");
     assert_eq!(
-        check(&[("STATE_DIR", "other/sequencer-1")]),
+        checked_path(job.path(), &[("STATE_DIR", "other/sequencer-1")]),
         "other/sequencer-1"
     );
 }
 
 #[test]
-fn a_job_boots_no_sample_when_it_cannot_write_where_the_state_is() {
+fn job_boots_no_sample_if_it_cannot_record_the_state_directory() {
     let dir = temp_dir();
     fs::create_dir(dir.path().join("full")).unwrap();
-    let mut bash = shell(
+    let mut bash = shell_with_stubs(
         dir.path(),
         &[
             ("mktemp", "echo full"),
@@ -213,14 +216,14 @@ fn a_job_boots_no_sample_when_it_cannot_write_where_the_state_is() {
         .output()
         .unwrap();
     assert_eq!(
-        (output.status.code(), text(&output.stdout)),
+        (output.status.code(), utf8(&output.stdout)),
         (Some(2), String::new())
     );
 }
 
 #[test]
-fn a_value_is_no_line_of_an_answer_and_no_command_of_github() {
-    let job = job();
+fn values_cannot_inject_output_lines_or_github_commands() {
+    let job = job_dir();
     fs::write(
         job.path().join("ci.toml"),
         "[verify]\nfail_on = \"x\\n::error title=forged::by a pull request\"",
@@ -234,26 +237,26 @@ fn a_value_is_no_line_of_an_answer_and_no_command_of_github() {
         .env("OP_CONDUCTOR_INIT_CONFIG", "ci.toml")
         .output()
         .unwrap();
-    let said = text(&output.stdout) + &text(&output.stderr);
-    assert!(said.contains("forged"), "{said}");
+    let printed = utf8(&output.stdout) + &utf8(&output.stderr);
+    assert!(printed.contains("forged"), "{printed}");
     assert!(
-        !said
+        !printed
             .lines()
             .any(|line| line.trim_start().starts_with("::error title=forged")),
-        "{said}"
+        "{printed}"
     );
     let label = ["--network", "x\nOK: forged", "--output-dir", "new"];
-    let said = text(&run(job.path(), &[&["generate"], &THREE[..], &label].concat()).stdout);
+    let printed = utf8(&run(job.path(), &[&["generate"], &THREE[..], &label].concat()).stdout);
     assert!(
-        said.contains("x\\nOK:") && !said.contains("\nOK: forged"),
-        "{said}"
+        printed.contains("x\\nOK:") && !printed.contains("\nOK: forged"),
+        "{printed}"
     );
 }
 
-/// Docker isn't asked: there is none at this socket.
+/// The test needs no Docker, because `DOCKER_HOST` names a socket that does not exist.
 #[cfg(feature = "gate")]
 #[test]
-fn a_name_is_no_link_in_a_summary() {
+fn image_name_cannot_inject_a_link_into_the_summary() {
     let dir = temp_dir();
     let mut gate = command(
         dir.path(),
@@ -273,43 +276,41 @@ fn a_name_is_no_link_in_a_summary() {
     );
 }
 
-/// The reports of a call that can't be understood, and what it printed.
-fn misunderstood(job: &Path, args: &[&str], variables: &[(&str, &str)]) -> [String; 3] {
+/// Runs `verify` with a usage error, and returns its JUnit report, its HTML report and its stdout.
+fn usage_error_reports(job: &Path, args: &[&str], variables: &[(&str, &str)]) -> [String; 3] {
     let files = ["--junit", "verify.xml", "--html", "verify.html"];
     let mut command = command(job, &[&["verify"], args, &files].concat());
     let output = command.envs(variables.iter().copied()).output().unwrap();
     assert_eq!(output.status.code(), Some(2), "{output:?}");
-    let read = |name: &str| {
+    let [junit, html] = ["verify.xml", "verify.html"].map(|name| {
         let path = job.join(name);
-        let text = fs::read_to_string(&path).unwrap();
+        let report = fs::read_to_string(&path).unwrap();
         fs::remove_file(path).unwrap();
-        text
-    };
-    [
-        read("verify.xml"),
-        read("verify.html"),
-        text(&output.stdout),
-    ]
+        report
+    });
+    [junit, html, utf8(&output.stdout)]
 }
 
 #[test]
-fn a_call_that_is_not_understood_says_so_in_all_its_reports() {
+fn usage_error_appears_in_every_report() {
     let dir = temp_dir();
     let json = ("OP_CONDUCTOR_INIT_FORMAT", "json");
-    for answer in misunderstood(dir.path(), &["--for", "latest"], &[json]) {
+    for report in usage_error_reports(dir.path(), &["--for", "latest"], &[json]) {
         assert!(
-            answer.contains("latest") && answer.contains("--for"),
-            "{answer}"
+            report.contains("latest") && report.contains("--for"),
+            "{report}"
         );
     }
-    for answer in misunderstood(
+
+    for report in usage_error_reports(
         dir.path(),
         &[],
         &[json, ("OP_CONDUCTOR_INIT_CONFIG", "nothere.toml")],
     ) {
-        assert!(answer.contains("nothere.toml"), "{answer}");
+        assert!(report.contains("nothere.toml"), "{report}");
     }
-    // Other commands have no reports: a file that such a flag names is none.
+
+    // Other subcommands write no reports, so they leave the named file alone.
     fs::write(dir.path().join("notes"), "mine").unwrap();
     run(dir.path(), &["info", "--html", "notes"]);
     assert_eq!(
@@ -319,42 +320,47 @@ fn a_call_that_is_not_understood_says_so_in_all_its_reports() {
 }
 
 #[test]
-fn a_backup_is_verified_as_the_state_that_is_in_it() {
-    let job = job();
-    let here = |args: &[&str]| shown(&run(job.path(), args));
-    here(&[
-        "backup",
-        "--archive",
-        "--state-dir",
-        "raft-state",
-        "--backup-dir",
-        "backups",
-    ]);
-    let archive = fs::read_dir(job.path().join("backups"))
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
+fn backup_is_verified_like_the_state_that_it_contains() {
+    let job = job_dir();
+
+    transcript(
+        job.path(),
+        &[
+            "backup",
+            "--archive",
+            "--state-dir",
+            "raft-state",
+            "--backup-dir",
+            "backups",
+        ],
+    );
+    let archive = first_path_in(job.path().join("backups"));
     let name = PathBuf::from("backups")
         .join(archive.file_name().unwrap())
         .display()
         .to_string();
-    let expected = here(&["verify", "--state-dir", "raft-state"]).replace("raft-state", &name);
+    let expected = transcript(job.path(), &["verify", "--state-dir", "raft-state"])
+        .replace("raft-state", &name);
     assert!(expected.starts_with("exit 0"), "{expected}");
-    assert_eq!(here(&["verify", "--state-dir", &name]), expected);
     assert_eq!(
-        here(&["verify", "--state-dir", "backups"]),
+        transcript(job.path(), &["verify", "--state-dir", &name]),
+        expected
+    );
+    assert_eq!(
+        transcript(job.path(), &["verify", "--state-dir", "backups"]),
         expected,
         "the newest"
     );
-    let json = here(&["verify", "--state-dir", "backups", "--format", "json"]);
+    let json = transcript(
+        job.path(),
+        &["verify", "--state-dir", "backups", "--format", "json"],
+    );
     assert!(
         json.contains(&format!("\"path\": \"{name}/sequencer-1\"")),
         "{json}"
     );
 
-    // One that was cut off hides no older one.
+    // A truncated newest backup is an error, even though an older one is valid.
     let newest = job
         .path()
         .join("backups/raft-backup-29991231-235959.tar.zst");
@@ -365,11 +371,16 @@ fn a_backup_is_verified_as_the_state_that_is_in_it() {
         .unwrap()
         .set_len(1000)
         .unwrap();
-    let refused = here(&["verify", "--state-dir", "backups"]);
+    let refused = transcript(job.path(), &["verify", "--state-dir", "backups"]);
     assert!(
         !refused.starts_with("exit 0")
             && refused.contains("29991231")
             && refused.contains("hint: "),
         "{refused}"
     );
+}
+
+/// Runs a command in `dir`, and returns its exit status and its output as one text.
+fn transcript(dir: &Path, args: &[&str]) -> String {
+    shown(&run(dir, args))
 }

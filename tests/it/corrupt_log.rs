@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use op_conductor_init::raft::LOGS_BUCKET;
 use tempfile::TempDir;
 
-use crate::cases::{ids, verify};
 use crate::common::corruption::{LogPage, lower_element_count, noop_entry, write_log};
 use crate::common::state::{cluster, put, run_in, snapshot, tree};
 use crate::common::temp_dir;
+use crate::fixtures::verify_report::{finding_labels, verify_json};
 
 const READERS: [&str; 6] = [
     "log state/a",
@@ -19,6 +19,7 @@ const READERS: [&str; 6] = [
     "log diff state/a state/b",
     "log diff state/b state/a",
 ];
+
 const REWRITERS: [&str; 3] = [
     "compact state/a --in-place --discard-replaced",
     "compact state/a --output-dir copy",
@@ -102,9 +103,9 @@ fn rewrites_are_refused_when_a_page_hides_entries() {
 fn verify_and_backup_notice_a_hidden_last_entry() {
     let servers = Servers::new(1..=100);
     lower_element_count(&servers.path("raft-log.db"), LogPage::LastLeaf);
-    let (_, report) = verify(servers.dir.path(), "state/a", &[]);
+    let (_, report) = verify_json(servers.dir.path(), "state/a", &[]);
     assert!(
-        ids(&report, "error").contains(&"BOLT-029 a".to_owned()),
+        finding_labels(&report, "error").contains(&"BOLT-029 a".to_owned()),
         "{report:#}"
     );
     servers.expect(1, "backup state/a backups");
@@ -134,6 +135,7 @@ fn range_that_ends_or_starts_in_a_gap_is_incomplete() {
     for range in ["5..20", "20..40", "15"] {
         servers.expect(2, &format!("log export state/a {range}"));
     }
+
     servers.expect(0, "log export state/a ..10");
     servers.expect(0, "log export state/a 31..");
 }
@@ -150,6 +152,7 @@ fn gap_that_a_snapshot_covers_is_normal() {
     ] {
         servers.expect(0, command);
     }
+
     servers.expect(1, "log search state/a --type barrier");
     for command in REWRITERS {
         servers.expect(0, command);
@@ -192,6 +195,7 @@ fn undecodable_entry_blocks_no_rewrite_and_no_range_before_it() {
     for command in REWRITERS {
         servers.expect(0, command);
     }
+
     servers.expect(0, "log export state/a ..49");
     servers.expect(2, "log export state/a");
 }
@@ -226,6 +230,7 @@ fn export_fails_on_an_entry_whose_key_is_not_an_index() {
 #[test]
 fn cut_refuses_a_copy_that_differs_from_the_original() {
     let servers = Servers::new(1..=100);
+
     // The copy does not keep the flag that marks an element as a nested bucket.
     let log = servers.path("raft-log.db");
     let mut value = vec![0; 32];
@@ -241,4 +246,38 @@ fn cut_refuses_a_copy_that_differs_from_the_original() {
 
     servers.expect(2, "log cut state/a --after 90 --allow CUT-001");
     assert!(fs::read(&log).unwrap() == bytes);
+}
+
+/// A log that fits in one leaf page must not look empty when the page's element count is corrupted
+/// to zero.
+#[test]
+fn only_leaf_with_a_count_of_zero_is_corrupt() {
+    const ENTRY_COUNT: u64 = 4;
+    let dir = temp_dir();
+    let log = cluster(dir.path()).join("a/raft-log.db");
+    write_log(
+        &log,
+        (1..=ENTRY_COUNT).map(|index| (index, noop_entry(index))),
+    );
+    for _ in 0..ENTRY_COUNT {
+        lower_element_count(&log, LogPage::FirstLeaf);
+    }
+
+    let corrupt_bytes = fs::read(&log).unwrap();
+
+    let (_, report) = verify_json(dir.path(), "state/a", &[]);
+    assert!(
+        finding_labels(&report, "error").contains(&"BOLT-029 a".to_owned()),
+        "{report:#}"
+    );
+    for command in [
+        "log export state/a",
+        "backup state/a backups",
+        "compact state/a --in-place --discard-replaced",
+    ] {
+        let (status, _, stderr) = run_in(dir.path(), &command.split(' ').collect::<Vec<_>>());
+        assert_ne!(status, 0, "{command}: {stderr}");
+    }
+
+    assert_eq!(fs::read(&log).unwrap(), corrupt_bytes);
 }

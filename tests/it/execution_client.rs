@@ -1,9 +1,6 @@
-//! `recover` and `restore` with an execution client: its latest block must be the head or the
-//! head's parent, by hash.
+//! `verify`, `recover` and `restore` compare the unsafe head with an execution client, whose latest
+//! block must be the head or its parent.
 
-use std::fs;
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::path::PathBuf;
 
 use op_conductor_init::payload::Envelope;
@@ -14,71 +11,19 @@ use tempfile::TempDir;
 
 use crate::common::state::{append, cluster, put, run, tree};
 use crate::common::temp_dir;
+use crate::fixtures::cluster::identical_servers;
+use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, OTHER_101, start_client_at};
+use crate::fixtures::files::first_path_in;
+use crate::fixtures::verify_report::{commands, steps_text, unconditional_actions, verify_json};
 
-/// Blocks as eth_getBlockByNumber answers them. The first is the parent of the others, which have
-/// one number.
-const BLOCK_100: &str = include_str!("../vectors/payload/v3.block.json");
-const BLOCK_101: &str = include_str!("../vectors/payload/v4.block.json");
-const OTHER_101: &str = include_str!("../vectors/payload/v4-3-txs.block.json");
-
-/// Answers as an execution client whose chain ends with `block`; returns the URL.
-fn client_at(block: &'static str) -> String {
-    client_with(vec![serde_json::from_str(block).unwrap()])
-}
-
-/// Answers as an execution client that has these blocks, of which the first is the latest; returns
-/// the URL.
-pub(crate) fn client_with(blocks: Vec<Value>) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        listener
-            .incoming()
-            .flatten()
-            .for_each(|stream| answer(stream, &blocks))
-    });
-    url
-}
-
-fn answer(mut stream: TcpStream, blocks: &[Value]) {
-    let (mut request, mut buffer) = (Vec::new(), [0; 4096]);
-    let question: Value = loop {
-        let len = stream.read(&mut buffer).unwrap();
-        assert!(len > 0, "the request ends early");
-        request.extend_from_slice(&buffer[..len]);
-        let body = request
-            .windows(4)
-            .position(|bytes| bytes == b"\r\n\r\n")
-            .map(|at| &request[at + 4..]);
-        if let Some(question) = body.and_then(|body| serde_json::from_slice(body).ok()) {
-            break question;
-        }
-    };
-    let asked = &question["params"][0];
-    let is_asked_for =
-        |block: &&Value| asked == "latest" || [&block["number"], &block["hash"]].contains(&asked);
-    let result = blocks
-        .iter()
-        .find(is_asked_for)
-        .cloned()
-        .unwrap_or_default();
-    let body = json!({"jsonrpc": "2.0", "id": question["id"], "result": result}).to_string();
-    let length = body.len();
-    write!(
-        stream,
-        "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-    )
-    .unwrap();
-}
-
-/// A cluster that has run, and whose head is the child of block 101; and a backup of it.
-struct Left {
+/// A used cluster whose unsafe head is the child of block 101, and a backup of it.
+struct ClusterWithBackup {
     _dir: TempDir,
     state: PathBuf,
     backup: PathBuf,
 }
 
-fn left() -> Left {
+fn cluster_with_backup() -> ClusterWithBackup {
     let dir = temp_dir();
     let state = cluster(dir.path());
     let block_101 = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
@@ -104,31 +49,28 @@ fn left() -> Left {
         backups.to_str().unwrap(),
     ]);
     assert_eq!(code, 0, "{stderr}");
-    let backup = fs::read_dir(&backups)
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
-    Left {
+    let backup = first_path_in(&backups);
+    ClusterWithBackup {
         _dir: dir,
         state,
         backup,
     }
 }
 
-/// The head's parent, another block of the same number, and the parent's own parent.
-const CLIENTS: [(&str, bool); 3] = [(BLOCK_101, true), (OTHER_101, false), (BLOCK_100, false)];
+/// The latest block of a client, and whether it is compatible with the head: the head's parent,
+/// another block with the same number, and the head's grandparent.
+const CLIENT_BLOCKS: [(&str, bool); 3] =
+    [(BLOCK_101, true), (OTHER_101, false), (BLOCK_100, false)];
 
 #[test]
-fn a_client_at_the_number_before_the_head_must_have_its_parent() {
-    let left = left();
-    for (block, fits) in CLIENTS {
-        let url = client_at(block);
+fn client_one_block_behind_must_have_the_parent_of_the_head() {
+    let fixture = cluster_with_backup();
+    for (block, is_compatible) in CLIENT_BLOCKS {
+        let url = start_client_at(block);
         let args = [
             "recover",
             "plan",
-            left.state.to_str().unwrap(),
+            fixture.state.to_str().unwrap(),
             "--head",
             "highest",
             "--execution-rpc",
@@ -137,19 +79,20 @@ fn a_client_at_the_number_before_the_head_must_have_its_parent() {
         let (code, stdout, stderr) = run(&args);
         assert_eq!(
             (code == 0, stdout.contains("RECOVER-007")),
-            (fits, !fits),
+            (is_compatible, !is_compatible),
             "{stdout}{stderr}"
         );
     }
 }
 
 #[test]
-fn restore_compares_the_client_with_the_restored_head_before_anything_changes() {
-    let left = left();
-    let before = tree(&left.state);
-    let (backup, state) = (left.backup.to_str().unwrap(), left.state.to_str().unwrap());
-    for (block, fits) in CLIENTS {
-        let url = client_at(block);
+fn restore_checks_the_client_before_it_changes_anything() {
+    let fixture = cluster_with_backup();
+    let before = tree(&fixture.state);
+    let backup = fixture.backup.to_str().unwrap();
+    let state = fixture.state.to_str().unwrap();
+    for (block, is_compatible) in CLIENT_BLOCKS {
+        let url = start_client_at(block);
         let args = [
             "restore",
             "--backup-dir",
@@ -161,24 +104,26 @@ fn restore_compares_the_client_with_the_restored_head_before_anything_changes() 
             &url,
         ];
         let (code, stdout, stderr) =
-            run(&[&args[..], if fits { &["--dry-run"] } else { &[] }].concat());
-        assert_eq!(code, i32::from(!fits), "{stdout}{stderr}");
-        let says = stderr.contains(&format!("verify {state} --execution-rpc"));
-        assert_eq!(says, !fits, "{stderr}");
-        assert!(tree(&left.state) == before);
+            run(&[&args[..], if is_compatible { &["--dry-run"] } else { &[] }].concat());
+        assert_eq!(code, i32::from(!is_compatible), "{stdout}{stderr}");
+        let suggests_verify = stderr.contains(&format!("verify {state} --execution-rpc"));
+        assert_eq!(suggests_verify, !is_compatible, "{stderr}");
+        assert!(tree(&fixture.state) == before);
     }
 }
 
 #[test]
-fn verify_tells_whose_client_a_new_leader_would_not_sequence_on() {
-    let left = left();
-    let state = left.state.to_str().unwrap();
-    for (block, fits) in CLIENTS {
-        let (of_a, sound) = (format!("a={}", client_at(block)), client_at(BLOCK_101));
-        // Beside a client that fits, another one matters only when its server leads.
-        for (others, code, how) in [
+fn verify_reports_the_server_whose_client_is_incompatible() {
+    let fixture = cluster_with_backup();
+    let state = fixture.state.to_str().unwrap();
+    for (block, is_compatible) in CLIENT_BLOCKS {
+        let client_of_a = format!("a={}", start_client_at(block));
+        let compatible_client = start_client_at(BLOCK_101);
+        // If another client is compatible, the incompatible one matters only when its server is the
+        // leader.
+        for (other_flags, code, forecast) in [
             (vec![], 1, "client_elsewhere"),
-            (vec!["--execution-rpc", &sound], 0, "on_block"),
+            (vec!["--execution-rpc", &compatible_client], 0, "on_block"),
         ] {
             let arguments = [
                 "verify",
@@ -187,22 +132,22 @@ fn verify_tells_whose_client_a_new_leader_would_not_sequence_on() {
                 "--format",
                 "json",
                 "--execution-rpc",
-                &of_a,
+                &client_of_a,
             ];
-            let (status, stdout, stderr) = run(&[&arguments[..], &others].concat());
+            let (status, stdout, stderr) = run(&[&arguments[..], &other_flags].concat());
             let report: Value =
                 serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
-            let found = report["findings"]
+            let findings = report["findings"]
                 .as_array()
                 .unwrap()
                 .iter()
                 .filter(|finding| finding["id"] == "PAY-010");
-            let servers: Vec<_> = found
+            let servers: Vec<_> = findings
                 .map(|finding| finding["place"]["node"].as_str())
                 .collect();
             assert_eq!(
                 (status, servers),
-                if fits {
+                if is_compatible {
                     (0, vec![])
                 } else {
                     (code, vec![Some("a")])
@@ -211,9 +156,9 @@ fn verify_tells_whose_client_a_new_leader_would_not_sequence_on() {
             );
             assert_eq!(
                 report["outlook"]["sequence"]["how"],
-                if fits { "on_block" } else { how }
+                if is_compatible { "on_block" } else { forecast }
             );
-            if fits {
+            if is_compatible {
                 assert_eq!(
                     report["what_to_do"]["steps"],
                     json!([]),
@@ -232,9 +177,10 @@ fn verify_tells_whose_client_a_new_leader_would_not_sequence_on() {
     assert_eq!(code, 2, "a client that doesn't answer says nothing");
 }
 
-/// Waiting, or the log's own blocks, bring a client to the head only on its branch.
+/// Waiting, or replaying the blocks of the log, brings a client to the head only if the client is
+/// on the head's branch.
 #[test]
-fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
+fn client_two_blocks_behind_can_be_replayed_only_on_the_same_branch() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     let first = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
@@ -257,12 +203,13 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
             &5_u64.to_be_bytes(),
         );
     }
+
     let state = state.to_str().unwrap();
-    for (block, guard) in [
+    for (block, expected_text) in [
         (BLOCK_101, "log 4 --payload"),
         (OTHER_101, first.head().hash.to_string().as_str()),
     ] {
-        let url = client_at(block);
+        let url = start_client_at(block);
         let (_, stdout, _) = run(&[
             "verify",
             "--state-dir",
@@ -293,7 +240,10 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
             "--execution-rpc",
             &url,
         ]);
-        assert!(code == 1 && stdout.contains(guard), "{stdout}{stderr}");
+        assert!(
+            code == 1 && stdout.contains(expected_text),
+            "{stdout}{stderr}"
+        );
         assert_eq!(
             stderr.contains("--allow"),
             block == OTHER_101,
@@ -302,13 +252,14 @@ fn a_client_two_blocks_behind_is_helped_by_the_log_on_its_branch_only() {
     }
 }
 
-/// The others may have gone on while this one was down, and its client with them.
+/// While this server was down, the others may have produced blocks, and its client may have
+/// followed them.
 #[test]
-fn a_client_ahead_of_one_server_alone_is_a_note() {
+fn client_ahead_of_a_single_server_is_a_note() {
     let dir = temp_dir();
     let state = cluster(dir.path());
-    let client = client_at(BLOCK_101);
-    for (state, severity, how) in [
+    let client = start_client_at(BLOCK_101);
+    for (state, severity, forecast) in [
         (state.join("a"), "note", "on_block"),
         (state, "error", "client_elsewhere"),
     ] {
@@ -323,35 +274,35 @@ fn a_client_ahead_of_one_server_alone_is_a_note() {
             &client,
         ]);
         let report: Value = serde_json::from_str(&stdout).unwrap_or_else(|_| panic!("{stderr}"));
-        let found = report["findings"]
+        let finding = report["findings"]
             .as_array()
             .unwrap()
             .iter()
             .find(|finding| finding["id"] == "PAY-010")
             .unwrap();
         assert_eq!(
-            (&found["severity"], &report["outlook"]["sequence"]["how"]),
-            (&severity.into(), &how.into())
+            (&finding["severity"], &report["outlook"]["sequence"]["how"]),
+            (&severity.into(), &forecast.into())
         );
     }
 }
 
-/// The way back with a backup of a cluster that went on: the client's head is taken, unless the
-/// backup has the next one.
+/// The cluster has advanced since the backup. The plan uses the client's latest block, unless the
+/// backup has the child of that block.
 #[test]
-fn a_backup_is_planned_from_where_the_client_is() {
-    let left = left();
+fn plan_from_a_backup_uses_the_head_of_the_client() {
+    let fixture = cluster_with_backup();
     let other: Value = serde_json::from_str(OTHER_101).unwrap();
     for (block, number, hash) in [
         (BLOCK_101, 102, None),
         (OTHER_101, 101, Some(&other["hash"])),
     ] {
-        let url = client_at(block);
+        let url = start_client_at(block);
         let allow = "RECOVER-001,RECOVER-002,RECOVER-003";
         let args = [
             "recover",
             "plan",
-            left.backup.to_str().unwrap(),
+            fixture.backup.to_str().unwrap(),
             "--execution-rpc",
             &url,
             "--allow",
@@ -359,9 +310,46 @@ fn a_backup_is_planned_from_where_the_client_is() {
         ];
         let (code, stdout, stderr) = run(&[&args[..], &["--format", "json"]].concat());
         assert_eq!(code, 0, "{stdout}{stderr}");
-        let answer: Value = serde_json::from_str(&stdout).unwrap();
-        let head = &answer["plan"]["head"];
+        let response: Value = serde_json::from_str(&stdout).unwrap();
+        let head = &response["plan"]["head"];
         assert_eq!(head["number"], number);
         assert!(hash.is_none_or(|hash| *hash == head["hash"]), "{head}");
     }
+}
+
+#[test]
+fn lagging_client_on_the_same_chain_gets_the_blocks_of_the_log() {
+    let first = Envelope::decode(include_bytes!("../vectors/payload/v4.ssz")).unwrap();
+    let blocks = std::iter::successors(Some(first), |block| block.child().ok()).take(4);
+    let cluster = identical_servers(
+        &blocks
+            .map(|block| (2, (LogType::Command, block.encode())))
+            .collect::<Vec<_>>(),
+    );
+    let (_, behind) = verify_json(
+        cluster.path(),
+        ".",
+        &["--execution-rpc", &start_client_at(BLOCK_101)],
+    );
+    assert!(
+        commands(&behind)[0].contains("--block 102.. ")
+            && unconditional_actions(&behind).is_empty(),
+        "{behind:#}"
+    );
+
+    // If the client has another block 101, op-node drops the blocks that follow block 101 of the
+    // log.
+    let (_, diverged) = verify_json(
+        cluster.path(),
+        ".",
+        &["--execution-rpc", &start_client_at(OTHER_101)],
+    );
+    assert!(
+        unconditional_actions(&diverged)[0]
+            .as_str()
+            .unwrap()
+            .contains("recover plan"),
+        "{diverged:#}"
+    );
+    assert!(!steps_text(&diverged).contains("--block"), "{diverged:#}");
 }

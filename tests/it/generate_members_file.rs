@@ -1,4 +1,4 @@
-//! `generate --members`: the same cluster from every file that names its members.
+//! `generate --members` produces the same state from every supported file format.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,8 @@ use std::path::Path;
 use crate::common::state::{run_in, tree};
 use crate::common::temp_dir;
 
-const FLAGS: [&str; 8] = [
+/// The members as flags. The three files below describe the same members.
+const MEMBER_FLAGS: [&str; 8] = [
     "--nodes",
     "a.x:1,b.x:1,c.x:1",
     "--server-ids",
@@ -16,13 +17,20 @@ const FLAGS: [&str; 8] = [
     "--initial-leader",
     "a",
 ];
+
+/// Raft's peers.json.
 const PEERS: &str = r#"[{"id":"a","address":"a.x:1"},{"id":"b","address":"b.x:1"},{"id":"c","address":"c.x:1","non_voter":true}]"#;
+
+/// A response to `conductor_clusterMembership`.
 const MEMBERSHIP: &str = r#"{"jsonrpc":"2.0","id":1,"result":{"version":3,"servers":[
     {"id":"a","addr":"a.x:1","suffrage":0},{"id":"b","addr":"b.x:1","suffrage":0},{"id":"c","addr":"c.x:1","suffrage":1}]}}"#;
+
+/// A configuration file of op-conductor-ops, with two networks.
 const CONFIG: &str = "[networks.one]\nsequencers = ['a', 'b', 'c']\n[networks.two]\nsequencers = ['d']\n\
     [sequencers.a]\nraft_addr = 'a.x:1'\nvoting = true\n[sequencers.b]\nraft_addr = 'b.x:1'\nvoting = true\n\
     [sequencers.c]\nraft_addr = 'c.x:1'\nvoting = false\n[sequencers.d]\nraft_addr = 'd.x:1'\nvoting = true\n";
 
+/// Runs `generate` into the directory `output`, and returns its exit status and stderr.
 fn generate(dir: &Path, output: &str, flags: &[&str]) -> (i32, String) {
     let (code, _, stderr) = run_in(
         dir,
@@ -32,13 +40,13 @@ fn generate(dir: &Path, output: &str, flags: &[&str]) -> (i32, String) {
 }
 
 #[test]
-fn every_format_gives_the_state_that_the_flags_give() {
+fn every_file_format_generates_the_same_state_as_flags() {
     let dir = temp_dir();
     assert_eq!(
         generate(
             dir.path(),
             "flags",
-            &[&FLAGS[..], &["--network", "one"]].concat()
+            &[&MEMBER_FLAGS[..], &["--network", "one"]].concat()
         )
         .0,
         0
@@ -68,9 +76,9 @@ fn every_format_gives_the_state_that_the_flags_give() {
 }
 
 #[test]
-fn cluster_json_alone_gives_the_same_again() {
+fn cluster_json_alone_reproduces_the_state() {
     let dir = temp_dir();
-    let more = [
+    let extra_flags = [
         "--election",
         "open",
         "--initial-term",
@@ -79,7 +87,12 @@ fn cluster_json_alone_gives_the_same_again() {
         "one",
     ];
     assert_eq!(
-        generate(dir.path(), "first", &[&FLAGS[..], &more].concat()).0,
+        generate(
+            dir.path(),
+            "first",
+            &[&MEMBER_FLAGS[..], &extra_flags].concat()
+        )
+        .0,
         0
     );
     assert_eq!(
@@ -90,12 +103,12 @@ fn cluster_json_alone_gives_the_same_again() {
 }
 
 #[test]
-fn a_flag_goes_before_the_file() {
+fn flags_override_the_file() {
     let dir = temp_dir();
-    let more = ["--initial-leader", "b", "--nonvoters", "a"];
+    let extra_flags = ["--initial-leader", "b", "--nonvoters", "a"];
     let flags = ["--nodes", "a.x:1,b.x:1,c.x:1", "--server-ids", "a,b,c"];
     assert_eq!(
-        generate(dir.path(), "flags", &[&flags[..], &more].concat()).0,
+        generate(dir.path(), "flags", &[&flags[..], &extra_flags].concat()).0,
         0
     );
     fs::write(dir.path().join("peers.json"), PEERS).unwrap();
@@ -103,7 +116,7 @@ fn a_flag_goes_before_the_file() {
         generate(
             dir.path(),
             "file",
-            &[&["--members", "peers.json"][..], &more].concat()
+            &[&["--members", "peers.json"][..], &extra_flags].concat()
         )
         .0,
         0
@@ -112,12 +125,12 @@ fn a_flag_goes_before_the_file() {
 }
 
 #[test]
-fn what_the_file_leaves_open_is_asked_for() {
+fn missing_or_invalid_choices_are_usage_errors() {
     let dir = temp_dir();
     fs::write(dir.path().join("config.toml"), CONFIG).unwrap();
     let members = ["--members", "config.toml"];
     let mut errors = String::new();
-    for more in [
+    for extra_flags in [
         &[][..],
         &["--initial-leader", "a"],
         &["--initial-leader", "a", "--network", "x"],
@@ -131,10 +144,11 @@ fn what_the_file_leaves_open_is_asked_for() {
             "x",
         ],
     ] {
-        let (code, stderr) = generate(dir.path(), "new", &[&members[..], more].concat());
-        assert_eq!(code, 2, "{more:?}: {stderr}");
+        let (code, stderr) = generate(dir.path(), "new", &[&members[..], extra_flags].concat());
+        assert_eq!(code, 2, "{extra_flags:?}: {stderr}");
         errors += &stderr;
     }
+
     insta::assert_snapshot!(errors);
     assert!(!dir.path().join("new").exists());
 }

@@ -1,7 +1,7 @@
-//! Damaged and hostile files through all of `info` and `verify`: no panic, an end soon, memory in
-//! proportion.
+//! `info` and `verify` handle corrupt and malicious files without a panic, in bounded time and in
+//! proportionate memory.
 //!
-//! HOSTILE_COUNT and HOSTILE_SEED in the environment run more, or others.
+//! The environment variables `HOSTILE_COUNT` and `HOSTILE_SEED` select more or other random cases.
 
 use std::fs;
 use std::path::Path;
@@ -11,12 +11,9 @@ use std::time::Duration;
 use op_conductor_init::backup;
 use op_conductor_init::bolt::{BulkWriter, Db, Meta, PageHeader, PageId, Reader, check};
 use op_conductor_init::compact::{self, Destination, compact};
-use op_conductor_init::raft::codec::{encode_configuration, encode_log};
-use op_conductor_init::raft::{
-    AppendedAt, CONF_BUCKET, CURRENT_TERM, Configuration, Index, LOGS_BUCKET, Log, LogType, Server,
-    Suffrage, Term,
-};
-use op_conductor_init::report::{Finding, Severity};
+use op_conductor_init::raft::codec::encode_configuration;
+use op_conductor_init::raft::{Configuration, LOGS_BUCKET, LogType, Server, Suffrage};
+use op_conductor_init::report::Severity;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use op_conductor_init::state::{Depth, Node, StateDir};
 use op_conductor_init::verify::verify;
@@ -24,236 +21,212 @@ use tempfile::TempDir;
 
 use crate::common::command::judge_severity;
 use crate::common::{SplitMix, number, processor_time, temp_dir};
+use crate::fixtures::stores::{
+    encoded_entry, log_store, stable_store, store_with_pairs, write_stores,
+};
 
-/// Nothing that a small file holds may take more processor time.
-const SLOW: Duration = Duration::from_secs(if cfg!(debug_assertions) { 5 } else { 1 });
+/// The most processor time that any small file may cost.
+const MAX_CPU_TIME: Duration = Duration::from_secs(if cfg!(debug_assertions) { 5 } else { 1 });
 
 const PAYLOADS: [&[u8]; 2] = [
     include_bytes!("../vectors/payload/v3.ssz"),
     include_bytes!("../vectors/payload/v4-3-txs.ssz"),
 ];
 
-pub(crate) fn entry(index: u64, term: u64, kind: LogType, data: &[u8]) -> Vec<u8> {
-    let mut value = Vec::new();
-    let log = Log {
-        appended_at: AppendedAt::from_unix(1_700_000_000, 0),
-        ..Log::new(Index(index), Term(term), kind, Some(data.into()))
-    };
-    encode_log(&log, &mut value);
-    value
-}
-
-fn configuration(ids: &[&str]) -> Vec<u8> {
-    let server = |id: &&str| Server {
+/// Encodes a configuration in which all `ids` are voters.
+fn encode_voters(ids: &[&str]) -> Vec<u8> {
+    let servers = ids.iter().map(|id| Server {
         suffrage: Suffrage::Voter,
         id: (*id).to_owned(),
         address: format!("{id}:1"),
-    };
+    });
     let mut data = Vec::new();
-    encode_configuration(&Configuration::from_iter(ids.iter().map(server)), &mut data);
+    encode_configuration(&Configuration::from_iter(servers), &mut data);
     data
 }
 
-/// A store as raft-boltdb makes it, with these pairs put into a bucket in transactions of 50.
-fn store(page_size: usize, bucket: &[u8], pairs: &[(Vec<u8>, Vec<u8>)]) -> Vec<u8> {
-    let mut db = Db::create(Vec::new(), page_size).unwrap();
-    let mut tx = db.begin().unwrap();
-    tx.create_bucket_if_not_exists(LOGS_BUCKET).unwrap();
-    tx.create_bucket_if_not_exists(CONF_BUCKET).unwrap();
-    tx.commit().unwrap();
-    for batch in pairs.chunks(50) {
-        let mut tx = db.begin().unwrap();
-        batch
-            .iter()
-            .for_each(|(key, value)| tx.put(bucket, key, value).unwrap());
-        tx.commit().unwrap();
-    }
-    db.into_storage()
-}
+/// Returns a log store with `entry_count` entries: a configuration, two payloads, and then random
+/// commands of about `len` bytes.
+fn sample_log(page_size: usize, entry_count: u64, len: usize) -> Vec<u8> {
+    let mut random = SplitMix(entry_count);
 
-pub(crate) fn log_store(page_size: usize, values: &[Vec<u8>]) -> Vec<u8> {
-    let pairs: Vec<_> = (1_u64..)
-        .zip(values)
-        .map(|(key, value)| (key.to_be_bytes().to_vec(), value.clone()))
-        .collect();
-    store(page_size, LOGS_BUCKET, &pairs)
-}
-
-/// A configuration, two payloads, then commands of about `len` bytes.
-fn log(page_size: usize, entries: u64, len: usize) -> Vec<u8> {
-    let mut random = SplitMix(entries);
-    let command = |index: u64| {
-        let len = len / 2 + random.index(len);
-        match usize::try_from(index).unwrap() {
-            at @ 2..4 => entry(index, 1, LogType::Command, PAYLOADS[at - 2]),
-            _ => entry(index, 1 + index / 100, LogType::Command, &random.bytes(len)),
-        }
-    };
-    let mut values = vec![entry(
+    let mut values = vec![encoded_entry(
         1,
         1,
         LogType::Configuration,
-        &configuration(&["a", "b", "c"]),
+        &encode_voters(&["a", "b", "c"]),
     )];
-    values.extend((2..=entries).map(command));
+    for index in 2..=entry_count {
+        let len = len / 2 + random.index(len);
+        values.push(match index {
+            2 => encoded_entry(index, 1, LogType::Command, PAYLOADS[0]),
+            3 => encoded_entry(index, 1, LogType::Command, PAYLOADS[1]),
+            _ => encoded_entry(index, 1 + index / 100, LogType::Command, &random.bytes(len)),
+        });
+    }
     log_store(page_size, &values)
 }
 
-/// A stable store whose term is above those of all logs here.
-pub(crate) fn stable() -> Vec<u8> {
-    store(
-        4096,
-        CONF_BUCKET,
-        &[(
-            CURRENT_TERM.as_bytes().to_vec(),
-            (1_u64 << 62).to_be_bytes().to_vec(),
-        )],
-    )
-}
-
-fn directory(log: &[u8], stable: &[u8]) -> TempDir {
+/// Returns a temporary server directory with these two database files.
+fn server_dir(log: &[u8], stable: &[u8]) -> TempDir {
     let directory = temp_dir();
-    write(directory.path(), log, stable);
+    write_stores(directory.path(), log, stable);
     directory
 }
 
-pub(crate) fn write(directory: &Path, log: &[u8], stable: &[u8]) {
-    fs::create_dir_all(directory).unwrap();
-    fs::write(directory.join(LOG_FILE), log).unwrap();
-    fs::write(directory.join(STABLE_FILE), stable).unwrap();
+/// The result of reading a directory as `info` and `verify` do.
+struct Inspection {
+    finding_ids: Vec<&'static str>,
+    error_count: usize,
+    /// The processor time of the slower of the two subcommands.
+    cpu_time: Duration,
 }
 
-/// What `info` and `verify` do with a directory: ids of all findings, and the processor time that
-/// each verb took at most.
-fn judge(directory: &Path) -> (Vec<&'static str>, usize, Duration) {
+/// Reads a directory as `info` and `verify` do, and asserts that each finding has a documented
+/// severity.
+fn inspect(directory: &Path) -> Inspection {
     let start = processor_time();
-    let content = Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}).unwrap();
-    let (_, _) = (content.candidacy(), content.last());
-    let info = processor_time() - start;
+    let node = Node::read(StateDir::new(directory), Depth::Content, &mut |_| {}).unwrap();
+    let _ = node.candidacy();
+    let _ = node.last();
+    let info_time = processor_time() - start;
+
     let start = processor_time();
     let report = verify(directory, None, &()).unwrap();
-    report
-        .findings
-        .iter()
-        .for_each(|finding| judge_severity(&finding.severity.to_string(), finding.id));
-    let ids = report.findings.iter().map(|finding| finding.id).collect();
-    (
-        ids,
-        report.counts().errors,
-        info.max(processor_time() - start),
-    )
-}
-
-/// Damages a file as the fuzz targets do.
-fn mutate(bytes: &mut Vec<u8>, page_size: usize, random: &mut SplitMix) {
-    let sound = bytes.clone();
-    while *bytes == sound {
-        *bytes = crate::harness::corrupt_file(sound.clone(), page_size, &random.bytes(256));
+    for finding in &report.findings {
+        judge_severity(&finding.severity.to_string(), finding.id);
+    }
+    Inspection {
+        finding_ids: report.findings.iter().map(|finding| finding.id).collect(),
+        error_count: report.counts().errors,
+        cpu_time: info_time.max(processor_time() - start),
     }
 }
 
-/// Byte for byte these are also the files that Go writes by the same calls (tests/oracle/puts.rs),
-/// but the last, which Go wrote.
-fn sound_logs() -> Vec<(usize, Vec<u8>)> {
+/// Corrupts a file as the fuzz targets do, until it differs from the original.
+fn corrupt_store(bytes: &mut Vec<u8>, page_size: usize, random: &mut SplitMix) {
+    let original = bytes.clone();
+    while *bytes == original {
+        *bytes = crate::harness::corrupt_file(original.clone(), page_size, &random.bytes(256));
+    }
+}
+
+/// Returns valid files with their page sizes. Go wrote the last one, and writes the same bytes for
+/// the others (see tests/oracle).
+fn valid_logs() -> Vec<(usize, Vec<u8>)> {
     vec![
-        (4096, log(4096, 2, 100)),
-        (4096, log(4096, 40, 600)),
-        (1024, log(1024, 30, 40)),
-        (1024, log(1024, 200, 8)),
-        (4096, log(4096, 5, 12_000)),
+        (4096, sample_log(4096, 2, 100)),
+        (4096, sample_log(4096, 40, 600)),
+        (1024, sample_log(1024, 30, 40)),
+        (1024, sample_log(1024, 200, 8)),
+        (4096, sample_log(4096, 5, 12_000)),
         (1024, include_bytes!("../vectors/bolt/nested.db").to_vec()),
     ]
 }
 
 #[test]
-fn damaged_files_are_judged_without_panic_and_soon() {
-    let (count, seed) = (number("HOSTILE_COUNT", 600), number("HOSTILE_SEED", 1));
+fn corrupt_files_cause_no_panic_or_stall() {
+    let count = number("HOSTILE_COUNT", 600);
+    let seed = number("HOSTILE_SEED", 1);
     println!("{count} damaged files, seed {seed}");
     let mut random = SplitMix(seed);
-    let (logs, large, sound_stable) = (sound_logs(), log(4096, 2000, 1500), stable());
-    let directory = directory(&[], &[]);
-    let (mut slowest, mut passed) = (Duration::ZERO, 0_u64);
+    let logs = valid_logs();
+    let large = sample_log(4096, 2000, 1500);
+    let valid_stable = stable_store();
+    let directory = server_dir(&[], &[]);
+    let mut slowest = Duration::ZERO;
+    let mut passed = 0_u64;
     for run in 0..count {
-        let (mut log, mut stable) = (Vec::new(), sound_stable.clone());
+        let mut log = Vec::new();
+        let mut stable = valid_stable.clone();
         if random.below(8) == 0 {
             log.clone_from(&logs[0].1);
-            mutate(&mut stable, 4096, &mut random);
+            corrupt_store(&mut stable, 4096, &mut random);
         } else if random.below(500) == 0 {
             log.clone_from(&large);
-            mutate(&mut log, 4096, &mut random);
+            corrupt_store(&mut log, 4096, &mut random);
         } else {
-            let (page_size, sound) = &logs[random.index(logs.len())];
-            log.clone_from(sound);
-            mutate(&mut log, *page_size, &mut random);
+            let (page_size, valid) = &logs[random.index(logs.len())];
+            log.clone_from(valid);
+            corrupt_store(&mut log, *page_size, &mut random);
         }
-        write(directory.path(), &log, &stable);
-        let (_, errors, took) = judge(directory.path());
-        slowest = slowest.max(took);
-        assert!(took < SLOW, "run {run} of seed {seed} took {took:?}");
-        passed += u64::from(errors == 0);
+        write_stores(directory.path(), &log, &stable);
+        let Inspection {
+            error_count,
+            cpu_time,
+            ..
+        } = inspect(directory.path());
+        slowest = slowest.max(cpu_time);
+        assert!(
+            cpu_time < MAX_CPU_TIME,
+            "run {run} of seed {seed} took {cpu_time:?}"
+        );
+        passed += u64::from(error_count == 0);
         if run % 4 == 0 {
-            put_into(log);
+            assert_put_terminates(log);
         }
     }
     println!("slowest {slowest:?}; {passed} without an error");
     assert!(
         passed < count / 2,
-        "most damage is found: {passed} of {count} passed"
+        "most corruption is detected: {passed} of {count} passed"
     );
 }
 
-/// A put transaction on damaged bytes ends with an error or not, but ends; on sound ones it leaves
-/// sound ones.
-fn put_into(bytes: Vec<u8>) {
-    let was_sound = check(bytes.as_slice()).is_ok_and(|found| found.problems.is_empty());
+/// Runs a put transaction, which may fail on a corrupt file but must terminate. A valid file must
+/// stay valid.
+fn assert_put_terminates(bytes: Vec<u8>) {
+    let was_valid = check(bytes.as_slice()).is_ok_and(|result| result.problems.is_empty());
     let Ok(mut db) = Db::open(bytes) else { return };
     let Ok(mut tx) = db.begin() else { return };
     if tx.put(LOGS_BUCKET, &77_u64.to_be_bytes(), b"value").is_ok() && tx.commit().is_ok() {
         let after = check(db.into_storage().as_slice()).unwrap();
         assert!(
-            !was_sound || after.problems.is_empty(),
+            !was_valid || after.problems.is_empty(),
             "{:?}",
             after.problems
         );
     }
 }
 
-/// Damages a value: bytes, msgpack's markers and lengths, its end.
-fn mutate_value(value: &mut Vec<u8>, random: &mut SplitMix) {
+/// Corrupts a msgpack value by flipping bits, inserting markers and lengths, or truncating it.
+fn corrupt_value(value: &mut Vec<u8>, random: &mut SplitMix) {
     const MARKERS: [u8; 16] = [
         0x80, 0x86, 0x90, 0x9f, 0xa0, 0xc0, 0xc4, 0xc6, 0xc7, 0xc9, 0xcf, 0xd3, 0xd9, 0xdb, 0xdd,
         0xdf,
     ];
     for _ in 0..1 + random.skewed(6) {
-        let at = random.index(value.len().max(1));
-        match (random.below(5), value.get_mut(at)) {
+        let offset = random.index(value.len().max(1));
+        match (random.below(5), value.get_mut(offset)) {
             (0, Some(byte)) => *byte ^= 1 << random.below(8),
             (1, Some(byte)) => *byte = MARKERS[random.index(16)],
-            (2, Some(_)) => value.truncate(at),
+            (2, Some(_)) => value.truncate(offset),
             (3, _) => {
-                let (len, marker) = (random.next().to_be_bytes(), MARKERS[random.index(16)]);
+                let len = random.next().to_be_bytes();
+                let marker = MARKERS[random.index(16)];
                 value.splice(
-                    at..at,
+                    offset..offset,
                     [marker]
                         .into_iter()
                         .chain(len[..random.index(8)].iter().copied()),
                 );
             }
-            _ => value
-                .splice(at..at, vec![0xff; random.index(9)])
-                .for_each(drop),
+            _ => {
+                value.splice(offset..offset, vec![0xff; random.index(9)]);
+            }
         }
     }
 }
 
 #[test]
-fn damaged_entries_on_sound_pages_are_judged_without_panic_and_soon() {
-    let (count, seed) = (number("HOSTILE_COUNT", 600), number("HOSTILE_SEED", 1));
+fn corrupt_entries_on_valid_pages_cause_no_panic_or_stall() {
+    let count = number("HOSTILE_COUNT", 600);
+    let seed = number("HOSTILE_SEED", 1);
     println!("logs of 12 entries, {count} of them damaged, seed {seed}");
     let mut random = SplitMix(seed);
     let peers = b"\x92\xa3a:1\xa3b:1";
-    let sound: Vec<Vec<u8>> = [
-        (LogType::Configuration, configuration(&["a", "b", "c"])),
+    let valid_entries: Vec<Vec<u8>> = [
+        (LogType::Configuration, encode_voters(&["a", "b", "c"])),
         (LogType::Command, PAYLOADS[0].to_vec()),
         (LogType::Command, PAYLOADS[1].to_vec()),
         (LogType::Noop, Vec::new()),
@@ -261,39 +234,44 @@ fn damaged_entries_on_sound_pages_are_judged_without_panic_and_soon() {
         (LogType::Barrier, b"x".to_vec()),
     ]
     .iter()
-    .map(|(kind, data)| entry(1, 1, *kind, data))
+    .map(|(kind, data)| encoded_entry(1, 1, *kind, data))
     .collect();
-    let directory = directory(&[], &stable());
-    let mut seen = std::collections::BTreeSet::new();
+    let directory = server_dir(&[], &stable_store());
+    let mut seen_ids = std::collections::BTreeSet::new();
     for _ in 0..count.div_ceil(12) {
-        let value = |_| {
-            let mut value = sound[random.index(sound.len())].clone();
-            mutate_value(&mut value, &mut random);
-            value
-        };
-        let values: Vec<Vec<u8>> = (0..12).map(value).collect();
+        let mut values = Vec::new();
+        for _ in 0..12 {
+            let mut value = valid_entries[random.index(valid_entries.len())].clone();
+            corrupt_value(&mut value, &mut random);
+            values.push(value);
+        }
         fs::write(directory.path().join(LOG_FILE), log_store(4096, &values)).unwrap();
-        let (ids, _, took) = judge(directory.path());
-        assert!(took < SLOW, "took {took:?}");
-        seen.extend(ids);
+        let Inspection {
+            finding_ids,
+            cpu_time,
+            ..
+        } = inspect(directory.path());
+        assert!(cpu_time < MAX_CPU_TIME, "took {cpu_time:?}");
+        seen_ids.extend(finding_ids);
     }
+
     assert!(
-        seen.iter().all(|id| !id.starts_with("BOLT")),
-        "the pages are sound: {seen:?}"
+        seen_ids.iter().all(|id| !id.starts_with("BOLT")),
+        "the pages are valid: {seen_ids:?}"
     );
     for id in [
         "RAFT-002", "RAFT-007", "RAFT-008", "RAFT-010", "PAY-001", "PAY-003",
     ] {
-        assert!(seen.contains(id), "{id} is not in {seen:?}");
+        assert!(seen_ids.contains(id), "{id} is not in {seen_ids:?}");
     }
 }
 
 #[test]
-fn the_sound_files_have_no_error() {
-    let mut logs = sound_logs();
+fn valid_logs_have_no_errors() {
+    let mut logs = valid_logs();
     logs.pop();
     for (page_size, log) in logs {
-        let directory = directory(&log, &stable());
+        let directory = server_dir(&log, &stable_store());
         let findings = verify(directory.path(), None, &()).unwrap().findings;
         let errors: Vec<_> = findings
             .iter()
@@ -303,37 +281,38 @@ fn the_sound_files_have_no_error() {
     }
 }
 
-/// Two servers' directories with these logs, in one.
-fn pair(first: &[u8], second: &[u8]) -> TempDir {
+/// Returns a state directory with servers a and b, which have these logs.
+fn two_server_dir(first: &[u8], second: &[u8]) -> TempDir {
     let directory = temp_dir();
-    write(&directory.path().join("a"), first, &stable());
-    write(&directory.path().join("b"), second, &stable());
+    write_stores(&directory.path().join("a"), first, &stable_store());
+    write_stores(&directory.path().join("b"), second, &stable_store());
     directory
 }
 
-fn in_time<T>(work: impl FnOnce() -> T) -> T {
+/// Runs `work`, and asserts that it takes less than [`MAX_CPU_TIME`].
+fn within_time_limit<T>(work: impl FnOnce() -> T) -> T {
     let start = processor_time();
     let value = work();
-    let took = processor_time() - start;
-    assert!(took < SLOW, "took {took:?}");
+    let cpu_time = processor_time() - start;
+    assert!(cpu_time < MAX_CPU_TIME, "took {cpu_time:?}");
     value
 }
 
-/// Logs are compared window by window of indexes: the next window is where the next entry is, not
-/// 2^47 windows on.
+/// Logs are compared in windows of indexes. The comparison must skip to the next entry, instead of
+/// visiting 2^47 empty windows.
 #[test]
-fn an_entry_of_index_2_to_the_63_does_not_stall_the_comparison() {
-    let far = |data: &[u8]| {
+fn entry_at_index_2_to_the_63_does_not_stall_the_comparison() {
+    let [first, second] = [b"this", b"that"].map(|data| {
         let values = [
-            (1, entry(1, 1, LogType::Noop, b"")),
-            (1 << 63, entry(1 << 63, 1, LogType::Command, data)),
+            (1, encoded_entry(1, 1, LogType::Noop, b"")),
+            (1 << 63, encoded_entry(1 << 63, 1, LogType::Command, data)),
         ];
         let pairs = values.map(|(key, value): (u64, _)| (key.to_be_bytes().to_vec(), value));
-        store(4096, LOGS_BUCKET, &pairs)
-    };
-    let directory = pair(&far(b"this"), &far(b"that"));
-    let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
-    let different = found
+        store_with_pairs(4096, LOGS_BUCKET, &pairs)
+    });
+    let directory = two_server_dir(&first, &second);
+    let findings = within_time_limit(|| verify(directory.path(), None, &()).unwrap().findings);
+    let different = findings
         .iter()
         .find(|finding| finding.id == "CLUSTER-001")
         .expect("and it is compared");
@@ -341,45 +320,55 @@ fn an_entry_of_index_2_to_the_63_does_not_stall_the_comparison() {
 }
 
 #[test]
-fn a_log_of_gaps_does_not_take_a_look_at_all_files_for_each() {
+fn many_gaps_do_not_each_cause_a_full_read() {
     let sparse = (1..400_u64).map(|i| {
         (
             (i << 32).to_be_bytes().to_vec(),
-            entry(i << 32, 1, LogType::Noop, b""),
+            encoded_entry(i << 32, 1, LogType::Noop, b""),
         )
     });
-    let log = store(4096, LOGS_BUCKET, &sparse.collect::<Vec<_>>());
-    let directory = pair(&log, &log);
-    let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
-    assert!(found.iter().any(|finding| finding.id == "RAFT-005"));
+    let log = store_with_pairs(4096, LOGS_BUCKET, &sparse.collect::<Vec<_>>());
+    let directory = two_server_dir(&log, &log);
+    let findings = within_time_limit(|| verify(directory.path(), None, &()).unwrap().findings);
+    assert!(findings.iter().any(|finding| finding.id == "RAFT-005"));
 }
 
-/// One id 100,000 times, and the candidate last: votes are counted without a search through all for
-/// each.
+/// One id is repeated many times, and the candidate comes last. Counting votes must not take
+/// quadratic time.
 #[test]
-fn votes_of_a_huge_configuration_are_counted_soon() {
+fn votes_of_a_huge_configuration_are_counted_quickly() {
     let mut ids = vec!["b"; 30_000];
     ids.push("a");
     let log = log_store(
         4096,
-        &[entry(1, 1, LogType::Configuration, &configuration(&ids))],
+        &[encoded_entry(
+            1,
+            1,
+            LogType::Configuration,
+            &encode_voters(&ids),
+        )],
     );
-    let directory = pair(&log, &log);
-    let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
-    assert!(found.iter().any(|finding| finding.id == "RAFT-009"));
+    let directory = two_server_dir(&log, &log);
+    let findings = within_time_limit(|| verify(directory.path(), None, &()).unwrap().findings);
+    assert!(findings.iter().any(|finding| finding.id == "RAFT-009"));
 }
 
 #[test]
-fn members_without_a_directory_are_named_up_to_a_hundred() {
+fn at_most_a_hundred_absent_members_are_listed() {
     let ids: Vec<String> = (0..30_000).map(|number| format!("s{number}")).collect();
     let ids: Vec<&str> = ids.iter().map(String::as_str).collect();
     let log = log_store(
         4096,
-        &[entry(1, 1, LogType::Configuration, &configuration(&ids))],
+        &[encoded_entry(
+            1,
+            1,
+            LogType::Configuration,
+            &encode_voters(&ids),
+        )],
     );
-    let directory = pair(&log, &log);
-    let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
-    let absent: Vec<_> = found
+    let directory = two_server_dir(&log, &log);
+    let findings = within_time_limit(|| verify(directory.path(), None, &()).unwrap().findings);
+    let absent: Vec<_> = findings
         .iter()
         .filter(|finding| finding.id == "CLUSTER-004")
         .collect();
@@ -391,14 +380,14 @@ fn members_without_a_directory_are_named_up_to_a_hundred() {
     );
 }
 
-/// serde quotes what it didn't expect.
+/// serde's error messages quote the unexpected value.
 #[test]
-fn a_finding_does_not_quote_a_megabyte() {
+fn finding_does_not_quote_a_megabyte() {
     let mut value = b"\x81\xa5Index\xdb\x00\x10\x00\x00".to_vec();
     value.extend(vec![b'x'; 1 << 20]);
-    let directory = directory(&log_store(4096, &[value]), &stable());
-    let found = verify(directory.path(), None, &()).unwrap().findings;
-    let undecodable = found
+    let directory = server_dir(&log_store(4096, &[value]), &stable_store());
+    let findings = verify(directory.path(), None, &()).unwrap().findings;
+    let undecodable = findings
         .iter()
         .find(|finding| finding.id == "RAFT-002")
         .unwrap();
@@ -409,11 +398,11 @@ fn a_finding_does_not_quote_a_megabyte() {
     );
 }
 
-/// Opening a pipe waits for a writer, and nobody will come.
+/// Opening a pipe would wait forever for a writer.
 #[test]
-fn a_pipe_in_place_of_a_file_is_refused_at_once() {
+fn pipe_in_place_of_a_database_is_refused_without_blocking() {
     for name in [LOG_FILE, STABLE_FILE] {
-        let directory = directory(&log(4096, 2, 100), &stable());
+        let directory = server_dir(&sample_log(4096, 2, 100), &stable_store());
         let path = directory.path().join(name);
         fs::remove_file(&path).unwrap();
         assert!(
@@ -423,17 +412,21 @@ fn a_pipe_in_place_of_a_file_is_refused_at_once() {
                 .unwrap()
                 .success()
         );
-        let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
-        let is_refused =
-            |it: &Finding| it.id == "NODE-024" && it.place.file.as_deref() == Some(name);
-        assert!(found.iter().any(is_refused), "{found:?}");
+        let findings = within_time_limit(|| verify(directory.path(), None, &()).unwrap().findings);
+        assert!(
+            findings
+                .iter()
+                .any(|finding| finding.id == "NODE-024"
+                    && finding.place.file.as_deref() == Some(name)),
+            "{findings:?}"
+        );
     }
 }
 
-/// A file whose metas call for `pages` pages of 4096 bytes, of which only those of a store are on
-/// the disk.
-fn sparse(path: &Path, pages: u64, change: impl FnOnce(&mut Vec<u8>)) {
-    let mut bytes = log(4096, 2, 100);
+/// Writes a small log, edited by `change`, as a sparse file whose meta page claims `pages` pages of
+/// 4096 bytes.
+fn write_sparse_log(path: &Path, pages: u64, change: impl FnOnce(&mut Vec<u8>)) {
+    let mut bytes = sample_log(4096, 2, 100);
     let meta = Reader::open(bytes.as_slice()).unwrap().meta();
     let grown = Meta {
         high_water: PageId(pages),
@@ -451,42 +444,43 @@ fn sparse(path: &Path, pages: u64, change: impl FnOnce(&mut Vec<u8>)) {
         .unwrap();
 }
 
-/// 2 TiB of holes: neither a bit a page nor a leaf's overflow may be taken at its word.
+/// The file has 2 TiB of holes. Neither its page count nor a leaf's overflow count may decide how
+/// much is allocated or read.
 #[test]
-fn a_sparse_file_costs_what_is_in_it() {
+fn sparse_file_costs_only_as_much_as_its_content() {
     const PAGES: u64 = 1 << 29;
-    let directory = directory(&[], &stable());
+    let directory = server_dir(&[], &stable_store());
     let path = directory.path().join(LOG_FILE);
-    sparse(&path, PAGES, |_| {});
-    let found = in_time(|| verify(directory.path(), None, &()).unwrap().findings);
-    let leak = found
+    write_sparse_log(&path, PAGES, |_| {});
+    let findings = within_time_limit(|| verify(directory.path(), None, &()).unwrap().findings);
+    let leak = findings
         .iter()
         .find(|finding| finding.id == "BOLT-012")
         .unwrap();
     assert!(leak.message.contains("536870"), "{}", leak.message);
 
-    // The top leaf's overflow is all that follows.
-    sparse(&path, PAGES, |bytes| {
+    // The root leaf claims a huge number of overflow pages.
+    write_sparse_log(&path, PAGES, |bytes| {
         let root = Reader::open(bytes.as_slice()).unwrap().meta().root.root;
-        let at = usize::try_from(root.0).unwrap() * 4096;
-        let header = PageHeader::decode(&bytes[at..]).unwrap();
+        let offset = usize::try_from(root.0).unwrap() * 4096;
+        let header = PageHeader::decode(&bytes[offset..]).unwrap();
         PageHeader {
             overflow: 100_000,
             ..header
         }
-        .encode(&mut bytes[at..]);
+        .encode(&mut bytes[offset..]);
     });
-    let node = in_time(|| {
+    let node = within_time_limit(|| {
         Node::read(StateDir::new(directory.path()), Depth::Content, &mut |_| {}).unwrap()
     });
     assert_eq!(node.log.count, 2, "what is there is read");
 }
 
-/// 8 TiB, of which the disk has none.
+/// The sparse file is 8 TiB long, but occupies almost no disk space.
 #[test]
-fn what_would_not_fit_is_neither_compacted_nor_unpacked() {
-    let directory = directory(&[], &stable());
-    sparse(&directory.path().join(LOG_FILE), 1 << 31, |_| {});
+fn file_larger_than_the_free_space_is_neither_compacted_nor_unpacked() {
+    let directory = server_dir(&[], &stable_store());
+    write_sparse_log(&directory.path().join(LOG_FILE), 1 << 31, |_| {});
     let elsewhere = temp_dir();
     let output = elsewhere.path().join("copy");
     let copy = Destination::Directory(&output);
@@ -495,7 +489,8 @@ fn what_would_not_fit_is_neither_compacted_nor_unpacked() {
         matches!(error, compact::Error::NoSpace { needed, free, .. } if needed > free && needed >> 43 == 1),
         "{error}"
     );
-    // To be verified, a backup of the Go tool is copied first.
+
+    // A backup made by the Go tool is copied before it is verified.
     fs::write(
         directory.path().join("backup-metadata.txt"),
         "Source directory: /data/a\n",
@@ -508,43 +503,47 @@ fn what_would_not_fit_is_neither_compacted_nor_unpacked() {
     );
 }
 
-/// Runs the program with at most `limit` KiB of memory of its own.
-fn limited(limit: u32, verb: &str, directory: &Path) -> Output {
-    let script = format!("ulimit -d {limit} && exec \"$0\" {verb} --state-dir \"$1\"");
+/// Runs a subcommand with a data segment of at most `limit_kib` KiB.
+fn run_with_memory_limit(limit_kib: u32, subcommand: &str, directory: &Path) -> Output {
+    let script = format!("ulimit -d {limit_kib} && exec \"$0\" {subcommand} --state-dir \"$1\"");
     let program = env!("CARGO_BIN_EXE_op-conductor-init");
     let mut command = Command::new("sh");
     command.args(["-c", &script, program]).arg(directory);
-    in_time(|| command.output().unwrap())
+    within_time_limit(|| command.output().unwrap())
 }
 
-/// Logs of about 64 KiB that are small on the disk and large in memory, if anything is.
-fn swollen_logs() -> Vec<(&'static str, Vec<u8>)> {
-    let array = |len: u16| [&b"\x81\xa7Servers\xdc"[..], &len.to_be_bytes()].concat();
-    let of_60_000 = |element: &[u8]| [array(60_000), element.repeat(60_000)].concat();
-    let configurations = |data: Vec<u8>| {
-        let small: Vec<Vec<u8>> = (1..=3)
-            .map(|index| {
-                entry(
-                    index,
-                    1,
-                    LogType::Configuration,
-                    &data[..data.len().min(21_000)],
-                )
-            })
-            .collect();
-        log_store(
-            4096,
-            &[small, vec![entry(4, 1, LogType::Configuration, &data)]].concat(),
-        )
-    };
+/// Returns a log with four configurations that declare 60,000 servers, each encoded as `server`.
+/// The first three are truncated.
+fn log_with_huge_configurations(server: &[u8]) -> Vec<u8> {
+    let data = [
+        &b"\x81\xa7Servers\xdc"[..],
+        &60_000_u16.to_be_bytes(),
+        &server.repeat(60_000),
+    ]
+    .concat();
+    let mut values: Vec<Vec<u8>> = (1..=3)
+        .map(|index| encoded_entry(index, 1, LogType::Configuration, &data[..21_000]))
+        .collect();
+    values.push(encoded_entry(4, 1, LogType::Configuration, &data));
+    log_store(4096, &values)
+}
+
+/// Returns named logs of about 64 KiB that a naive decoder would expand enormously in memory.
+fn memory_amplifying_logs() -> Vec<(&'static str, Vec<u8>)> {
     let tiny = (1..=60_u64)
-        .map(|index| entry(index, 1, LogType::Configuration, b"\x81\xa7Servers\x91\x80"));
+        .map(|index| encoded_entry(index, 1, LogType::Configuration, b"\x81\xa7Servers\x91\x80"));
     vec![
-        ("servers of one byte", configurations(of_60_000(b"\x80"))),
-        ("servers that are nil", configurations(of_60_000(b"\xc0"))),
+        ("servers of one byte", log_with_huge_configurations(b"\x80")),
+        (
+            "servers that are nil",
+            log_with_huge_configurations(b"\xc0"),
+        ),
         ("peers of one byte", {
             let peers = [&b"\xdc"[..], &60_000_u16.to_be_bytes(), &[0xa0; 60_000]].concat();
-            log_store(4096, &[entry(1, 1, LogType::AddPeerDeprecated, &peers)])
+            log_store(
+                4096,
+                &[encoded_entry(1, 1, LogType::AddPeerDeprecated, &peers)],
+            )
         }),
         ("data as an array of integers", {
             let array = [
@@ -570,7 +569,7 @@ fn swollen_logs() -> Vec<(&'static str, Vec<u8>)> {
             let mut payload = PAYLOADS[0].to_vec();
             payload.truncate(32 + 528 + 32);
             payload.extend((0..15_000_u32).flat_map(|_| 60_000_u32.to_le_bytes()));
-            log_store(4096, &[entry(1, 1, LogType::Command, &payload)])
+            log_store(4096, &[encoded_entry(1, 1, LogType::Command, &payload)])
         }),
         (
             "many small configurations",
@@ -582,23 +581,25 @@ fn swollen_logs() -> Vec<(&'static str, Vec<u8>)> {
 #[test]
 #[cfg_attr(not(target_os = "linux"), ignore = "needs an enforced ulimit -d")]
 fn small_files_take_no_more_than_64_mib() {
-    for (name, log) in swollen_logs() {
-        let directory = directory(&log, &stable());
-        for verb in ["info", "info --format json", "verify"] {
-            let Output { status, stdout, .. } = limited(64 << 10, verb, directory.path());
+    for (name, log) in memory_amplifying_logs() {
+        let directory = server_dir(&log, &stable_store());
+        for subcommand in ["info", "info --format json", "verify"] {
+            let Output { status, stdout, .. } =
+                run_with_memory_limit(64 << 10, subcommand, directory.path());
             assert!(
                 matches!(status.code(), Some(0 | 1)),
-                "{name}: {verb} ended with {status:?}"
+                "{name}: {subcommand} ended with {status:?}"
             );
             let lines = stdout.iter().filter(|byte| **byte == b'\n').count();
             assert!(
-                verb != "verify" || lines < 200,
+                subcommand != "verify" || lines < 200,
                 "{name}: {lines} lines of findings and advice"
             );
         }
     }
-    // The limit works: a value of 100 MiB doesn't fit.
-    let directory = directory(&[], &stable());
+
+    // Confirm that the limit is enforced: a value of 100 MiB must not fit.
+    let directory = server_dir(&[], &stable_store());
     let file = fs::File::options()
         .read(true)
         .write(true)
@@ -608,12 +609,12 @@ fn small_files_take_no_more_than_64_mib() {
     let mut logs = writer.bucket(LOGS_BUCKET, 0).unwrap();
     logs.push(
         &1_u64.to_be_bytes(),
-        &entry(1, 1, LogType::Command, &vec![0; 100 << 20]),
+        &encoded_entry(1, 1, LogType::Command, &vec![0; 100 << 20]),
     )
     .unwrap();
     logs.finish().unwrap();
     writer.finish().unwrap();
-    let status = limited(64 << 10, "info", directory.path()).status;
+    let status = run_with_memory_limit(64 << 10, "info", directory.path()).status;
     assert!(
         !matches!(status.code(), Some(0 | 1)),
         "a value of 100 MiB in 64 MiB: {status:?}"

@@ -16,27 +16,22 @@ mod common;
 #[path = "../../fuzz/harness/mod.rs"]
 mod harness;
 
-mod around;
 mod backup;
 mod backup_output;
 mod backup_selection;
 mod bolt_corruption;
 mod bolt_write_compatibility;
-mod cases;
 mod ci_integration;
 mod cli;
 mod completions;
 mod corrupt_log;
-mod corrupt_root_leaf;
 mod dash_ids;
 mod docs;
 mod docs_output;
-mod elsewhere;
 mod environment;
 mod execution_client;
 mod explain;
-mod finding_limits;
-mod findings;
+mod fixtures;
 mod fuzz_corpus;
 mod generate_members_file;
 mod handover;
@@ -48,14 +43,9 @@ mod inputs;
 mod layers;
 mod log_diff;
 mod look;
-mod lost;
-mod newest;
 mod path_urls;
-mod picture;
-mod preflight;
 mod promises;
 mod prune;
-mod quorum;
 mod random_operations;
 mod recover;
 mod recover_evidence;
@@ -69,12 +59,14 @@ mod secrets;
 mod stale_reports;
 mod undo;
 mod unsupported_stores;
-mod verify_fault_tolerance;
-mod verify_output;
-mod verify_remediation;
-mod verify_server_order;
+mod verify;
 mod views;
 mod words;
 
-use execution_client as client; // TEMP
-use hostile_input as hostile; // TEMP
+use fixtures::cluster as cases; // TEMP
+use fixtures::cluster as findings; // TEMP
+use fixtures::cluster as newest; // TEMP
+use fixtures::cluster as quorum; // TEMP
+use fixtures::disk_state as lost; // TEMP
+use fixtures::execution_client as client; // TEMP
+use fixtures::stores as hostile; // TEMP

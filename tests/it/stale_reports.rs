@@ -12,58 +12,62 @@ use crate::common::command::{command, shown};
 use crate::common::state::cluster;
 use crate::common::temp_dir;
 
-const FILES: [&str; 2] = ["junit.xml", "page.html"];
-const FLAGS: &str = "--junit junit.xml --html page.html";
+const REPORT_FILES: [&str; 2] = ["junit.xml", "page.html"];
+
+const REPORT_FLAGS: &str = "--junit junit.xml --html page.html";
 
 /// A directory with a valid cluster, and the reports of a successful run.
 struct Job {
     dir: TempDir,
-    green: [Vec<u8>; 2],
+    passing_reports: [Vec<u8>; 2],
 }
 
 impl Job {
     fn new() -> Job {
         let mut job = Job {
             dir: temp_dir(),
-            green: Default::default(),
+            passing_reports: Default::default(),
         };
         cluster(job.dir.path());
         assert!(
-            job.command(&format!("verify state {FLAGS}"))
+            job.command(&format!("verify state {REPORT_FLAGS}"))
                 .output()
                 .unwrap()
                 .status
                 .success()
         );
-        job.green = FILES.map(|name| fs::read(job.dir.path().join(name)).unwrap());
+        job.passing_reports = REPORT_FILES.map(|name| fs::read(job.dir.path().join(name)).unwrap());
         job
     }
 
+    /// Returns the command with the space-separated arguments in `line`.
     fn command(&self, line: &str) -> Command {
         command(self.dir.path(), &line.split(' ').collect::<Vec<_>>())
     }
 
     fn junit_passes(&self) -> bool {
-        let xml = fs::read_to_string(self.dir.path().join(FILES[0])).unwrap();
+        let xml = fs::read_to_string(self.dir.path().join(REPORT_FILES[0])).unwrap();
         let report = quick_junit::Report::deserialize_from_str(&xml).unwrap();
         report.failures + report.errors == 0
     }
 
+    /// Asserts that neither report is the passing one any more.
     fn assert_replaced(&self, context: &str) {
         assert!(!self.junit_passes(), "{context}");
         assert!(
-            fs::read(self.dir.path().join(FILES[1])).unwrap() != self.green[1],
+            fs::read(self.dir.path().join(REPORT_FILES[1])).unwrap() != self.passing_reports[1],
             "{context}"
         );
     }
 
-    /// Runs a command that must fail and replace both reports, and then puts the green reports back.
+    /// Runs a command that must fail and replace both reports, and then puts the passing reports
+    /// back.
     fn assert_fails(&self, command: &mut Command) {
         let output = command.output().unwrap();
         let context = format!("{command:?}: {}", shown(&output));
         assert!(!output.status.success(), "{context}");
         self.assert_replaced(&context);
-        for (name, bytes) in FILES.iter().zip(&self.green) {
+        for (name, bytes) in REPORT_FILES.iter().zip(&self.passing_reports) {
             fs::write(self.dir.path().join(name), bytes).unwrap();
         }
     }
@@ -79,9 +83,10 @@ fn every_spelling_of_a_failing_command_replaces_the_reports() {
         "verfiy state",
         "info state",
     ] {
-        job.assert_fails(&mut job.command(&format!("{line} {FLAGS}")));
+        job.assert_fails(&mut job.command(&format!("{line} {REPORT_FLAGS}")));
     }
-    job.assert_fails(&mut job.command(&format!("{FLAGS} verify state")));
+
+    job.assert_fails(&mut job.command(&format!("{REPORT_FLAGS} verify state")));
     job.assert_fails(&mut job.command("verify $STATE --junit 'junit.xml' --html 'page.html'"));
 }
 
@@ -89,8 +94,8 @@ fn every_spelling_of_a_failing_command_replaces_the_reports() {
 fn reports_that_variables_name_are_replaced() {
     let job = Job::new();
     let variables = [
-        ("OP_CONDUCTOR_INIT_VERIFY_JUNIT", FILES[0]),
-        ("OP_CONDUCTOR_INIT_VERIFY_HTML", FILES[1]),
+        ("OP_CONDUCTOR_INIT_VERIFY_JUNIT", REPORT_FILES[0]),
+        ("OP_CONDUCTOR_INIT_VERIFY_HTML", REPORT_FILES[1]),
     ];
     for line in ["status missing", "verify state --unknown", "verfiy state"] {
         job.assert_fails(job.command(line).envs(variables));
@@ -120,7 +125,7 @@ fn a_run_that_is_killed_leaves_failed_reports() {
     let job = Job::new();
     let client = TcpListener::bind("127.0.0.1:0").unwrap();
     let line = format!(
-        "verify state {FLAGS} --execution-rpc http://{}",
+        "verify state {REPORT_FLAGS} --execution-rpc http://{}",
         client.local_addr().unwrap()
     );
     let mut child = job.command(&line).stderr(Stdio::null()).spawn().unwrap();
@@ -133,20 +138,24 @@ fn a_run_that_is_killed_leaves_failed_reports() {
 #[test]
 fn a_report_that_cannot_be_written_removes_the_earlier_one() {
     let job = Job::new();
-    let script = format!("ulimit -f 0; exec \"$0\" verify missing {FLAGS}");
+    let script = format!("ulimit -f 0; exec \"$0\" verify missing {REPORT_FLAGS}");
     let mut shell = Command::new("sh");
     shell
         .args(["-c", &script, env!("CARGO_BIN_EXE_op-conductor-init")])
         .current_dir(job.dir.path());
     assert_eq!(shell.output().unwrap().status.code(), Some(2));
-    assert!(FILES.iter().all(|name| !job.dir.path().join(name).exists()));
+    assert!(
+        REPORT_FILES
+            .iter()
+            .all(|name| !job.dir.path().join(name).exists())
+    );
 }
 
 #[test]
 fn help_leaves_the_reports_alone() {
     let job = Job::new();
     assert!(
-        job.command(&format!("verify {FLAGS} --help"))
+        job.command(&format!("verify {REPORT_FLAGS} --help"))
             .output()
             .unwrap()
             .status
@@ -155,7 +164,8 @@ fn help_leaves_the_reports_alone() {
     assert!(job.junit_passes());
 }
 
-/// Starts the only op-conductor of a cluster, which leads and has just produced a block. Returns its URL.
+/// Starts the only op-conductor of a cluster, which leads and has just produced a block. Returns
+/// its URL.
 fn start_conductor(is_paused: bool) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -196,7 +206,8 @@ fn start_conductor(is_paused: bool) -> String {
     url
 }
 
-/// Reads an HTTP request with a batch of RPC calls. Returns `None` for a connection that sends none.
+/// Reads an HTTP request with a batch of RPC calls. Returns `None` for a connection that sends
+/// none.
 fn read_batch(stream: &mut impl Read) -> Option<Vec<Value>> {
     let mut request = String::new();
     let mut buffer = [0; 4096];
@@ -217,12 +228,12 @@ fn read_batch(stream: &mut impl Read) -> Option<Vec<Value>> {
 #[test]
 fn the_reports_of_a_url_have_its_verdict() {
     let job = Job::new();
-    job.assert_fails(&mut job.command(&format!("verify {} {FLAGS}", start_conductor(true))));
+    job.assert_fails(&mut job.command(&format!("verify {} {REPORT_FLAGS}", start_conductor(true))));
 
     let healthy = start_conductor(false);
-    fs::remove_file(job.dir.path().join(FILES[0])).unwrap();
+    fs::remove_file(job.dir.path().join(REPORT_FILES[0])).unwrap();
     let output = job
-        .command(&format!("verify {healthy} {FLAGS} --format github"))
+        .command(&format!("verify {healthy} {REPORT_FLAGS} --format github"))
         .output()
         .unwrap();
     assert!(
@@ -247,6 +258,6 @@ fn checks_of_files_are_refused_with_a_url() {
         "--preflight",
         &format!("--execution-rpc {url}"),
     ] {
-        job.assert_fails(&mut job.command(&format!("verify {url} {FLAGS} {flag}")));
+        job.assert_fails(&mut job.command(&format!("verify {url} {REPORT_FLAGS} {flag}")));
     }
 }

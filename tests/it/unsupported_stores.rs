@@ -1,17 +1,18 @@
-//! Servers of forks of op-conductor, whose log is elsewhere than in raft-log.db: no command touches
-//! them.
+//! No command touches a server of an op-conductor fork that keeps its log outside raft-log.db.
 
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use crate::common::state::{cluster, run, snapshot, tree};
 use crate::common::temp_dir;
+use crate::fixtures::files::first_path_in;
 
 const GENERATE: &str = "generate --force --nodes a.example:50050,b.example:50050,c.example:50050 --server-ids a,b,c --initial-leader a --output-dir STATE";
 
 /// Returns `server/file` for each finding with this id in a JSON report of `verify`.
-fn places(report: &str, id: &str) -> Vec<String> {
+fn finding_locations(report: &str, id: &str) -> Vec<String> {
     let report: serde_json::Value = serde_json::from_str(report).unwrap();
     let mut places = Vec::new();
     for finding in report["findings"].as_array().unwrap() {
@@ -28,35 +29,29 @@ fn places(report: &str, id: &str) -> Vec<String> {
 }
 
 #[test]
-fn no_command_writes_to_a_server_that_has_its_log_elsewhere() {
+fn no_command_writes_to_a_server_with_an_unsupported_store() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     for id in ["a", "b", "c"] {
         snapshot(&state.join(id), 2, 1);
     }
-    let text = |path: &Path| path.to_str().unwrap().to_owned();
-    let call = |words: &str, backup: &str| {
-        let words = words
-            .replace("STATE", &text(&state))
-            .replace("BACKUP", backup)
-            .replace("NEW", &text(&dir.path().join("new")));
-        run(&words.split(' ').collect::<Vec<_>>())
-    };
-    let backups = text(&dir.path().join("backups"));
+
+    let backups = dir.path().join("backups");
     assert_eq!(
-        call("backup --state-dir STATE --backup-dir BACKUP", &backups).0,
+        run_template(
+            "backup --state-dir STATE --backup-dir BACKUP",
+            dir.path(),
+            &backups
+        )
+        .0,
         0
     );
-    let made = fs::read_dir(&backups)
-        .unwrap()
-        .next()
-        .unwrap()
-        .unwrap()
-        .path();
+    let backup = first_path_in(&backups);
+
     fs::create_dir(state.join("b/raft-wal")).unwrap();
     fs::write(state.join("b/raft-wal/wal-meta.db"), "").unwrap();
     let before = tree(&state);
-    for words in [
+    for template in [
         GENERATE,
         "restore --force --state-dir STATE --backup-dir BACKUP",
         "restore --force --state-dir STATE/b --backup-dir BACKUP --node b --allow GUARD-005",
@@ -65,21 +60,31 @@ fn no_command_writes_to_a_server_that_has_its_log_elsewhere() {
         "salvage --state-dir STATE/b --in-place",
         "salvage --state-dir STATE/b --output-dir NEW",
         "log cut --state-dir STATE/b --after 1",
-        // These only read, but what they would store is from before.
+        // These commands only read, but they would save an outdated log.
         "backup --state-dir STATE --backup-dir NEW",
         "recover collect STATE --output NEW",
     ] {
-        let (code, stdout, stderr) = call(words, &text(&made));
+        let (code, stdout, stderr) = run_template(template, dir.path(), &backup);
         assert!(
             code == 1 && stderr.contains("raft-wal"),
-            "{words}: {code}\n{stdout}{stderr}"
+            "{template}: {code}\n{stdout}{stderr}"
         );
-        assert!(tree(&state) == before, "{words}");
+        assert!(tree(&state) == before, "{template}");
     }
 }
 
+/// Runs a command line in which `STATE` and `NEW` are replaced with paths in `dir`, and `BACKUP`
+/// with `backup`.
+fn run_template(template: &str, dir: &Path, backup: &Path) -> (i32, String, String) {
+    let line = template
+        .replace("STATE", dir.join("state").to_str().unwrap())
+        .replace("BACKUP", backup.to_str().unwrap())
+        .replace("NEW", dir.join("new").to_str().unwrap());
+    run(&line.split(' ').collect::<Vec<_>>())
+}
+
 #[test]
-fn a_store_that_is_left_over_is_in_nobodys_way() {
+fn leftover_store_blocks_no_command() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     fs::create_dir(state.join("a/raft-wal")).unwrap();
@@ -87,15 +92,19 @@ fn a_store_that_is_left_over_is_in_nobodys_way() {
     let old = File::create(state.join("b/raft-wal/wal-meta.db")).unwrap();
     old.set_modified(SystemTime::now() - Duration::from_hours(48))
         .unwrap();
-    let text = |path: &Path| path.to_str().unwrap().to_owned();
-    let (state, backups) = (text(&state), text(&dir.path().join("backups")));
+    let state = state.to_str().unwrap().to_owned();
+    let backups = dir.path().join("backups").to_str().unwrap().to_owned();
+
     let (code, stdout, _) = run(&["verify", "--state-dir", &state, "--format", "json"]);
     assert_eq!(
-        (code, places(&stdout, "NODE-029")),
+        (code, finding_locations(&stdout, "NODE-029")),
         (0, vec!["b/raft-wal".to_owned()]),
         "{stdout}"
     );
-    assert!(places(&stdout, "NODE-022").is_empty(), "{stdout}");
+    assert!(
+        finding_locations(&stdout, "NODE-022").is_empty(),
+        "{stdout}"
+    );
     let (code, _, stderr) = run(&["backup", "--state-dir", &state, "--backup-dir", &backups]);
     assert_eq!(code, 0, "{stderr}");
     let (code, _, stderr) = run(&["compact", "--state-dir", &state, "--in-place"]);
@@ -107,14 +116,15 @@ fn a_store_that_is_left_over_is_in_nobodys_way() {
 }
 
 #[test]
-fn verify_says_which_store_has_the_log_and_nothing_of_the_old_one() {
+fn verify_names_the_active_store_and_ignores_the_outdated_log() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     for id in ["a", "b", "c"] {
         fs::create_dir(state.join(id).join("raft-wal")).unwrap();
         fs::write(state.join(id).join("raft-wal/wal-meta.db"), "").unwrap();
     }
-    // As old as that is, it may also be damaged.
+
+    // The outdated log may also be corrupt.
     fs::write(state.join("a/raft-log.db"), "old").unwrap();
     let before = tree(&state);
     let (code, stdout, stderr) = run(&[
@@ -141,14 +151,15 @@ fn verify_says_which_store_has_the_log_and_nothing_of_the_old_one() {
 }
 
 #[test]
-fn the_store_of_conductor_rs_is_named_and_no_backup_leaves_it_out() {
+fn conductor_rs_store_is_reported_and_refuses_a_backup() {
     let dir = temp_dir();
     let state = cluster(dir.path());
     fs::write(state.join("b/raft-store.json"), r#"{"vote":null}"#).unwrap();
-    let (state, backups) = (state.to_str().unwrap(), dir.path().join("backups"));
+    let state = state.to_str().unwrap();
+    let backups = dir.path().join("backups");
     let (code, stdout, _) = run(&["verify", state, "--format", "json"]);
     assert_eq!(
-        (code, places(&stdout, "NODE-022")),
+        (code, finding_locations(&stdout, "NODE-022")),
         (1, vec!["b/raft-store.json".to_owned()]),
         "{stdout}"
     );
@@ -161,7 +172,7 @@ fn the_store_of_conductor_rs_is_named_and_no_backup_leaves_it_out() {
 }
 
 #[test]
-fn an_unknown_file_that_is_a_day_newer_than_the_log_is_a_warning_unless_it_is_for_people() {
+fn unknown_file_a_day_newer_than_the_log_is_a_warning_unless_it_is_plain_text() {
     let dir = temp_dir();
     let server = cluster(dir.path()).join("a");
     let files: [(&str, &[u8]); 5] = [
@@ -171,17 +182,17 @@ fn an_unknown_file_that_is_a_day_newer_than_the_log_is_a_warning_unless_it_is_fo
         ("NOTES.txt", b"moved here in May\n"),
         ("why", b"see the ticket\n"),
     ];
-    files
-        .iter()
-        .for_each(|(name, bytes)| fs::write(server.join(name), bytes).unwrap());
-    let named_after = |hours| {
+    for (name, bytes) in files {
+        fs::write(server.join(name), bytes).unwrap();
+    }
+
+    for (hours, expected) in [(23, [false; 5]), (25, [true, true, false, false, false])] {
         let log = File::open(server.join("raft-log.db")).unwrap();
         log.set_modified(SystemTime::now() - Duration::from_hours(hours))
             .unwrap();
         let (_, stdout, _) = run(&["verify", server.to_str().unwrap(), "--format", "json"]);
-        let reported = places(&stdout, "NODE-034");
-        files.map(|(name, _)| reported.contains(&format!("a/{name}")))
-    };
-    assert_eq!(named_after(23), [false; 5]);
-    assert_eq!(named_after(25), [true, true, false, false, false]);
+        let reported = finding_locations(&stdout, "NODE-034");
+        let is_reported = files.map(|(name, _)| reported.contains(&format!("a/{name}")));
+        assert_eq!(is_reported, expected, "{hours} hours");
+    }
 }

@@ -1,50 +1,59 @@
-//! Which meta counts, and what becomes of numbers in it that no page stands for.
+//! Which of the two meta pages is used, and how impossible values in it are handled.
 
 use op_conductor_init::bolt::{Db, Error, Meta, MetaError, PageError, PageId, Reader, TxId};
 
 use crate::common::damage::{File, PAGE, new_store, store};
 
-/// The live slot, or none, for each way in which two metas can be.
+/// Writes both meta pages with these transaction ids, or with a bad checksum for `None`. Returns
+/// the slot and the transaction id of the meta page that the reader chooses.
+fn live_meta(first: Option<u64>, second: Option<u64>) -> Option<(usize, u64)> {
+    let mut file = File(store());
+    let original = file.meta();
+    for (slot, txid) in [(PageId(0), first), (PageId(1), second)] {
+        let meta = Meta {
+            txid: TxId(txid.unwrap_or(100)),
+            ..original
+        };
+        file.page(slot)[..80].copy_from_slice(&meta.encode(slot)[..80]);
+        file.page(slot)[79] ^= u8::from(txid.is_none());
+    }
+    let reader = Reader::open(file.0.as_slice()).ok()?;
+    Some((reader.metas().live, reader.meta().txid.0))
+}
+
+/// The valid meta page with the higher transaction id is live.
 #[test]
-fn both_metas_are_judged_as_bbolt_does() {
-    let base = File(store());
-    let newer = base.meta();
-    let judged = |first: Option<u64>, second: Option<u64>| {
-        let mut file = File(base.0.clone());
-        for (slot, txid) in [(PageId(0), first), (PageId(1), second)] {
-            let meta = Meta {
-                txid: TxId(txid.unwrap_or(100)),
-                ..newer
-            };
-            file.page(slot)[..80].copy_from_slice(&meta.encode(slot)[..80]);
-            file.page(slot)[79] ^= u8::from(txid.is_none());
-        }
-        Reader::open(file.0.as_slice())
-            .map(|reader| (reader.metas().live, reader.meta().txid.0))
-            .ok()
-    };
+fn live_meta_page_is_chosen_as_in_bbolt() {
     assert_eq!(
-        judged(Some(8), Some(7)),
+        live_meta(Some(8), Some(7)),
         Some((0, 8)),
         "the higher txid counts"
     );
     assert_eq!(
-        judged(Some(8), Some(9)),
+        live_meta(Some(8), Some(9)),
         Some((1, 9)),
         "the higher txid counts"
     );
     assert_eq!(
-        judged(Some(8), Some(8)),
+        live_meta(Some(8), Some(8)),
         Some((0, 8)),
-        "of equal ones the first"
+        "the first wins a tie"
     );
-    assert_eq!(judged(Some(8), None), Some((0, 8)), "a bad one doesn't");
-    assert_eq!(judged(None, Some(7)), Some((1, 7)), "a bad one doesn't");
-    assert_eq!(judged(None, None), None);
+    assert_eq!(
+        live_meta(Some(8), None),
+        Some((0, 8)),
+        "an invalid meta page is ignored"
+    );
+    assert_eq!(
+        live_meta(None, Some(7)),
+        Some((1, 7)),
+        "an invalid meta page is ignored"
+    );
+    assert_eq!(live_meta(None, None), None);
 }
 
 #[test]
-fn the_page_size_is_found_through_meta_1_alone() {
+fn page_size_is_found_from_the_second_meta_page_alone() {
     for page_size in [1024, 2048, 4096, 8192, 16384, 32768, 65536] {
         let mut db = new_store(page_size);
         let mut tx = db.begin().unwrap();
@@ -71,7 +80,7 @@ fn the_page_size_is_found_through_meta_1_alone() {
 }
 
 #[test]
-fn a_meta_1_of_another_page_size_does_not_count() {
+fn second_meta_page_with_another_page_size_is_invalid() {
     let mut file = File(store());
     let meta = Meta {
         page_size: 8192,
@@ -89,9 +98,9 @@ fn a_meta_1_of_another_page_size_does_not_count() {
     );
 }
 
-/// HOSTILE_SEED=77: allocating behind a mark of 2^63 overflowed.
+/// Allocating a page after a high-water mark of 2^63 would overflow.
 #[test]
-fn nothing_is_put_behind_a_mark_that_the_file_does_not_reach() {
+fn writes_are_refused_for_an_impossible_high_water_mark_or_txid() {
     let mut file = File(store());
     file.set_meta(|meta| meta.high_water = PageId(1 << 63));
     assert!(matches!(

@@ -1,9 +1,4 @@
-//! Each way to damage a bolt file gives exactly its findings, and bbolt's own check is never the
-//! only one to notice.
-
-mod freelist;
-mod meta_pages;
-mod trees;
+//! Each kind of corruption in a bolt file causes exactly its own findings.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -13,8 +8,12 @@ use op_conductor_init::state::describe_damage;
 
 use crate::common::damage::{CASES, File, PAGE, damaged, problems, store};
 
-/// What is found after the damage of that name.
-fn found(name: &str) -> Vec<Problem> {
+mod freelist;
+mod meta_pages;
+mod trees;
+
+/// Returns the problems in a file with the corruption case `name`.
+fn problems_of_case(name: &str) -> Vec<Problem> {
     let case = CASES
         .iter()
         .find(|case| case.0 == name)
@@ -22,17 +21,38 @@ fn found(name: &str) -> Vec<Problem> {
     problems(&damaged(case.2))
 }
 
-fn only(name: &str) -> ProblemKind {
-    let mut found = found(name);
-    assert_eq!(found.len(), 1, "{name}: one damage, one finding: {found:?}");
-    found.remove(0).kind
+/// Returns the problem of a corruption case that must cause exactly one.
+fn only_problem(name: &str) -> ProblemKind {
+    let mut reported = problems_of_case(name);
+    assert_eq!(
+        reported.len(),
+        1,
+        "{name}: expected one finding: {reported:?}"
+    );
+    reported.remove(0).kind
+}
+
+/// Returns the page error of a corruption case that must cause nothing else.
+fn page_error(name: &str) -> PageError {
+    match only_problem(name) {
+        ProblemKind::Page(error) => error,
+        other => panic!("{name}: {other:?}"),
+    }
+}
+
+/// Returns the format that the checker guesses for a file without a valid meta page.
+fn guessed_format(bytes: &[u8]) -> Option<&'static str> {
+    match check(bytes).unwrap().problems.remove(0).kind {
+        ProblemKind::NoMeta { format, .. } => format,
+        other => panic!("{other:?}"),
+    }
 }
 
 #[test]
-fn the_store_is_sound_and_has_all_kinds_of_pages() {
-    let found = check(store().as_slice()).unwrap();
-    let pages = found.pages;
-    assert_eq!(found.problems, []);
+fn sample_store_is_valid_and_has_every_kind_of_page() {
+    let result = check(store().as_slice()).unwrap();
+    let pages = result.pages;
+    assert_eq!(result.problems, []);
     assert!(
         pages.branch >= 1 && pages.leaf >= 4 && pages.overflow >= 2 && pages.free >= 3,
         "{pages:?}"
@@ -42,18 +62,18 @@ fn the_store_is_sound_and_has_all_kinds_of_pages() {
 }
 
 #[test]
-fn each_damage_has_its_findings_and_no_others() {
+fn each_case_causes_exactly_its_findings() {
     for (name, ids, damage) in CASES {
-        let found: BTreeSet<&str> = problems(&damaged(*damage))
+        let reported: BTreeSet<&str> = problems(&damaged(*damage))
             .iter()
             .map(|problem| problem.kind.id())
             .collect();
-        assert_eq!(found, ids.iter().copied().collect(), "{name}");
+        assert_eq!(reported, ids.iter().copied().collect(), "{name}");
     }
 }
 
 #[test]
-fn there_is_a_damage_for_each_finding() {
+fn every_page_finding_has_a_case() {
     let known: BTreeSet<&str> = CASES.iter().flat_map(|case| case.1).copied().collect();
     let all: BTreeSet<String> = (1..=24)
         .chain(26..=29)
@@ -62,25 +82,25 @@ fn there_is_a_damage_for_each_finding() {
     assert_eq!(known, all.iter().map(String::as_str).collect());
 }
 
-/// Each finding in full: page, path and offset are part of it.
+/// The snapshot has the full text of each finding, including page, path and offset.
 #[test]
-fn findings_say_what_is_wrong_where_and_what_it_means() {
+fn findings_describe_the_problem_and_its_location() {
     let mut text = String::new();
     for (name, _, damage) in CASES {
         writeln!(text, "{name}").unwrap();
-        let found = problems(&damaged(*damage));
-        for problem in found.iter().take(4) {
+        let reported = problems(&damaged(*damage));
+        for problem in reported.iter().take(4) {
             writeln!(text, "  {} {}", problem.kind.id(), describe_damage(problem)).unwrap();
         }
-        if found.len() > 4 {
-            writeln!(text, "  and {} more", found.len() - 4).unwrap();
+        if reported.len() > 4 {
+            writeln!(text, "  and {} more", reported.len() - 4).unwrap();
         }
     }
     insta::assert_snapshot!(text);
 }
 
 #[test]
-fn only_what_the_next_commit_mends_is_harmless() {
+fn only_problems_that_the_next_commit_repairs_are_harmless() {
     for (name, ids, damage) in CASES {
         let harmless = problems(&damaged(*damage))
             .iter()
@@ -94,42 +114,43 @@ fn only_what_the_next_commit_mends_is_harmless() {
 }
 
 #[test]
-fn damage_is_told_with_its_numbers() {
+fn problems_carry_the_offending_values() {
     let high_water = File(store()).meta().high_water;
-    let page = |name| match only(name) {
-        ProblemKind::Page(error) => error,
-        other => panic!("{name}: {other:?}"),
-    };
+
     assert_eq!(
-        page("a leaf says that it is another page"),
+        page_error("a leaf says that it is another page"),
         PageError::SelfId { found: PageId(77) }
     );
     assert_eq!(
-        page("a leaf that is a branch too"),
+        page_error("a leaf that is a branch too"),
         PageError::Kind { found: 3 }
     );
     assert_eq!(
-        page("more elements than bytes"),
+        page_error("more elements than bytes"),
         PageError::Count {
             count: 400,
             run_len: 4096
         }
     );
-    assert_eq!(page("a branch without children"), PageError::EmptyBranch);
     assert_eq!(
-        page("a pointer to 2^64-1"),
+        page_error("a branch without children"),
+        PageError::EmptyBranch
+    );
+    assert_eq!(
+        page_error("a pointer to 2^64-1"),
         PageError::OutOfBounds { high_water }
     );
     assert_eq!(
-        page("a leaf that reaches over all pages"),
+        page_error("a leaf that reaches over all pages"),
         PageError::Overflow {
             overflow: u32::MAX,
             high_water
         },
         "no sum of ids overflows"
     );
-    let found = found("a pointer back up");
-    let cycle = found
+
+    let reported = problems_of_case("a pointer back up");
+    let cycle = reported
         .iter()
         .find(|problem| problem.kind == ProblemKind::Cycle)
         .unwrap();
@@ -142,15 +163,11 @@ fn damage_is_told_with_its_numbers() {
 }
 
 #[test]
-fn what_is_no_bolt_file_is_guessed_at() {
-    let format = |bytes: &[u8]| match check(bytes).unwrap().problems.remove(0).kind {
-        ProblemKind::NoMeta { format, .. } => format,
-        other => panic!("{other:?}"),
-    };
+fn format_of_a_non_bolt_file_is_guessed() {
     assert_eq!(
-        format(b"SQLite format 3\0 and so on"),
+        guessed_format(b"SQLite format 3\0 and so on"),
         Some("an SQLite database")
     );
-    assert_eq!(format(&[0; 8192]), Some("nothing but zeros"));
-    assert_eq!(format(b"hello"), None);
+    assert_eq!(guessed_format(&[0; 8192]), Some("nothing but zeros"));
+    assert_eq!(guessed_format(b"hello"), None);
 }

@@ -1,16 +1,16 @@
-//! Buckets in buckets, branches above branches, and ways through them that have no end.
+//! Nested buckets, deep trees, and page graphs whose traversal would never end.
 
 use op_conductor_init::bolt::{Error, PageError, PageId, ProblemKind, Reader, check};
 
 use crate::common::damage::{CASES, File, damaged, new_store, problems, store};
 
-/// Made by bbolt 1.4.3: tests/vectors/bolt.
+/// A file that bbolt 1.4.3 wrote.
 const NESTED: &[u8] = include_bytes!("../../vectors/bolt/nested.db");
 
 #[test]
-fn nested_buckets_that_go_wrote_are_read_and_checked() {
-    let found = check(NESTED).unwrap();
-    assert_eq!((found.problems, found.pages.page_size), (vec![], 1024));
+fn nested_buckets_written_by_go_are_read_and_checked() {
+    let result = check(NESTED).unwrap();
+    assert_eq!((result.problems, result.pages.page_size), (vec![], 1024));
     let reader = Reader::open(NESTED).unwrap();
     let outer = reader.bucket(b"outer").unwrap().unwrap();
     assert_eq!(outer.get(b"plain").unwrap().unwrap(), b"value");
@@ -22,6 +22,7 @@ fn nested_buckets_that_go_wrote_are_read_and_checked() {
             Some(vec![0; 50 + i])
         );
     }
+
     let deepest = inner.bucket(b"deepest").unwrap().unwrap();
     assert!(deepest.is_inline());
     assert_eq!(deepest.get(b"key").unwrap().unwrap(), b"inline");
@@ -35,41 +36,42 @@ fn nested_buckets_that_go_wrote_are_read_and_checked() {
 }
 
 #[test]
-fn damage_in_a_nested_bucket_is_found_on_its_path() {
+fn corruption_in_a_nested_bucket_is_reported_with_its_path() {
     let reader = Reader::open(NESTED).unwrap();
     let outer = reader.bucket(b"outer").unwrap().unwrap();
     let root = outer.bucket(b"inner").unwrap().unwrap().header().root;
     let mut bytes = NESTED.to_vec();
     bytes[usize::try_from(root.0).unwrap() * 1024] ^= 1;
-    let found = check(bytes.as_slice()).unwrap().problems;
-    assert_eq!(found.len(), 1, "{found:?}");
+    let reported = check(bytes.as_slice()).unwrap().problems;
+    assert_eq!(reported.len(), 1, "{reported:?}");
     assert_eq!(
-        found[0].kind,
+        reported[0].kind,
         ProblemKind::Page(PageError::SelfId {
             found: PageId(root.0 ^ 1)
         })
     );
     assert_eq!(
-        found[0].path,
+        reported[0].path,
         [reader.meta().root.root, outer.header().root, root]
     );
 }
 
 #[test]
-fn a_tree_of_three_levels_is_read_and_checked() {
+fn three_level_tree_is_read_and_checked() {
     let mut db = new_store(1024);
     let mut tx = db.begin().unwrap();
     for index in 0..3000_u64 {
         tx.put(b"logs", &index.to_be_bytes(), &[1; 40]).unwrap();
     }
+
     tx.commit().unwrap();
     let bytes = db.into_storage();
-    let found = check(bytes.as_slice()).unwrap();
-    assert_eq!(found.problems, []);
+    let result = check(bytes.as_slice()).unwrap();
+    assert_eq!(result.problems, []);
     assert!(
-        found.pages.branch > 3 && found.pages.leaf > 200,
+        result.pages.branch > 3 && result.pages.leaf > 200,
         "a root above branches: {:?}",
-        found.pages
+        result.pages
     );
     let reader = Reader::open(bytes.as_slice()).unwrap();
     let logs = reader.bucket(b"logs").unwrap().unwrap();
@@ -79,10 +81,11 @@ fn a_tree_of_three_levels_is_read_and_checked() {
         assert_eq!(entry.key, u64::to_be_bytes(count));
         count += 1;
     }
+
     assert_eq!(count, 3000);
 }
 
-/// Reads `logs` to its end.
+/// Reads the bucket `logs` with a cursor, and returns the number of entries.
 fn read_to_end(file: &File) -> Result<u64, Error> {
     let reader = Reader::open(file.0.as_slice())?;
     let logs = reader.bucket(b"logs")?.unwrap();
@@ -94,30 +97,31 @@ fn read_to_end(file: &File) -> Result<u64, Error> {
     Ok(count)
 }
 
+/// Reads the bucket `logs` of a file with the corruption case `name`.
+fn read_case(name: &str) -> Result<u64, Error> {
+    let (_, _, corrupt) = CASES.iter().find(|case| case.0 == name).unwrap();
+    read_to_end(&damaged(*corrupt))
+}
+
 #[test]
-fn a_cursor_ends_on_cycles_depths_and_lattices() {
-    let after = |name: &str| {
-        read_to_end(&damaged(
-            CASES.iter().find(|case| case.0 == name).unwrap().2,
-        ))
-    };
+fn cursor_stops_on_cycles_excessive_depth_and_shared_pages() {
     assert!(matches!(
-        after("a pointer back up"),
+        read_case("a pointer back up"),
         Err(Error::Cycle { .. })
     ));
     assert!(matches!(
-        after("a tree of 70 levels"),
+        read_case("a tree of 70 levels"),
         Err(Error::TooDeep { .. })
     ));
     assert!(matches!(
-        after("200^40 ways to one leaf"),
+        read_case("200^40 ways to one leaf"),
         Err(Error::TooManyPages { .. })
     ));
-    let mut sound = File(store());
-    assert_eq!(read_to_end(&sound).unwrap(), 40);
-    sound.set_child(0, PageId(1));
+    let mut file = File(store());
+    assert_eq!(read_to_end(&file).unwrap(), 40);
+    file.set_child(0, PageId(1));
     assert!(matches!(
-        read_to_end(&sound),
+        read_to_end(&file),
         Err(Error::Page {
             page: PageId(1),
             ..
@@ -125,9 +129,10 @@ fn a_cursor_ends_on_cycles_depths_and_lattices() {
     ));
 }
 
-/// Runs that lie over each other could make 4 MiB of file hundreds of MiB of reads and of memory.
+/// Overlapping runs of overflow pages could turn a file of 4 MiB into hundreds of MiB of reads and
+/// memory.
 #[test]
-fn overlapping_runs_are_read_once() {
+fn overlapping_page_runs_are_read_once() {
     let mut file = File(store());
     let pages = 1000;
     let first = file.grow(pages);
@@ -142,13 +147,14 @@ fn overlapping_runs_are_read_once() {
             header.overflow = u32::try_from(last - page).unwrap()
         });
     }
+
     file.set_child(0, first);
     assert!(
         matches!(read_to_end(&file), Err(Error::TooManyPages { .. })),
         "the second run is one too many"
     );
-    let found = problems(&file);
-    let shared = found
+    let reported = problems(&file);
+    let shared = reported
         .iter()
         .find(|problem| problem.kind == ProblemKind::MultipleReferences)
         .unwrap();

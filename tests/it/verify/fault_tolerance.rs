@@ -2,50 +2,21 @@
 
 use std::fs;
 
-use op_conductor_init::payload::Envelope;
-use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
-use op_conductor_init::verify::{self, Lead, Site};
+use op_conductor_init::verify::{Lead, Site};
 use serde_json::{Value, json};
 
-use crate::cases::{alike, ids, steps, verify};
-use crate::client::client_with;
-use crate::common::state::V3;
-use crate::quorum::{ABC, Cluster, block, noop, noops};
+use crate::fixtures::cluster::{ABC, Cluster, block, identical_servers, noop, noops, three_blocks};
+use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, start_client_at};
+use crate::fixtures::verify_report::{finding_labels, steps_text, verify_json};
 
-/// Returns log entries with blocks 100 to 102 of one chain.
-pub(crate) fn three_blocks() -> Vec<(u64, (LogType, Vec<u8>))> {
-    let block_101 = include_bytes!("../vectors/payload/v4.ssz").to_vec();
-    let block_102 = Envelope::decode(&block_101)
-        .unwrap()
-        .child()
-        .unwrap()
-        .encode();
-    [V3.to_vec(), block_101, block_102]
-        .map(|block| (2, (LogType::Command, block)))
-        .into()
-}
-
-/// Starts an execution client at block 101, the parent of the last of [`three_blocks`].
-pub(crate) fn client_at_101() -> String {
-    client_with(vec![
-        serde_json::from_str(include_str!("../vectors/payload/v4.block.json")).unwrap(),
-    ])
-}
-
-/// Starts an execution client at block 100.
-pub(crate) fn client_at_100() -> String {
-    client_with(vec![
-        serde_json::from_str(include_str!("../vectors/payload/v3.block.json")).unwrap(),
-    ])
-}
-
+/// Runs `verify` with one `--execution-rpc` flag for each of `clients`.
 fn verify_with_clients(cluster: &Cluster, clients: &[String]) -> (i32, Value) {
     let flags: Vec<&str> = clients
         .iter()
         .flat_map(|client| ["--execution-rpc", client])
         .collect();
-    verify(cluster.0.path(), ".", &flags)
+    verify_json(cluster.path(), ".", &flags)
 }
 
 fn fault_tolerance(report: &Value) -> u64 {
@@ -64,30 +35,30 @@ fn cluster_with_follower_in_snapshot_loop() -> Cluster {
 
 #[test]
 fn two_lagging_clients_leave_no_fault_tolerance_and_need_no_recovery() {
-    let cluster = alike(&three_blocks());
-    let current = client_at_101();
-    let lagging = client_at_100();
+    let cluster = identical_servers(&three_blocks());
+    let current = start_client_at(BLOCK_101);
+    let lagging = start_client_at(BLOCK_100);
     let named = [
         format!("a={lagging}"),
         format!("b={current}"),
         format!("c={lagging}"),
     ];
-    let unnamed = [lagging.clone(), current, client_at_100()];
+    let unnamed = [lagging.clone(), current, start_client_at(BLOCK_100)];
     for clients in [named, unnamed] {
         let (code, report) = verify_with_clients(&cluster, &clients);
         assert_eq!((code, fault_tolerance(&report)), (0, 0), "{report:#}");
         assert_eq!(report["outlook"]["good"], false);
         assert_eq!(report["outlook"]["lead"]["who"], "one");
-        assert!(!steps(&report).contains("recover plan"), "{report:#}");
+        assert!(!steps_text(&report).contains("recover plan"), "{report:#}");
     }
 }
 
 #[test]
 fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
-    let cluster = alike(&three_blocks());
-    let current = client_at_101();
+    let cluster = identical_servers(&three_blocks());
+    let current = start_client_at(BLOCK_101);
     let clients = [
-        format!("a={}", client_at_100()),
+        format!("a={}", start_client_at(BLOCK_100)),
         format!("b={current}"),
         format!("c={current}"),
     ];
@@ -98,9 +69,9 @@ fn one_lagging_client_of_three_keeps_the_fault_tolerance() {
 #[test]
 fn follower_that_cannot_append_gives_no_fault_tolerance() {
     let cluster = cluster_with_follower_in_snapshot_loop();
-    let (code, report) = verify(cluster.0.path(), ".", &[]);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(
-        (code, ids(&report, "error")),
+        (code, finding_labels(&report, "error")),
         (1, vec!["SNAP-011 c".to_owned()])
     );
     assert_eq!(fault_tolerance(&report), 0);
@@ -110,8 +81,8 @@ fn follower_that_cannot_append_gives_no_fault_tolerance() {
 #[test]
 fn follower_that_cannot_append_completes_no_quorum() {
     let cluster = cluster_with_follower_in_snapshot_loop();
-    fs::remove_dir_all(cluster.0.path().join("a")).unwrap();
-    let (_, report) = verify(cluster.0.path(), ".", &[]);
+    fs::remove_dir_all(cluster.path().join("a")).unwrap();
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(
         report["outlook"]["lead"]["needs"],
         json!([{ "id": "b", "votes": 1, "of": ["a"] }]),
@@ -121,8 +92,8 @@ fn follower_that_cannot_append_completes_no_quorum() {
 
 #[test]
 fn server_on_a_read_only_volume_gives_no_fault_tolerance() {
-    let cluster = alike(&three_blocks());
-    let mut report = verify::verify(cluster.0.path(), None, &()).unwrap();
+    let cluster = identical_servers(&three_blocks());
+    let mut report = op_conductor_init::verify::verify(cluster.path(), None, &()).unwrap();
     assert_eq!(report.outlook.one_lost.spare, 1);
 
     let mut site = Site::here(&report.nodes, None).unwrap();
@@ -139,14 +110,14 @@ fn server_on_a_read_only_volume_gives_no_fault_tolerance() {
 
 #[test]
 fn servers_with_only_snapshots_are_forecast_to_elect_a_leader() {
-    let cluster = alike(&[(2, block(100))]);
+    let cluster = identical_servers(&[(2, block(100))]);
     for id in ABC {
         cluster.snapshot(id, 2, 2, 1, ABC);
         for file in [LOG_FILE, STABLE_FILE] {
-            fs::remove_file(cluster.0.path().join(id).join(file)).unwrap();
+            fs::remove_file(cluster.path().join(id).join(file)).unwrap();
         }
     }
-    let (code, report) = verify(cluster.0.path(), ".", &[]);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(
         (code, &report["next_leaders"]),
         (1, &json!(["a", "b", "c"])),

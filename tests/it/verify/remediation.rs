@@ -1,6 +1,7 @@
 //! The steps that `verify` advises leave a working cluster, given all of its findings.
 
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::path::Path;
 
 use op_conductor_init::raft::codec::encode_log;
@@ -8,18 +9,17 @@ use op_conductor_init::raft::{CONF_BUCKET, Index, LOGS_BUCKET, Log, LogType, Ter
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 use serde_json::{Value, json};
 
-use crate::cases::{actions, alike, command_of, ids, verify};
 use crate::common::state::{put, run_in};
 use crate::common::temp_dir;
-use crate::findings::members_at;
-use crate::quorum::{ABC, Cluster, block, members, noop};
-use crate::verify_fault_tolerance::{client_at_100, client_at_101, three_blocks};
+use crate::fixtures::cluster::{
+    ABC, Cluster, block, encode_members, identical_servers, members, noop, three_blocks,
+};
+use crate::fixtures::execution_client::{BLOCK_100, BLOCK_101, start_client_at};
+use crate::fixtures::verify_report::{
+    actions, all_steps, finding_labels, step_command, verify_json,
+};
 
 const FIVE: &[&str] = &["a", "b", "c", "d", "e"];
-
-fn all_steps(report: &Value) -> &[Value] {
-    report["what_to_do"]["steps"].as_array().unwrap()
-}
 
 /// Returns the method and the parameters of each RPC call, without the configuration version.
 fn rpc_calls(report: &Value) -> Vec<String> {
@@ -40,22 +40,24 @@ fn rpc_calls(report: &Value) -> Vec<String> {
     calls
 }
 
-/// Returns the position of the first step whose command contains `words`, and that command.
-fn find_command<'a>(report: &'a Value, words: &str) -> Option<(usize, &'a str)> {
+/// Returns the position of the first step whose command contains `needle`, and that command.
+fn find_command<'a>(report: &'a Value, needle: &str) -> Option<(usize, &'a str)> {
     let commands = all_steps(report)
         .iter()
-        .map(|step| command_of(step).unwrap_or_default());
+        .map(|step| step_command(step).unwrap_or_default());
     commands
         .enumerate()
-        .find(|(_, command)| command.contains(words))
+        .find(|(_, command)| command.contains(needle))
 }
 
-fn command<'a>(report: &'a Value, words: &str) -> &'a str {
-    find_command(report, words)
-        .unwrap_or_else(|| panic!("no `{words}` in {report:#}"))
+/// Returns the first command that contains `needle`, and fails if there is none.
+fn expect_command<'a>(report: &'a Value, needle: &str) -> &'a str {
+    find_command(report, needle)
+        .unwrap_or_else(|| panic!("no `{needle}` in {report:#}"))
         .1
 }
 
+/// Runs an advised `op-conductor-init` command, and asserts that it succeeds.
 fn run_command(dir: &Path, command: &str) {
     let args: Vec<&str> = command.split(' ').skip(1).collect();
     let (code, stdout, stderr) = run_in(dir, &args);
@@ -65,14 +67,14 @@ fn run_command(dir: &Path, command: &str) {
 fn truncate_log(cluster: &Cluster, id: &str) {
     File::options()
         .write(true)
-        .open(cluster.0.path().join(id).join(LOG_FILE))
+        .open(cluster.path().join(id).join(LOG_FILE))
         .unwrap()
         .set_len(9000)
         .unwrap();
 }
 
 fn remove_server(cluster: &Cluster, id: &str) {
-    fs::remove_dir_all(cluster.0.path().join(id)).unwrap();
+    fs::remove_dir_all(cluster.path().join(id)).unwrap();
 }
 
 /// Returns a cluster in which a committed change gave `b` this address.
@@ -93,7 +95,7 @@ fn cluster_with_address_of_b(servers: &[&str], address: &str) -> Cluster {
         .zip(addresses.iter().map(String::as_str))
         .collect();
     let log = [
-        (2, (LogType::Configuration, members_at(&moved))),
+        (2, (LogType::Configuration, encode_members(&moved))),
         (2, noop()),
         (2, block(100)),
     ];
@@ -109,7 +111,7 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
     for address in ["http://b.example:50050", "127.0.0.1:50050"] {
         let cluster = cluster_with_address_of_b(ABC, address);
         remove_server(&cluster, "c");
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert!(
             all_steps(&report)
                 .iter()
@@ -117,10 +119,10 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
             "{report:#}"
         );
 
-        let plan = command(&report, "recover plan").replace("HOST:PORT", "b.example:50050");
-        run_command(cluster.0.path(), &plan);
-        run_command(cluster.0.path(), command(&report, "recover apply"));
-        let (code, report) = verify(cluster.0.path(), ".", &[]);
+        let plan = expect_command(&report, "recover plan").replace("HOST:PORT", "b.example:50050");
+        run_command(cluster.path(), &plan);
+        run_command(cluster.path(), expect_command(&report, "recover apply"));
+        let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(
             (code, &report["outlook"]["good"]),
             (0, &json!(true)),
@@ -133,7 +135,7 @@ fn address_change_that_needs_an_unchecked_server_is_conditional() {
 fn unreachable_server_beside_a_corrupt_one_keeps_its_state_and_gets_an_address() {
     let cluster = cluster_with_address_of_b(FIVE, "http://b.example:50050");
     truncate_log(&cluster, "c");
-    let (_, report) = verify(cluster.0.path(), ".", &[]);
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
     let expected = [
         "conductor_removeServer c",
         "conductor_addServerAsVoter c c.example:50050",
@@ -146,7 +148,7 @@ fn unreachable_server_beside_a_corrupt_one_keeps_its_state_and_gets_an_address()
 fn corrupt_server_is_not_re_added_at_an_unreachable_address() {
     let cluster = cluster_with_address_of_b(ABC, "http://b.example:50050");
     truncate_log(&cluster, "b");
-    let (_, report) = verify(cluster.0.path(), ".", &[]);
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
     assert_eq!(
         rpc_calls(&report),
         [
@@ -163,12 +165,14 @@ fn cluster_that_is_kept_does_not_start_its_corrupt_server() {
     for id in four {
         cluster.server(id, 2, four, &[(2, noop()), (2, block(100))]);
     }
+
     cluster.server("x", 2, &["x"], &[(2, noop())]);
+
     // The snapshot lets verify tell which cluster the corrupt server belongs to.
     cluster.snapshot("a", 3, 2, 1, four);
     truncate_log(&cluster, "a");
 
-    let (_, report) = verify(cluster.0.path(), ".", &[]);
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
     let first_start = actions(&report).find_map(|action| action.get("start"));
     assert_eq!(first_start, Some(&json!(["b", "c", "d"])), "{report:#}");
     let calls = rpc_calls(&report);
@@ -184,11 +188,11 @@ fn cluster_that_is_kept_does_not_start_its_corrupt_server() {
 
 #[test]
 fn corrupt_directory_of_no_member_is_moved_away_when_a_member_is_re_added() {
-    let cluster = alike(&[(2, noop()), (2, block(100))]);
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
     cluster.server("x", 2, ABC, &[(2, noop())]);
     truncate_log(&cluster, "c");
     truncate_log(&cluster, "x");
-    let (_, report) = verify(cluster.0.path(), ".", &[]);
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
     assert!(find_command(&report, "mv ./x ").is_some(), "{report:#}");
     assert_eq!(
         rpc_calls(&report),
@@ -201,12 +205,12 @@ fn corrupt_directory_of_no_member_is_moved_away_when_a_member_is_re_added() {
 
 #[test]
 fn lagging_clients_get_their_blocks_before_a_corrupt_server_is_re_added() {
-    let cluster = alike(&three_blocks());
+    let cluster = identical_servers(&three_blocks());
     truncate_log(&cluster, "c");
-    let (_, report) = verify(
-        cluster.0.path(),
+    let (_, report) = verify_json(
+        cluster.path(),
         ".",
-        &["--execution-rpc", &client_at_100()],
+        &["--execution-rpc", &start_client_at(BLOCK_100)],
     );
     let (replay_step, replay) =
         find_command(&report, "admin_postUnsafePayload").expect("the blocks are replayed");
@@ -221,18 +225,18 @@ fn lagging_clients_get_their_blocks_before_a_corrupt_server_is_re_added() {
 #[test]
 fn repair_of_corrupt_servers_takes_the_head_of_a_client_that_is_ahead() {
     for corrupt in [&["c"][..], &["b", "c"]] {
-        let cluster = alike(&[(2, noop()), (2, block(100))]);
+        let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
         for id in corrupt {
-            fs::write(cluster.0.path().join(id).join(STABLE_FILE), "").unwrap();
+            fs::write(cluster.path().join(id).join(STABLE_FILE), "").unwrap();
         }
-        let client = client_at_101();
-        let (_, report) = verify(cluster.0.path(), ".", &["--execution-rpc", &client]);
+        let client = start_client_at(BLOCK_101);
+        let (_, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
         run_command(
-            cluster.0.path(),
-            &command(&report, "recover plan").replace("URL", &client),
+            cluster.path(),
+            &expect_command(&report, "recover plan").replace("URL", &client),
         );
-        run_command(cluster.0.path(), command(&report, "recover apply"));
-        let (code, report) = verify(cluster.0.path(), ".", &["--execution-rpc", &client]);
+        run_command(cluster.path(), expect_command(&report, "recover apply"));
+        let (code, report) = verify_json(cluster.path(), ".", &["--execution-rpc", &client]);
         assert_eq!(
             (code, &report["outlook"]["good"]),
             (0, &json!(true)),
@@ -244,20 +248,20 @@ fn repair_of_corrupt_servers_takes_the_head_of_a_client_that_is_ahead() {
 #[test]
 fn recovery_from_snapshots_alone_takes_the_head_of_a_client() {
     for deleted in [&[LOG_FILE, STABLE_FILE][..], &[LOG_FILE]] {
-        let cluster = alike(&three_blocks());
+        let cluster = identical_servers(&three_blocks());
         for id in ABC {
             cluster.snapshot(id, 2, 2, 1, ABC);
             for file in deleted {
-                fs::remove_file(cluster.0.path().join(id).join(file)).unwrap();
+                fs::remove_file(cluster.path().join(id).join(file)).unwrap();
             }
         }
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         run_command(
-            cluster.0.path(),
-            &command(&report, "recover plan").replace("URL", &client_at_101()),
+            cluster.path(),
+            &expect_command(&report, "recover plan").replace("URL", &start_client_at(BLOCK_101)),
         );
-        run_command(cluster.0.path(), command(&report, "recover apply"));
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        run_command(cluster.path(), expect_command(&report, "recover apply"));
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(
             report["outlook"]["sequence"]["block"]["number"], 101,
             "{deleted:?}"
@@ -272,16 +276,16 @@ fn voter_that_was_added_but_never_reached_is_taken_back_without_losing_a_block()
     for log in [added_last, block_follows] {
         let cluster = Cluster::new();
         cluster.server("a", 2, &["a"], &log);
-        let (code, report) = verify(cluster.0.path(), ".", &[]);
+        let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert!(
-            code == 0 && ids(&report, "warning").contains(&"CLUSTER-027".to_owned()),
+            code == 0 && finding_labels(&report, "warning").contains(&"CLUSTER-027".to_owned()),
             "{report:#}"
         );
 
-        for command in all_steps(&report).iter().filter_map(command_of) {
-            run_command(cluster.0.path(), command);
+        for command in all_steps(&report).iter().filter_map(step_command) {
+            run_command(cluster.path(), command);
         }
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(report["outlook"]["lead"]["ids"], json!(["a"]), "{report:#}");
         assert_eq!(report["outlook"]["sequence"]["block"]["number"], 100);
     }
@@ -296,8 +300,8 @@ fn added_voter_is_not_pending_once_two_blocks_follow() {
         &["a"],
         &[vec![(2, members(&["a", "b"]))], three_blocks()].concat(),
     );
-    let (_, report) = verify(cluster.0.path(), ".", &[]);
-    assert_eq!(ids(&report, "warning"), ["CLUSTER-006"]);
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(finding_labels(&report, "warning"), ["CLUSTER-006"]);
 }
 
 #[test]
@@ -316,12 +320,12 @@ fn leftover_of_a_cloned_disk_is_no_reason_for_a_recovery() {
         ]
         .concat(),
     );
-    let (code, report) = verify(cluster.0.path(), ".", &[]);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
     assert!(
-        code == 0 && ids(&report, "warning").contains(&"CLUSTER-028 a".to_owned()),
+        code == 0 && finding_labels(&report, "warning").contains(&"CLUSTER-028 a".to_owned()),
         "{report:#}"
     );
-    let commands: Vec<_> = all_steps(&report).iter().map(command_of).collect();
+    let commands: Vec<_> = all_steps(&report).iter().map(step_command).collect();
     assert_eq!(commands, [Some("op-conductor-init status")]);
 }
 
@@ -358,15 +362,15 @@ fn state_of_early_go_releases_is_generated_again_with_its_members() {
     for entry in [go_tool_entry_of_0_1_2(), go_tool_entry_of_0_1_3()] {
         let cluster = Cluster::new();
         for id in ABC {
-            cluster.blank(id, 1);
-            let log = cluster.0.path().join(id).join(LOG_FILE);
+            cluster.empty_server(id, 1);
+            let log = cluster.path().join(id).join(LOG_FILE);
             put(&log, LOGS_BUCKET, &Index(1).to_key(), &entry);
             put(&log, CONF_BUCKET, b"FirstIndex", &Index(1).to_key());
         }
-        let (code, report) = verify(cluster.0.path(), ".", &[]);
+        let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!((code, all_steps(&report).len()), (1, 1), "{report:#}");
-        run_command(cluster.0.path(), command(&report, " generate "));
-        let (code, report) = verify(cluster.0.path(), ".", &[]);
+        run_command(cluster.path(), expect_command(&report, " generate "));
+        let (code, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(
             (code, &report["configuration"]["servers"][2]["address"]),
             (0, &json!("c.example:50050"))

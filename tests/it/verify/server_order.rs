@@ -1,14 +1,16 @@
-//! The findings of `verify` depend neither on the order of its arguments nor on which server has a fault.
+//! The findings of `verify` depend neither on the order of its arguments nor on which server has a
+//! fault.
 
 use std::fs;
 
 use op_conductor_init::raft::LogType;
 use serde_json::Value;
 
-use crate::cases::{alike, verify};
 use crate::common::state::V3;
-use crate::findings::{HASH, changed};
-use crate::quorum::{ABC, Cluster, block, noop};
+use crate::fixtures::cluster::{
+    ABC, BLOCK_HASH_OFFSET, Cluster, block, identical_servers, noop, patched,
+};
+use crate::fixtures::verify_report::verify_json;
 
 /// Returns the servers that have a finding with this id.
 fn servers_with<'a>(report: &'a Value, id: &str) -> Vec<&'a str> {
@@ -24,13 +26,13 @@ fn servers_with<'a>(report: &'a Value, id: &str) -> Vec<&'a str> {
 
 #[test]
 fn conflicting_heads_are_found_whichever_server_is_behind() {
-    let other_block = (LogType::Command, changed(V3, HASH, b"another"));
+    let other_block = (LogType::Command, patched(V3, BLOCK_HASH_OFFSET, b"another"));
     for [behind, deposed, leader] in [["a", "b", "c"], ["c", "a", "b"], ["b", "c", "a"]] {
         let cluster = Cluster::new();
         cluster.server(behind, 3, ABC, &[(2, block(99))]);
         cluster.server(deposed, 2, ABC, &[(2, block(99)), (2, other_block.clone())]);
         cluster.server(leader, 3, ABC, &[(2, block(99)), (3, block(100))]);
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(
             servers_with(&report, "CLUSTER-011"),
             [deposed],
@@ -42,11 +44,11 @@ fn conflicting_heads_are_found_whichever_server_is_behind() {
 #[test]
 fn only_the_server_with_the_odd_snapshot_is_reported() {
     for odd in ABC {
-        let cluster = alike(&[(2, block(100))]);
+        let cluster = identical_servers(&[(2, block(100))]);
         for id in ABC {
             cluster.snapshot(id, 2, 2, 1, ABC);
         }
-        let meta = cluster.0.path().join(odd).join("snapshots/2-2-9/meta.json");
+        let meta = cluster.path().join(odd).join("snapshots/2-2-9/meta.json");
         fs::write(
             &meta,
             fs::read_to_string(&meta)
@@ -54,7 +56,7 @@ fn only_the_server_with_the_odd_snapshot_is_reported() {
                 .replace("\"CRC\":\"", "\"CRC\":\"AAAA"),
         )
         .unwrap();
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(servers_with(&report, "CLUSTER-012"), [*odd], "{report:#}");
     }
 }
@@ -67,7 +69,7 @@ fn only_the_server_with_the_odd_previous_term_is_reported() {
             let term = if id == odd { 2 } else { 3 };
             cluster.server(id, 4, ABC, &[(term, noop()), (4, noop())]);
         }
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(servers_with(&report, "CLUSTER-001"), [*odd], "{report:#}");
     }
 }
@@ -83,7 +85,7 @@ fn one_altered_log_does_not_discredit_the_snapshots_of_the_others() {
                 cluster.snapshot(id, 2, 2, 1, ABC);
             }
         }
-        let (_, report) = verify(cluster.0.path(), ".", &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
         assert_eq!(servers_with(&report, "CLUSTER-001"), [*odd], "{report:#}");
         assert_eq!(servers_with(&report, "SNAP-013"), [""; 0], "{report:#}");
     }
@@ -95,8 +97,8 @@ fn order_of_the_arguments_changes_no_finding() {
     cluster
         .server("a", 2, ABC, &[(2, noop()), (2, block(98))])
         .server("b", 2, ABC, &[(2, noop()), (2, block(99))]);
-    let (_, forwards) = verify(cluster.0.path(), "a", &["--state-dir", "b"]);
-    let (_, backwards) = verify(cluster.0.path(), "b", &["--state-dir", "a"]);
+    let (_, forwards) = verify_json(cluster.path(), "a", &["--state-dir", "b"]);
+    let (_, backwards) = verify_json(cluster.path(), "b", &["--state-dir", "a"]);
     assert_eq!(
         servers_with(&forwards, "CLUSTER-001").len(),
         1,

@@ -1,17 +1,19 @@
-//! The text of `verify`: the result word agrees with the exit status, and a healthy result is short.
+//! The text of `verify`: the result word agrees with the exit status, and a healthy result is
+//! short.
 
-use std::fs::{self, File};
+use std::fs;
+use std::fs::File;
 use std::path::Path;
 
+use op_conductor_init::raft::LogType;
 use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
 
-use crate::cases::alike;
 use crate::common::state::{cluster, run_in};
 use crate::common::temp_dir;
-use crate::quorum::{Cluster, block, noop};
+use crate::fixtures::cluster::{Cluster, block, encode_members, identical_servers, noop};
 
 fn used_cluster() -> Cluster {
-    alike(&[(2, noop()), (2, block(100))])
+    identical_servers(&[(2, noop()), (2, block(100))])
 }
 
 /// Runs `verify`, and returns its exit status and its output.
@@ -29,7 +31,7 @@ fn result_word(text: &str) -> &str {
 #[test]
 fn healthy_cluster_is_ok_without_steps() {
     let cluster = used_cluster();
-    let (code, text) = verify_text(cluster.0.path(), &["."]);
+    let (code, text) = verify_text(cluster.path(), &["."]);
     assert_eq!((code, result_word(&text)), (0, "OK"));
     insta::assert_snapshot!(text);
 }
@@ -37,7 +39,7 @@ fn healthy_cluster_is_ok_without_steps() {
 #[test]
 fn verbose_adds_details_and_the_forecast() {
     let cluster = used_cluster();
-    let (code, text) = verify_text(cluster.0.path(), &["a", "--verbose"]);
+    let (code, text) = verify_text(cluster.path(), &["a", "--verbose"]);
     assert_eq!((code, result_word(&text)), (0, "OK"));
     insta::assert_snapshot!(text);
 }
@@ -60,8 +62,8 @@ fn one_generated_server_is_ok_and_lists_all_members() {
 #[test]
 fn absent_member_makes_the_result_incomplete() {
     let cluster = used_cluster();
-    fs::remove_dir_all(cluster.0.path().join("c")).unwrap();
-    let (code, text) = verify_text(cluster.0.path(), &["."]);
+    fs::remove_dir_all(cluster.path().join("c")).unwrap();
+    let (code, text) = verify_text(cluster.path(), &["."]);
     assert_eq!((code, result_word(&text)), (0, "INCOMPLETE"));
     insta::assert_snapshot!(text);
 }
@@ -71,11 +73,11 @@ fn truncated_log_fails() {
     let cluster = used_cluster();
     File::options()
         .write(true)
-        .open(cluster.0.path().join("b").join(LOG_FILE))
+        .open(cluster.path().join("b").join(LOG_FILE))
         .unwrap()
         .set_len(10_000)
         .unwrap();
-    let (code, text) = verify_text(cluster.0.path(), &["."]);
+    let (code, text) = verify_text(cluster.path(), &["."]);
     assert_eq!((code, result_word(&text)), (1, "FAILED"));
     insta::assert_snapshot!(text);
 }
@@ -83,16 +85,16 @@ fn truncated_log_fails() {
 #[test]
 fn deleted_stable_store_is_missing_and_unsafe_to_start() {
     let cluster = used_cluster();
-    fs::remove_file(cluster.0.path().join("b").join(STABLE_FILE)).unwrap();
-    let (code, text) = verify_text(cluster.0.path(), &[".", "--verbose"]);
+    fs::remove_file(cluster.path().join("b").join(STABLE_FILE)).unwrap();
+    let (code, text) = verify_text(cluster.path(), &[".", "--verbose"]);
     assert_eq!((code, result_word(&text)), (1, "FAILED"));
     insta::assert_snapshot!(text);
 }
 
 #[test]
 fn cluster_that_cannot_produce_blocks_is_not_ok_even_if_the_warning_is_ignored() {
-    let cluster = alike(&[(2, noop())]);
-    let (code, text) = verify_text(cluster.0.path(), &[".", "--ignore", "PAY-002"]);
+    let cluster = identical_servers(&[(2, noop())]);
+    let (code, text) = verify_text(cluster.path(), &[".", "--ignore", "PAY-002"]);
     assert_eq!((code, result_word(&text)), (0, "WARNING"));
 }
 
@@ -120,4 +122,46 @@ fn html_report_marks_no_generated_server_as_failed() {
             "{row}"
         );
     }
+}
+
+#[test]
+fn report_for_one_healthy_server_fits_in_fifteen_lines() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    let storage = cluster.path().join("storage");
+    fs::create_dir(&storage).unwrap();
+    fs::rename(cluster.path().join("b"), storage.join("b")).unwrap();
+    for path in ["a", "storage", "storage/b"] {
+        let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", path]);
+        assert_eq!(code, 0, "{text}");
+        assert!(text.lines().count() <= 15, "{text}");
+        assert!(
+            text.starts_with("OK: ") && !text.contains("recover plan"),
+            "{text}"
+        );
+    }
+}
+
+#[test]
+fn kubernetes_names_fit_in_80_columns() {
+    let cluster = Cluster::new();
+    let names = [0, 1, 2].map(|pod| format!("op-conductor-sequencer-{pod}"));
+    let addresses = names
+        .each_ref()
+        .map(|id| format!("{id}.op-conductor.optimism.svc.cluster.local:50050"));
+    let ids = names.each_ref().map(String::as_str);
+    let members = [0, 1, 2].map(|pod| (&*names[pod], &*addresses[pod]));
+    let entries = [
+        (2, (LogType::Configuration, encode_members(&members))),
+        (2, block(100)),
+    ];
+    for id in ids {
+        cluster.server(id, 2, &ids, &entries);
+    }
+    fs::write(cluster.path().join(ids[1]).join(STABLE_FILE), "").unwrap();
+    let (_, text, _) = run_in(cluster.path(), &["verify", ".", "--verbose"]);
+    assert!(
+        text.lines().all(|line| line.len() <= 80)
+            && addresses.iter().all(|address| text.contains(address)),
+        "{text}"
+    );
 }

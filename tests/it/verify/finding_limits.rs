@@ -5,10 +5,10 @@ use std::fs;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cases::{ids, verify};
 use crate::common::corruption::{noop_entry, write_log};
 use crate::common::state::{cluster, run_in, snapshot};
 use crate::common::temp_dir;
+use crate::fixtures::verify_report::{finding_labels, verify_json};
 
 const UNDECODABLE: [u8; 1] = [0xc1];
 
@@ -27,8 +27,8 @@ fn unusual_entry(index: u64) -> Vec<u8> {
     [&[0xde, 0, 6], &noop_entry(index)[1..]].concat()
 }
 
-fn errors(report: &Value) -> Vec<String> {
-    let mut errors = ids(report, "error");
+fn distinct_errors(report: &Value) -> Vec<String> {
+    let mut errors = finding_labels(report, "error");
     errors.dedup();
     errors
 }
@@ -40,8 +40,11 @@ fn notes_do_not_hide_a_later_error() {
         _ if index % 2 == 0 => unusual_entry(index),
         _ => noop_entry(index),
     });
-    let (code, report) = verify(dir.path(), "state/a", &[]);
-    assert_eq!((code, errors(&report)), (1, vec!["RAFT-002 a".to_owned()]));
+    let (code, report) = verify_json(dir.path(), "state/a", &[]);
+    assert_eq!(
+        (code, distinct_errors(&report)),
+        (1, vec!["RAFT-002 a".to_owned()])
+    );
     assert_eq!(run_in(dir.path(), &["backup", "state/a", "backups"]).0, 1);
 }
 
@@ -74,11 +77,11 @@ fn gaps_that_a_snapshot_covers_do_not_hide_a_later_gap() {
         indexes.map(|index| (index, noop_entry(index))),
     );
     snapshot(&server, 500, 2);
-    let (_, report) = verify(dir.path(), "state/a", &[]);
+    let (_, report) = verify_json(dir.path(), "state/a", &[]);
     assert!(
-        errors(&report).contains(&"RAFT-005 a".to_owned()),
+        distinct_errors(&report).contains(&"RAFT-005 a".to_owned()),
         "{:?}",
-        errors(&report)
+        distinct_errors(&report)
     );
 }
 
@@ -87,6 +90,7 @@ fn page_problems_of_one_kind_do_not_hide_another_kind() {
     let dir = server_with(noop_entry);
     let log = dir.path().join("state/a/raft-log.db");
     let mut bytes = fs::read(&log).unwrap();
+
     // Give every entry unknown flags (BOLT-022), and the last leaf an invalid type (BOLT-016).
     let mut leaves: Vec<&mut [u8]> = Vec::new();
     for (id, page) in (0_u64..).zip(bytes.chunks_mut(4096)) {

@@ -1,0 +1,193 @@
+//! `verify` detects member addresses that cannot work, and advises how to change them.
+
+use op_conductor_init::raft::LogType;
+use op_conductor_init::state::dir::STABLE_FILE;
+use serde_json::{Value, json};
+
+use crate::common::state::{put, run_in};
+use crate::fixtures::cluster::{ABC, Cluster, block, encode_members, identical_servers, noop};
+use crate::fixtures::verify_report::{
+    actions, finding_labels, first_step_is_a_check_of, steps_text, unconditional_actions,
+    verify_json,
+};
+
+/// Returns servers a, b and c with an unsafe head. Their latest configuration has these addresses.
+fn cluster_with_addresses(addresses: [&str; 3]) -> Cluster {
+    let members: Vec<(&str, &str)> = ABC.iter().copied().zip(addresses).collect();
+    identical_servers(&[
+        (2, (LogType::Configuration, encode_members(&members))),
+        (2, block(100)),
+    ])
+}
+
+#[test]
+fn loopback_member_among_remote_members_prevents_a_stable_leader() {
+    for address in [
+        "127.0.0.1:50050",
+        "localhost:50050",
+        "[::1]:50050",
+        "0.0.0.0:50050",
+        "[::]:50050",
+    ] {
+        let cluster = cluster_with_addresses([address, "10.9.0.2:50050", "10.9.0.3:50050"]);
+        let (code, report) = verify_json(cluster.path(), ".", &[]);
+        assert_eq!(
+            (code, finding_labels(&report, "error")),
+            (1, vec!["CLUSTER-020 a".to_owned()]),
+            "{address}"
+        );
+        assert_eq!(report["outlook"]["lead"]["who"], "in_turns", "{address}");
+        assert!(
+            steps_text(&report).contains("recover plan . --output plan.json --set a=HOST:PORT"),
+            "{}",
+            steps_text(&report)
+        );
+    }
+
+    let on_one_host = cluster_with_addresses(["127.0.0.1:1", "localhost:2", "[::1]:3"]);
+    assert_eq!(verify_json(on_one_host.path(), ".", &[]).0, 0);
+}
+
+#[test]
+fn undialable_addresses_are_reported_with_corrections() {
+    let cluster = cluster_with_addresses([
+        "2001:db8::1:50050",
+        "http://10.9.0.2:50050",
+        "seq-3.example",
+    ]);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let errors = finding_labels(&report, "error");
+    assert_eq!(code, 1);
+    assert!(
+        ["a", "b", "c"]
+            .iter()
+            .all(|id| errors.contains(&format!("CLUSTER-020 {id}"))),
+        "{errors:?}"
+    );
+    assert_eq!(
+        (&report["outlook"]["lead"]["who"], &report["next_leaders"]),
+        (&"nobody".into(), &json!([]))
+    );
+    let set = "--set 'a=[2001:db8::1]:50050' --set b=10.9.0.2:50050 --set c=HOST:PORT";
+    assert!(steps_text(&report).contains(set), "{}", steps_text(&report));
+
+    // The directory of a single server is enough to find the error.
+    assert_eq!(verify_json(cluster.path(), "c", &[]).0, 1);
+}
+
+#[test]
+fn rpc_ports_used_as_raft_ports_are_one_warning() {
+    let cluster = cluster_with_addresses(["10.9.0.1:8547", "10.9.0.2:8545", "10.9.0.3:9545"]);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, finding_labels(&report, "warning")),
+        (0, vec!["CLUSTER-021".to_owned()])
+    );
+}
+
+#[test]
+fn shared_address_gets_a_conditional_fix_for_each_member() {
+    let cluster = cluster_with_addresses([
+        "[::ffff:10.9.0.3]:50050",
+        "10.9.0.2:50050",
+        "10.9.0.3:50050",
+    ]);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, finding_labels(&report, "error")),
+        (1, vec!["CLUSTER-020".to_owned()])
+    );
+    assert!(
+        first_step_is_a_check_of(&report, "10.9.0.3:50050"),
+        "{report:#}"
+    );
+    let calls: Vec<&Value> = actions(&report)
+        .filter(|action| action.get("rpc").is_some())
+        .collect();
+    assert_eq!(calls.len(), 2, "{report:#}");
+    for (call, (kept_id, moved_id)) in calls.into_iter().zip([("c ", "a"), ("a ", "c")]) {
+        assert!(
+            call["condition"].as_str().unwrap().starts_with(kept_id),
+            "{call}"
+        );
+        assert_eq!(call["rpc"]["params"], json!([moved_id, "HOST:PORT", 0]));
+    }
+}
+
+/// Records that server `id` voted in term 10 for the candidate at `address`.
+fn record_vote(cluster: &Cluster, id: &str, address: &str) {
+    let stable = cluster.path().join(id).join(STABLE_FILE);
+    for key in ["CurrentTerm", "LastVoteTerm"] {
+        put(&stable, b"conf", key.as_bytes(), &10_u64.to_be_bytes());
+    }
+    put(&stable, b"conf", b"LastVoteCand", address.as_bytes());
+}
+
+/// After a restart, b had the address of a, and c had the address of b. Each voted for itself.
+#[test]
+fn votes_cast_under_swapped_addresses_do_not_prove_a_rollback() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+
+    record_vote(&cluster, "b", "a.example:50050");
+    record_vote(&cluster, "c", "b.example:50050");
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, finding_labels(&report, "error")),
+        (
+            1,
+            vec!["CLUSTER-020 a".to_owned(), "CLUSTER-020 b".to_owned()]
+        )
+    );
+    assert!(unconditional_actions(&report).is_empty(), "{report:#}");
+    insta::assert_snapshot!(steps_text(&report));
+    assert_eq!(run_in(cluster.path(), &["recover", "plan", "."]).0, 0);
+
+    // If both voted for a's address, then a may really have requested their votes.
+    record_vote(&cluster, "c", "a.example:50050");
+    assert_eq!(
+        finding_labels(&verify_json(cluster.path(), ".", &[]).1, "error"),
+        ["CLUSTER-010 a"]
+    );
+    let (code, stdout, _) = run_in(cluster.path(), &["recover", "plan", "."]);
+    assert!(code == 1 && stdout.contains("RECOVER-004"), "{stdout}");
+}
+
+/// Member a3 is gone but was never removed, and a server of another cluster got its address.
+#[test]
+fn address_shared_with_another_cluster_is_checked_first() {
+    let cluster = Cluster::new();
+    for (ids, hosts, present_count) in [
+        (["a1", "a2", "a3"], [1, 2, 3], 2),
+        (["b3", "b4", "b5"], [3, 4, 5], 3),
+    ] {
+        let addresses = hosts.map(|host| format!("10.9.0.{host}:50050"));
+        let configuration = encode_members(
+            &[0, 1, 2].map(|position| (ids[position], addresses[position].as_str())),
+        );
+        let entries = [
+            (2, (LogType::Configuration, configuration)),
+            (
+                2,
+                if present_count == 3 {
+                    block(100)
+                } else {
+                    noop()
+                },
+            ),
+        ];
+        for id in &ids[..present_count] {
+            cluster.server(id, 2, &ids, &entries);
+        }
+    }
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert!(
+        code == 1 && finding_labels(&report, "error").contains(&"CLUSTER-026".to_owned()),
+        "{report:#}"
+    );
+    assert!(
+        ["b3", "a3", "10.9.0.3:50050"]
+            .iter()
+            .all(|name| first_step_is_a_check_of(&report, name)),
+        "{report:#}"
+    );
+}

@@ -1,0 +1,561 @@
+//! `verify` suspects a bad copy, move or rename before it advises anything that stops a cluster.
+
+use std::fs;
+use std::fs::File;
+use std::io::Write;
+use std::path::Path;
+
+use op_conductor_init::raft::LogType;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::verify::{Advice, Cause};
+use serde_json::json;
+
+use crate::common::state::{append, cluster, run_in};
+use crate::common::temp_dir;
+use crate::fixtures::cluster::{ABC, Cluster, Entry, block, identical_servers, noop};
+use crate::fixtures::files::{copy_dir, first_path_in};
+use crate::fixtures::verify_report::{
+    all_steps, commands, finding_labels, first_step_is_a_check_of, run_ok, start_groups,
+    step_command, steps_text, typed_report, verify_json,
+};
+
+/// Runs `verify`, and returns its exit status and its advice: the situation, followed by each step
+/// with its command.
+fn advice_lines(dir: &Path, flags: &[&str]) -> (i32, Vec<String>) {
+    let (code, report) = verify_json(dir, ".", flags);
+    let situation = report["what_to_do"]["situation"]
+        .as_str()
+        .unwrap_or_default();
+    let mut lines = vec![situation.to_owned()];
+    for step in all_steps(&report) {
+        let text = step["text"].as_str().unwrap_or_default();
+        let command = step_command(step).unwrap_or_default();
+        lines.push(format!("{text} {command}").trim().to_owned());
+    }
+    (code, lines)
+}
+
+/// Returns servers a, b and c in `term`, whose logs have block 100 followed by `later_entries`.
+fn used_cluster(term: u64, later_entries: &[Entry]) -> Cluster {
+    let cluster = Cluster::new();
+    let entries = [&[(2, noop()), (2, block(100))], later_entries].concat();
+    for id in ABC {
+        cluster.server(id, term, ABC, &entries);
+    }
+    cluster
+}
+
+#[test]
+fn bad_copy_is_suspected_before_the_servers() {
+    type Change = fn(&Path);
+    let cases: [(bool, Change); 5] = [
+        // The stable stores were not copied.
+        (true, |dir| {
+            for id in ABC {
+                fs::remove_file(dir.join(id).join(STABLE_FILE)).unwrap();
+            }
+        }),
+        // The files are still compressed.
+        (true, |dir| {
+            for path in ABC
+                .iter()
+                .flat_map(|id| [LOG_FILE, STABLE_FILE].map(|name| dir.join(id).join(name)))
+            {
+                let bytes = fs::read(&path).unwrap();
+                let mut compressed = flate2::write::GzEncoder::new(
+                    File::create(path).unwrap(),
+                    flate2::Compression::fast(),
+                );
+                compressed.write_all(&bytes).unwrap();
+                compressed.finish().unwrap();
+            }
+        }),
+        // The copy of one log was interrupted.
+        (true, |dir| {
+            let path = dir.join("a").join(LOG_FILE);
+            let len = path.metadata().unwrap().len();
+            File::options()
+                .write(true)
+                .open(path)
+                .unwrap()
+                .set_len(len / 2)
+                .unwrap();
+        }),
+        // One server was copied later than the others.
+        (false, |dir| {
+            let later = used_cluster(3, &[(3, noop())]);
+            fs::remove_dir_all(dir.join("c")).unwrap();
+            copy_dir(&later.path().join("c"), &dir.join("c"));
+        }),
+        // The log of the leader of term 3 is older than its vote.
+        (false, |dir| {
+            let later = used_cluster(3, &[(3, noop())]);
+            for id in ABC {
+                fs::copy(
+                    later.path().join(id).join(STABLE_FILE),
+                    dir.join(id).join(STABLE_FILE),
+                )
+                .unwrap();
+            }
+            for id in ["b", "c"] {
+                fs::copy(
+                    later.path().join(id).join(LOG_FILE),
+                    dir.join(id).join(LOG_FILE),
+                )
+                .unwrap();
+            }
+        }),
+    ];
+    for (number, (is_partial_copy, change)) in cases.into_iter().enumerate() {
+        let cluster = used_cluster(2, &[]);
+        change(cluster.path());
+        let (code, steps) = advice_lines(cluster.path(), &[]);
+        let (_, report) = verify_json(cluster.path(), ".", &[]);
+        let cause = typed_report(cluster.path()).causes().remove(0);
+        assert!(
+            code == 1 && ABC.iter().any(|id| first_step_is_a_check_of(&report, id)),
+            "{number}: {steps:#?}"
+        );
+        if is_partial_copy {
+            assert!(
+                matches!(cause, Cause::CopiedInPart { .. }),
+                "{number}: {cause:?}"
+            );
+        } else {
+            assert!(
+                matches!(cause, Cause::CopiedWhileRunning { .. }),
+                "{number}: {cause:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn unused_generated_directories_suggest_that_their_servers_run_elsewhere() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    for (index, kind) in [(3, LogType::Noop), (4, LogType::Barrier)] {
+        append(&state.join("a").join(LOG_FILE), index, 4, kind, None);
+    }
+
+    let (code, report) = verify_json(&state, ".", &[]);
+    assert!(
+        code == 1
+            && ["b", "c"]
+                .iter()
+                .all(|id| first_step_is_a_check_of(&report, id)),
+        "{report:#}"
+    );
+    assert!(matches!(
+        typed_report(&state).causes()[0],
+        Cause::RunElsewhere { .. }
+    ));
+    for id in ["b", "c"] {
+        fs::remove_dir_all(state.join(id)).unwrap();
+    }
+    assert_eq!(advice_lines(&state, &[]).0, 0);
+}
+
+#[test]
+fn absent_initial_leader_may_already_be_on_its_host() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    fs::remove_dir_all(state.join("a")).unwrap();
+    let (code, steps) = advice_lines(&state, &[]);
+    assert!(
+        code == 0 && steps.len() == 2 && steps[1].contains("--initial-leader"),
+        "{steps:#?}"
+    );
+}
+
+#[test]
+fn copies_with_other_names_are_renamed_to_their_server_ids() {
+    let cluster = used_cluster(2, &[]);
+    for id in ABC {
+        fs::rename(
+            cluster.path().join(id),
+            cluster.path().join(format!("host-{id}")),
+        )
+        .unwrap();
+    }
+    let (code, steps) = advice_lines(cluster.path(), &[]);
+    assert!(
+        code == 1 && steps[1].ends_with("mv ./host-a ./a"),
+        "{steps:#?}"
+    );
+    assert!(
+        steps.iter().all(|step| !step.contains("recover plan")),
+        "{steps:#?}"
+    );
+}
+
+#[test]
+fn restore_with_new_addresses_on_one_server_is_repeated_on_all() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    for id in ABC {
+        append(&state.join(id).join(LOG_FILE), 3, 4, LogType::Noop, None);
+    }
+
+    // Restore a backup with new addresses, and give only server a the result.
+    run_ok(
+        dir.path(),
+        &["backup", "--state-dir", "state", "--backup-dir", "backups"],
+    );
+    let backup = first_path_in(dir.path().join("backups"));
+    let renamed = ABC
+        .iter()
+        .map(|id| format!("{id}.example:50050={id}.stage:50050"))
+        .collect::<Vec<_>>()
+        .join(",");
+    let backup = backup.to_str().unwrap();
+    run_ok(
+        dir.path(),
+        &[
+            "restore",
+            "--backup-dir",
+            backup,
+            "--state-dir",
+            "stage",
+            "--force",
+            "--rename-address",
+            &renamed,
+        ],
+    );
+    fs::remove_dir_all(state.join("a")).unwrap();
+    copy_dir(&dir.path().join("stage/a"), &state.join("a"));
+    let (code, steps) = advice_lines(&state, &[]);
+    assert!(
+        code == 1 && steps[1].contains("--rename-address"),
+        "{steps:#?}"
+    );
+    assert_eq!(steps.len(), 3, "{steps:#?}");
+
+    // If the others have appended entries since, the renamed disk belongs to another site, and the
+    // others keep their state.
+    for id in ["b", "c"] {
+        append(&state.join(id).join(LOG_FILE), 4, 4, LogType::Noop, None);
+    }
+    let (code, report) = verify_json(&state, ".", &[]);
+    assert_eq!(
+        (code, commands(&report), start_groups(&report)),
+        (1, vec!["mv ./a ./.a-old"], json!([["b", "c"], ["a"]]))
+    );
+}
+
+#[test]
+fn corrupt_backup_causes_no_advice_to_change_servers() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    let args = [
+        "backup",
+        "--state-dir",
+        state.to_str().unwrap(),
+        "--backup-dir",
+        "backups",
+    ];
+    assert_eq!(run_in(dir.path(), &args).0, 0);
+    let backup = first_path_in(dir.path().join("backups"));
+    let log = backup.join("b").join(LOG_FILE);
+    fs::set_permissions(&log, std::os::unix::fs::PermissionsExt::from_mode(0o600)).unwrap();
+    File::options()
+        .write(true)
+        .open(&log)
+        .unwrap()
+        .set_len(8192)
+        .unwrap();
+    let (code, steps) = advice_lines(&backup, &[]);
+    assert_eq!(
+        (code, typed_report(&backup).advice()),
+        (1, Advice::BackUpAgain)
+    );
+    assert!(steps[1].contains("backups verify"), "{steps:#?}");
+    assert!(
+        steps
+            .iter()
+            .all(|step| !step.contains("mv ") && !step.contains("recover")),
+        "{steps:#?}"
+    );
+}
+
+#[test]
+fn directory_named_after_its_server_is_nested_only_beside_other_state() {
+    let cluster = used_cluster(2, &[]);
+    copy_dir(&cluster.path().join("a"), &cluster.path().join("data/a/a"));
+
+    assert!(!reports_nesting(&cluster, "data/a"));
+    copy_dir(&cluster.path().join("b"), &cluster.path().join("data/b"));
+    assert!(reports_nesting(&cluster, "data/a") && reports_nesting(&cluster, "data"));
+}
+
+/// Returns whether `verify` reports state that is one directory level too deep.
+fn reports_nesting(cluster: &Cluster, state_dir: &str) -> bool {
+    let (_, stdout, _) = run_in(
+        cluster.path(),
+        &["verify", "--state-dir", state_dir, "--format", "json"],
+    );
+    stdout.contains("NODE-023")
+}
+
+#[test]
+fn log_newer_than_its_stable_store_suggests_a_copy_of_a_running_server() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    let later = Cluster::new();
+    later.server("b", 3, ABC, &[(2, noop()), (2, block(100)), (3, noop())]);
+    fs::copy(
+        later.path().join("b").join(LOG_FILE),
+        cluster.path().join("b").join(LOG_FILE),
+    )
+    .unwrap();
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert!(
+        code == 1 && first_step_is_a_check_of(&report, "b"),
+        "{report:#}"
+    );
+    assert!(matches!(
+        typed_report(cluster.path()).causes()[0],
+        Cause::CopiedWhileRunning { .. }
+    ));
+}
+
+#[test]
+fn converted_line_endings_suggest_a_copy_in_text_mode() {
+    let cluster = Cluster::new();
+    cluster.server("a", 2, &["a"], &[(2, noop()), (2, block(100))]);
+    for name in [LOG_FILE, STABLE_FILE] {
+        let path = cluster.path().join("a").join(name);
+        let text = fs::read(&path)
+            .unwrap()
+            .into_iter()
+            .flat_map(|byte| match byte {
+                b'\n' => vec![b'\r', b'\n'],
+                byte => vec![byte],
+            });
+        fs::write(&path, text.collect::<Vec<u8>>()).unwrap();
+    }
+
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert!(
+        code == 1 && finding_labels(&report, "error").contains(&"NODE-020 a".to_owned()),
+        "{report:#}"
+    );
+    assert!(first_step_is_a_check_of(&report, "a"), "{report:#}");
+    assert!(matches!(
+        typed_report(cluster.path()).causes()[0],
+        Cause::CopiedAsText { .. }
+    ));
+}
+
+/// Each host has its own directory, and the operator collects copies of them.
+#[test]
+fn copies_from_several_hosts_are_verified_as_one_cluster() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    for id in ["a", "b"] {
+        fs::create_dir(cluster.path().join(format!("from-{id}"))).unwrap();
+        fs::rename(
+            cluster.path().join(id),
+            cluster.path().join(format!("from-{id}/{id}")),
+        )
+        .unwrap();
+    }
+
+    let (code, report) = verify_json(
+        cluster.path(),
+        "from-a",
+        &["--state-dir", "from-b/b", "--state-dir", "c"],
+    );
+    assert_eq!(
+        (code, report["nodes"].as_array().unwrap().len()),
+        (0, 3),
+        "{report:#}"
+    );
+    assert_eq!(report["outlook"]["good"], true, "{report:#}");
+    let (code, _, stderr) = run_in(
+        cluster.path(),
+        &["verify", "--state-dir", "from-a", "--state-dir", "from-a/a"],
+    );
+    assert!(
+        code == 2 && stderr.matches("from-a/a").count() == 2,
+        "{stderr}"
+    );
+}
+
+#[test]
+fn copies_with_the_same_name_are_refused_with_the_member_ids() {
+    let cluster = identical_servers(&[(2, noop())]);
+    let host_dirs = ["a", "b", "c"].map(|id| format!("from-{id}"));
+    for (id, host_dir) in ABC.iter().zip(&host_dirs) {
+        fs::create_dir(cluster.path().join(host_dir)).unwrap();
+        fs::rename(
+            cluster.path().join(id),
+            cluster.path().join(host_dir).join("raft"),
+        )
+        .unwrap();
+    }
+
+    let (code, _, stderr) = run_in(
+        cluster.path(),
+        &[
+            "verify",
+            "--state-dir",
+            "from-a/raft",
+            "--state-dir",
+            "from-b/raft",
+        ],
+    );
+    assert!(
+        code == 2 && stderr.contains("from-b/raft") && stderr.contains("a, b, c"),
+        "{stderr}"
+    );
+}
+
+#[test]
+fn restore_with_renames_on_some_servers_is_repeated_on_all() {
+    let id_flags = [
+        "--rename-server",
+        "a=x",
+        "--rename-server",
+        "b=y",
+        "--rename-server",
+        "c=z",
+    ];
+    let addresses =
+        "a.example:50050=10.9.0.1:1,b.example:50050=10.9.0.2:1,c.example:50050=10.9.0.3:1";
+    for (rename_flags, expected_flag) in [
+        (&id_flags[..], "--rename-server"),
+        (&["--rename-address", addresses], "--rename-address"),
+    ] {
+        let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+        let work_dir = temp_dir();
+        let old = cluster.path();
+        let new = work_dir.path().join("new");
+        let backup = work_dir.path().join("backup");
+        let new = new.to_str().unwrap();
+        let backup = backup.to_str().unwrap();
+
+        // Back up the cluster, and restore it with new names.
+        assert_eq!(
+            run_in(old, &["backup", "--state-dir", ".", "--backup-dir", backup]).0,
+            0
+        );
+        let backup = first_path_in(backup);
+        let flags = [
+            "restore",
+            "--force",
+            "--backup-dir",
+            backup.to_str().unwrap(),
+            "--state-dir",
+            new,
+        ];
+        let (code, _, stderr) = run_in(old, &[&flags[..], rename_flags].concat());
+        assert_eq!(code, 0, "{stderr}");
+        // The operator forgot to restore the third server.
+        let forgotten = fs::read_dir(new)
+            .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .filter(|path| path.is_dir())
+            .max();
+        fs::remove_dir_all(forgotten.unwrap()).unwrap();
+        fs::rename(old.join("c"), Path::new(new).join("c")).unwrap();
+        let (code, report) = verify_json(old, new, &[]);
+        assert!(
+            code == 1 && steps_text(&report).contains(expected_flag),
+            "{report:#}"
+        );
+        assert_eq!(
+            steps_text(&report).matches("--rename-").count(),
+            1,
+            "{report:#}"
+        );
+        assert!(
+            !report["next_leaders"]
+                .as_array()
+                .unwrap()
+                .contains(&"c".into())
+                || rename_flags != id_flags,
+            "{report:#}"
+        );
+    }
+}
+
+/// An older copy overwrote all directories, and the newer snapshots stayed.
+#[test]
+fn databases_older_than_all_snapshots_are_compared_with_a_client_first() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    for id in ABC {
+        cluster.snapshot(id, 9, 2, 1, ABC);
+    }
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, finding_labels(&report, "error")),
+        (1, vec!["CLUSTER-014".to_owned()])
+    );
+    assert!(
+        first_step_is_a_check_of(&report, "--execution-rpc"),
+        "{report:#}"
+    );
+    assert!(matches!(
+        typed_report(cluster.path()).causes()[0],
+        Cause::OlderThanSnapshots { .. }
+    ));
+}
+
+/// Staging was restored from an older backup of production, and one of its directories ended up
+/// among those of production.
+#[test]
+fn one_staging_directory_does_not_roll_back_a_production_quorum() {
+    let old = identical_servers(&[(2, noop()), (2, block(100))]);
+    let cluster = identical_servers(&[(2, noop()), (2, block(100)), (2, noop())]);
+    let addresses =
+        "a.example:50050=10.9.0.1:1,b.example:50050=10.9.0.2:1,c.example:50050=10.9.0.3:1";
+    let work_dir = temp_dir();
+    assert_eq!(
+        run_in(
+            work_dir.path(),
+            &["backup", old.path().to_str().unwrap(), "backups"]
+        )
+        .0,
+        0
+    );
+    let backup = first_path_in(work_dir.path().join("backups"));
+    let restore = [
+        "restore",
+        backup.to_str().unwrap(),
+        "staging",
+        "--force",
+        "--rename-address",
+        addresses,
+    ];
+    assert_eq!(run_in(work_dir.path(), &restore).0, 0);
+    fs::remove_dir_all(cluster.path().join("c")).unwrap();
+    fs::rename(work_dir.path().join("staging/c"), cluster.path().join("c")).unwrap();
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (commands(&report), start_groups(&report)),
+        (vec!["mv ./c ./.c-old"], json!([["a", "b"], ["c"]]))
+    );
+}
+
+/// For example, the directory of b was copied to the host of a.
+#[test]
+fn state_copied_from_another_server_is_detected_without_the_others() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    for (from, to, expected) in [("b", "a", "b"), ("a", "c", "a")] {
+        let host_dir = dir.path().join(format!("machine-{to}"));
+        fs::create_dir(&host_dir).unwrap();
+        fs::rename(state.join(from), host_dir.join(to)).unwrap();
+        let (code, report) = verify_json(&host_dir, ".", &[]);
+        assert_eq!(
+            (code, finding_labels(&report, "error")),
+            (1, vec![format!("CLUSTER-019 {to}")]),
+            "{expected}: {report:#}"
+        );
+        // The others may have run since, so their state must not be generated again.
+        let steps = steps_text(&report);
+        assert!(
+            steps.contains(&format!("mv ./{to} ./.{to}-old")) && !steps.contains("generate"),
+            "{steps}"
+        );
+    }
+}

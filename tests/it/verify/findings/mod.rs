@@ -1,0 +1,7 @@
+//! Single findings of `verify`, each triggered by a small change to a freshly generated cluster.
+
+mod catalog;
+mod fixture;
+mod log_matching;
+mod snapshot_rules;
+mod summary;

@@ -1,0 +1,21 @@
+//! Tests of `verify` on state directories: its findings, its startup forecast and its advice.
+
+mod addresses;
+mod copied_state;
+mod directory_layout;
+mod disk_loss;
+mod fault_tolerance;
+mod finding_limits;
+mod findings;
+mod html_report;
+mod membership;
+mod preflight;
+mod remediation;
+mod repair_choice;
+mod rollback;
+mod running_servers;
+mod separate_clusters;
+mod server_order;
+mod snapshot_checks;
+mod start_order;
+mod text_output;

@@ -1,0 +1,574 @@
+//! `verify` chooses the repair that loses the least, and its commands work.
+
+use std::fs;
+use std::path::Path;
+
+use op_conductor_init::raft::codec::encode_log;
+use op_conductor_init::raft::{Index, LOGS_BUCKET, Log, LogType, Suffrage, Term};
+use op_conductor_init::report::Severity;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::verify::{Advice, verify};
+use serde_json::Value;
+
+use crate::common::state::{cluster, run_in};
+use crate::common::{command, put_closed_file, temp_dir};
+use crate::fixtures::cluster::{
+    ABC, Cluster, block, block_chain, encode_members, identical_servers, members,
+    members_with_suffrage, node, noop, noops, write_store, zero_log_metas,
+};
+use crate::fixtures::verify_report::{
+    all_steps, commands, finding_labels, step_command, steps_text, unconditional_actions,
+    verify_json,
+};
+
+#[test]
+fn unreadable_stable_store_is_unknown_and_causes_no_other_findings() {
+    let cluster = Cluster::new();
+    for id in ABC {
+        cluster.server(id, 50, ABC, &noops(50, 5));
+    }
+
+    let stable = cluster.path().join("b").join(STABLE_FILE);
+    let mut bytes = fs::read(&stable).unwrap();
+    bytes[..2 * 4096].fill(0);
+    fs::write(stable, bytes).unwrap();
+    assert_eq!(
+        cluster.findings(),
+        [("BOLT-002", Severity::Error, node("b"))]
+    );
+    let report = cluster.verify();
+    assert_eq!(
+        report.winners.as_deref(),
+        Some(&["a".to_owned(), "c".to_owned()][..])
+    );
+    assert_eq!(report.nodes[1].known_stable(), None);
+    assert!(!report.nodes[1].candidacy().will);
+}
+
+#[test]
+fn empty_server_does_not_count_towards_a_healthy_quorum() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 19))
+        .server("c", 2, ABC, &noops(2, 28));
+    cluster.empty_server("b", 2);
+    zero_log_metas(&cluster, "c");
+
+    // Entries that b and c committed without a can only be in the log of c.
+    let advice = cluster.verify().advice();
+    assert!(matches!(advice, Advice::Recover { .. }), "{advice:?}");
+}
+
+#[test]
+fn unreadable_log_is_not_assumed_to_be_unused() {
+    let cluster = Cluster::new();
+    for id in ["a", "b"] {
+        cluster.server(id, 4, ABC, &[]);
+    }
+
+    cluster.server("c", 5, ABC, &noops(5, 9));
+    zero_log_metas(&cluster, "c");
+    let advice = cluster.verify().advice();
+    assert!(!matches!(advice, Advice::Generate { .. }), "{advice:?}");
+}
+
+#[test]
+fn server_with_the_newest_log_is_the_source_of_the_recovery() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 7))
+        .server("b", 2, ABC, &noops(2, 3))
+        .server("c", 2, ABC, &noops(2, 3));
+    fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();
+    let advice = cluster.verify().advice();
+    assert!(
+        matches!(&advice, Advice::Recover { newest: Some(newest), .. } if newest == "a"),
+        "{advice:?}"
+    );
+}
+
+#[test]
+fn corrupt_server_is_re_added_to_members_that_may_run_elsewhere() {
+    let cluster = Cluster::new();
+    cluster.server("b", 2, ABC, &noops(2, 3));
+    zero_log_metas(&cluster, "b");
+    let advice = verify(&cluster.path().join("b"), None, &())
+        .unwrap()
+        .advice();
+
+    // Only the unreadable log has the members, so the others are unknown and may be running.
+    let is_expected = matches!(&advice, Advice::AddOrSave { servers, damaged, may_be_new: false } if servers == damaged && servers[..] == ["b"]);
+    assert!(is_expected, "{advice:?}");
+    let cluster = Cluster::new();
+    cluster.server("b", 2, ABC, &noops(2, 3));
+    fs::write(cluster.path().join("b").join(STABLE_FILE), "").unwrap();
+    let advice = verify(&cluster.path().join("b"), None, &())
+        .unwrap()
+        .advice();
+    let is_expected = matches!(&advice, Advice::AddAgainElsewhere { absent, .. } | Advice::AddAgainWith { absent, .. } if absent[..] == ["a", "c"]);
+    assert!(is_expected, "{advice:?}");
+}
+
+#[test]
+fn file_without_read_permission_hides_no_server_and_moves_nothing() {
+    let cluster = Cluster::new();
+    for id in ABC {
+        cluster.server(id, 2, ABC, &noops(2, 5));
+    }
+
+    let log = cluster.path().join("b").join(LOG_FILE);
+    fs::remove_file(&log).unwrap();
+    put_closed_file(&log);
+    let report = cluster.verify();
+    assert_eq!(report.nodes.len(), 3);
+    assert!(matches!(report.advice(), Advice::Open { servers } if servers[..] == ["b"]));
+}
+
+#[test]
+fn server_that_cannot_catch_up_does_not_count_towards_a_healthy_quorum() {
+    let cluster = Cluster::new();
+    let ids = ["a", "b", "c"];
+    for id in ["a", "c"] {
+        cluster.server(id, 3, &ids, &[(2, noop()), (3, noop()), (3, noop())]);
+    }
+    fs::write(cluster.path().join("c").join(STABLE_FILE), "").unwrap();
+    cluster.server("b", 3, &ids, &[(2, noop()), (2, noop())]);
+
+    // The log of b starts after a snapshot, with an entry that the others do not have.
+    cluster.snapshot("b", 2, 2, 1, &ids);
+    let log = cluster.path().join("b").join(LOG_FILE);
+    let mut value = Vec::new();
+    encode_log(
+        &Log::new(Index(3), Term(2), LogType::Noop, None),
+        &mut value,
+    );
+    fs::remove_file(&log).unwrap();
+    write_store(&log, LOGS_BUCKET, &[(Index(3).to_key().to_vec(), value)]);
+    assert!(
+        cluster
+            .findings()
+            .iter()
+            .any(|(id, ..)| *id == "CLUSTER-018"),
+        "{:?}",
+        cluster.findings()
+    );
+    assert!(
+        matches!(cluster.verify().advice(), Advice::Recover { .. }),
+        "{:?}",
+        cluster.verify().advice()
+    );
+}
+
+#[test]
+fn surviving_nonvoters_are_recovered_as_voters() {
+    let cluster = Cluster::new();
+    let all = [
+        ("a", Suffrage::Voter),
+        ("b", Suffrage::Voter),
+        ("c", Suffrage::Voter),
+        ("d", Suffrage::Nonvoter),
+        ("e", Suffrage::Nonvoter),
+    ];
+    let entries = [(2, members_with_suffrage(&all)), (2, block(100))];
+    cluster
+        .server("d", 2, ABC, &entries)
+        .server("e", 2, ABC, &entries);
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, &report["outlook"]["lead"]["who"]),
+        (1, &"elsewhere".into())
+    );
+
+    // Run the advised recovery.
+    let steps = report["what_to_do"]["steps"].as_array().unwrap();
+    let plan = steps
+        .iter()
+        .filter_map(step_command)
+        .find(|command| command.contains("recover plan"))
+        .unwrap();
+    assert!(
+        plan.contains("--server-ids d,e") && plan.contains("--initial-leader "),
+        "{plan}"
+    );
+    let args: Vec<&str> = plan.split(' ').skip(1).collect();
+    let output = command::run(cluster.path(), &args);
+    assert_eq!(
+        output.status.code(),
+        Some(0),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    let (code, _, stderr) = run_in(
+        cluster.path(),
+        &["recover", "apply", "plan.json", "--state-dir", "."],
+    );
+    assert_eq!(code, 0, "{stderr}");
+
+    // The two survivors are now the only members.
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let members = report["configuration"]["servers"]
+        .as_array()
+        .unwrap()
+        .iter();
+    let members: Vec<_> = members
+        .map(|server| {
+            (
+                server["id"].as_str().unwrap(),
+                server["suffrage"].as_str().unwrap(),
+            )
+        })
+        .collect();
+    assert_eq!(
+        (code, members),
+        (0, vec![("d", "voter"), ("e", "voter")]),
+        "{report:#}"
+    );
+}
+
+#[test]
+fn snapshot_crash_without_a_head_is_fixed_with_the_head_of_a_client() {
+    let cluster = identical_servers(&[(2, noop()), (2, noop())]);
+    let unfinished = cluster.path().join("a/snapshots/2-3-1700000000000.tmp");
+    fs::create_dir_all(&unfinished).unwrap();
+    fs::write(unfinished.join("state.bin"), "").unwrap();
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, finding_labels(&report, "error")),
+        (1, vec!["PAY-009 a".to_owned()])
+    );
+    assert!(
+        steps_text(&report).contains("recover plan . --output plan.json --execution-rpc URL"),
+        "{}",
+        steps_text(&report)
+    );
+}
+
+/// A leader has one block in flight when it dies.
+#[test]
+fn corrupt_leader_with_one_extra_entry_is_re_added() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    fs::remove_dir_all(cluster.path().join("a")).unwrap();
+    cluster.server(
+        "a",
+        2,
+        ABC,
+        &[(2, noop()), (2, block(100)), (2, block(101))],
+    );
+    fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();
+    let steps = steps_text(&verify_json(cluster.path(), ".", &[]).1);
+    assert!(
+        steps.contains("mv ./a ./.a-old") && !steps.contains("recover plan"),
+        "{steps}"
+    );
+}
+
+#[test]
+fn servers_that_a_recovery_removed_are_moved_away() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    let plan = [
+        "recover",
+        "plan",
+        ".",
+        "--output",
+        "plan.json",
+        "--initial-leader",
+        "a",
+        "--remove",
+        "b",
+        "--remove",
+        "c",
+    ];
+    let (code, _, stderr) = run_in(cluster.path(), &plan);
+    assert_eq!(code, 0, "{stderr}");
+    let (code, _, stderr) = run_in(
+        cluster.path(),
+        &[
+            "recover",
+            "apply",
+            "plan.json",
+            "--state-dir",
+            ".",
+            "--only",
+            "a",
+        ],
+    );
+    assert_eq!(code, 0, "{stderr}");
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    let steps = steps_text(&report);
+    assert!(
+        code == 1 && steps.contains("mv ./b ./.b-old") && steps.contains("mv ./c ./.c-old"),
+        "{steps}"
+    );
+    assert!(!steps.contains("recover "), "{steps}");
+}
+
+/// Runs the advised `op-conductor-init` commands whose arguments start with `prefix`, asserts that
+/// they succeed, and returns their arguments.
+fn run_advised_commands(dir: &Path, report: &Value, prefix: &str) -> Vec<String> {
+    let commands = all_steps(report)
+        .iter()
+        .filter_map(step_command)
+        .filter_map(|command| command.strip_prefix("op-conductor-init "));
+    let commands: Vec<String> = commands
+        .filter(|command| command.starts_with(prefix))
+        .map(str::to_owned)
+        .collect();
+    for command in &commands {
+        let output = command::run(dir, &command.split(' ').collect::<Vec<_>>());
+        assert_eq!(
+            output.status.code(),
+            Some(0),
+            "{command}: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+    }
+    commands
+}
+
+#[test]
+fn single_server_cluster_has_a_short_report_and_is_recovered_by_id() {
+    let cluster = Cluster::new();
+    cluster.server("a", 2, &["a"], &[(2, noop()), (2, block(100))]);
+    let (code, text, _) = run_in(cluster.path(), &["verify", "--state-dir", "a"]);
+    assert!(code == 0 && text.lines().count() <= 15, "{text}");
+    fs::write(cluster.path().join("a").join(STABLE_FILE), "").unwrap();
+    let commands = run_advised_commands(
+        cluster.path(),
+        &verify_json(cluster.path(), "a", &[]).1,
+        "recover ",
+    );
+    assert!(
+        commands
+            .last()
+            .unwrap()
+            .ends_with(" --state-dir a --only a"),
+        "{commands:?}"
+    );
+}
+
+/// The host of c died. Server d was added before c was removed, and never responded.
+#[test]
+fn recovery_removes_absent_members_only_if_no_quorum_survives() {
+    let cluster = Cluster::new();
+    for id in ["a", "b"] {
+        cluster.server(
+            id,
+            2,
+            ABC,
+            &[
+                (2, noop()),
+                (2, block(100)),
+                (2, members(&["a", "b", "c", "d"])),
+            ],
+        );
+    }
+
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(code, 1, "{report:#}");
+    let followed = run_advised_commands(cluster.path(), &report, "recover ");
+    assert!(
+        followed.len() == 2 && followed[0].contains(" --remove c,d"),
+        "{followed:?}"
+    );
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (code, &report["outlook"]["lead"]["who"]),
+        (0, &"one".into()),
+        "{report:#}"
+    );
+
+    // If a quorum survives, an absent member stays in the configuration.
+    let cluster = identical_servers(&[(2, noop())]);
+    fs::remove_dir_all(cluster.path().join("c")).unwrap();
+    fs::write(cluster.path().join("b").join(LOG_FILE), "").unwrap();
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    assert!(
+        steps_text(&report).contains("recover plan") && !steps_text(&report).contains("--remove"),
+        "{}",
+        steps_text(&report)
+    );
+
+    // For a healthy server that is checked alone, the advice covers the loss of the others.
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    let (_, alone) = verify_json(cluster.path(), "a", &[]);
+    assert_eq!(
+        commands(&alone),
+        ["op-conductor-init recover plan a --output plan.json --remove b,c"]
+    );
+    assert!(unconditional_actions(&alone).is_empty(), "{alone:#}");
+}
+
+#[test]
+fn advice_counts_absent_servers_and_those_with_the_newest_log() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    fs::write(cluster.path().join("c").join(STABLE_FILE), "").unwrap();
+    fs::remove_dir_all(cluster.path().join("a")).unwrap();
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    insta::assert_snapshot!(format!(
+        "{}\n{}",
+        report["what_to_do"]["situation"],
+        steps_text(&report)
+    ));
+    let cluster = Cluster::new();
+    for id in ["a", "b", "c", "d"] {
+        cluster.server(
+            id,
+            2,
+            &["a", "b", "c", "d"],
+            &[(2, noop()), (2, block(100))],
+        );
+    }
+
+    for id in ["c", "d"] {
+        fs::write(cluster.path().join(id).join(STABLE_FILE), "").unwrap();
+    }
+
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    insta::assert_snapshot!(report["what_to_do"]["situation"].as_str().unwrap());
+}
+
+/// Otherwise a script that runs every `rpc` key would remove c, which may be running.
+#[test]
+fn conditional_actions_appear_only_under_only_if() {
+    let cluster = identical_servers(&[(2, noop()), (2, block(100))]);
+    let (_, healthy) = verify_json(cluster.path(), ".", &[]);
+    assert!(
+        !healthy["what_to_do"].to_string().contains("only_if"),
+        "{healthy:#}"
+    );
+    let (_, alone) = verify_json(cluster.path(), "a", &[]);
+    assert!(unconditional_actions(&alone).is_empty(), "{alone:#}");
+    fs::remove_dir_all(cluster.path().join("c")).unwrap();
+    let (_, report) = verify_json(cluster.path(), ".", &[]);
+    assert!(unconditional_actions(&report).is_empty(), "{report:#}");
+    let steps = report["what_to_do"]["steps"].as_array().unwrap();
+    let remove = steps
+        .iter()
+        .find(|step| step["only_if"]["rpc"]["method"] == "conductor_removeServer")
+        .unwrap();
+    assert!(
+        remove["only_if"]["condition"]
+            .as_str()
+            .unwrap()
+            .contains(" c "),
+        "{remove}"
+    );
+}
+
+/// Templates and shells can leave quotes, spaces and unexpanded variables in an id.
+#[test]
+fn members_with_unusual_ids_can_be_named_in_flags() {
+    let unusual_ids = ["\"n1\"", "n 2", "seq-$(N)"];
+    let cluster = Cluster::new();
+    let configuration = encode_members(&[
+        (unusual_ids[0], "10.9.0.1:50050"),
+        (unusual_ids[1], "10.9.0.2:50050"),
+        (unusual_ids[2], "10.9.0.3:50050"),
+    ]);
+    for id in unusual_ids {
+        cluster.server(
+            id,
+            2,
+            &unusual_ids,
+            &[
+                (2, (LogType::Configuration, configuration.clone())),
+                (2, block(100)),
+            ],
+        );
+    }
+
+    for id in unusual_ids {
+        // With a trailing comma, a value that contains spaces is read as one id.
+        let (code, _, stderr) = run_in(
+            cluster.path(),
+            &["recover", "plan", ".", "--remove", &format!("{id},")],
+        );
+        assert_eq!(code, 0, "{id}: {stderr}");
+    }
+}
+
+#[test]
+fn plan_is_dropped_if_servers_advanced_after_it_was_made() {
+    let cluster = identical_servers(&block_chain(1));
+    let plan = [
+        "recover",
+        "plan",
+        "a",
+        "--allow",
+        "RECOVER-001,RECOVER-002",
+        "--output",
+        "plan.json",
+    ];
+    assert_eq!(run_in(cluster.path(), &plan).0, 0);
+    for id in ["b", "c"] {
+        fs::remove_dir_all(cluster.path().join(id)).unwrap();
+        cluster.server(id, 2, ABC, &block_chain(4));
+    }
+
+    let (code, report) = verify_json(cluster.path(), ".", &["--expect", "plan.json"]);
+    assert_eq!(
+        (code, finding_labels(&report, "error")),
+        (
+            1,
+            ["RECOVER-009 a", "RECOVER-014 b", "RECOVER-014 c"]
+                .map(str::to_owned)
+                .to_vec()
+        )
+    );
+    assert_eq!(
+        commands(&report),
+        ["op-conductor-init verify --state-dir ."]
+    );
+}
+
+#[test]
+fn servers_that_started_before_their_state_arrived_are_generated_again() {
+    let dir = temp_dir();
+    let state = cluster(dir.path());
+    let empty_servers = Cluster::new();
+    for id in ["b", "c"] {
+        fs::remove_dir_all(state.join(id)).unwrap();
+        empty_servers.empty_server(id, 0);
+        fs::rename(empty_servers.path().join(id), state.join(id)).unwrap();
+    }
+
+    assert!(
+        steps_text(&verify_json(dir.path(), "state", &[]).1)
+            .contains("op-conductor-init generate --force --server-ids a,b,c")
+    );
+}
+
+/// The recovered followers wait for the initial leader, so no state has been used yet.
+#[test]
+fn plan_is_applied_again_to_a_broken_initial_leader() {
+    let cluster = identical_servers(&block_chain(2));
+    let plan = [
+        "recover",
+        "plan",
+        ".",
+        "--initial-leader",
+        "a",
+        "--output",
+        "plan.json",
+    ];
+    assert_eq!(run_in(cluster.path(), &plan).0, 0);
+    assert_eq!(
+        run_in(
+            cluster.path(),
+            &["recover", "apply", "plan.json", "--state-dir", "."]
+        )
+        .0,
+        0
+    );
+    fs::remove_file(cluster.path().join("a").join(STABLE_FILE)).unwrap();
+    for flags in [&[][..], &["--expect", "plan.json"]] {
+        let (code, report) = verify_json(cluster.path(), ".", flags);
+        let reapply =
+            "mv ./a ./.a-old && op-conductor-init recover apply plan.json --state-dir . --only a";
+        assert!(
+            code == 1 && steps_text(&report).contains(reapply),
+            "{}",
+            steps_text(&report)
+        );
+    }
+}

@@ -1,0 +1,473 @@
+//! `verify` detects that a majority of the servers has lost committed entries.
+
+use std::fs;
+
+use op_conductor_init::raft::{LogType, Suffrage};
+use op_conductor_init::report::Severity;
+use op_conductor_init::state::dir::{LOG_FILE, STABLE_FILE};
+use op_conductor_init::verify::Advice;
+use serde_json::Value;
+
+use crate::common::state::{append, generated, put, write_tree};
+use crate::common::temp_dir;
+use crate::fixtures::cluster::{
+    ABC, Cluster, block_chain, identical_servers, members, members_with_suffrage, node, noop, noops,
+};
+use crate::fixtures::verify_report::{finding_labels, start_groups, steps_text, verify_json};
+
+#[test]
+fn cleanly_stopped_cluster_has_no_findings() {
+    let cluster = Cluster::new();
+    for id in ABC {
+        cluster.server(id, 2, ABC, &noops(2, 5));
+        // Raft ignores everything in `snapshots` that is not a directory.
+        let snapshots = cluster.path().join(id).join("snapshots");
+        fs::create_dir(&snapshots).unwrap();
+        fs::write(snapshots.join("notes"), "").unwrap();
+    }
+
+    assert_eq!(cluster.findings(), []);
+}
+
+#[test]
+fn one_lagging_server_is_no_finding() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 3, ABC, &[noops(2, 3), noops(3, 30)].concat())
+        .server("b", 3, ABC, &[noops(2, 3), noops(3, 30)].concat());
+    cluster.server("c", 2, ABC, &noops(2, 3));
+    assert_eq!(cluster.findings(), []);
+}
+
+#[test]
+fn term_that_a_majority_lacks_is_an_error() {
+    let cluster = Cluster::new();
+    cluster.server("a", 3, ABC, &[noops(2, 3), noops(3, 2)].concat());
+    cluster
+        .server("b", 2, ABC, &noops(2, 3))
+        .server("c", 2, ABC, &noops(2, 3));
+    assert_eq!(cluster.findings(), [("CLUSTER-014", Severity::Error, None)]);
+    insta::assert_snapshot!(cluster.verify().findings[0].message);
+}
+
+#[test]
+fn snapshot_that_a_majority_lacks_is_an_error() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 9))
+        .server("b", 2, ABC, &noops(2, 3))
+        .server("c", 2, ABC, &noops(2, 3));
+    cluster.snapshot("a", 9, 2, 1, ABC);
+    assert_eq!(cluster.findings(), [("CLUSTER-014", Severity::Error, None)]);
+    insta::assert_snapshot!(cluster.verify().findings[0].message);
+}
+
+/// The next entry made d and e members, and they may have committed the entries of the snapshot.
+#[test]
+fn snapshot_may_have_been_committed_by_the_next_configuration() {
+    let cluster = Cluster::new();
+    let next = &["a", "d", "e"];
+    let log = [noops(2, 3), vec![(2, members(next))], noops(2, 2)].concat();
+    cluster
+        .server("a", 2, ABC, &log)
+        .server("b", 2, ABC, &noops(2, 1))
+        .server("c", 2, ABC, &noops(2, 1));
+    cluster.snapshot("a", 4, 2, 1, ABC);
+    assert!(
+        cluster
+            .findings()
+            .iter()
+            .all(|(id, ..)| *id != "CLUSTER-014"),
+        "{:?}",
+        cluster.findings()
+    );
+}
+
+/// The first known entry of the term changes the members.
+#[test]
+fn leader_was_elected_by_the_previous_configuration() {
+    let cluster = Cluster::new();
+    cluster.server("a", 5, ABC, &[(5, members(&["a", "d", "e"]))]);
+    cluster.server("b", 1, ABC, &[]).server("c", 1, ABC, &[]);
+    let found = cluster.findings();
+    assert!(
+        found.contains(&("CLUSTER-014", Severity::Error, None)),
+        "{found:?}"
+    );
+}
+
+#[test]
+fn configuration_is_committed_before_the_next_one_is_appended() {
+    let cluster = Cluster::new();
+    let two_changes = [
+        (2, noop()),
+        (2, members(&["a", "b", "c", "d"])),
+        (2, members(ABC)),
+    ];
+    cluster
+        .server("a", 2, ABC, &two_changes)
+        .server("b", 2, ABC, &noops(2, 1))
+        .server("c", 2, ABC, &noops(2, 1));
+    assert!(
+        cluster
+            .findings()
+            .contains(&("CLUSTER-014", Severity::Error, None)),
+        "{:?}",
+        cluster.findings()
+    );
+}
+
+/// Returns whether the first finding says over how many seconds the entries were appended.
+fn reports_duration(cluster: &Cluster) -> bool {
+    let report = cluster.verify();
+    let words: Vec<&str> = report.findings[0].message.split([' ', ',']).collect();
+    words
+        .windows(2)
+        .any(|pair| pair[0].parse::<u64>().is_ok() && pair[1] == "s")
+}
+
+#[test]
+fn entries_on_only_one_server_are_a_warning_whatever_time_they_span() {
+    let cluster = Cluster::new();
+
+    // Entries 5 to 15 span ten seconds, which is too short to mention.
+    cluster
+        .server("a", 2, ABC, &noops(2, 14))
+        .server("b", 2, ABC, &noops(2, 3))
+        .server("c", 2, ABC, &noops(2, 3));
+    assert_eq!(
+        (cluster.findings(), reports_duration(&cluster)),
+        (vec![("CLUSTER-015", Severity::Warning, node("a"))], false)
+    );
+    let place = cluster.verify().findings[0].place.clone();
+    assert_eq!((place.first_index, place.last_index), (Some(5), Some(15)));
+
+    // Eleven seconds are mentioned.
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 15))
+        .server("b", 2, ABC, &noops(2, 3))
+        .server("c", 2, ABC, &noops(2, 3));
+    assert_eq!(
+        (cluster.findings(), reports_duration(&cluster)),
+        (vec![("CLUSTER-015", Severity::Warning, node("a"))], true)
+    );
+
+    // Server b was down and lacks the entries, but the absent server c may have them.
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 15))
+        .server("b", 2, ABC, &noops(2, 3));
+    assert_eq!(
+        cluster.findings()[0],
+        ("CLUSTER-015", Severity::Warning, node("a"))
+    );
+    assert!(!reports_duration(&cluster));
+
+    // The absent fifth server may have the entries that two others lack.
+    let cluster = Cluster::new();
+    let five = &["a", "b", "c", "d", "e"];
+    cluster
+        .server("a", 2, five, &noops(2, 15))
+        .server("b", 2, five, &noops(2, 15));
+    cluster
+        .server("c", 2, five, &noops(2, 3))
+        .server("d", 2, five, &noops(2, 3));
+    assert_eq!(
+        cluster.findings()[0],
+        ("CLUSTER-015", Severity::Warning, node("b"))
+    );
+}
+
+/// The logs of the other three servers are unknown.
+#[test]
+fn two_of_five_servers_prove_nothing_about_the_end_of_a_log() {
+    let cluster = Cluster::new();
+    let five = &["a", "b", "c", "d", "e"];
+    cluster
+        .server("a", 2, five, &noops(2, 15))
+        .server("b", 2, five, &noops(2, 3));
+    assert!(
+        cluster
+            .findings()
+            .iter()
+            .all(|(id, ..)| *id != "CLUSTER-015"),
+        "{:?}",
+        cluster.findings()
+    );
+}
+
+#[test]
+fn one_of_three_servers_is_only_a_note() {
+    let cluster = Cluster::new();
+    cluster.server("a", 2, ABC, &noops(2, 3));
+    assert_eq!(cluster.findings(), [("CLUSTER-013", Severity::Note, None)]);
+}
+
+/// The volumes were lost, and op-conductor was started again on empty ones.
+#[test]
+fn empty_servers_form_no_quorum_with_the_only_survivor() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 3))
+        .server("b", 2, ABC, &noops(2, 3));
+    cluster.empty_server("c", 2);
+    assert_eq!(
+        cluster.findings(),
+        [("NODE-014", Severity::Warning, node("c"))],
+        "the other servers have all entries"
+    );
+    fs::remove_dir_all(cluster.path().join("b")).unwrap();
+    cluster.empty_server("b", 2);
+    assert_eq!(
+        cluster.findings()[0],
+        ("CLUSTER-013", Severity::Error, None)
+    );
+    let advice = cluster.verify().advice();
+    let is_expected = matches!(&advice, Advice::Recover { newest: Some(newest), rolled_back, .. } if newest == "a" && rolled_back[..] == ["b", "c"]);
+    assert!(is_expected, "{advice:?}");
+
+    // An empty server that the last entry has just added is normal.
+    let cluster = Cluster::new();
+    cluster.server("a", 2, &["a"], &[(2, noop()), (2, members(&["a", "b"]))]);
+    cluster.empty_server("b", 2);
+    assert!(
+        cluster
+            .findings()
+            .iter()
+            .all(|(id, ..)| *id != "CLUSTER-013"),
+        "{:?}",
+        cluster.findings()
+    );
+}
+
+/// Only a server that received a snapshot has a log that ends before it, so a majority cannot be in
+/// that state.
+#[test]
+fn logs_that_end_before_their_own_snapshots_were_rolled_back() {
+    let cluster = Cluster::new();
+    cluster.server("a", 2, &["a"], &noops(2, 5));
+    cluster.snapshot("a", 9, 2, 1, &["a"]);
+    assert_eq!(cluster.findings(), [("CLUSTER-014", Severity::Error, None)]);
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &noops(2, 12))
+        .server("b", 2, ABC, &noops(2, 12))
+        .server("c", 2, ABC, &noops(2, 5));
+    for id in ABC {
+        cluster.snapshot(id, 9, 2, 1, ABC);
+    }
+    assert!(
+        !cluster
+            .findings()
+            .iter()
+            .any(|(id, ..)| *id == "CLUSTER-014"),
+        "one was far behind: {:?}",
+        cluster.findings()
+    );
+}
+
+/// Servers that were rolled back could have elected a leader by themselves, so they prove nothing.
+#[test]
+fn rolled_back_servers_are_marked_as_recovery_inputs() {
+    let cluster = Cluster::new();
+    cluster.server("a", 3, ABC, &[noops(2, 3), noops(3, 2)].concat());
+    cluster
+        .server("b", 2, ABC, &noops(2, 3))
+        .server("c", 2, ABC, &noops(2, 3));
+    let inputs = op_conductor_init::recover::read_inputs(&[cluster.path()]).unwrap();
+    let is_rolled_back = ["a", "b", "c"].map(|id| {
+        inputs
+            .list
+            .iter()
+            .any(|input| input.facts.id == id && input.facts.set_back.is_some())
+    });
+    assert_eq!(is_rolled_back, [false, true, true]);
+}
+
+/// Operators pass whatever they find: the same directory twice, or older disks of the same servers.
+#[test]
+fn older_disks_of_the_same_servers_are_not_a_rollback() {
+    let now = Cluster::new();
+    let before = Cluster::new();
+    for id in ABC {
+        now.server(id, 3, ABC, &[noops(2, 3), noops(3, 4)].concat());
+    }
+
+    before
+        .server("a", 2, ABC, &noops(2, 2))
+        .server("b", 2, ABC, &noops(2, 2));
+    let [now, before] = [now.path(), before.path()];
+    for (paths, count) in [
+        (&[now, before, now][..], 8),
+        (&[now, before], 5),
+        (&[before, now], 5),
+    ] {
+        let inputs = op_conductor_init::recover::read_inputs(paths).unwrap();
+        assert_eq!(inputs.list.len(), count);
+        assert!(
+            inputs
+                .list
+                .iter()
+                .all(|input| input.facts.set_back.is_none())
+        );
+    }
+}
+
+/// Each server builds the snapshot from its own log. Those that end earlier can elect a leader
+/// without the rest.
+#[test]
+fn peers_json_recovery_at_different_indexes_is_an_error() {
+    let cluster = Cluster::new();
+    for (id, last) in ABC.iter().zip([20, 23, 20]) {
+        cluster.empty_server(id, 3);
+        cluster.snapshot(id, last, 3, 1, ABC);
+    }
+
+    assert!(
+        cluster
+            .findings()
+            .iter()
+            .any(|(id, ..)| *id == "CLUSTER-014"),
+        "{:?}",
+        cluster.findings()
+    );
+}
+
+/// Returns the number of the block from which the next leader is forecast to sequence.
+fn forecast_head(report: &Value) -> u64 {
+    report["outlook"]["sequence"]["block"]["number"]
+        .as_u64()
+        .unwrap()
+}
+
+#[test]
+fn block_with_a_successor_must_be_on_a_majority() {
+    for (extra_blocks, errors) in [(1, vec![]), (20, vec!["CLUSTER-014".to_owned()])] {
+        let cluster = Cluster::new();
+        cluster
+            .server("a", 2, ABC, &block_chain(extra_blocks))
+            .server("b", 2, ABC, &block_chain(0))
+            .server("c", 2, ABC, &block_chain(0));
+        let (code, report) = verify_json(cluster.path(), ".", &[]);
+        assert_eq!(
+            (code, finding_labels(&report, "error")),
+            (i32::from(extra_blocks > 1), errors),
+            "{report:#}"
+        );
+    }
+}
+
+#[test]
+fn blocks_on_only_a_nonvoter_are_forecast_to_be_lost() {
+    let servers = [
+        ("a", Suffrage::Voter),
+        ("b", Suffrage::Voter),
+        ("c", Suffrage::Voter),
+        ("d", Suffrage::Nonvoter),
+    ];
+    let cluster = Cluster::new();
+    for (id, extra_blocks) in [("b", 0), ("c", 0), ("d", 20)] {
+        let log = [
+            vec![(2, members_with_suffrage(&servers))],
+            block_chain(extra_blocks),
+        ]
+        .concat();
+        cluster.server(id, 2, ABC, &log);
+    }
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (
+            code,
+            finding_labels(&report, "error"),
+            forecast_head(&report)
+        ),
+        (1, vec!["CLUSTER-014".to_owned()], 100)
+    );
+}
+
+/// The others began with an open election, and are in a lower term than state that is generated
+/// with an initial leader.
+#[test]
+fn regenerated_server_that_would_win_the_election_is_an_error() {
+    let dir = temp_dir();
+    let state = dir.path().join("state");
+    write_tree(&state, &generated(&["--election", "open"]));
+    for id in ["a", "b"] {
+        append(&state.join(id).join(LOG_FILE), 2, 2, LogType::Noop, None);
+        put(
+            &state.join(id).join(STABLE_FILE),
+            b"conf",
+            b"CurrentTerm",
+            &2_u64.to_be_bytes(),
+        );
+    }
+
+    assert!(
+        finding_labels(&verify_json(dir.path(), "state", &[]).1, "error").is_empty(),
+        "as it was generated first, it joins"
+    );
+    fs::remove_dir_all(state.join("c")).unwrap();
+    write_tree(&dir.path().join("again"), &generated(&[]));
+    fs::rename(dir.path().join("again/c"), state.join("c")).unwrap();
+    let (code, report) = verify_json(dir.path(), "state", &[]);
+    assert_eq!(
+        (code, finding_labels(&report, "error")),
+        (1, vec!["CLUSTER-003 c".to_owned()]),
+        "{report:#}"
+    );
+}
+
+#[test]
+fn newer_replaced_state_is_a_warning_until_the_server_catches_up() {
+    let cluster = identical_servers(&block_chain(0));
+    let replaced_dir = cluster.path().join(".replaced-20260131-235959");
+    fs::create_dir(&replaced_dir).unwrap();
+    let later = Cluster::new();
+    later.server("a", 2, ABC, &block_chain(3));
+    fs::rename(later.path().join("a"), replaced_dir.join("a")).unwrap();
+    for state in [".", "a"] {
+        let (code, report) = verify_json(cluster.path(), state, &[]);
+        assert!(
+            code == 0 && finding_labels(&report, "warning").contains(&"NODE-030 a".to_owned()),
+            "{report:#}"
+        );
+        assert!(
+            steps_text(&report).contains(".a-old && mv "),
+            "{}",
+            steps_text(&report)
+        );
+    }
+
+    fs::remove_dir_all(cluster.path().join("a")).unwrap();
+    cluster.server("a", 2, ABC, &block_chain(3));
+    assert!(
+        !finding_labels(&verify_json(cluster.path(), "a", &[]).1, "warning")
+            .contains(&"NODE-030 a".to_owned())
+    );
+}
+
+/// Copies of running servers look like this: the last copy has the blocks that were produced since
+/// the first.
+#[test]
+fn lag_of_a_few_blocks_is_no_error_but_decides_the_start_order() {
+    let cluster = Cluster::new();
+    cluster
+        .server("a", 2, ABC, &block_chain(1))
+        .server("b", 2, ABC, &block_chain(2))
+        .server("c", 2, ABC, &block_chain(4));
+    let (code, report) = verify_json(cluster.path(), ".", &[]);
+    assert_eq!(
+        (
+            code,
+            finding_labels(&report, "error"),
+            forecast_head(&report)
+        ),
+        (0, Vec::new(), 104)
+    );
+    assert_eq!(report["outlook"]["sequence"]["lowest_block"]["number"], 102);
+    assert_eq!(
+        start_groups(&report),
+        serde_json::json!([["c", "b"], ["a"]])
+    );
+}
