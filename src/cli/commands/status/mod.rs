@@ -1,20 +1,21 @@
-//! `verify` on what runs: an answer of at most 15 lines for each cluster that has an op-conductor on this machine.
+//! `verify` on what runs: an answer of at most 15 lines for each cluster that has an op-conductor
+//! on this machine.
 
+mod ci_reports;
 mod json;
-mod reports;
 mod steps;
 #[cfg(test)]
 mod tests;
-mod words;
+mod text;
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::UdpSocket;
 use std::thread;
 
+pub(crate) use ci_reports::{print_for_github, write_reports};
 pub(crate) use json::json;
-pub(crate) use reports::{print_for_github, write_reports};
-use words::{page, said};
+use text::{page, said};
 
 use crate::cli::commands::verify::steps::{Purpose, Step, run, step};
 use crate::cli::failure::Verdict;
@@ -35,7 +36,8 @@ pub(crate) struct Answer {
     pub(crate) live: Option<Live>,
 }
 
-/// The answers for these op-conductors of a machine, the worst first. `own` is the network of this process.
+/// The answers for these op-conductors of a machine, the worst first. `own` is the network of this
+/// process.
 pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -> Vec<Answer> {
     let mut by_network: BTreeMap<Option<u64>, Vec<Conductor>> = BTreeMap::new();
     for conductor in conductors {
@@ -54,7 +56,8 @@ pub(crate) fn here(conductors: &[Conductor], own: Option<u64>, limits: Limits) -
             if first.network == own {
                 return check_clusters(group, None, limits);
             }
-            // A thread stays in the namespace that it enters, and so do the threads that it starts. The caller must not enter one.
+            // A thread stays in the namespace that it enters, and so do the threads that it starts.
+            // The caller must not enter one.
             if thread::current().id() == caller {
                 vec![unchecked(
                     name(first),
@@ -80,7 +83,8 @@ pub(crate) fn elsewhere(url: &Place, limits: Limits) -> Result<Answer, Silence> 
     Live::of_url(url, limits).map(|live| of_live(url.to_string(), live, None))
 }
 
-/// All answers, each with its directory where there are several. Where files have the steps, what runs has none.
+/// All answers, each with its directory where there are several. Where files have the steps, what
+/// runs has none.
 pub(crate) fn text(answers: &[Answer], has_steps: bool) -> String {
     let one = |answer: &Answer| {
         let name = if answers.len() > 1 {
@@ -104,7 +108,8 @@ pub(crate) fn text(answers: &[Answer], has_steps: bool) -> String {
         .join("\n")
 }
 
-/// Returns one answer per cluster for op-conductors of one network namespace. `apart` is as for [`of_live`].
+/// Returns one answer per cluster for op-conductors of one network namespace. `apart` is as for
+/// [`of_live`].
 fn check_clusters(conductors: &[Conductor], apart: Option<u32>, limits: Limits) -> Vec<Answer> {
     let mut answers = Vec::new();
     let mut locals = Vec::new();
@@ -125,7 +130,8 @@ fn check_clusters(conductors: &[Conductor], apart: Option<u32>, limits: Limits) 
     answers
 }
 
-/// Runs `check` for all items concurrently. An item whose check panics gets an inconclusive answer, so it counts in the verdict.
+/// Runs `check` for all items concurrently. An item whose check panics gets an inconclusive answer,
+/// so it counts in the verdict.
 fn answer_each<T: Sync>(
     items: &[T],
     name_of: impl Fn(&T) -> String,
@@ -175,8 +181,8 @@ fn clusters(mut locals: Vec<Local>) -> Vec<Vec<Local>> {
     found
 }
 
-/// Members are asked if an op-conductor here runs, which asks them too; or if this machine is one of theirs. Else the files may be a copy,
-/// and the members production.
+/// Members are asked if an op-conductor here runs, which asks them too; or if this machine is one
+/// of theirs. Else the files may be a copy, and the members production.
 fn judge(cluster: Vec<Local>, apart: Option<u32>, limits: Limits) -> Answer {
     let name = name(&cluster[0].it);
     let runs = cluster.iter().any(|local| local.it.pid.is_some());
@@ -239,7 +245,8 @@ fn step_alone(name: String, step: Step, verdict: Verdict) -> Answer {
     }
 }
 
-/// `apart` is a process in the cluster's network, if that isn't ours: here its addresses may be another chain's.
+/// `apart` is a process in the cluster's network, if that isn't ours: here its addresses may be
+/// another chain's.
 fn of_live(name: String, live: Live, apart: Option<u32>) -> Answer {
     let mut steps = steps::all(&live);
     if let Some(pid) = apart

@@ -1,11 +1,12 @@
-//! What to do now, in this order, of which the first is said. Then people look again: so no step depends on what an earlier one did.
+//! What to do now, in this order, of which the first is said. Then people look again: so no step
+//! depends on what an earlier one did.
 
 use std::ffi::OsStr;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 use std::time::Duration;
 
-use super::words::{few, span};
+use super::text::{few, span};
 use crate::cli::args::values;
 use crate::cli::commands::verify::advice::{read, what_to_do};
 use crate::cli::commands::verify::place::Known;
@@ -59,7 +60,8 @@ fn call(members: &[&Member], method: &str) -> String {
     )
 }
 
-/// Whatever can start a sequencer has a condition, unless the leader is seen to sequence. `why` comes before it.
+/// Whatever can start a sequencer has a condition, unless the leader is seen to sequence. `why`
+/// comes before it.
 fn alone(live: &Live, why: &str, mut step: Step) -> Step {
     if live.goes_on != Some(true) || live.sequences != Some(true) {
         step.text
@@ -71,7 +73,8 @@ fn alone(live: &Live, why: &str, mut step: Step) -> Step {
     step.after(why)
 }
 
-/// Whether the files of an op-conductor could be read; an error with what to do if it can't work on them.
+/// Whether the files of an op-conductor could be read; an error with what to do if it can't work on
+/// them.
 pub(crate) fn fault(local: &Local, live: Option<&Live>) -> Result<bool, Box<Step>> {
     let (id, Some(own)) = (&local.it.id, local.it.dir.as_deref()) else {
         return Ok(false);
@@ -168,7 +171,8 @@ fn rescue(live: &Live, local: &Local) -> Option<Step> {
     ))
 }
 
-/// Why no copy of its deleted databases could go on: their log must begin at entry 1, or its snapshot must still be there.
+/// Why no copy of its deleted databases could go on: their log must begin at entry 1, or its
+/// snapshot must still be there.
 fn cannot_go_on(local: &Local) -> Option<&'static str> {
     let unread = "they can't be read at this moment";
     let links = temp_dir("look").ok()?;
@@ -196,8 +200,8 @@ fn cannot_go_on(local: &Local) -> Option<&'static str> {
     }
 }
 
-/// What starts an op-conductor again after its process has ended, in words or as a command. A service or a container is named only if this is
-/// its main process: else more runs in it.
+/// What starts an op-conductor again after its process has ended, in words or as a command. A
+/// service or a container is named only if this is its main process: else more runs in it.
 fn restart(pid: u32) -> (&'static str, Option<String>) {
     let read =
         |name: &str| std::fs::read_to_string(format!("/proc/{pid}/{name}")).unwrap_or_default();
@@ -317,7 +321,8 @@ fn start(live: &Live) -> Vec<Step> {
     steps
 }
 
-/// Raft's newest block and the clients' are apart: a leader that is told to go on from another block doesn't sequence.
+/// Raft's newest block and the clients' are apart: a leader that is told to go on from another
+/// block doesn't sequence.
 fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
     // The leader itself, if it is here.
     let leader = live.leader.as_deref().and_then(|leader| live.at(leader));
@@ -355,7 +360,8 @@ fn common_block(live: &Live, awake: &[&Member]) -> Option<Step> {
         Some(newest) => format!("Raft ends at block {newest}, and the chain went on without it. "),
         None => "Raft has no block yet, so nobody begins. ".to_owned(),
     };
-    // An unhealthy leader gives the lead away each second. It stays where it is once all are paused.
+    // An unhealthy leader gives the lead away each second. It stays where it is once all are
+    // paused.
     if !awake.is_empty() {
         return Some(send(
             why + "First pause all:",
@@ -430,7 +436,8 @@ fn lead(live: &Live) -> Vec<Step> {
     steps
 }
 
-/// The checks of op-conductor, as far as they can be repeated from here. (op-conductor/health/monitor.go)
+/// The checks of op-conductor, as far as they can be repeated from here.
+/// (op-conductor/health/monitor.go)
 fn why(live: &Live, it: &Member) -> String {
     let (Some(local), Some(node)) = (live.at(it.id()), live.nodes.get(it.id())) else {
         return "look there.".to_owned();

@@ -2,8 +2,8 @@
 
 pub(crate) mod advice;
 mod clusters;
+mod forecast;
 mod html;
-mod outlook;
 pub(crate) mod place;
 mod recovery;
 mod rejoin;
@@ -13,20 +13,20 @@ mod summary;
 mod text;
 mod trial;
 
-use super::status as live;
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 #[cfg(feature = "gate")]
-pub(crate) use outlook::lines as outlook_lines;
+pub(crate) use forecast::lines as outlook_lines;
 use place::{Known, Place};
 use steps::{Detail, advice};
 pub(crate) use summary::result_word;
 use summary::{Headline, LiveState};
 use text::{TextReport, join_sections};
 
+use super::status as live;
 use crate::cli::args::expected::Expected;
 use crate::cli::args::state_source::Source;
 use crate::cli::args::unsafe_head::ClientsOptions;
@@ -101,15 +101,17 @@ Exit status for a running cluster:
 #[derive(Debug, clap::Args)]
 #[command(after_help = HELP)]
 pub(crate) struct Options {
-    /// State directory, backup or op-conductor URL to check. A state directory is one server's directory
-    /// (<storage dir>/<server id>) or a directory that contains several. From a directory of backups, the latest backup is
-    /// checked. Repeat the flag to check copies from several hosts as one cluster. By default, the op-conductors that run on
+    /// State directory, backup or op-conductor URL to check. A state directory is one server's
+    /// directory (<storage dir>/<server id>) or a directory that contains several. From a
+    /// directory of backups, the latest backup is checked. Repeat the flag to check copies
+    /// from several hosts as one cluster. By default, the op-conductors that run on
     /// this host are queried
     #[arg(long, value_name = "DIR")]
     state_dir: Vec<PathBuf>,
 
-    /// Compare the state with a list of members or a recovery plan. The file can be cluster.json, the config.toml of
-    /// op-conductor-ops, Raft's peers.json, a response of conductor_clusterMembership, or the output of `recover plan`
+    /// Compare the state with a list of members or a recovery plan. The file can be cluster.json,
+    /// the config.toml of op-conductor-ops, Raft's peers.json, a response of
+    /// conductor_clusterMembership, or the output of `recover plan`
     #[arg(long, value_name = "FILE")]
     expect: Option<PathBuf>,
 
@@ -117,13 +119,13 @@ pub(crate) struct Options {
     #[arg(long = "for", value_name = "RELEASE")]
     release: Option<Release>,
 
-    /// Also check that op-conductor can start on this host. This covers permissions, free space, the file system and the
-    /// kernel, so run it where the volume is mounted
+    /// Also check that op-conductor can start on this host. This covers permissions, free space,
+    /// the file system and the kernel, so run it where the volume is mounted
     #[arg(long)]
     preflight: bool,
 
-    /// User that op-conductor runs as, for the permission checks of --preflight. Give a name or a number, with an optional
-    /// :GROUP. The default is the owner of the state directory
+    /// User that op-conductor runs as, for the permission checks of --preflight. Give a name or a
+    /// number, with an optional :GROUP. The default is the owner of the state directory
     #[arg(long, value_name = "USER", requires = "preflight", value_parser = values::user)]
     user: Option<User>,
 
@@ -138,7 +140,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "SEVERITY", value_enum, default_value = "error")]
     fail_on: FailOn,
 
-    /// Also show each server's address, vote and log range, the startup forecast, all findings, and optional steps
+    /// Also show each server's address, vote and log range, the startup forecast, all findings,
+    /// and optional steps
     #[arg(long)]
     verbose: bool,
 
@@ -149,7 +152,8 @@ pub(crate) struct Options {
     #[arg(long, value_name = "FILE", value_parser = values::needed_file())]
     junit: Option<PathBuf>,
 
-    /// Also write an HTML report to this file, with a comparison of the logs, the startup forecast and the next steps
+    /// Also write an HTML report to this file, with a comparison of the logs, the startup forecast
+    /// and the next steps
     #[arg(long, value_name = "FILE", value_parser = values::needed_file())]
     html: Option<PathBuf>,
 }
@@ -328,7 +332,8 @@ impl Options {
         sources
             .iter()
             .for_each(|source| source.name_nodes(&mut report.nodes));
-        // Of a server that is down the others are asked only for the advice: a start waits for this call.
+        // Of a server that is down the others are asked only for the advice: a start waits for this
+        // call.
         let has_errors = report.counts().errors > 0;
         conductors.retain(|it| it.pid.is_some() || has_errors && !self.preflight);
         let running = look(&conductors);
@@ -437,8 +442,9 @@ impl Options {
         Ok(verdict)
     }
 
-    /// The latest blocks of the clients, which were asked before the state was read. Of a chain that runs they go on meanwhile: a
-    /// client that had passed the head by now, and hadn't then, was at it.
+    /// The latest blocks of the clients, which were asked before the state was read. Of a chain
+    /// that runs they go on meanwhile: a client that had passed the head by now, and hadn't
+    /// then, was at it.
     fn clients(
         &self,
         before: Vec<(Option<String>, Head)>,
@@ -504,7 +510,8 @@ impl Options {
     }
 }
 
-/// Returns what the running op-conductors report. `is_at_stake` is whether their problems take precedence over the files.
+/// Returns what the running op-conductors report. `is_at_stake` is whether their problems take
+/// precedence over the files.
 fn live_state(running: &[live::Answer], is_at_stake: bool) -> LiveState {
     if running.iter().any(|answer| {
         answer
@@ -526,7 +533,8 @@ fn is_affected(conductor: &Conductor, objection: &Objection) -> bool {
     conductor.service.is_some() || (conductor.pid.is_some() && !objection.is_read_only())
 }
 
-/// Returns the steps for an empty directory, with its name as the server id only if a member has it.
+/// Returns the steps for an empty directory, with its name as the server id only if a member has
+/// it.
 fn empty_directory_hint(path: &Path) -> Option<String> {
     let dir = StateDir::resolve(path).ok()?;
     let is_described = trial::described(&[path.to_owned()])
@@ -549,8 +557,8 @@ fn empty_directory_hint(path: &Path) -> Option<String> {
     )
 }
 
-/// Says where state is further down, as where volumes were collected as they were mounted; what to do about an empty directory; and whose
-/// the files are that can't be read.
+/// Says where state is further down, as where volumes were collected as they were mounted; what to
+/// do about an empty directory; and whose the files are that can't be read.
 fn no_state(error: state::Error) -> Failure {
     let hint = match &error {
         state::Error::NoState { path } if is_empty(path) => empty_directory_hint(path),

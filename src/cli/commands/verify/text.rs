@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use super::outlook;
+use super::forecast;
 use super::steps::Detail;
 use super::summary::{Headline, ServerRow, quorum_text, server_rows};
 use crate::cli::render::findings::{findings_text, most_severe};
@@ -21,7 +21,8 @@ use crate::verify::{Advice, Report, VolumeForecast};
 
 /// Maximum number of findings with one id that are shown without `--verbose`.
 const MAX_FINDINGS_PER_ID: usize = 3;
-/// Findings that explain every other finding in the same file, because the file is empty, unreadable or truncated.
+/// Findings that explain every other finding in the same file, because the file is empty,
+/// unreadable or truncated.
 const ROOT_CAUSES: [FindingId; 4] = [
     FindingId::EmptyFile,
     FindingId::NoValidMeta,
@@ -61,7 +62,7 @@ impl TextReport<'_> {
                     .map(|row| server_details(row, &members)),
             );
             sections.push(configuration_source(report));
-            sections.push(outlook::text(&report.outlook));
+            sections.push(forecast::text(&report.outlook));
         }
         let mut environment = report
             .release
@@ -167,7 +168,8 @@ fn volume_text(forecast: &VolumeForecast) -> String {
     paragraph(&text)
 }
 
-/// Describes how fast the log grows, and when that fills a volume with `free` bytes. The text has no final full stop.
+/// Describes how fast the log grows, and when that fills a volume with `free` bytes. The text has
+/// no final full stop.
 fn growth_text(growth: Growth, free: u64) -> String {
     let mut text = format!("The log grows by {} per hour", bytes(growth.bytes_per_hour));
     if let Some(hours) = growth.hours_to_fill(free) {
@@ -359,7 +361,8 @@ fn abridged_findings(findings: &[Finding], advised_servers: &BTreeSet<&str>) -> 
     text
 }
 
-/// Returns whether the finding's fix is the general one for an unusable directory, which the next steps replace.
+/// Returns whether the finding's fix is the general one for an unusable directory, which the next
+/// steps replace.
 fn has_generic_fix(finding: &Finding) -> bool {
     let is_unusable = finding.is_in(Category::Snapshot) || finding.is(FindingId::DatabaseMissing);
     is_damage(finding) || (finding.severity == Severity::Error && is_unusable)
@@ -371,7 +374,8 @@ fn is_shown_by_table(finding: &Finding) -> bool {
         && finding.is_any(&[FindingId::QuorumNotPresent, FindingId::MembersNotChecked])
 }
 
-/// Returns the findings that are neither shown by the table nor a consequence of corruption in the same file.
+/// Returns the findings that are neither shown by the table nor a consequence of corruption in the
+/// same file.
 fn main_findings(findings: &[Finding]) -> Vec<&Finding> {
     let corrupt: BTreeSet<_> = findings
         .iter()

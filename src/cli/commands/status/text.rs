@@ -7,7 +7,8 @@ use crate::report::one_line;
 use crate::status::{Live, Member, Silence};
 
 const LINES: usize = 15;
-/// A newest block that is older than this many seconds, and has a successor, is of an op-node that catches up.
+/// A newest block that is older than this many seconds, and has a successor, is of an op-node that
+/// catches up.
 const LATE: i64 = 10;
 /// Fewer blocks than that are on their way.
 const BEHIND: u64 = 2;
@@ -94,7 +95,8 @@ fn headline(live: &Live) -> String {
     }
 }
 
-/// Whether one more loss is survived. Only who answers counts as running: a proxy accepts connections for the dead.
+/// Whether one more loss is survived. Only who answers counts as running: a proxy accepts
+/// connections for the dead.
 fn reserve(live: &Live) -> String {
     if live.goes_on != Some(true) || live.leader.is_none() || live.is_elsewhere {
         return String::new();
@@ -122,7 +124,8 @@ fn reserve(live: &Live) -> String {
     }
 }
 
-/// A row for each server; where there is no room, only for those of which there is something to say.
+/// A row for each server; where there is no room, only for those of which there is something to
+/// say.
 fn rows(live: &Live, room: usize) -> String {
     let id = |it: &Member| one_line(it.id()).chars().take(ID).collect::<String>();
     let width = live
@@ -160,7 +163,8 @@ fn rows(live: &Live, room: usize) -> String {
     lines.concat()
 }
 
-/// Returns the role of a server, or `None` if the server did not respond and is not known to be the leader.
+/// Returns the role of a server, or `None` if the server did not respond and is not known to be the
+/// leader.
 fn role(live: &Live, server: &Member) -> Option<&'static str> {
     if server.is_down {
         Some("doesn't run")
